@@ -71,8 +71,8 @@ const IDLE_AFTER_MS = 5_000;
 const IDLE_SLEEP_MS_MAX = 500;
 /**
  * While the Raft group is idle, routine statuses do not wake the loop for this many of the member's check
- * intervals. So every second check of the member starts an iteration, and the loop's own timer (`CHECK_INTERVALS_SLEPT_MAX`
- * intervals) would fire only after that.
+ * intervals. So every second check of the member starts an iteration, and the loop's own timer
+ * (`CHECK_INTERVALS_SLEPT_MAX` intervals) would fire only after that.
  */
 const CHECK_INTERVALS_IGNORED = 1.5;
 const CHECK_INTERVALS_SLEPT_MAX = 2.5;

@@ -44,9 +44,11 @@ import type { UnopenedStandby } from "./status/unopened-standby.ts";
 
 export interface LocalStatus {
   readonly postgres: PostgresStatus;
+  /** The supervisor's fencing state, which includes its pledges to accept no more WAL of an epoch. */
   readonly promises: FencingState;
   readonly work: WorkProgress | null;
   readonly needsClone: string | null;
+  /** Whether the data that a clone has replaced is still beside the data directory. */
   readonly hasAside: boolean;
   readonly settingsHash: string | null;
   readonly hasStandbySignal: boolean;
@@ -58,6 +60,10 @@ export interface LocalStatus {
   readonly instance: string | null;
   readonly disks: readonly DiskStatus[];
   readonly lease: MemberStatus["lease"];
+  /**
+   * The time by the supervisor's clock after which everything in this status was observed. A lease is counted
+   * from that time. Null if the supervisor reported no time.
+   */
   readonly stampMs: number | null;
   /**
    * The state of the access rules (`pg_hba.conf`). Undefined if the supervisor does not answer, or is of a

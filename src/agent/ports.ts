@@ -64,8 +64,8 @@ export interface ProbePort {
   /** Makes a primary switch to a new WAL segment. */
   switchWal(deadlineMs: number): Promise<void>;
   /**
-   * Removes whatever blocks a standby's replay, if anything does. `onUnblocked` is called with each terminated
-   * session, and with null if a paused replay was resumed.
+   * Removes whatever blocks a standby's replay, if anything does. `onUnblocked` is called with each
+   * terminated session, and with null if a paused replay was resumed.
    */
   unblockReplay(deadlineMs: number, onUnblocked: (session: string | null) => void): Promise<void>;
   /**
@@ -177,8 +177,8 @@ export interface LocalPostgres {
    */
   readonly tellReplayFreed?: (freed: UnblockedReplay) => void;
   /**
-   * Writes a message about a clone to the log and to the member's running operation. `message` is the rest of a
-   * sentence that starts with the member's name. Never waits and never throws.
+   * Writes a message about a clone to the log and to the member's running operation. `message` is the rest of
+   * a sentence that starts with the member's name. Never waits and never throws.
    */
   readonly tellCloning?: (message: string) => void;
   /**

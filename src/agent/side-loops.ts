@@ -32,7 +32,7 @@ export interface SideLoop {
    * iteration.
    */
   wakesOn?(): string;
-  /** Returns the loop's part of the member's status. */
+  /** Returns the fields that the loop contributes to the member's status. */
   reports?(): StatusFields;
   /** Releases the loop's resources. Called after the last iteration, unless `atStop` says otherwise. */
   close?(): Promise<void> | void;

@@ -34,8 +34,8 @@ export const IDLE_FOREVER: Idle = { until: () => false };
 export type Pause = number | Idle;
 
 /**
- * Returns the time until the first multiple of `intervalMs` that is at least `minimumMs` away. Loops that align
- * their sleep to the same interval share one wake-up of their thread.
+ * Returns the time until the first multiple of `intervalMs` that is at least `minimumMs` away. Loops that
+ * align their sleep to the same interval share one wake-up of their thread.
  */
 export function untilAlignedTickMs(nowMs: number, intervalMs: number, minimumMs: number): number {
   return Math.ceil(Math.ceil((nowMs + minimumMs) / intervalMs) * intervalMs - nowMs);

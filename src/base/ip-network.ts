@@ -52,8 +52,8 @@ export function parseIpAddress(text: string): readonly number[] | null {
 }
 
 /**
- * Converts a netmask such as `255.255.0.0` to a prefix length. `bits` is the length of the whole mask, 32 or
- * 128. Returns null if the mask is invalid, or if its set bits are not all at its start.
+ * Converts a netmask such as `255.255.0.0` to a prefix length. `bits` is the length of the whole mask (32 or
+ * 128). Returns null if the mask is invalid, or if its set bits are not all at its start.
  */
 export function prefixOfMask(text: string): { readonly prefixLength: number; readonly bits: number } | null {
   const bytes = parseIpAddress(text);

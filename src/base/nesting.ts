@@ -15,8 +15,8 @@ export const NESTING_DEPTH_MAX = 64;
 export const TOO_DEEP_MESSAGE = `is nested deeper than ${NESTING_DEPTH_MAX} levels`;
 
 /**
- * The error for JSON that is nested deeper than `NESTING_DEPTH_MAX`. It is a `SyntaxError`, so that code that handles
- * invalid JSON handles this error too.
+ * The error for JSON that is nested deeper than `NESTING_DEPTH_MAX`. It is a `SyntaxError`, so that code that
+ * handles invalid JSON handles this error too.
  */
 export class TooDeepError extends SyntaxError {
   override readonly name = "TooDeepError";
@@ -42,8 +42,8 @@ export function parseJson(text: string): unknown {
  * @throws {TooDeepError} if the text is nested too deeply.
  */
 export function requireShallowJson(text: string): void {
-  // Frames and log entries seldom have more than `NESTING_DEPTH_MAX` opening brackets in total, and counting the
-  // brackets is much quicker than the full scan.
+  // Frames and log entries seldom have more than `NESTING_DEPTH_MAX` opening brackets in total, and counting
+  // the brackets is much quicker than the full scan.
   if (countToLimit(text, "{") + countToLimit(text, "[") > NESTING_DEPTH_MAX) countEntries(text);
 }
 

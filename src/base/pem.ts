@@ -8,8 +8,8 @@ const PEM_BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([^-]*)(-----END \1-----)?/g;
 const LINE_LENGTH = 64;
 
 /**
- * Returns all certificates in a text, each without the surrounding text and wrapped into lines as in RFC
- * 7468. An error is the end of a sentence, before which the caller puts the name of the input.
+ * Returns all certificates in a text, each without the surrounding text and wrapped into lines (RFC 7468). An
+ * error is the end of a sentence, before which the caller puts the name of the input.
  */
 export function certificatesIn(text: string): Result<readonly string[], string> {
   const blocks = [...text.matchAll(PEM_BLOCK)].map(([, label = "", body = "", end]) => ({

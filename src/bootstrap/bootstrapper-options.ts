@@ -1,4 +1,4 @@
-/** The types and dependencies that the `Bootstrapper` and its parts share. */
+/** The types and dependencies that the `Bootstrapper` and the classes that it uses share. */
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import type { Result } from "../base/result.ts";

@@ -232,7 +232,10 @@ export type Change =
    * identifier is accepted.
    */
   | { readonly kind: "record-system"; readonly memberId: MemberId; readonly systemIdentifier: string }
-  /** Fences the epoch. Each standby then pledges to accept no more WAL of that epoch. */
+  /**
+   * Fences the epoch, which is one primary's term of office. Each standby then pledges: it records on disk
+   * that it accepts no more WAL of that epoch.
+   */
   | {
       readonly kind: "fence";
       readonly epoch: Epoch;
@@ -367,8 +370,8 @@ export type Change =
       readonly epoch: Epoch;
       readonly cohort: SyncStandbys;
       /**
-       * The number of the announcement within its epoch (`SyncStandbysId`). It distinguishes two announcements of
-       * the same standbys.
+       * The number of the announcement within its epoch (`SyncStandbysId`). It distinguishes two
+       * announcements of the same standbys.
        */
       readonly number?: number;
     }

@@ -94,10 +94,10 @@ const backupToClone: Reader<BackupToClone> = object({
  * The actions on one member's PostgreSQL. The code in `decision/` chooses them, and the supervisor carries
  * them out.
  *
- * Every action is idempotent. An action that could give PostgreSQL a role carries the epoch. The supervisor
- * stores the newest epoch that it has seen on disk, and refuses older ones with `stale-epoch`. An action that
- * lets in WAL of an epoch also carries that epoch's `timelines`, which the supervisor stores in the fencing
- * state (`cluster/failover/timelines.ts`).
+ * Every action is idempotent. An action that could give PostgreSQL a role carries the epoch, which numbers
+ * one primary's term of office. The supervisor stores the newest epoch that it has seen on disk, and refuses
+ * older ones with `stale-epoch`. An action that lets in WAL of an epoch also carries that epoch's
+ * `timelines`, which the supervisor stores in the fencing state (`cluster/failover/timelines.ts`).
  */
 export const MACHINE_MESSAGES = {
   /**

@@ -227,9 +227,9 @@ export const UPGRADED_DATA_ID_PREFIX = "upgraded-";
  * Checks whether an operator has requested a new clone of the member, and the data directory `dataId` is not
  * that clone yet.
  *
- * If either id is unknown, old data that was moved aside (`hasOldDataAside`) is taken as evidence that the clone is
- * done. That evidence is weaker, because the old data may be left over from an earlier clone that never
- * streamed.
+ * If either id is unknown, old data that was moved aside (`hasOldDataAside`) is taken as evidence that the
+ * clone is done. That evidence is weaker, because the old data may be left over from an earlier clone that
+ * never streamed.
  */
 export function isToBeReplaced(
   member: Member | undefined,

@@ -1,6 +1,7 @@
 /**
  * Defines the status that each member publishes about its host, and the observation in which another member
- * holds that status.
+ * holds that status. An epoch is one primary's term of office, and a pledge is a standby's record on disk
+ * that it accepts no more WAL of an epoch.
  *
  * Statuses travel between members of different releases, so every field keeps its spelling, and an older
  * release omits the fields that it does not know. An optional field of the type `true` is absent where it
@@ -266,14 +267,20 @@ export interface MemberStatus
    * it. Absent if the member misses none, or does not watch the log.
    */
   readonly unwatched?: string;
-  /** When this primary last listed its hot blocks, by its wall clock. Absent if it has no such list. */
+  /**
+   * When this primary last listed the blocks in its buffer cache that standbys should preload, by its wall
+   * clock. Absent if it has no such list.
+   */
   readonly hotBlocksAt?: string;
   /**
-   * How many of the primary's hot blocks this standby has in memory. Absent if the standby has no list of hot
-   * blocks to read.
+   * How many of the blocks that the primary has listed for preloading this standby has in memory. Absent if
+   * the standby has no such list to read.
    */
   readonly cache?: CacheStatus;
-  /** The side loops that have been failing for a while. Absent if there are none. Older releases omit it. */
+  /**
+   * The member's background loops that have been failing for a while. Absent if there are none. Older
+   * releases omit it.
+   */
   readonly failingLoops?: readonly { readonly name: string; readonly problem: string }[];
   /** The state of forwarding the audit trail to syslog. Absent if syslog is not configured. */
   readonly syslog?: SyslogStatus;

@@ -524,7 +524,10 @@ export interface EpochState {
   readonly timelines: readonly TimelineEpoch[];
   /** The epoch's timeline and its ancestors. Null until the leader has seen the promotion. */
   readonly lineage: Lineage | null;
-  /** Set once the epoch is ending. The standbys then pledge, and the next step is to appoint a successor. */
+  /**
+   * Set once the epoch is ending. Each standby then pledges (records on disk) that it accepts no more WAL of
+   * the epoch, and the next step is to appoint a successor.
+   */
   readonly fence: Fence | null;
   /**
    * The longest lease that was allowed during this epoch. It is set only if the present settings allow only a

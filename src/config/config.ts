@@ -2,8 +2,9 @@
  * Parses and validates a member's configuration: `guacamole.toml`, overridden by `GUACAMOLE_*` environment
  * variables.
  *
- * The values of both sources are collected in one map, from which `buildMemberConfig` creates a `MemberConfig`. An
- * invalid value is recorded as a problem and parsing continues, so that the user gets all errors in one run.
+ * The values of both sources are collected in one map, from which `buildMemberConfig` creates a
+ * `MemberConfig`. An invalid value is recorded as a problem and parsing continues, so that the user gets all
+ * errors in one run.
  */
 import { parse, TomlError } from "smol-toml";
 import { parseMemberName } from "../base/ids.ts";

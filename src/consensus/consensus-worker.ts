@@ -3,8 +3,8 @@
  * sockets. The main thread can therefore hang for seconds while heartbeats are still sent.
  *
  * An incoming event, such as a message, a proposal or a tick, only changes the engine's memory and schedules
- * an *iteration* (`#runIteration`). The iteration writes all accumulated changes in one transaction, sends the
- * resulting messages, and reports to the main thread. The main thread always receives a new cluster state
+ * an *iteration* (`#runIteration`). The iteration writes all accumulated changes in one transaction, sends
+ * the resulting messages, and reports to the main thread. The main thread always receives a new cluster state
  * before the result of the command that caused it.
  *
  * A failed write or an exception in Raft stops the worker, which then sends and writes nothing more, and the

@@ -1,7 +1,7 @@
 /**
- * Stores the evidence against an unconfirmed recovery (`former-cluster-watch.ts`) in files beside the database: the
- * objections to each recovery, and when this member last had a Raft leader. A member that lost this evidence
- * in a power failure would agree to stop a healthy cluster.
+ * Stores the evidence against an unconfirmed recovery (`former-cluster-watch.ts`) in files beside the
+ * database: the objections to each recovery, and when this member last had a Raft leader. A member that lost
+ * this evidence in a power failure would agree to stop a healthy cluster.
  */
 import { readFileSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";

@@ -43,7 +43,7 @@ export class StatusPublisher {
   }
 
   /**
-   * Sends the changed parts of the cluster state to the main thread.
+   * Sends the changed top-level fields of the cluster state to the main thread.
    * @returns the state if it has changed, and otherwise null.
    */
   postState(): ClusterState | null {

@@ -85,7 +85,7 @@ export type FromWorker =
   | { readonly type: "failed"; readonly message: string }
   /** The worker has opened the port for other members. */
   | { readonly type: "listening"; readonly port: number; readonly lastEventId: number }
-  /** The changed parts of the cluster state. */
+  /** The top-level fields of the cluster state that have changed or were removed. */
   | { readonly type: "state"; readonly parts: StateParts; readonly appliedIndex: LogIndex }
   | { readonly type: "raft"; readonly raft: RaftStatus; readonly appliedIndex: LogIndex }
   | {

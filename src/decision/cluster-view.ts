@@ -26,7 +26,7 @@ export interface ClusterView extends Pick<FitnessView, "lastReports"> {
   /** The present time by the wall clock, which is only for comparisons with times that people have set. */
   readonly nowWallMs: number;
   readonly leadingSinceMs: number;
-  /** When this member first saw the present epoch. */
+  /** When this member first saw the present epoch, which is the present primary's term of office. */
   readonly reignSinceMs: number;
   /** When this member first saw the fence of the present epoch. Null if the epoch is not fenced. */
   readonly fenceSinceMs: number | null;
@@ -184,8 +184,8 @@ export function responsiveStandbyOf(view: ClusterView, id: MemberId): StandbySta
 }
 
 /**
- * Checks whether the member could pledge now, which requires that its supervisor answers and that the disk on
- * which pledges are stored accepts writes.
+ * Checks whether the member could pledge now, that is, record on disk that it accepts no more WAL of the
+ * epoch. Its supervisor must answer, and the disk on which pledges are stored must accept writes.
  */
 export function couldPledge(view: ClusterView, id: MemberId): boolean {
   const status = view.observations.get(id)?.status;

@@ -6,9 +6,10 @@
  * The order of the checks is their priority. The decision for the cluster's mode (`modeOf`), which includes
  * failovers, comes first. Planned work follows only if that decision proposes nothing.
  *
- * A failover takes several decisions. The leader fences the epoch, appoints a successor once the pledges show
- * that it is safe, and then records the promotion. `roadmap/0002-failover.md` explains why that loses no
- * acknowledged commit, and defines the invariants, such as F6, that the comments cite.
+ * A failover takes several decisions. The leader fences the epoch (the primary's term of office), and each
+ * standby pledges on disk to accept no more WAL of that epoch. The leader appoints a successor once the
+ * pledges show that it is safe, and then records the promotion. `roadmap/0002-failover.md` explains why that
+ * loses no acknowledged commit, and defines the invariants, such as F6, that the comments cite.
  */
 
 import { unreachable } from "../base/assert.ts";

@@ -2,10 +2,10 @@
  * Decides what a member does with its own PostgreSQL. The decision is a pure function of the cluster state
  * and the member's observations. Each call returns the next step, and nothing is remembered between calls.
  *
- * PostgreSQL always starts as a standby, and only an appointment for the newest epoch makes it the primary
- * (invariant F4). The one exception is a primary that has shut down cleanly, which can keep its appointment.
- * Fencing comes before ordinary work: the member first pledges for a fenced epoch, and stops a primary that
- * is not appointed.
+ * PostgreSQL always starts as a standby, and only an appointment for the newest epoch (a primary's term of
+ * office) makes it the primary (invariant F4). The one exception is a primary that has shut down cleanly,
+ * which can keep its appointment. Fencing comes before ordinary work: the member first pledges on disk to
+ * accept no more WAL of a fenced epoch, and stops a primary that is not appointed.
  *
  * `roadmap/0002-failover.md` defines the invariants that the comments cite.
  */

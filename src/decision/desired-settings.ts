@@ -72,10 +72,10 @@ export function standbySettings(
 }
 
 /**
- * Returns the settings of a standby that follows the member `wantedUpstreamId`. A delayed standby instead reads each
- * WAL segment from the archive when it needs the segment, because WAL that was received long before may
- * belong to a timeline that has been abandoned since. A delayed standby does stream until it accepts
- * connections, because it may need WAL that is not archived yet.
+ * Returns the settings of a standby that follows the member `wantedUpstreamId`. A delayed standby instead
+ * reads each WAL segment from the archive when it needs the segment, because WAL that was received long
+ * before may belong to a timeline that has been abandoned since. A delayed standby does stream until it
+ * accepts connections, because it may need WAL that is not archived yet.
  */
 export function followingSettings(view: MemberView, wantedUpstreamId: MemberId): ManagedSettings {
   const { following } = view.state;
@@ -244,12 +244,15 @@ function synchronizesLogicalSlots({ state, canCopySlots, takesMembers }: MemberV
  * data from a fault of the host. Once the standby has started, a reload restores the operator's settings.
  */
 const READABLE_LOG_PARAMETERS = { lc_messages: "C", log_destination: "stderr" };
-/** The number of failed starts that use the operator's logging settings, before `READABLE_LOG_PARAMETERS` applies. */
+/**
+ * The number of failed starts that use the operator's logging settings, before `READABLE_LOG_PARAMETERS`
+ * applies.
+ */
 const FAILED_STARTS_BEFORE_READABLE_LOG = 5;
 
 /**
- * Returns `READABLE_LOG_PARAMETERS` without the parameters that were set with ALTER SYSTEM. Setting those would remove
- * them from `postgresql.auto.conf` permanently.
+ * Returns `READABLE_LOG_PARAMETERS` without the parameters that were set with ALTER SYSTEM. Setting those
+ * would remove them from `postgresql.auto.conf` permanently.
  */
 function readableLogParameters({ observations, selfId }: MemberView): Readonly<Record<string, string>> {
   const altered = new Map(observations.get(selfId)?.status.altered);

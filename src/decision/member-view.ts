@@ -40,7 +40,7 @@ export interface MemberView extends Omit<ReportedData, "memberId"> {
   readonly needsClone: string | null;
   /** Whether the old data directory that a clone has replaced is still retained. */
   readonly hasAside: boolean;
-  /** For how long this member has known the present epoch. */
+  /** For how long this member has known the present epoch, which is the present primary's term of office. */
   readonly reignKnownMs: number;
   /** For how long this member has known that the present epoch is fenced. Null if the epoch is not fenced. */
   readonly fenceKnownMs: number | null;

@@ -60,8 +60,8 @@ export function writeDurably(path: string, contents: Contents, mode = 0o600): vo
 const BLOCK_BYTES = 4096;
 
 /**
- * Like `writeDurably`, but writes into the space that `reserveSpace` has reserved, so it works on a full disk.
- * The old file's space is freed, and the caller can reserve it for the next write.
+ * Like `writeDurably`, but writes into the space that `reserveSpace` has reserved, so it works on a full
+ * disk. The old file's space is freed, and the caller can reserve it for the next write.
  */
 export function writeReserved(path: string, contents: string, mode: number): void {
   const reservePath = reservePathOf(path);
@@ -111,8 +111,8 @@ export function writeAtomically(path: string, contents: string, mode: number): v
 }
 
 /**
- * Like `writeAtomically`, and then syncs the file in the background while the caller continues. A power failure
- * before the sync leaves the old contents, the new ones, or a damaged file.
+ * Like `writeAtomically`, and then syncs the file in the background while the caller continues. A power
+ * failure before the sync leaves the old contents, the new ones, or a damaged file.
  *
  * @throws errors of the write, synchronously. Errors of the sync reject the returned promise.
  */

@@ -48,6 +48,7 @@ export interface TailPosition {
 export interface TailMessage {
   readonly path: string;
   readonly text: string;
+  /** True if the message was truncated to `MESSAGE_BYTES_MAX`. */
   readonly isCut: boolean;
 }
 

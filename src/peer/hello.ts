@@ -32,7 +32,10 @@ export interface Hello {
    * to report this.
    */
   readonly isErased?: true;
-  /** The sender understands frames of the kind `ages`. Releases before 0.5.0 do not send this field. */
+  /**
+   * The sender understands frames of the kind `ages`, which carry only the ages of unchanged statuses.
+   * Releases before 0.5.0 do not send this field.
+   */
   readonly takesAges?: true;
 }
 

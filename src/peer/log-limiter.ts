@@ -10,7 +10,10 @@ const TRACKED_MESSAGES_MAX = 256;
 export class LogLimiter {
   readonly #loggedAtMs = new Map<string, number>();
 
-  /** Returns true if the message should be logged, because it was not logged within the last `REPEAT_INTERVAL_MS`. */
+  /**
+   * Returns true if the message should be logged, because it was not logged within the last
+   * `REPEAT_INTERVAL_MS`.
+   */
   isNew(source: string, reason: string, nowMs: number): boolean {
     const key = `${source} ${reason}`;
     const loggedAtMs = this.#loggedAtMs.get(key);

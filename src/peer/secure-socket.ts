@@ -154,8 +154,8 @@ export interface HandshakeLimits {
 export interface ListenEvents {
   onSecure(socket: SecureSocket): void;
   /**
-   * @param presentedCertificate the refused certificate (DER), if the client has proved that it holds the certificate's key.
-   * Otherwise null.
+   * @param presentedCertificate the refused certificate (DER), if the client has proved that it holds the
+   * certificate's key. Otherwise null.
    */
   onRefused(reason: string, address: string, presentedCertificate: Uint8Array | null): void;
 }

@@ -139,8 +139,8 @@ export function parseDigest(value: unknown): readonly DigestEntry[] {
 
 /**
  * Validates the fields of a status on which the receiver's decisions depend: the member's id, its
- * incarnation, the sequence number, the state of PostgreSQL, the pledges, and the numbers that are compared.
- * The other fields are only displayed.
+ * incarnation, the sequence number, the state of PostgreSQL, the pledges (a standby's records that it accepts
+ * no more WAL from a former primary), and the numbers that are compared. The other fields are only displayed.
  */
 function parseStatus(value: unknown): MemberStatus {
   const status = requireObject(value, "a status");

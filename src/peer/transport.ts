@@ -108,8 +108,8 @@ export class PeerTransport implements Transport {
    */
   readonly #unverifiedConnections = new Set<Connection>();
   /**
-   * The open connections that no `PeerLink` holds: all incoming connections, and outgoing connections that were
-   * replaced.
+   * The open connections that no `PeerLink` holds: all incoming connections, and outgoing connections that
+   * were replaced.
    */
   readonly #unlinkedConnections = new Set<Connection>();
   /** For each outgoing bulk connection or attempt, the function that closes it. */

@@ -67,8 +67,8 @@ export function syncData(
 }
 
 /**
- * Checks whether the directories and their subdirectories have at least `SYNCFS_FILES_MIN` entries. Subdirectories
- * are added to the set while it is iterated, so each is read once.
+ * Checks whether the directories and their subdirectories have at least `SYNCFS_FILES_MIN` entries.
+ * Subdirectories are added to the set while it is iterated, so each is read once.
  */
 async function hasManyFiles(directories: Set<string>): Promise<boolean> {
   let fileCount = 0;

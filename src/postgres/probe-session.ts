@@ -248,7 +248,9 @@ export async function probeOverSession(
   }
 }
 
-/** Prepares a new session so that it can diagnose locks on system catalogs (`status/lock-free-queries.ts`). */
+/**
+ * Prepares a new session so that it can diagnose locks on system catalogs (`status/lock-free-queries.ts`).
+ */
 export async function prepareLockDiagnosis(
   clock: Clock,
   session: ProbeSession,

@@ -61,7 +61,10 @@ export interface ScratchOptions extends ProgramOptions {
   readonly dataDirectory: string;
   /** The settings that add to or override the defaults in `ISOLATED_SETTINGS`. */
   readonly settings: ScratchSettings;
-  /** More arguments for `postgres`. `settings` and the defaults in `ISOLATED_SETTINGS` take precedence over them. */
+  /**
+   * More arguments for `postgres`. `settings` and the defaults in `ISOLATED_SETTINGS` take precedence over
+   * them.
+   */
   readonly commandLine?: readonly string[];
 }
 

@@ -38,7 +38,7 @@ const COMMAND = "guacamole recover from-backup";
 const POLL_MS = 200;
 const RETRY_HINT = "Run the same command again: it continues.";
 
-/** The parts of the control plane that a recovery uses. */
+/** The components of the control plane that a recovery uses. */
 interface RunningMember {
   readonly selfId: MemberId;
   readonly consensus: Consensus;

@@ -22,7 +22,10 @@ import { allPostgresIn, directoryId } from "../system/own-processes.ts";
 export interface SurvivingData {
   /** A clause that says why this data cannot be the primary's. Null if no problem was found. */
   readonly problem: string | null;
-  /** The supervisor's fencing state on disk, which includes its pledges. */
+  /**
+   * The supervisor's fencing state on disk. It includes the pledges, which record that this host accepts no
+   * more WAL of an epoch (one primary's term of office).
+   */
   readonly promises: FencingState;
   readonly paths: StatePaths;
 }

@@ -9,7 +9,10 @@ import { isEncrypted } from "./row-cipher.ts";
 /** The location of the cluster state's main row, for `RowCipher`. */
 export const STATE_LOCATION = "sm_state";
 
-/** Returns the location of a long part of the cluster state, which has a row of its own, for `RowCipher`. */
+/**
+ * Returns the location of a long top-level field of the cluster state, which has a row of its own, for
+ * `RowCipher`.
+ */
 export function partLocation(name: string): string {
   return `sm_part ${name}`;
 }

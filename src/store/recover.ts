@@ -200,8 +200,8 @@ const UNREADABLE_CONTENTS: DatabaseContents = {
 };
 
 /**
- * Reads everything that is readable in the database. Each check and read runs through `tryOrRecordFlaw`, which
- * records any damage.
+ * Reads everything that is readable in the database. Each check and read runs through `tryOrRecordFlaw`,
+ * which records any damage.
  */
 function contentsOf(
   database: StoreDatabase,

@@ -28,8 +28,8 @@ export type ChecksummedTable = keyof typeof CHECKSUMMED_COLUMNS;
 const SEPARATOR = "\u0000";
 
 /**
- * Returns the checksum of a row, which covers the name of its table and the values of the `CHECKSUMMED_COLUMNS` columns,
- * in order.
+ * Returns the checksum of a row, which covers the name of its table and the values of the
+ * `CHECKSUMMED_COLUMNS` columns, in order.
  */
 export function rowChecksum(table: ChecksummedTable, ...values: readonly ColumnValue[]): number {
   let text: string = table;

@@ -71,8 +71,8 @@ export class SqliteLogStore implements LogStore {
 
   /**
    * Verifies the database and loads its state.
-   * @param expectedContents `beginning` only while a new database's first entries are being written, and otherwise
-   * `history`.
+   * @param expectedContents `beginning` only while a new database's first entries are being written, and
+   * otherwise `history`.
    * @throws {StoreError} if the database has no identity, or is damaged.
    */
   constructor(database: StoreDatabase, rules: Rules, expectedContents: "history" | "beginning" = "history") {

@@ -11,8 +11,8 @@ import type { ClusterState } from "../cluster/state.ts";
 import type { Entry } from "../raft/engine/message.ts";
 
 /**
- * A top-level field ("part") of the cluster state that an entry has changed: the field's name, and its value
- * as JSON. The JSON is null if the field was removed.
+ * A top-level field of the cluster state: the field's name, and its value as JSON. The JSON is null if an
+ * entry has removed the field.
  */
 export type ChangedPart = readonly [name: string, json: string | null];
 
@@ -66,8 +66,8 @@ export class StateHashChain {
   }
 
   /**
-   * Starts the chain with a hash of `parts`, the whole cluster state after `entry`. While there is no cluster
-   * state, only the index advances.
+   * Starts the chain with a hash of `parts`, which are all top-level fields of the cluster state after
+   * `entry`. While there is no cluster state, only the index advances.
    */
   start(entry: Entry, state: ClusterState | null, parts: () => readonly ChangedPart[]): void {
     this.#index = entry.index;
@@ -99,7 +99,7 @@ export class StateHashChain {
 }
 
 /**
- * Caches the JSON text of each top-level field ("part") of the cluster state, so that unchanged parts are not
+ * Caches the JSON text of each top-level field of the cluster state, so that unchanged fields are not
  * serialised again.
  */
 export class StateJsonCache {
@@ -110,7 +110,9 @@ export class StateJsonCache {
     this.replace(state);
   }
 
-  /** Updates the cache to a new cluster state. Returns the changed parts as JSON, sorted by name. */
+  /**
+   * Updates the cache to a new cluster state. Returns the changed top-level fields as JSON, sorted by name.
+   */
   replace(state: ClusterState | null): readonly ChangedPart[] {
     if (state === this.#state) return [];
     const before = (this.#state ?? {}) as Readonly<Record<string, unknown>>;
@@ -133,13 +135,13 @@ export class StateJsonCache {
     return changedParts.sort(byName);
   }
 
-  /** All parts of the cluster state, sorted by name. */
+  /** All top-level fields of the cluster state, sorted by name. */
   get parts(): readonly ChangedPart[] {
     return [...this.#parts].sort(byName);
   }
 }
 
-/** Joins the parts into the text of one JSON object, in the given order. */
+/** Joins the fields into the text of one JSON object, in the given order. */
 export function joinPartsAsJson(parts: readonly ChangedPart[]): string {
   return `{${parts.map(([name, json]) => `${JSON.stringify(name)}:${json}`).join(",")}}`;
 }

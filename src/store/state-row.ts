@@ -1,7 +1,7 @@
 /**
- * Stores the cluster state in rows. Each long top-level field ("part") has a row of its own, and all other
- * parts share the main row. So a change rewrites only the main row and the long parts that it changes, and
- * not thousands of unchanged rules and declared roles.
+ * Stores the cluster state in rows. Each long top-level field has a row of its own, and all other fields
+ * share the main row. So a change rewrites only the main row and the long fields that it changes, and not
+ * thousands of unchanged rules and declared roles.
  */
 import { eq, sql } from "drizzle-orm";
 import type { ClusterState } from "../cluster/state.ts";
@@ -14,15 +14,15 @@ import { prepareRawStatement } from "./statement.ts";
 import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
 /**
- * The length of JSON from which a part gets a row of its own. A shorter part is cheaper to write within the
- * main row.
+ * The length of JSON from which a top-level field gets a row of its own. A shorter field is cheaper to write
+ * within the main row.
  */
 const LONG_PART_CHARACTERS_MIN = 4_096;
 
 export class StateRows {
   readonly #database: StoreDatabase;
   readonly #statements: ReturnType<typeof prepareStatements>;
-  /** The JSON of the long parts as they are stored in the database, by name. */
+  /** The JSON of the long fields as they are stored in the database, by name. */
   #longParts: ReadonlyMap<string, string>;
 
   constructor(database: StoreDatabase) {
@@ -32,7 +32,7 @@ export class StateRows {
   }
 
   /**
-   * Reads the long parts from the database again. This is needed after a rollback, and after a snapshot was
+   * Reads the long fields from the database again. This is needed after a rollback, and after a snapshot was
    * installed.
    */
   reload(): void {
@@ -40,8 +40,8 @@ export class StateRows {
   }
 
   /**
-   * Writes the main row and the long parts that have changed.
-   * @param parts all parts of the cluster state, not only the changed ones.
+   * Writes the main row and the long fields that have changed.
+   * @param parts all top-level fields of the cluster state, not only the changed ones.
    */
   write(parts: readonly ChangedPart[]): void {
     const { writeState, writePart, forgetPart } = this.#statements;
@@ -82,8 +82,8 @@ export function readState(database: StoreDatabase): ClusterState | null {
 }
 
 /**
- * Reads the stored cluster state as JSON text with its parts sorted by name, so that equal states give equal
- * texts.
+ * Reads the stored cluster state as JSON text with its top-level fields sorted by name, so that equal states
+ * give equal texts.
  */
 export function readStateText(database: StoreDatabase): string | null {
   const state = readState(database);

@@ -2,9 +2,9 @@
  * Writes PostgreSQL's configuration files and TLS files from the settings that the member sends, and reverts
  * manual changes to them.
  *
- * The files must never let the server receive WAL of an epoch that this member has pledged to reject. So they
- * are rendered from the *effective* settings, which lack every WAL source once the settings' epoch is
- * pledged. The WAL receiver's key is removed at a pledge too.
+ * The files must never let the server receive WAL of an epoch (one primary's term of office) that this member
+ * has pledged, in a record on disk, to reject. So they are rendered from the *effective* settings, which lack
+ * every WAL source once the settings' epoch is pledged. The WAL receiver's key is removed at a pledge too.
  */
 import {
   existsSync,
@@ -531,7 +531,7 @@ export class Configuration {
     return result;
   }
 
-  /** Tests parameters like `try`, but for a major version of which this host has no data. */
+  /** Tests parameters like `testParameters`, but for a major version of which this host has no data. */
   testParametersOnMajor({ binDirectory, major }: Installation, parameters: Parameters, signal: AbortSignal) {
     const result = this.#testQueue.then(() => {
       const settings = { ...(this.effective ?? UNCONFIGURED_SETTINGS), parameters };

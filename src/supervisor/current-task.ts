@@ -24,8 +24,8 @@ const PROGRESS_INTERVAL_MS = 250;
 const ACTIVITY_CHECK_INTERVAL_MS = 1_000;
 
 /**
- * The queue of the tasks that work on the data directory itself, and the progress of the running one. A stop
- * or a pledge aborts a task, and does not wait for it.
+ * The queue of the tasks that work on the data directory itself, and the progress of the running one. A stop,
+ * or a pledge to accept no more WAL of an epoch, aborts a task and does not wait for it.
  */
 export class CurrentTask {
   readonly #options: CurrentTaskOptions;

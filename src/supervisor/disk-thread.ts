@@ -1,7 +1,7 @@
 /**
  * The supervisor's disk thread, which does all of its work on files. The thread may use synchronous calls, so
- * it has no `await` between a check and its effect, during which a pledge could slip in (invariants F1 to F3
- * in `roadmap/0002-failover.md`).
+ * it has no `await` between a check and its effect, during which a pledge (a record on disk to accept no more
+ * of a primary's WAL) could slip in (invariants F1 to F3 in `roadmap/0002-failover.md`).
  *
  * A disk that hangs blocks only this thread, and not the main thread (`supervise.ts`).
  */

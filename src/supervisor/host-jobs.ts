@@ -3,7 +3,8 @@
  * rules cover repeated and cancelled requests, each job's record file, programs that an earlier supervisor
  * left running, claims on shared resources, and which jobs a new supervisor waits for.
  *
- * A pledge, a promotion and a stop are not jobs, and never wait for one.
+ * A pledge (the record that a standby accepts no more of a primary's WAL), a promotion and a stop are not
+ * jobs, and never wait for one.
  */
 import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";

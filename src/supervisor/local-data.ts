@@ -436,8 +436,8 @@ export class LocalData {
 
   /**
    * Returns the value that distinguishes the timeline `ancestorsOf` from others with the same number
-   * (`postgres/wal/timeline-fingerprint.ts`), or null if it is not known. It is read from the WAL once, and then
-   * cached.
+   * (`postgres/wal/timeline-fingerprint.ts`), or null if it is not known. It is read from the WAL once, and
+   * then cached.
    */
   async timelineMark({
     ancestors,

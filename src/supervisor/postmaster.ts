@@ -579,8 +579,8 @@ export class Postmaster {
    * Returns the server's last messages from the logging collector's files, or else from the server's standard
    * error.
    *
-   * @param shouldAwaitCollector whether to wait briefly for the collector to exit. It exits soon if the postmaster
-   * has terminated its other children.
+   * @param shouldAwaitCollector whether to wait briefly for the collector to exit. It exits soon if the
+   * postmaster has terminated its other children.
    */
   async #readLastMessages(shouldAwaitCollector: boolean): Promise<readonly Message[]> {
     const { dataDirectory, clock, log } = this.#options;

@@ -65,7 +65,10 @@ export interface StatePaths {
   readonly walBuffersFile: string;
   /** The file with the access rules that are in effect, and the lines that PostgreSQL has accepted. */
   readonly accessFile: string;
-  /** The file with the fencing state, which includes this member's pledges. */
+  /**
+   * The file with the fencing state. It includes this member's pledges, each of which is a promise to accept
+   * no more WAL of an epoch (one primary's term of office).
+   */
   readonly promisesFile: string;
   /** The file that records until when PostgreSQL may be primary, if it needs a lease. */
   readonly leaseFile: string;
@@ -157,8 +160,8 @@ export interface StatePaths {
 /**
  * Returns the paths for a data directory, and creates nothing.
  *
- * @param configuredDirectory the data directory as it is configured. If it is a symbolic link, guacamole's files
- * are beside the link, and copies of the data are beside the link's target.
+ * @param configuredDirectory the data directory as it is configured. If it is a symbolic link, guacamole's
+ * files are beside the link, and copies of the data are beside the link's target.
  */
 export function statePaths(configuredDirectory: string): StatePaths {
   const dataDirectory = resolveLink(configuredDirectory);

@@ -2,8 +2,9 @@
  * The core of the supervisor, which runs on the disk thread. It carries out the member's requests on one data
  * directory: configure, start, stop, pledge and promote. It never chooses a primary.
  *
- * The supervisor enforces fencing locally, whatever the member asks (`roadmap/0002-failover.md`). A pledge is
- * on disk before it is reported (F3). After a pledge, PostgreSQL neither receives WAL of that epoch nor is
+ * The supervisor enforces fencing locally, whatever the member asks (`roadmap/0002-failover.md`). A *pledge*
+ * is the promise to accept no more WAL of an *epoch*, which is one primary's term of office. A pledge is on
+ * disk before it is reported (F3). After a pledge, PostgreSQL neither receives WAL of that epoch nor is
  * promoted in it. A primary that needs a lease is promoted only while the lease is valid (F6).
  *
  * Another request, such as a pledge, can run at every `await`. So no `await` may stand between the last check

@@ -14,8 +14,8 @@ export class InactivityTimer {
 
   /**
    * Starts measuring at `nowMs`.
-   * @param checkIntervalMs the process table is read only after the program has reported no progress for this long,
-   * and at most once in this interval.
+   * @param checkIntervalMs the process table is read only after the program has reported no progress for this
+   * long, and at most once in this interval.
    */
   constructor(pid: number, nowMs: number, checkIntervalMs: number) {
     this.pid = pid;

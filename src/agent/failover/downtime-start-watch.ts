@@ -15,8 +15,8 @@ export class DowntimeStartWatch {
   #sinceMs: number | null = null;
 
   /**
-   * Checks whether the primary is changing, and the change started less than `EARLY_DOWNTIME_MS` ago. Call it at each
-   * change of the cluster state or of the primary's status.
+   * Checks whether the primary is changing, and the change started less than `EARLY_DOWNTIME_MS` ago. Call it
+   * at each change of the cluster state or of the primary's status.
    */
   hasJustStarted(state: ClusterState, primary: Observation | null, nowMs: number): boolean {
     this.#sinceMs = isChangingPrimary(state, primary) ? (this.#sinceMs ?? nowMs) : null;
@@ -27,7 +27,8 @@ export class DowntimeStartWatch {
 /**
  * Checks whether this member's next check can be postponed without prolonging the downtime. A standby has a
  * step to take only after the cluster state has changed. The old primary has no step left once it has stopped
- * and pledged, and its successor is appointed.
+ * and pledged (recorded on disk that it accepts no more WAL of its term of office), and its successor is
+ * appointed.
  */
 export function canPostponeCheck(
   ownStatus: MemberStatus | null,
@@ -45,9 +46,9 @@ export function canPostponeCheck(
 }
 
 /**
- * Checks whether a change of primary is in progress. Before the fence, only a report from the primary's own
- * supervisor counts. In any other case the leader waits for what the standbys observe, so their checks must
- * not be postponed.
+ * Checks whether a change of primary is in progress. Before the fence (the Raft log entry that begins to end
+ * the primary's term of office), only a report from the primary's own supervisor counts. In any other case
+ * the leader waits for what the standbys observe, so their checks must not be postponed.
  */
 function isChangingPrimary(
   { reign, following, switchover }: ClusterState,

@@ -19,8 +19,9 @@ import { leaseEndMs } from "../../decision/failover/lease.ts";
 import { needsLease } from "../../decision/failover/quorum.ts";
 
 /**
- * The message that grants a lease to a primary, sent with `LEASE_METHOD`. It has the primary's own stamp, and
- * the duration of the lease from that stamp.
+ * The message that grants a lease to a primary, sent with `LEASE_METHOD`. The lease lasts for `durationMs`
+ * from `stampMs`, a time that the primary has read from its own clock and sent with its status. `epoch` is
+ * the primary's term of office.
  */
 export interface LeaseGrant {
   readonly epoch: Epoch;
@@ -55,8 +56,8 @@ const CONFIRM_DEADLINE_MS = 1_000;
 export class LeaseGrants {
   readonly #options: LeaseGrantsOptions;
   /**
-   * When this leader last granted a lease, to any primary. The grant's stamp was taken before that time. Null
-   * if it has granted none during its leadership.
+   * When this leader last granted a lease, to any primary. That lease started before this time. Null if the
+   * leader has granted none during its leadership.
    */
   #grantedAtMs: number | null = null;
   #grantedStampMs: number | null = null;
@@ -94,7 +95,8 @@ export class LeaseGrants {
   }
 
   /**
-   * Reads the primary's latest status, and starts the confirmation for a grant if the status has a new stamp.
+   * Reads the primary's latest status, and starts the confirmation for a grant if the status has a new stamp
+   * (a reading of the primary's clock, from which a lease would count).
    */
   grantIfDue(leadingSinceMs: number): void {
     const { consensus } = this.#options;

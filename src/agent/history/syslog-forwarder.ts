@@ -233,8 +233,8 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
   }
 
   /**
-   * Reads the id of the last handled event from `positionFile`. Returns 0 if another member wrote the file, or if
-   * the file names an event that is newer than all stored events.
+   * Reads the id of the last handled event from `positionFile`. Returns 0 if another member wrote the file,
+   * or if the file names an event that is newer than all stored events.
    */
   async #readPosition({ consensus, memberId }: AttachedMember): Promise<number> {
     const [id = "", text = ""] = readWords(this.options.positionFile);

@@ -49,8 +49,8 @@ export class BackupCloneWatch {
 
   /**
    * Returns the part of the member's view that is about cloning from a backup.
-   * @param isExecutingPlan true while a plan is being executed. The list of backups from which that plan was made
-   * does not expire meanwhile.
+   * @param isExecutingPlan true while a plan is being executed. The list of backups from which that plan was
+   * made does not expire meanwhile.
    */
   seen(isExecutingPlan: boolean): BackupCloneView {
     const nowMs = this.#nowMs();

@@ -30,8 +30,8 @@ const DEADLINE_MS = 5_000;
  */
 const TURNOVER_MIN = 100;
 /**
- * The pause after a list grows with the number of buffers and file parts, so that listing takes about the
- * same small share of a core on every host.
+ * The pause after a list grows with the number of buffers and of listed file ranges, so that listing takes
+ * about the same small share of a core on every host.
  */
 const PAUSE_MS = { perBuffer: 0.1, perPart: 20 } as const;
 

@@ -23,7 +23,10 @@ interface ReplayStall {
   /** The server instance and its replay LSN, as one text. */
   readonly place: string;
   inspectedAtMs: number;
-  /** True if the files were inspected after a pledge had ended the stream. */
+  /**
+   * True if the files were inspected after a pledge (the standby's record that it accepts no more WAL from
+   * the old primary) had ended the stream.
+   */
   isInspectedAfterPledge: boolean;
   found: { readonly obstacle: ReplayObstacle; readonly sinceMs: number } | null;
 }

@@ -1,7 +1,7 @@
 /**
  * Raises this server's `wal_keep_size` while other members need old WAL, and frees the disk space again, as
- * `decideWalKeepSize` decides. The loop needs no leader, and nothing waits for it. While there is nothing to retain
- * or free, it runs no iteration.
+ * `decideWalKeepSize` decides. The loop needs no leader, and nothing waits for it. While there is nothing to
+ * retain or free, it runs no iteration.
  */
 
 import type { Lsn } from "../../base/lsn.ts";

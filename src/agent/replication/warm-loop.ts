@@ -122,8 +122,8 @@ export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
   }
 
   /**
-   * Yields the missing and the cached blocks of each file part, hottest tier first, until the share of memory
-   * is used up.
+   * Yields the missing and the cached blocks of each file range in the primary's list, hottest tier first,
+   * until the share of memory is used up.
    */
   async *#planParts(parts: readonly HotPart[]): AsyncGenerator<PartReadPlan & { readonly tier: number }> {
     const { supervisor } = this.options;

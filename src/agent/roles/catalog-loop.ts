@@ -139,7 +139,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
   readonly #applyCounts = new Map<string, number>();
   /**
    * The subscriptions that a restore has paused, according to the replication origins that mark them in the
-   * data. Null if they have not been read yet.
+   * data, and the epoch (the primary's term of office) in which they were read. Null if they have not been
+   * read yet.
    */
   #paused: { readonly epoch: Epoch | undefined; readonly subscriptions: readonly SubscriptionRef[] } | null =
     null;

@@ -22,7 +22,8 @@ const CHECK_INTERVAL_MS = 30_000;
 /** The time within which a standby has reloaded the `pg_hba.conf` rules that reject the role. */
 const HBA_RELOAD_MS = 5_000;
 /**
- * How many checks on a standby must find no session after an unlink: one at once, and one after `HBA_RELOAD_MS`.
+ * How many checks on a standby must find no session after an unlink: one at once, and one after
+ * `HBA_RELOAD_MS`.
  */
 const SESSION_CHECKS = 2;
 

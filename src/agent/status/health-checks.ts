@@ -2,8 +2,9 @@
  * Checks what a probe over an existing connection cannot show: whether PostgreSQL accepts a *new* connection,
  * and whether it can still write WAL.
  *
- * The checks run beside the member's loop, because a check that hangs must not delay a pledge. They run once
- * a second. On an idle host, `IdleCheckSchedule` decides when a check is due.
+ * The checks run beside the member's loop, because a check that hangs must not delay a pledge (a standby's
+ * record that it accepts no more WAL of the old primary), which a failover waits for. They run once a second.
+ * On an idle host, `IdleCheckSchedule` decides when a check is due.
  */
 
 import type { Clock } from "../../base/clock.ts";

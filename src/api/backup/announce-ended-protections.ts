@@ -27,10 +27,10 @@ export const PROTECTION_TEXTS: Readonly<Record<Protection, readonly [name: strin
  * calls this before it commits.
  *
  * @param request null for a dry run.
- * @param poolerLockouts sentences about the roles that the change locks out of the poolers. They need confirmation in
- * the same way.
- * @param publicationWarnings sentences about harm to the writers and subscribers of published tables. They need
- * confirmation too.
+ * @param poolerLockouts sentences about the roles that the change locks out of the poolers. They need
+ * confirmation in the same way.
+ * @param publicationWarnings sentences about harm to the writers and subscribers of published tables. They
+ * need confirmation too.
  * @throws {ApiProblem} 409 if there is any sentence and the request has the header `KEEP_PROTECTIONS_HEADER`.
  */
 export function announceEndedProtections(

@@ -20,8 +20,8 @@ type Restorability = Pick<ArchiveDocument, "restorable" | "restorableNote">;
 
 /**
  * Returns the recovery window and its explanation.
- * @param listedBackups the names of the backups in a fresh listing. The lists in the members' statuses are some
- * seconds old.
+ * @param listedBackups the names of the backups in a fresh listing. The lists in the members' statuses are
+ * some seconds old.
  * @param hasListingFailed true if a host could not list its backups for that listing.
  */
 export function describeRestorable(

@@ -1,7 +1,7 @@
 /**
- * The token with which an operator accepts a loss of commits. It contains the epoch, the member to promote,
- * that member's WAL position and an expiry time. It is signed with a key that only members have, so nobody
- * can accept a loss that was not shown, or accept it too late.
+ * The token with which an operator accepts a loss of commits. It contains the epoch (the old primary's term
+ * of office), the member to promote, that member's WAL position and an expiry time. It is signed with a key
+ * that only members have, so nobody can accept a loss that was not shown, or accept it too late.
  */
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";

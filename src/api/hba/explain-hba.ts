@@ -122,8 +122,8 @@ function sentenceOf(rule: NumberedRule | null, open: HbaExplanationDocument["ope
 
 /**
  * Returns advice on how to require TLS, for a rule that admits an unencrypted connection.
- * @param isAsConfigured false for a rule that guacamole has derived to protect privileged roles. No command is
- * given then, because it would replace the configured rule with the derived one.
+ * @param isAsConfigured false for a rule that guacamole has derived to protect privileged roles. No command
+ * is given then, because it would replace the configured rule with the derived one.
  */
 function tlsAdvice(rule: NumberedRule | null, isAsConfigured: boolean): string {
   if (rule === null || rule.origin === "guacamole" || rule.method === "reject") return "";

@@ -72,8 +72,8 @@ const LOCAL_CALLER: Caller = { by: "local", scopes: ["admin"] };
  * @param tokens the cluster's tokens. Null before the cluster is formed, when only the Unix socket is
  * accepted.
  * @param wallMs this member's wall clock, for the expiry of tokens.
- * @param authenticatedCaller the caller that an identity provider, a client certificate or a console ticket has
- * authenticated. If null, the request needs one of guacamole's tokens.
+ * @param authenticatedCaller the caller that an identity provider, a client certificate or a console ticket
+ * has authenticated. If null, the request needs one of guacamole's tokens.
  * @throws {ApiProblem} 401 without a valid token, 403 if the caller's scopes do not include `requirement`.
  */
 export function authorize(

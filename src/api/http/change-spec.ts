@@ -92,8 +92,8 @@ export function changeSpec<Result>(
 const queueTails = new WeakMap<ApiPorts, Promise<void>>();
 
 /**
- * Runs the change after the previous one has finished, or has run for `QUEUE_HOLD_MS_MAX`. The queue only provides
- * fairness. Correctness rests on the generation on which each change is based.
+ * Runs the change after the previous one has finished, or has run for `QUEUE_HOLD_MS_MAX`. The queue only
+ * provides fairness. Correctness rests on the generation on which each change is based.
  */
 async function runQueued<T>(ports: ApiPorts, change: () => Promise<T>): Promise<T> {
   const previousDone = queueTails.get(ports);

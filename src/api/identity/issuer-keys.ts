@@ -69,7 +69,8 @@ export class IssuerKeys {
   readonly #clock: Clock;
   readonly #log: Log;
   /**
-   * The cached keys, by a hash of the provider settings that determine where the keys come from (`cacheKeyOf`).
+   * The cached keys, by a hash of the provider settings that determine where the keys come from
+   * (`cacheKeyOf`).
    */
   readonly #cache = new Map<string, CachedKeys>();
 

@@ -11,8 +11,8 @@ import { ApiProblem } from "../http/problem.ts";
  * Returns the members' hardware. `weakest` has the smallest share of a host that any of the members gets, and
  * `unseen` lists the members that did not answer.
  *
- * @param onlyMember restricts the result to this member. The other members are still asked, because they may share
- * its host.
+ * @param onlyMember restricts the result to this member. The other members are still asked, because they may
+ * share its host.
  * @throws {ApiProblem} 503 if no member reports its hardware.
  */
 export async function askMachines(ports: ApiPorts, state: ClusterState, onlyMember: Member | null = null) {

@@ -57,8 +57,8 @@ import { readParameterDefinitions } from "./parameter-definitions.ts";
  * Validates a change of parameters on the servers, which also test it with a start in a scratch directory.
  * Nothing is changed.
  *
- * @param allowsCustomSettings accepts a parameter of an unknown library as an application's custom setting, instead of
- * refusing it as a typo. Parameters that are already configured are always accepted in this way.
+ * @param allowsCustomSettings accepts a parameter of an unknown library as an application's custom setting,
+ * instead of refusing it as a typo. Parameters that are already configured are always accepted in this way.
  * @throws {ApiProblem} 403, 409, 422 or 503 with the reason.
  */
 export async function validateParameters(

@@ -221,8 +221,8 @@ async function sendIntroduction(
 }
 
 /**
- * Waits until the standby leader can log in to the primary site with this secret, for at most `LOGIN_WAIT_MS_MAX`.
- * Returns the source either way.
+ * Waits until the standby leader can log in to the primary site with this secret, for at most
+ * `LOGIN_WAIT_MS_MAX`. Returns the source either way.
  */
 async function awaitLogin(ports: ApiPorts, headId: MemberId, { site, secret }: Welcome): Promise<Source> {
   const source = { hosts: site.postgresAddresses, user: LINK_ROLE, password: secret, tls: "bound" } as const;

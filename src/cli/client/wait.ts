@@ -19,8 +19,8 @@ export function withWait<Args extends unknown[], Options extends OptionValues>(
 }
 
 /**
- * Polls `read` until the answer is final, `timeoutMs` has passed, or Ctrl-C is pressed. Returns the last answer
- * in each case.
+ * Polls `read` until the answer is final, `timeoutMs` has passed, or Ctrl-C is pressed. Returns the last
+ * answer in each case.
  */
 export async function waitUntil<T>(
   ports: CliPorts,

@@ -21,8 +21,8 @@ export function shouldAskUser({ terminal }: CliPorts, options: { readonly yes?: 
  * with `--yes`, there is no wait.
  *
  * @param announcement the announcement, in whole sentences.
- * @param lossWarning a sentence on what is lost, with a leading space, or an empty text. It is printed in scripts,
- * too.
+ * @param lossWarning a sentence on what is lost, with a leading space, or an empty text. It is printed in
+ * scripts, too.
  * @throws {CliError} `refused` after Ctrl-C. No request has been sent then.
  */
 export async function warnFirst(

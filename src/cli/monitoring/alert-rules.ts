@@ -1,6 +1,6 @@
 /**
- * Generates the alert rules for Prometheus: one for each code in `PROBLEM_DEFINITIONS`, and one for warnings of newer
- * releases.
+ * Generates the alert rules for Prometheus: one for each code in `PROBLEM_DEFINITIONS`, and one for warnings
+ * of newer releases.
  */
 import {
   PROBLEM_DEFINITIONS,

@@ -72,8 +72,8 @@ export type CheckedNames = readonly [NameToCheck, ...NameToCheck[]];
 export type SendChange<Request> = (names: CheckedNames, options: WaitOptions, body: Request) => Promise<void>;
 
 /**
- * Like `SendChange`, but the callback `send` makes the request. `doneVerb` is the verb for the result line if the
- * object existed, for a change that the declaration does not show.
+ * Like `SendChange`, but the callback `send` makes the request. `doneVerb` is the verb for the result line if
+ * the object existed, for a change that the declaration does not show.
  */
 export type SendCustomChange<One> = (
   names: CheckedNames,

@@ -44,8 +44,8 @@ export async function warnOfLosses(
 }
 
 /**
- * Creates the command `guacamole spec edit`, or `guacamole config edit` if `onlySections` limits it to PostgreSQL's
- * parameters.
+ * Creates the command `guacamole spec edit`, or `guacamole config edit` if `onlySections` limits it to
+ * PostgreSQL's parameters.
  */
 export function editCommand(ports: CliPorts, onlySections?: readonly (keyof SpecBody)[]) {
   const what = onlySections === undefined ? "all settings" : "PostgreSQL's parameters";

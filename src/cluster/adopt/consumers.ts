@@ -48,7 +48,7 @@ export function planConsumers(adoption: Adoption): PlanPart {
 
 /**
  * Lists the changes of the parameters for slot synchronization.
- * @param copies whether the cluster's standbys will synchronize logical slots from the primary.
+ * @param isSlotSyncOn whether the cluster's standbys will synchronize logical slots from the primary.
  */
 function changedSettings(adoption: Adoption, isSlotSyncOn: boolean): readonly PlannedChange[] {
   const why = isSlotSyncOn

@@ -40,6 +40,9 @@ export interface HostFacts {
   readonly former: FormerStartMethods;
   /** True if the start guard of an adoption is already installed, so that only guacamole starts this data. */
   readonly isGuarded: boolean;
+  /**
+   * Which of the programs, extensions and directories that the primary's data needs are present on this host.
+   */
   readonly equipment: HostPrerequisites;
   /**
    * The names of the running server's environment variables that would be missing or different under

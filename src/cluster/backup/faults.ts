@@ -14,7 +14,7 @@ type StateWithJobs = Pick<ClusterState, "jobs">;
  */
 const FAULTS_MAX = 100;
 
-/** Checks whether a fault is still open, which means that no restore test of a newer backup has succeeded. */
+/** Checks whether a fault is unresolved, which means that no restore test of a newer backup has succeeded. */
 export function isOpen({ passedAtMs }: Fault): boolean {
   return passedAtMs === undefined;
 }
@@ -43,7 +43,7 @@ export function withRestoreTestResult(
   };
 }
 
-/** Lists the open faults, oldest first. */
+/** Lists the unresolved faults, oldest first. */
 export function openFaults({ jobs }: StateWithJobs): readonly Fault[] {
   return jobs?.rehearsal?.faults?.filter(isOpen) ?? [];
 }

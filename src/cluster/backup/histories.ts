@@ -17,8 +17,9 @@ import type { Backup } from "./backup.ts";
 const REPLACED_HISTORIES_MAX = 20;
 
 /**
- * Returns the timeline history of an epoch's primary. Until its promotion, the primary is on the timeline on
- * which it was chosen, and that timeline's ancestors are not recorded.
+ * Returns the timeline history of the primary of an epoch (one primary's term of office). Until its
+ * promotion, the primary is on the timeline on which it was chosen, and that timeline's ancestors are not
+ * recorded.
  * @returns null if the cluster has no data yet.
  */
 export function historyOf({ lineage, appointedAt }: EpochState): Lineage | null {
@@ -26,8 +27,8 @@ export function historyOf({ lineage, appointedAt }: EpochState): Lineage | null 
 }
 
 /**
- * Returns the list of replaced histories after the choice of a successor has replaced the history of the
- * epoch `endedEpoch`.
+ * Returns the list of replaced histories after the choice of a successor has replaced the history of
+ * `endedEpoch`.
  */
 export function withReplacedHistory(
   { replacedHistories = [] }: ClusterState,

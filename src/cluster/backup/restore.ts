@@ -135,9 +135,9 @@ export type RestoreQuestion =
    */
   | { readonly kind: "describe-restore"; readonly withOutput?: true }
   /**
-   * Replaces this standby's data with the recovered data, after the standby has pledged for `epoch`. If there
-   * is no recovered data, the request adopts the data that is already in the data directory, provided that
-   * this data is unknown to the cluster.
+   * Replaces this standby's data with the recovered data, after the standby has pledged (recorded on disk) to
+   * accept no more WAL of `epoch`, a primary's term of office. If there is no recovered data, the request
+   * adopts the data that is already in the data directory, provided that this data is unknown to the cluster.
    *
    * `doubt` says why the cluster regards that data as unknown. `isGivenUp` is set if an operator has agreed
    * to discard that data. `takenTimeline` has the same meaning as in `RestoreExpectation`.

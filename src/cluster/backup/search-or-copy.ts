@@ -23,8 +23,8 @@ export interface SearchRequest {
 }
 
 /**
- * One kind of change that a committed transaction has made. `api/backup/search-and-copy-documents.ts` describes the
- * fields.
+ * One kind of change that a committed transaction has made. `api/backup/search-and-copy-documents.ts`
+ * describes the fields.
  */
 export interface FoundChange {
   readonly at: string;

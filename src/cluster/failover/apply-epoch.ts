@@ -1,13 +1,16 @@
 /**
- * Applies the commands that change the primary and its synchronous standbys (`roadmap/0002-failover.md`).
+ * Applies the commands that change the primary and its synchronous standbys (`roadmap/0002-failover.md`). An
+ * *epoch* is one primary's term of office, and a *pledge* is a standby's promise to accept no more WAL of an
+ * epoch.
  *
- * A failover takes three of them: `fence` starts to end an epoch, `appoint` starts the next epoch with its
+ * A failover takes three commands: `fence` starts to end an epoch, `appoint` starts the next epoch with its
  * primary, and `recordLineage` records the promotion. Each command names the epoch on which it was decided,
  * and is refused if that is no longer the current one. So each epoch is given out once, to one primary (F2).
  *
- * The synchronous standbys change in two steps: `changeSyncStandbys` announces the new set, and `settleSyncStandbys`
- * confirms it. In between, and after an appointment, commits may have been acknowledged under several rules.
- * The state retains each of those rules, because a failover needs enough pledges under all of them (F1).
+ * The synchronous standbys change in two steps: `changeSyncStandbys` announces the new set, and
+ * `settleSyncStandbys` confirms it. In between, and after an appointment, commits may have been acknowledged
+ * under several rules (values of `synchronous_standby_names`). The state retains each of those rules, because
+ * a failover needs enough pledges under all of them (F1).
  */
 
 import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";

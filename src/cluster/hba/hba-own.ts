@@ -58,8 +58,8 @@ export const OWN_RULES: readonly HbaRule[] = [
 
 /**
  * The variant of `OWN_RULES` for a server that may trust other CAs. Another CA could sign a certificate with
- * a member's name, so members need a password too. The certificate is still required, because a pledge works
- * by removing the WAL receiver's key.
+ * a member's name, so members need a password too. The certificate is still required, because a failover
+ * stops a standby from receiving WAL by removing its WAL receiver's key.
  */
 const PASSWORD_RULES: readonly HbaRule[] = OWN_RULES.map((each) =>
   each.method === "cert" ? { ...each, method: "scram-sha-256", options: { clientcert: "verify-ca" } } : each,

@@ -24,7 +24,10 @@ export interface LineFields {
   readonly "switchover.due": { from: string; to: string | null };
   readonly "switchover.not-done": { reason: string };
   readonly "switchover.appointed": { member: string };
-  /** Another member than the target was chosen, because the target was behind or had not pledged in time. */
+  /**
+   * Another member than the target was chosen, because the target was behind or had not pledged in time
+   * (recorded that it accepts no more WAL from the old primary).
+   */
   readonly "switchover.other-appointed": { member: string };
   readonly "follow.begun": { member: string; source: string };
   readonly "promotion.begun": { loss: string | null };

@@ -2,9 +2,9 @@
  * The commit point of a major upgrade or of its rollback, at which the data of the other major version
  * becomes the cluster's data.
  *
- * That data starts with an epoch that is already fenced, and in which every member that has the data is at
- * the same WAL position. So the usual failover rules choose the first primary, from whichever of those
- * members are still available.
+ * That data starts with an epoch (one primary's term of office) that is already fenced, and in which every
+ * member that has the data is at the same WAL position. So the usual failover rules choose the first primary,
+ * from whichever of those members are still available.
  */
 
 import { FIRST_TIMELINE, type Generation, type MemberId } from "../../base/ids.ts";

@@ -1,9 +1,9 @@
 /**
  * The state of a cluster's upgrade to another major version of PostgreSQL (`roadmap/0026-major-upgrade.md`).
  *
- * An upgrade is a switchover to other data. The primary shuts down cleanly, the epoch is fenced, and no
- * successor is promoted yet. `pg_upgrade --link` creates the new data beside the old, and each standby builds
- * the same data from hard links to its own files, which is called relinking.
+ * An upgrade is a switchover to other data. The primary shuts down cleanly, its epoch (its term of office) is
+ * fenced, and no successor is promoted yet. `pg_upgrade --link` creates the new data beside the old, and each
+ * standby builds the same data from hard links to its own files, which is called relinking.
  *
  * One Raft command is the commit point. Before that command, any failure returns the cluster to the old major
  * version. After it, one standby may stay stopped with the old data for the rollback window.

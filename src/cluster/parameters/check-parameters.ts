@@ -93,8 +93,8 @@ export function isCustom(name: string): boolean {
 /**
  * Returns the errors that the servers' answers reveal.
  *
- * @param isDeclaredCustom returns whether a name that no library defines is declared as a custom setting, which accepts
- * every value.
+ * @param isDeclaredCustom returns whether a name that no library defines is declared as a custom setting,
+ * which accepts every value.
  * @param isSelected returns whether a name is to be checked.
  */
 export function checkAgainstServers(
@@ -218,8 +218,8 @@ function awaitsLibrary(layersAfter: ParameterLayers, { memberId, answer }: Serve
 /**
  * Returns one sentence for each part of an accepted change that does not take effect at once.
  *
- * @param keepsAlterSystemValues true if values from `ALTER SYSTEM` are retained, so that a restart does not replace
- * them with the spec's.
+ * @param keepsAlterSystemValues true if values from `ALTER SYSTEM` are retained, so that a restart does not
+ * replace them with the spec's.
  * @param isBeforeStart true if no server has run yet, so that nothing waits for a restart or a new
  * connection.
  */

@@ -105,7 +105,8 @@ export function whyManagedByGuacamole(name: string): string | null {
 /**
  * guacamole runs `restore_command` itself, to fetch WAL from the archive. PostgreSQL gets an empty
  * `restore_command`, except on delayed standbys. A standby that fetches WAL from an archive could otherwise
- * continue to do so after its pledge to accept no more WAL (`roadmap/0002-failover.md`).
+ * continue to do so after it has promised, during a failover, to accept no more of the old primary's WAL (its
+ * pledge, `roadmap/0002-failover.md`).
  */
 export const RESTORE_COMMAND_PARAMETER = "restore_command";
 

@@ -53,7 +53,8 @@ export function budgetUseFromCensus(
  * opened. It is assumed to want at least one, so that it gets the capacity to show its demand. A transaction
  * pool with a spare connection wants none.
  *
- * @param ownConnectionsByRole the number of connections that this host's pools had for each role at the time of the census.
+ * @param ownConnectionsByRole the number of connections that this host's pools had for each role at the time
+ * of the census.
  */
 export function otherPoolsOf(
   { pools }: Census,

@@ -12,8 +12,8 @@ export type PoolMode = (typeof POOL_MODES)[number];
 /** The pooler settings of one role. At least one field is set. */
 export interface PooledRole {
   /**
-   * If absent, the role has the cluster's mode. Only a role whose name matches `PGBOUNCER_NAME_PATTERN` can have a
-   * mode.
+   * If absent, the role has the cluster's mode. Only a role whose name matches `PGBOUNCER_NAME_PATTERN` can
+   * have a mode.
    */
   readonly mode?: PoolMode;
   /** If set, the role may log in through the poolers although it is privileged. */

@@ -76,8 +76,8 @@ const UNUSED_MS = 1_500;
 
 /**
  * Finds the database names that have been unused for `UNUSED_MS`.
- * @param uses PgBouncer's usage counts of the `namesWithoutClients`. They reveal clients that came and left between
- * two checks.
+ * @param uses PgBouncer's usage counts of the `namesWithoutClients`. They reveal clients that came and left
+ * between two checks.
  */
 export function findUnused(
   before: IdleCounters,

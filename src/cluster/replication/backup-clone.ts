@@ -38,8 +38,8 @@ export interface BackupToClone extends Pick<Lineage, "timeline" | "ancestors"> {
   /** The command that fetches archived WAL, in the syntax of PostgreSQL's `restore_command`. */
   readonly restoreCommand: string;
   /**
-   * Identifies the primary's timeline by its first WAL record (`postgres/wal/timeline-fingerprint.ts`). Absent if
-   * that record is unknown.
+   * Identifies the primary's timeline by its first WAL record (`postgres/wal/timeline-fingerprint.ts`).
+   * Absent if that record is unknown.
    */
   readonly timelineMark?: string;
   /** The subset of the member's PostgreSQL parameters that WAL replay needs. */

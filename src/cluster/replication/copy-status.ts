@@ -26,6 +26,7 @@ export interface FailedCopy {
    */
   readonly sameCount: number;
   readonly count: number;
+  /** The time since the latest failure. */
   readonly agoMs: number;
 }
 

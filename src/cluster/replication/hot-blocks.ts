@@ -4,7 +4,7 @@
  */
 
 /**
- * Relation files are listed in parts of this number of blocks. A part never crosses the end of a relation's
+ * Relation files are listed in ranges of this number of blocks. A range never crosses the end of a relation's
  * segment file.
  */
 export const BLOCKS_PER_PART = 1_024;
@@ -18,22 +18,22 @@ export interface FilePart {
 }
 
 /**
- * A set of blocks of one file part, as a hexadecimal bitmap whose lowest bit is the first block. The empty
- * string is the empty set.
+ * A set of blocks within one range of a file, as a hexadecimal bitmap whose lowest bit is the first block.
+ * The empty string is the empty set.
  */
 export type BlockBitmap = string;
 
 export interface HotPart extends FilePart {
   /**
-   * The part's blocks in three tiers, the hottest first: blocks that were used repeatedly in shared buffers,
+   * The range's blocks in three tiers, the hottest first: blocks that were used repeatedly in shared buffers,
    * other blocks in shared buffers, and blocks that are only in the kernel's cache.
    */
   readonly tiers: readonly BlockBitmap[];
 }
 
 /**
- * How many blocks of a file part exist on a host, and which of them are in the kernel's cache. A missing file
- * has no blocks.
+ * How many blocks of a range of a file exist on a host, and which of them are in the kernel's cache. A
+ * missing file has no blocks.
  */
 export interface ObservedFilePart {
   readonly blockCount: number;
@@ -58,7 +58,7 @@ export interface CacheStatus {
 /** Converts a set of blocks to a bit mask. An absent tier is treated as empty. */
 export const bitsOf = (blocks: BlockBitmap = ""): bigint => BigInt(`0x0${blocks}`);
 
-/** Appends the last tier to a part: the blocks that are in the kernel's cache and in no earlier tier. */
+/** Appends the last tier to a range: the blocks that are in the kernel's cache and in no earlier tier. */
 export function withKernelCacheTier(part: HotPart, observedPart: ObservedFilePart | undefined): HotPart {
   const kernelOnlyBits = part.tiers.reduce(
     (bits, tier) => bits & ~bitsOf(tier),
@@ -67,5 +67,5 @@ export function withKernelCacheTier(part: HotPart, observedPart: ObservedFilePar
   return { ...part, tiers: [...part.tiers, kernelOnlyBits === 0n ? "" : kernelOnlyBits.toString(16)] };
 }
 
-/** The maximum number of file parts in one message between members or to the supervisor. */
+/** The maximum number of file ranges in one message between members or to the supervisor. */
 export const PARTS_PER_BATCH_MAX = 64;

@@ -132,6 +132,7 @@ export interface ObservedMemberSlot {
   readonly name: string;
   readonly isActive: boolean;
   readonly isLost: boolean;
+  /** The amount of WAL that the slot retains. */
   readonly keptBytes: number;
 }
 

@@ -19,7 +19,7 @@ export interface SubscriptionRef {
  * names.
  */
 export interface RestorePause {
-  /** The epoch that started with the restored data. */
+  /** The epoch (a primary's term of office) that started with the restored data. */
   readonly epoch: Epoch;
   /**
    * When the pause started. The time distinguishes this pause from one with the same epoch number in another

@@ -59,6 +59,7 @@ export interface SlotStatus {
   readonly name: string;
   /** The oldest WAL position that the slot retains. Null if the slot retains no WAL or does not exist. */
   readonly restartLsn: Lsn | null;
+  /** The amount of WAL that the slot retains. */
   readonly keptBytes: number;
   /** True while a consumer receives WAL through the slot. */
   readonly isActive: boolean;

@@ -36,7 +36,8 @@ export function retainingMembers({ spec, members }: ClusterState): readonly Memb
 
 /**
  * Returns the position from which a member needs WAL, or null if that is unknown. A position from another
- * epoch is not used, because it may lie beyond the point from which the member needs WAL.
+ * epoch (another primary's term of office) is not used, because it may lie beyond the point from which the
+ * member needs WAL.
  */
 export function neededWalStartOf({ reign }: ClusterState, status: MemberStatus | undefined): Lsn | null {
   if (status === undefined || status.promises.walEpoch !== reign?.epoch) return null;

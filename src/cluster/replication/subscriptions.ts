@@ -81,8 +81,8 @@ export interface ExposedTable {
 }
 
 /**
- * The first few exposed tables of a subscription: among the subscribed tables (`here`), and among the tables
- * that it copies from another database of this cluster (`atSource`).
+ * The first few tables of a subscription whose code would run as the superuser: among the subscribed tables
+ * (`here`), and among the tables that it copies from another database of this cluster (`atSource`).
  */
 export interface ExposedTables {
   readonly here: readonly ExposedTable[];

@@ -2,10 +2,11 @@
  * Applies the commands of a standby cluster: starting to replicate from a remote primary (the source),
  * tracking that source, and being promoted (`roadmap/0025-second-site.md`).
  *
- * A standby cluster has no `reign`. Its state is in `following`, where `headId` names the standby leader,
- * which streams from the source and feeds the other members. Each timeline of the source is a new epoch in
- * this cluster, so members compare their WAL with the source's history as they do after a failover. A
- * promotion is a fence (`ending`), followed by the members' pledges and the choice of a successor.
+ * A standby cluster has no `reign`, the state of an epoch (one primary's term of office). Its state is in
+ * `following`, where `headId` names the standby leader, which streams from the source and feeds the other
+ * members. Each timeline of the source is a new epoch in this cluster, so members compare their WAL with the
+ * source's history as they do after a failover. A promotion is a fence (`ending`), followed by the members'
+ * pledges (records on disk that they accept no more WAL of the epoch) and the choice of a successor.
  */
 
 import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";

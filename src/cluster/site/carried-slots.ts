@@ -36,6 +36,7 @@ export const CARRIED_SLOTS_MAX = 1_000;
  */
 export interface PositionedSlot {
   readonly name: string;
+  /** The positions to which the slot has advanced. */
   readonly reach: SlotPositions;
 }
 

@@ -235,9 +235,9 @@ export function openOffer({ own, theirs }: Link): HandoverOffer | null {
 }
 
 /**
- * Returns the fields of `SiteDecisions` that say where this site's timelines branch off from the other site's. The
- * fingerprints are left out unless both sites have feature level 7, because a site of release 0.4.0 refuses a
- * report that has them.
+ * Returns the fields of `SiteDecisions` that say where this site's timelines branch off from the other
+ * site's. The fingerprints are left out unless both sites have feature level 7, because a site of release
+ * 0.4.0 refuses a report that has them.
  */
 export function branchPointOf(
   { other, marks = [] }: Link,

@@ -133,6 +133,7 @@ function checkArchive(view: ReadinessView): CheckOutcome {
   return checkEachMember(view, "The archive", storageJudge(view, "archive", missing));
 }
 
+/** Checks that the two sites do not write into the same WAL archive. */
 function checkSeparateArchive(view: ReadinessView): CheckOutcome {
   const { state, storage, needs } = view;
   const { theirs } = storage;

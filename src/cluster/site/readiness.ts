@@ -34,8 +34,8 @@ export interface HandoverRequirements {
   /** The primary's `shared_preload_libraries`. */
   readonly libraries: readonly string[];
   /**
-   * The problems of the primary's own databases, each as its `databaseProblemKey`. They do not count against a member
-   * that has them too.
+   * The problems of the primary's own databases, each as its `databaseProblemKey`. They do not count against
+   * a member that has them too.
    */
   readonly troubles: readonly string[];
   readonly mirrorHash: string;
@@ -58,7 +58,7 @@ export interface HandoverRequirements {
   readonly certificates?: CertificateNeeds;
   /** The generation of the primary site's spec. */
   readonly generation?: number;
-  /** The LSN before which WAL segments have vanished from the primary, as in its `Reign`. */
+  /** The LSN before which WAL segments have vanished from the primary, as in its `EpochState`. */
   readonly doubtedLsn?: Lsn;
 }
 
@@ -73,8 +73,8 @@ export interface ReadinessTestRequest {
 }
 
 /**
- * The primary site's answer to a `ReadinessTestRequest`. Each field is absent if it was not asked for, or cannot be
- * determined.
+ * The primary site's answer to a `ReadinessTestRequest`. Each field is absent if it was not asked for, or
+ * cannot be determined.
  */
 export interface ReadinessTestAnswer {
   readonly needs?: HandoverRequirements;

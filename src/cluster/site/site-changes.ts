@@ -124,7 +124,7 @@ export type SiteChange =
       readonly mark: string | null;
       /** The generation of the spec whose roles and rules the other site was seen to have. */
       readonly generation?: Generation;
-      /** The logical slots that the next primary must have, as in `Offer`. */
+      /** The logical slots that the next primary must have, as in `HandoverOffer`. */
       readonly slots?: readonly string[];
       readonly interrupts?: true;
     }

@@ -3,9 +3,9 @@
  * remote primary, its source (`roadmap/0025-second-site.md`). One member, the standby leader, streams from
  * the source, and the other members stream from the standby leader.
  *
- * Each timeline of the source is an epoch in the standby cluster. So when the source fails over, every member
- * compares its WAL with the new history before it receives more, as it does after a failover in its own
- * cluster.
+ * Each timeline of the source is an epoch (one primary's term of office) in the standby cluster. So when the
+ * source fails over, every member compares its WAL with the new history before it receives more, as it does
+ * after a failover in its own cluster.
  *
  * Two different timelines can have the same number. A timeline is therefore also identified by a fingerprint
  * of its first WAL record, which stored and sent fields call a `mark`.
@@ -51,6 +51,7 @@ export interface SourceHistory {
 
 export interface TimelineFingerprint {
   readonly timeline: TimelineId;
+  /** The fingerprint of the timeline's first WAL record. */
   readonly mark: string;
 }
 
@@ -80,9 +81,12 @@ export interface StandbyClusterState {
    * The source's timeline history. While `address` is null, this is the last history that this cluster had.
    */
   readonly history: SourceHistory;
-  /** The epoch in which each earlier timeline was written, as in `Reign`. */
+  /** The epoch in which each earlier timeline was written, as in `EpochState`. */
   readonly timelines: readonly TimelineEpoch[];
-  /** The newest epoch that has ended. Members pledge for it before they do anything else. */
+  /**
+   * The newest epoch that has ended. Before they do anything else, members pledge for it: they record on disk
+   * that they accept no more WAL of that epoch.
+   */
   readonly endedEpoch: Epoch;
   /**
    * This site's last primary, if it may have held a lease and was not seen to stop when the site was demoted.

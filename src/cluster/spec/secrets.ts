@@ -18,8 +18,8 @@ export type SecretLayout =
   /** A list, or an object whose keys are names that users choose. All items have the layout `each`. */
   | { readonly kind: "names"; readonly each: SecretLayout }
   /**
-   * An object whose keys are parameters or rule options. A `HidingRule` function decides which of the values are
-   * secret.
+   * An object whose keys are parameters or rule options. A `HidingRule` function decides which of the values
+   * are secret.
    */
   | { readonly kind: "settings" };
 

@@ -89,7 +89,8 @@ export interface ReplicationSpec {
   readonly slots?: readonly string[];
   /**
    * How members retain WAL for each other. If true, they also use replication slots. If false, they retain
-   * only the configured `wal_keep_size`. If absent, they raise `wal_keep_size` as `retained-wal.ts` describes.
+   * only the configured `wal_keep_size`. If absent, they raise `wal_keep_size` as `retained-wal.ts`
+   * describes.
    */
   readonly memberSlots?: boolean;
   /**

@@ -35,6 +35,7 @@ export interface ConnectionUsage {
 /** Reports that other clients have left fewer WAL senders or connections than the members may need. */
 export interface Shortage {
   readonly allowed: number;
+  /** How many WAL senders or connections the other clients have left for the members. */
   readonly left: number;
   readonly needed: number;
 }

@@ -27,6 +27,7 @@ export interface DiskSpace {
 export interface ObservedDisk extends DiskSpace {
   /** The directory of the first entry in `places`. */
   readonly path: string;
+  /** What the member stores on this disk. */
   readonly places: readonly DiskRole[];
 }
 

@@ -46,8 +46,9 @@ export function formatSyncStandbys(state: NamedMembers, syncStandbys: SyncStandb
 export type WritabilityState = NamedMembers & Pick<ClusterState, "reign">;
 
 /**
- * Checks whether a status is that of the appointed primary of an epoch that is not fenced, and the member has
- * neither pledged against this epoch nor recorded a newer one.
+ * Checks whether a status is that of the appointed primary of an epoch (one primary's term of office) that is
+ * not fenced. The member must also have neither recorded a newer epoch, nor pledged (recorded on disk) that
+ * it accepts no more WAL of this one.
  */
 export function isUnfencedPrimary(
   reign: EpochState | null,

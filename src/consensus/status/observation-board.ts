@@ -59,7 +59,8 @@ export class ObservationBoard {
   }
 
   /**
-   * `version` and `significantIncrement` without the changes of this member's own status, which its main thread already has.
+   * The board's two version counters without the changes of this member's own status, which its main thread
+   * already has.
    */
   get versionsOfOthers(): { readonly version: number; readonly significantVersion: number } {
     return {

@@ -51,7 +51,9 @@ export class StatusExchange {
   readonly #needsFullStatusFrom = new Set<MemberId>();
   #statusSentAtMs = Number.NEGATIVE_INFINITY;
   #digestSentAtMs = Number.NEGATIVE_INFINITY;
-  /** The board's `significantVersion` when the last digest was sent to all members. -1 forces another digest. */
+  /**
+   * The board's `significantVersion` when the last digest was sent to all members. -1 forces another digest.
+   */
   #sentSignificantVersion = -1;
   #sentDigestVersion = -1;
   #isDigestDue = false;

@@ -17,7 +17,7 @@ const FAILING_MS_MAX = 60_000;
 
 /**
  * Returns the next step of the adoption's operation, or null if there is nothing to record yet.
- * @param streams checks whether a member receives the primary's WAL at present.
+ * @param isStreaming checks whether a member receives the primary's WAL at present.
  * @param isProtected whether commits wait for the standbys as the spec requires.
  */
 export function decideAdoptionOutcome(

@@ -169,8 +169,8 @@ export function restoreTestHosts(snapshot: ClusterSnapshot): readonly Member[] {
 }
 
 /**
- * Chooses the backup for a restore test: the one named `requestedName`, or else the newest one that can be recovered
- * to the present.
+ * Chooses the backup for a restore test: the one named `requestedName`, or else the newest one that can be
+ * recovered to the present.
  */
 export function chooseForRestoreTest(
   state: ClusterState,

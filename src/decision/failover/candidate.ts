@@ -5,7 +5,10 @@ import type { Preference } from "../../cluster/failover/preference.ts";
 import { compareWal, type EpochPosition, type TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { type ClusterView, dataMembers, hasRecentContact, responsiveStandbyOf } from "../cluster-view.ts";
 
-/** A pledged member whose WAL is completely known, and cannot grow in the old epoch. */
+/**
+ * A member that has pledged (promised to accept no more WAL of the old primary's epoch), and whose WAL is
+ * completely known and cannot grow in that epoch.
+ */
 export interface Candidate extends Preference {
   readonly memberId: MemberId;
   readonly position: EpochPosition;

@@ -1,5 +1,7 @@
 /**
- * Chooses the next primary after an epoch was fenced (`roadmap/0002-failover.md`).
+ * Chooses the next primary after an *epoch*, one primary's term of office, was fenced
+ * (`roadmap/0002-failover.md`). A member *pledges* by recording on disk that it accepts no more WAL of that
+ * epoch.
  *
  * Each acknowledged commit was flushed by k of the synchronous standbys S. Once |S| − k + 1 of them have
  * pledged, the old primary can get no further commit acknowledged, and each acknowledged commit is on at

@@ -1,5 +1,6 @@
 /**
- * Counts pledges, which is the core of a failover (`roadmap/0002-failover.md`).
+ * Counts pledges, which is the core of a failover (`roadmap/0002-failover.md`). A *pledge* is a standby's
+ * promise to accept no more WAL of an *epoch*, which is one primary's term of office.
  *
  * Under a rule `ANY k (S)`, a commit is acknowledged once k of the synchronous standbys S have flushed it.
  * After |S| − k + 1 of them have pledged, two things hold:
@@ -32,8 +33,8 @@ export function pledgesNeeded(cohort: SyncStandbys): number | null {
  *
  * @param isLeaseOver true if no lease can still be valid, or if the primary itself has stopped and pledged.
  * It matters only for rules with a lease.
- * @param hasWalOfEpochStart true if a pledged member has all WAL that the epoch started with. That WAL includes all
- * commits of earlier epochs, because they ended before this one began.
+ * @param hasWalOfEpochStart true if a pledged member has all WAL that the epoch started with. That WAL
+ * includes all commits of earlier epochs, because they ended before this one began.
  */
 export function areEnoughPledged(
   reign: EpochState,

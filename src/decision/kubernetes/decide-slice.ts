@@ -1,9 +1,9 @@
 /**
  * Decides what the Raft leader writes into the EndpointSlice of a Service (`roadmap/0027-kubernetes.md`).
  *
- * Each write stamps the slice with the cluster's id, the Raft term and the epoch. A leader does not overwrite
- * a slice of another cluster, or one with a later term or epoch. So a slice never goes back to an older
- * primary, however late a former leader's write arrives.
+ * Each write annotates the slice with the cluster's id, the Raft term and the epoch (one primary's term of
+ * office). A leader does not overwrite a slice of another cluster, or one with a later term or epoch. So a
+ * slice never goes back to an older primary, however late a former leader's write arrives.
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";

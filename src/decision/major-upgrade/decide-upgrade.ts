@@ -39,8 +39,9 @@ import { isAwaitedAfterUpgrade } from "./awaited-primary.ts";
  */
 const UNRESPONSIVE_MS_MAX = 5_000;
 /**
- * How long the leader waits for the primary to pledge after its shutdown checkpoint (`isShuttingDown`). The
- * same limit applies to a start of the primary that makes no progress after an undo or a commit.
+ * How long the leader waits for the primary to pledge, which means to record on disk that it accepts no more
+ * WAL of its term of office, after its shutdown checkpoint (`isShuttingDown`). The same limit applies to a
+ * start of the primary that makes no progress after an undo or a commit.
  */
 const PRIMARY_WAIT_MS_MAX = 10_000;
 /**

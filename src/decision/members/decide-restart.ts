@@ -669,8 +669,8 @@ export function acknowledgingStandbyIds(view: ClusterView, reign: EpochState): r
  * standby limit is lowered (every standby still has the higher value), if no member can take over, or if a
  * switchover would lose rows or slots.
  *
- * @param isUnhealthy is true if the primary is unhealthy. The impact of a switchover may then never become known,
- * so only a known loss prevents the switchover.
+ * @param isUnhealthy is true if the primary is unhealthy. The impact of a switchover may then never become
+ * known, so only a known loss prevents the switchover.
  */
 function restartPrimary(
   view: ClusterView,

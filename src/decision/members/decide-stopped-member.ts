@@ -28,7 +28,10 @@ export function decideStoppedMember(view: MemberView): Plan | null {
   return wait("stopped-by-operator", stopped.reason ?? null);
 }
 
-/** Checks whether every acknowledged commit is on the primary and on its current synchronous standbys. */
+/**
+ * Checks whether the epoch (the current primary's term of office) is settled: every acknowledged commit is on
+ * the primary and on its current synchronous standbys.
+ */
 export function isEpochSettled(reign: EpochState | null): boolean {
   if (reign === null || reign.fence !== null) return false;
   return reign.pendingCohort === null && reign.inheritedRules.length === 0;

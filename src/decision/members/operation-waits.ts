@@ -34,8 +34,8 @@ export type OperationWaits = ReadonlyMap<string, OperationWait>;
 export const NO_OPERATION_WAITS: OperationWaits = new Map();
 
 /**
- * How many setbacks, in addition to one for each member's copy, it takes until copied bytes are no progress
- * any more.
+ * A copy that finishes or starts again resets the number of copied bytes. After one reset for each member and
+ * this number of further resets, copied bytes no longer count as progress.
  */
 const EXTRA_COPIES_MAX = 3;
 

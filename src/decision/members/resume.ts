@@ -1,7 +1,8 @@
 /**
  * Decides whether a primary that has shut down cleanly may resume, that is, start again as the primary of the
- * same epoch. This is the second half of a restart in place, and it is possible only while nobody has fenced
- * the epoch. A start as a standby would empty the primary's unlogged tables.
+ * same epoch (its term of office). This is the second half of a restart in place, and it is possible only
+ * while nobody has fenced the epoch, that is, begun to end it. A start as a standby would empty the primary's
+ * unlogged tables.
  *
  * A resumed primary continues its WAL from the shutdown checkpoint, on the same timeline. So its data must be
  * in the newest state that it ever had, and not be restored from a volume snapshot. For this reason the Raft
@@ -181,8 +182,8 @@ function hasRunSince({ resume }: EpochState, stopLsn: Lsn): boolean {
 /**
  * Checks whether the primary's data is a volume snapshot of an earlier clean shutdown. The evidence
  * disappears once that data is started as a standby, so the fence records the finding as its reason, and
- * `whyDataUnknown` reads it there. The result is false for the only member with PostgreSQL, because there is no
- * better data to wait for.
+ * `whyDataUnknown` reads it there. The result is false for the only member with PostgreSQL, because there is
+ * no better data to wait for.
  */
 export function isPrimaryFromSnapshot(view: ClusterView, reign: EpochState): boolean {
   const status = recentStatusOf(view, reign.primaryId);

@@ -1,10 +1,11 @@
 /**
  * Lets a primary keep running while its Raft group is recovered (`cluster/members/recover-group.ts`).
  *
- * The primary needs the new epoch like any survivor, but a restart as a standby would empty its unlogged
- * tables. So it is chosen as successor while it runs, and only its supervisor's records change: the epoch
- * gets a new number. It needs no pledge to fix the end of its WAL, because no other member is compared with
- * it.
+ * The recovery starts a new epoch (a primary's term of office). The primary needs that epoch like any
+ * survivor, but a restart as a standby would empty its unlogged tables. So it is chosen as successor while it
+ * runs, and only its supervisor's records change: the epoch gets a new number. It needs no pledge (a record
+ * on disk that it accepts no more WAL of the old epoch) to fix the end of its WAL, because no other member is
+ * compared with it.
  */
 
 import { isRecoveryPromoting } from "../../cluster/members/recover-group.ts";

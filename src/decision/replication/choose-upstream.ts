@@ -10,9 +10,9 @@ import type { MemberView } from "../member-view.ts";
  * Chooses the member from which a standby streams: its configured upstream if that member can supply WAL, and
  * otherwise the primary.
  *
- * The standby always streams from the primary while the epoch lists it as a synchronous standby, or while too
- * few synchronous standbys stream. Its acknowledgements are needed then, and only the primary receives
- * acknowledgements.
+ * The standby always streams from the primary while the epoch (the primary's term of office) lists it as a
+ * synchronous standby, or while too few synchronous standbys stream. Its acknowledgements are needed then,
+ * and only the primary receives acknowledgements.
  */
 export function chooseUpstream(view: MemberView, reign: EpochState): MemberId {
   const { state, selfId, avoidedUpstreamId = null } = view;

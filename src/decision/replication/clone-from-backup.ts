@@ -1,8 +1,9 @@
 /**
  * Decides whether a clone starts from a backup, from which backup, and when such a clone is abandoned.
  *
- * A member is never cloned from a backup while the epoch lists it as a synchronous standby: commits may wait
- * for the member, and a failover may need its pledge (invariant F1 in `roadmap/0002-failover.md`). If other
+ * A member is never cloned from a backup while the epoch (the primary's term of office) lists it as a
+ * synchronous standby: commits may wait for the member, and a failover may need its pledge, the record on
+ * disk that it accepts no more WAL of that epoch (invariant F1 in `roadmap/0002-failover.md`). If other
  * standbys can replace it, the member first asks the leader to remove it from the synchronous standbys.
  */
 import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";

@@ -46,14 +46,14 @@ export function chooseCloneSource(view: MemberView, reign: EpochState): Upstream
 }
 
 /**
- * Returns the usual source of a clone: an otherwise idle standby with the tag `clone-source` that streams
- * this epoch's timeline. Of several such standbys, the one with the least WAL to replay is chosen. If there
- * is none, the source is the primary.
+ * Returns the usual source of a clone: an otherwise idle standby with the tag `clone-source` that streams the
+ * timeline of this epoch (the primary's term of office). Of several such standbys, the one with the least WAL
+ * to replay is chosen. If there is none, the source is the primary.
  *
  * The source is also the primary while the epoch lists the member as a synchronous standby. The member may be
  * the only standby with an acknowledged commit, and a clone of a lagging standby would remove that commit
- * (invariant F1 in `roadmap/0002-failover.md`). Once no failover needs the member's pledge, its data may lack
- * any commit.
+ * (invariant F1 in `roadmap/0002-failover.md`). Once no failover needs the member's pledge (its record that
+ * it accepts no more WAL of the epoch), its data may lack any commit.
  */
 function usualCloneSourceOf(
   state: ClusterState,

@@ -7,7 +7,10 @@ import type { LeftoverSlot, ObservedPublisher } from "../../cluster/replication/
 export interface LeftoverSlotVerdict {
   /** The slots that provably belong to the dropped subscription, and can be dropped. */
   readonly drops: readonly string[];
-  /** A clause that says why a slot cannot be dropped. Null if no slot remains once `drops` are dropped. */
+  /**
+   * A clause that says why a slot cannot be dropped. Null if no slot remains once the listed slots are
+   * dropped.
+   */
   readonly stays: string | null;
   /**
    * Set if another consumer has used the slot, so that it can never again be proven to be the subscription's.

@@ -99,8 +99,9 @@ export function mayRefetchDamage(
 const KEEP_PAUSE_MS = 5_000;
 
 /**
- * Checks whether a pledged standby must replay up to `doubtedLsn`. The standby has received WAL that may be
- * zeros because segments vanished on the primary, and only replay can show whether that WAL is intact.
+ * Checks whether a pledged standby (one that has recorded that it accepts no more WAL from the old primary)
+ * must replay up to `doubtedLsn`. The standby has received WAL that may be zeros because segments vanished on
+ * the primary, and only replay can show whether that WAL is intact.
  */
 export function mustReplayDoubtedWal(
   { fenceKnownMs }: MemberView,

@@ -46,7 +46,7 @@ interface WalNeed {
 
 interface WalNeedWithLag extends WalNeed {
   readonly bytes: number;
-  /** The moving average of `bytes` over the last `LAG_TREND_MS`. */
+  /** The moving average of the lag over the last `LAG_TREND_MS`. */
   readonly usualBytes: number;
   readonly isGone: boolean;
 }
@@ -59,7 +59,8 @@ export interface WalNeeds {
   readonly fromLsn: Lsn;
   readonly endLsn: Lsn;
   /**
-   * The amount of WAL that was written recently. Each byte's weight decays with the time constant `STATUS_DELAY_MS`.
+   * The amount of WAL that was written recently. Each byte's weight decays with the time constant
+   * `STATUS_DELAY_MS`.
    */
   readonly freshBytes: number;
   readonly members: ReadonlyMap<MemberId, WalNeedWithLag>;

@@ -23,8 +23,8 @@ export interface PartReadPlan {
 }
 
 /**
- * Plans the reads for one tier of a file part: the listed blocks that exist in this host's file, as far as
- * they fit into `budgetBytes`.
+ * Plans the reads for one hotness tier of a range of a file: the listed blocks that exist in this host's
+ * file, as far as they fit into `budgetBytes`.
  */
 export function planPartReads(
   part: HotPart,

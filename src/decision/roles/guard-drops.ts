@@ -78,9 +78,9 @@ function oidOf({ sort, name, inside }: DeclaredDrop, { roles, databases }: Obser
 }
 
 /**
- * Returns the key of the object that a drop step removes, in the form of `objectKeyOfDrop`. A role's logins are
- * dropped with the role, so they use the key of the role's declaration. With `isOnce`, however, each login
- * has its own target and its own key.
+ * Returns the key of the object that a drop step removes, in the form of `objectKeyOfDrop`. A role's logins
+ * are dropped with the role, so they use the key of the role's declaration. With `isOnce`, however, each
+ * login has its own target and its own key.
  */
 function objectKeyOfStep({ item, statement }: CatalogStep, declared: DeclaredSpec): string {
   if (statement.kind === "drop-role" && roleSpecOf(declared, item.name)?.isOnce === true)

@@ -28,8 +28,9 @@ import { cleanShutdownPosition } from "../failover/choose-successor.ts";
 import { hasSlotCopy } from "../failover/impact.ts";
 
 /**
- * How long the leader waits for the stopped primary's pledge. The fence comes after the shutdown checkpoint
- * (`isShuttingDown`). Without a pledge by then, the epoch ends as in any other failover.
+ * How long the leader waits for the stopped primary's pledge, its record on disk that it accepts no more WAL
+ * of the epoch. The fence comes after the shutdown checkpoint (`isShuttingDown`). Without a pledge by then,
+ * the epoch ends as in any other failover.
  */
 const PLEDGE_MS_MAX = 4_000;
 /**

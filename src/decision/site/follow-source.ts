@@ -88,8 +88,9 @@ export function withWhyNoWalArrives(view: MemberView, plan: Plan): Plan {
 }
 
 /**
- * Makes a member of a standby cluster pledge for the epoch that has ended. A former primary has stopped by
- * this point, and its standbys must accept no more WAL of that epoch either. Null if no pledge is due.
+ * Makes a member of a standby cluster pledge for the epoch that has ended, that is, record on disk that it
+ * accepts no more WAL of that epoch. A former primary has stopped by this point, and its standbys must accept
+ * no more of its WAL either. Null if no pledge is due.
  */
 export function decideStandbyClusterPledge({ state: { following }, promises }: MemberView): Plan | null {
   if (

@@ -11,8 +11,8 @@ import { CLONE_REASONS } from "../replication/clone-reasons.ts";
 import { awaitsComparison, isStandbyLeaderOfExternalSource } from "./same-history.ts";
 
 /**
- * Returns the field of a rewind or clone request that says how diverged WAL must be saved (`DivergedWalProtection`). It is
- * set only in a standby cluster.
+ * Returns the field of a rewind or clone request that says how diverged WAL must be saved
+ * (`DivergedWalProtection`). It is set only in a standby cluster.
  */
 export function divergedWalCareOf(
   view: MemberView,

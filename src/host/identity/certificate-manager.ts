@@ -115,13 +115,14 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
   /** The certificates that all consumers have loaded. Null if that is not known yet. */
   #loadedTls: MemberTls | null = null;
   /**
-   * The step of the CA rotation that this member knew before it set `#loadedTls`. Null if there was no rotation.
+   * The step of the CA rotation that this member knew before it set `#loadedTls`. Null if there was no
+   * rotation.
    */
   #loadedStep: AuthorityStep | null = null;
   readonly #revocations = new Revocations();
   /**
-   * How many revocations the lists on disk cover. `#loadedRevocationCount` is the same number for the lists that
-   * PostgreSQL has.
+   * How many revocations the lists on disk cover. `#loadedRevocationCount` is the same number for the lists
+   * that PostgreSQL has.
    */
   #revocationCount = 0;
   #loadedRevocationCount = 0;

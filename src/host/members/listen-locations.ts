@@ -67,7 +67,8 @@ export class ListenLocations {
   #current: ListenSettings | null;
 
   /**
-   * @param mayBeInOtherContainer is true if PostgreSQL may run in another container, where this process cannot see it.
+   * @param mayBeInOtherContainer is true if PostgreSQL may run in another container, where this process
+   * cannot see it.
    */
   constructor(
     postgres: PostgresConfig,

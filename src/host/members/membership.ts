@@ -146,9 +146,9 @@ export function storeOnce(
   const { database } = storePaths(dataDir);
   const stored = loadIdentity(database);
   if (stored?.memberId === memberId) return;
-  // If the store belongs to another member, that member's keys are not overwritten, and `createStore` refuses.
-  // No revocation list is written, because it arrives with the cluster state before PostgreSQL gets any
-  // certificate.
+  // If the store belongs to another member, that member's keys are not overwritten, and `createStore`
+  // refuses. No revocation list is written, because it arrives with the cluster state before PostgreSQL gets
+  // any certificate.
   if (stored === null) writeMemberTls(dataDir, { ...tls, revocationsPem: null });
   createStore(database);
 }

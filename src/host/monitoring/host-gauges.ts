@@ -75,8 +75,8 @@ export function hostGauges(options: HostGaugesOptions) {
 
 /**
  * Caches the result of `read` for `cacheMs`, and runs only one reading at a time, however many callers ask.
- * Callers wait at most `READING_WAIT_MS_MAX` for a reading. A slower one continues, and until it finishes they get the
- * previous result, or null if there is none.
+ * Callers wait at most `READING_WAIT_MS_MAX` for a reading. A slower one continues, and until it finishes
+ * they get the previous result, or null if there is none.
  *
  * @param read must never reject.
  */

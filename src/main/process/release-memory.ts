@@ -16,8 +16,9 @@ const MEASUREMENT_MS = 7_000;
  */
 const LAST_MEASUREMENT_MS = 300;
 /**
- * These three thresholds are fractions of one core. From `LOAD_CPU_FRACTION` on, the thread compiles eagerly. From
- * `BURST_CPU_FRACTION` on, a release of memory becomes due. Below `IDLE_CPU_FRACTION`, the process is idle.
+ * These three thresholds are fractions of one core. From `LOAD_CPU_FRACTION` on, the thread compiles eagerly.
+ * From `BURST_CPU_FRACTION` on, a release of memory becomes due. Below `IDLE_CPU_FRACTION`, the process is
+ * idle.
  */
 const LOAD_CPU_FRACTION = 0.15;
 const BURST_CPU_FRACTION = 0.07;

@@ -27,8 +27,8 @@ const GUARD_POINTER_FILE = "pgsql_tmp.guacamole";
 /** The line in the data directory's `postgresql.conf` that includes the guard, for data that was adopted. */
 const ADOPTED_INCLUDE_LINE = `include_if_exists = '${GUARD_POINTER_FILE}'  # Only guacamole starts this server. Backups do not have that file.`;
 /**
- * The include line for data that was not adopted. A clone with `ADOPTED_INCLUDE_LINE` makes its host disable the former
- * services, and data that was not adopted has none.
+ * The include line for data that was not adopted. A clone with `ADOPTED_INCLUDE_LINE` makes its host disable
+ * the former services, and data that was not adopted has none.
  */
 const PLAIN_INCLUDE_LINE = `include_if_exists = '${GUARD_POINTER_FILE}'  # Start guacamole, not this server. Backups do not have that file.`;
 /**

@@ -110,8 +110,8 @@ function startsWithLocalPages(local: number, fetched: number, startLsn: Lsn, for
 }
 
 /**
- * Checks whether a segment's file in `directory` has every complete record of the file in `localDirectory` that
- * it is about to replace.
+ * Checks whether a segment's file in `directory` has every complete record of the file in `localDirectory`
+ * that it is about to replace.
  */
 export async function hasAllRecordsOf(
   directory: string,

@@ -461,8 +461,8 @@ function verdictScript(sql: string): string {
 }
 
 /**
- * Matches every text that `verdictScript` can produce. Any other text comes from functions on the database's own
- * `search_path`, and may contain rows.
+ * Matches every text that `verdictScript` can produce. Any other text comes from functions on the database's
+ * own `search_path`, and may contain rows.
  */
 const VERDICT_PATTERN =
   /^(?:true|returned (?:false|null|no row|no boolean|more than one row)|did not return exactly one column)$/;

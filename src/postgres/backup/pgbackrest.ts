@@ -142,8 +142,8 @@ function backupRestoreCommand(tool: PgBackRest, label: string): string {
     ...SEPARATE_FULL_RESTORE_OPTIONS,
   );
   const restore = `${shellCommand(words)} --pg1-path=%p --tablespace-map-all=%p.tablespaces restore`;
-  // A backup that was taken by hand lacks the file `PRE_BACKUP_LOCATIONS_FILE` with the tablespace locations. The file is
-  // then created from the output of `info`, which prints `NAME (OID) => DIRECTORY`.
+  // A backup that was taken by hand lacks the file `PRE_BACKUP_LOCATIONS_FILE` with the tablespace locations.
+  // The file is then created from the output of `info`, which prints `NAME (OID) => DIRECTORY`.
   const info = shellCommand(pgbackrestCommand(tool, `--set=${label}`, ...logOptions("off"), "info"));
   const writeLocations = String.raw`sed -n 's/\\/&&/g; s/^ .* (\([0-9]*\)) => /\1 /p' > %p/${PRE_BACKUP_LOCATIONS_FILE}`;
   return `${restore} && { test -e %p/${PRE_BACKUP_LOCATIONS_FILE} || test ! -d %p.tablespaces || ${info} | ${writeLocations}; }`;

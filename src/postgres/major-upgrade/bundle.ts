@@ -32,8 +32,8 @@ export interface Manifest {
   readonly directories: readonly string[];
   /**
    * The files to link, with `from` as the path in the old data. `mark` is the fingerprint from
-   * `relationFingerprintOf` that the standby's file must match. It is null for a free space map or visibility map,
-   * of which each server has its own.
+   * `relationFingerprintOf` that the standby's file must match. It is null for a free space map or visibility
+   * map, of which each server has its own.
    */
   readonly links: readonly { readonly path: string; readonly from: string; readonly mark: string | null }[];
   /**

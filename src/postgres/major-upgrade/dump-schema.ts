@@ -23,9 +23,9 @@ const WHY_NOT_DUMPED: Readonly<Record<string, string>> = {
 };
 
 /**
- * The watching session's first query. It prints a key of `WHY_NOT_DUMPED`, or exports its snapshot. The dump uses
- * the snapshot in which the query searched for code of other roles, so no function that is created later gets
- * into the dump.
+ * The watching session's first query. It prints a key of `WHY_NOT_DUMPED`, or exports its snapshot. The dump
+ * uses the snapshot in which the query searched for code of other roles, so no function that is created later
+ * gets into the dump.
  */
 const snapshotQueryOf = (mayRunCode: boolean) => `BEGIN ISOLATION LEVEL REPEATABLE READ;
   SELECT CASE WHEN ${!mayRunCode} AND EXISTS (${CODE_AUTHORS_QUERY}) THEN 'code'

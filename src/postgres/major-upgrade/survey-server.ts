@@ -28,8 +28,8 @@ export interface ServerSurvey {
   /** The subscriptions that replicate from another database of this same server. */
   readonly ownSubscriptions: readonly string[];
   /**
-   * The first `NAMES_LISTED_MAX` roles that are not superusers, and that own code which `pg_upgrade` may run as the
-   * superuser.
+   * The first `NAMES_LISTED_MAX` roles that are not superusers, and that own code which `pg_upgrade` may run
+   * as the superuser.
    */
   readonly authors: readonly string[];
 }

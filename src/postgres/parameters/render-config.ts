@@ -38,8 +38,8 @@ export interface ConfigPaths {
    */
   readonly revocationsFile: string | null;
   /**
-   * The TLS files of the WAL receiver. Its key has a separate file name, so that a pledge can remove that
-   * name and keep the receiver from connecting.
+   * The TLS files of the WAL receiver. Its key has a separate file name, so that a standby that pledges to
+   * accept no more WAL can remove that name and keep the receiver from connecting.
    */
   readonly upstreamFiles: MemberFiles;
   readonly major: number;
@@ -49,8 +49,8 @@ export interface ConfigPaths {
    */
   readonly keepsOldWal?: boolean;
   /**
-   * True if `shouldUseSyncfs` has found that crash recovery should use `syncfs`. Otherwise PostgreSQL syncs each
-   * file.
+   * True if `shouldUseSyncfs` has found that crash recovery should use `syncfs`. Otherwise PostgreSQL syncs
+   * each file.
    */
   readonly prefersSyncfs?: boolean;
   /**

@@ -31,8 +31,8 @@ const RAISABLE_PARAMETERS = [
 ];
 
 /**
- * An SQL expression for a `pg_settings` row of one of the `RAISABLE_PARAMETERS` parameters: the value that the
- * configuration files set. A `max_wal_senders` below `WAL_SENDERS_MIN` counts as that minimum, because no
+ * An SQL expression for a `pg_settings` row of one of the `RAISABLE_PARAMETERS` parameters: the value that
+ * the configuration files set. A `max_wal_senders` below `WAL_SENDERS_MIN` counts as that minimum, because no
  * server is started with less.
  */
 const VALUE_IN_FILES = `(

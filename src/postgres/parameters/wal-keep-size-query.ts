@@ -50,8 +50,8 @@ const CONFIGURED_LINES = `(
 export const FROM_CONFIGURED_WAL_KEEP_LINE = `FROM ${CONFIGURED_LINES} ORDER BY seqno DESC LIMIT 1`;
 
 /**
- * Returns one row of type `WalKeepSettings`. The query reads the configuration files only if `wal_keep_size` is
- * raised, or comes from ALTER SYSTEM, whose latest value may not be reloaded yet.
+ * Returns one row of type `WalKeepSettings`. The query reads the configuration files only if `wal_keep_size`
+ * is raised, or comes from ALTER SYSTEM, whose latest value may not be reloaded yet.
  */
 export const WAL_KEEP_SIZE_QUERY = `
   SELECT

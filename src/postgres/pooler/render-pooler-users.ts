@@ -8,7 +8,8 @@ import { reservePoolSizeOf } from "./pool-limits.ts";
 
 /**
  * Returns the roles that need a line because they have their own pool mode. Names that do not match
- * `PGBOUNCER_NAME_PATTERN` are omitted: PgBouncer 1.24 has no syntax for them, and would refuse the entire file.
+ * `PGBOUNCER_NAME_PATTERN` are omitted: PgBouncer 1.24 has no syntax for them, and would refuse the entire
+ * file.
  */
 export function rolesWithLines({ spec }: PoolerSettings): readonly string[] {
   return ownModesOf(spec)
@@ -20,8 +21,8 @@ export function rolesWithLines({ spec }: PoolerSettings): readonly string[] {
  * Renders a line for each role. At a reload PgBouncer keeps the settings of a line that was removed, but
  * resets every setting that a present line omits.
  *
- * @param formerRoles the roles that have had a line since PgBouncer started. Each of them keeps a line, which may
- * have no settings.
+ * @param formerRoles the roles that have had a line since PgBouncer started. Each of them keeps a line, which
+ * may have no settings.
  */
 export function userLines(settings: PoolerSettings, formerRoles: readonly string[]): readonly string[] {
   return [...new Set([...formerRoles, ...rolesWithLines(settings)])].sort().map((role) => {

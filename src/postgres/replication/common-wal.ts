@@ -5,8 +5,8 @@
  * checkpoint record. But recovery starts earlier, at that checkpoint's redo point, and needs all WAL from
  * there to the point of divergence. Hard links preserve these segments at no cost in space or time.
  *
- * Unused spare segments that were renamed with the prefix `ASIDE_PREFIX` are linked in the same way. `pg_rewind`
- * then removes only their names, and their blocks are freed later.
+ * Unused spare segments that were renamed with the prefix `ASIDE_PREFIX` are linked in the same way.
+ * `pg_rewind` then removes only their names, and their blocks are freed later.
  */
 import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -31,11 +31,11 @@ export interface CommonWal {
 const ARCHIVE_STATUS_DIRECTORY = "archive_status";
 
 /**
- * Hard-links every segment that ends before the point of divergence into `keptDirectory`, with its archive
- * status file.
+ * Hard-links every segment that ends before the point of divergence into the directory for the links, with
+ * its archive status file.
  *
- * @throws errors of the file system, for example if `keptDirectory` and the WAL are on different file
- * systems. Then no link remains.
+ * @throws errors of the file system, for example if that directory and the WAL are on different file systems.
+ * Then no link remains.
  */
 export function preserveCommonWal({ dataDirectory, keptDirectory, ...divergence }: CommonWal): void {
   rmSync(keptDirectory, { recursive: true, force: true });

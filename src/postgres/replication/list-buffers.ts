@@ -21,7 +21,7 @@ const EVENT_TRIGGERS_QUERY = `
     AND current_setting('event_triggers', true) IS DISTINCT FROM 'off'`;
 
 /**
- * The most file parts in a list. This number of parts covers 256 GB of files, and takes at most 30 MB of
+ * The most file ranges in a list. This number of ranges covers 256 GB of files, and takes at most 30 MB of
  * memory in each member.
  */
 const PARTS_MAX = 32_768;
@@ -30,13 +30,13 @@ const UNDEFINED_FILE = "58P01";
 const SETTINGS = { session_replication_role: "replica", lock_timeout: "1000", work_mem: "64MB" };
 
 /**
- * Returns an SQL aggregate for the blocks of a file part that meet the condition, as a hexadecimal bitmap.
+ * Returns an SQL aggregate for the blocks of a file range that meet the condition, as a hexadecimal bitmap.
  */
 const blockBitmapWhere = (condition: string) => `
   coalesce(ltrim(substr(encode(bit_send(
     bit_or(1::bit(${BLOCKS_PER_PART}) << (block % ${BLOCKS_PER_PART})::int) FILTER (WHERE ${condition})), 'hex'), 9), '0'), '')`;
 
-// Lists the buffered blocks by file part, hottest part first. `LOAD` comes first, because it fails without
+// Lists the buffered blocks by file range, hottest range first. `LOAD` comes first, because it fails without
 // writing WAL if the library is missing. The function is called in a select list, where it streams its rows.
 // In `FROM`, the rows would fill a temporary file.
 const LIST_SCRIPT = `
@@ -61,8 +61,8 @@ type PartRow = Omit<HotPart, "tiers"> & { reused: string; others: string; buffer
 
 export interface ListedBuffers {
   /**
-   * The file parts with blocks in shared buffers, hottest first. Each part has two tiers: the blocks that
-   * were used more than once, and the other buffered blocks.
+   * The ranges of relation files that have blocks in shared buffers, hottest first. Each range has two tiers:
+   * the blocks that were used more than once, and the other buffered blocks.
    */
   readonly parts: readonly HotPart[];
   readonly bufferCount: number;

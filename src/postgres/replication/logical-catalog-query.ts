@@ -148,7 +148,9 @@ export const SUBSCRIPTION_SAMPLES_QUERY = `
     (SELECT wait_event_type || ':' || wait_event FROM pg_stat_activity WHERE pid = worker.pid) AS "waitsFor"
   FROM ${SUBSCRIPTIONS_WITH_WORKERS} JOIN pg_database ON pg_database.oid = subdbid ORDER BY database, name`;
 
-/** Selects the facts for a `LeftoverSlot`, before the subscription `$1` of the connected database is dropped. */
+/**
+ * Selects the facts for a `LeftoverSlot`, before the subscription `$1` of the connected database is dropped.
+ */
 export const LEFTOVER_SLOT_QUERY = `
   SELECT own.oid::int8::float8 AS id, subslotname AS slot, subconninfo AS conninfo,
     coalesce(obj_description(own.oid, 'pg_subscription'), '') AS comment,

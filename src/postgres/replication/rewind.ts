@@ -89,7 +89,7 @@ export interface DivergedWalArchive extends WalSizes {
   readonly forkLsn: Lsn;
   /** How many sets of diverged WAL are retained. The oldest sets are removed. */
   readonly keep: number;
-  /** True if this set is exempt from the limit `keep`, so that only an operator removes it. */
+  /** True if this set is exempt from the limit on retained sets, so that only an operator removes it. */
   readonly isLasting: boolean;
 }
 

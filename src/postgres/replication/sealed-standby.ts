@@ -80,8 +80,8 @@ export class SealedStandby extends ScratchServer {
   }
 
   /**
-   * How often the server has requested the same missing segment since it last made progress, or since
-   * `expectProgress`. A standby never gives up, but keeps requesting WAL that it cannot get or use.
+   * How often the server has requested the same missing segment since it last made progress, or since the
+   * count was reset. A standby never gives up, but keeps requesting WAL that it cannot get or use.
    */
   get misses(): number {
     return this.#misses;
@@ -95,8 +95,8 @@ export class SealedStandby extends ScratchServer {
   }
 
   /**
-   * Resets `misses`, because until this call the server may only have been waiting for its inbox to be
-   * filled.
+   * Resets the count of requests for a missing segment, because until this call the server may only have been
+   * waiting for its inbox to be filled.
    */
   expectProgress(): void {
     this.#misses = 0;

@@ -517,7 +517,8 @@ export class Catalog {
 }
 
 /**
- * Runs `work` for each item, with at most `concurrency` calls at a time. The results are in the order of the items.
+ * Runs `work` for each item, with at most `concurrency` calls at a time. The results are in the order of the
+ * items.
  */
 async function mapConcurrently<Item, Done>(
   items: readonly Item[],

@@ -70,8 +70,8 @@ async function probeHost(remote: RemoteAccess): Promise<HostProbe> {
   const address = `${host.includes(":") ? `[${host}]` : host}:${port}`;
   const answer = await askByReplicationProtocol(remote, IDENTIFY_COMMANDS);
   if (!answer.ok && LIBPQ_REFUSAL.test(answer.error.why)) {
-    // Members of every release recognize a running server by the word FATAL (`cluster/site/source-probe-history.ts`), so
-    // that word replaces the server's translated severity.
+    // Members of every release recognize a running server by the word FATAL
+    // (`cluster/site/source-probe-history.ts`), so that word replaces the server's translated severity.
     const isRunning = await isAccepting({
       ...remote,
       session: { kind: "replication", server: remote.server },

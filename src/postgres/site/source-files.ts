@@ -24,9 +24,9 @@ const HEADER_COMMENT = `# Settings of the server that this data was copied from.
 `;
 
 /**
- * Gives a clone a new `postgresql.conf` with the source's values of `SETTINGS_COPIED_FROM_SOURCE`. A value that this
- * host's PostgreSQL refuses, such as an unknown locale or time zone, is left out. The source's files are kept
- * beside the new ones.
+ * Gives a clone a new `postgresql.conf` with the source's values of `SETTINGS_COPIED_FROM_SOURCE`. A value
+ * that this host's PostgreSQL refuses, such as an unknown locale or time zone, is left out. The source's
+ * files are kept beside the new ones.
  */
 export async function replaceSourceFiles(
   { binDirectory, workDirectory, source, program: { signal } }: CloneRun,

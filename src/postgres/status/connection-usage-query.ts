@@ -8,9 +8,9 @@ import { LINK_ROLE } from "../../cluster/site/link.ts";
 import { IS_POOLED } from "../pooler/census-function.ts";
 
 /**
- * Returns one row of the type `ConnectionUsage`. Any client can choose its `application_name`, so guacamole's sessions
- * are recognized by their role. The superuser on the Unix socket is the member, its backup, or the host's
- * administrator. `reserved_connections` exists since PostgreSQL 16.
+ * Returns one row of the type `ConnectionUsage`. Any client can choose its `application_name`, so guacamole's
+ * sessions are recognized by their role. The superuser on the Unix socket is the member, its backup, or the
+ * host's administrator. `reserved_connections` exists since PostgreSQL 16.
  */
 export const CONNECTION_USAGE_QUERY = `
   WITH sessions AS MATERIALIZED (

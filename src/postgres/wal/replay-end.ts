@@ -117,7 +117,7 @@ export async function readRecordChain(
 
 export interface WalRecord {
   readonly header: Buffer;
-  /** All bytes of the record, in one part for each page that it lies on. */
+  /** All bytes of the record, in one chunk for each page that it lies on. */
   readonly parts: readonly Uint8Array[];
   readonly start: Lsn;
   /** The LSN at which the next record may begin. PostgreSQL reports this LSN as replayed. */

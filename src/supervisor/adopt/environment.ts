@@ -31,8 +31,8 @@ function environmentOf(pid: number): string | null {
 }
 
 /**
- * Returns the names of the variables in `environ` that `plannedEnvironment` lacks or has with another value. `PATH` differs
- * only if one of its directories is missing.
+ * Returns the names of the variables in `environ` that `plannedEnvironment` lacks or has with another value.
+ * `PATH` differs only if one of its directories is missing.
  * @param environ the contents of /proc/PID/environ.
  */
 export function differingNames(

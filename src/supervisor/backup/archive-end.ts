@@ -46,8 +46,8 @@ const EXIT_CODE_MAX = 125;
 
 /**
  * Returns the distances, in segments after the last replayed one, at which the archive is probed: each of the
- * first `CONSECUTIVE_PROBES`, and then at growing intervals. Without a listing the probes are dense enough to detect
- * a gap if the archive continues after it for an eighth of the gap's length.
+ * first `CONSECUTIVE_PROBES`, and then at growing intervals. Without a listing the probes are dense enough to
+ * detect a gap if the archive continues after it for an eighth of the gap's length.
  */
 function probeDistances({ list }: Archive): readonly number[] {
   const steps: number[] = [];

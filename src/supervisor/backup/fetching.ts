@@ -2,10 +2,11 @@
  * Fetches WAL from the archive for a standby that was away for so long that the primary has removed that WAL.
  *
  * PostgreSQL's `restore_command` cannot be used for this, because it would fetch WAL at any moment, even
- * after the standby has pledged to accept no more. Instead the files are first fetched into a staging
- * directory. They are moved into `pg_wal` only while no server is running and no pledge was given for the
- * epoch. The next start replays them like WAL that the server already had, and the standby's position is
- * trusted only after that (invariants F1, F3 and F12 in `roadmap/0002-failover.md`).
+ * after the standby's pledge: its record on disk that it accepts no more WAL of an epoch (one primary's term
+ * of office). Instead the files are first fetched into a staging directory. They are moved into `pg_wal` only
+ * while no server is running and no pledge was given for the epoch. The next start replays them like WAL that
+ * the server already had, and the standby's position is trusted only after that (invariants F1, F3 and F12 in
+ * `roadmap/0002-failover.md`).
  */
 import { existsSync, mkdirSync, readdirSync, renameSync } from "node:fs";
 import { rm } from "node:fs/promises";

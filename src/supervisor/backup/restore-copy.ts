@@ -93,8 +93,8 @@ export async function requireRestorable(
 
 /**
  * Throws if the backup belongs to another cluster.
- * @param clusterIdentifier the cluster's system identifier, which a major upgrade changes. If it is undefined, nothing
- * is checked.
+ * @param clusterIdentifier the cluster's system identifier, which a major upgrade changes. If it is
+ * undefined, nothing is checked.
  */
 export function requireSameCluster(
   { systemIdentifier }: ControlData,

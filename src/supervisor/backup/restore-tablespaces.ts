@@ -55,8 +55,8 @@ function dataDirectoriesInUse({
  * Returns the tablespaces that a backup links to. An in-place tablespace inside `pg_tblspc`
  * (`allow_in_place_tablespaces`) is not listed, because it is copied with the rest of the backup.
  *
- * @param restoredDirectories the directories that a restore command has filled, in which the tablespaces must lie. Null
- * if the backup is only read, so that its tablespaces may lie anywhere.
+ * @param restoredDirectories the directories that a restore command has filled, in which the tablespaces must
+ * lie. Null if the backup is only read, so that its tablespaces may lie anywhere.
  * @throws {Error} if a tablespace is missing, does not belong to the backup alone, or has no location on this
  * host.
  */

@@ -2,8 +2,8 @@
  * The child process that runs a restore test, a temporary copy or a WAL search. All access to the disk of the
  * copy happens in this process, because that disk may hang and block any thread that uses it.
  *
- * The process reads its job from standard input, and writes one `JobUpdate` object per line to standard output.
- * `restore-test-process.ts` is the supervisor's side.
+ * The process reads its job from standard input, and writes one `JobUpdate` object per line to standard
+ * output. `restore-test-process.ts` is the supervisor's side.
  */
 import {
   existsSync,

@@ -1,6 +1,6 @@
 /**
- * Starts and monitors the child process of `restore-test-job.ts`. Nothing in this file accesses the disk of the
- * copy, or waits without a limit for a process that hangs on that disk.
+ * Starts and monitors the child process of `restore-test-job.ts`. Nothing in this file accesses the disk of
+ * the copy, or waits without a limit for a process that hangs on that disk.
  */
 import { dirname } from "node:path";
 import { formatDuration } from "../../base/duration.ts";

@@ -5,8 +5,9 @@
  * operator to adopt it.
  *
  * The member's previous data is retained until an operator removes it with `restore forget`. Before the
- * recovered data replaces it, the member pledges for the current epoch. So its server receives no WAL of the
- * later history, and is not relied on for acknowledged commits any more (invariants F1 and F3 in
+ * recovered data replaces it, the member pledges for the current epoch (the primary's term of office): it
+ * records on disk that it accepts no more WAL of that epoch. So its server receives no WAL of the later
+ * history, and is not relied on for acknowledged commits any more (invariants F1 and F3 in
  * `roadmap/0002-failover.md`).
  */
 
@@ -62,7 +63,9 @@ export interface RestoringParts extends Parts {
 type RestoreRecord = Omit<RestoreReport, "keptIn" | "copyIn" | "progress"> & {
   /** The highest timeline number that the cluster had used when it asked to adopt this data. */
   readonly takenTimeline?: TimelineId;
-  /** The member's WAL directory on a separate disk, as in `DataSwap`. Absent if the copy has its WAL inside. */
+  /**
+   * The member's WAL directory on a separate disk, as in `DataSwap`. Absent if the copy has its WAL inside.
+   */
   readonly walDirectory?: string;
 };
 

@@ -57,8 +57,8 @@ export interface LeaseManagerOptions {
 
 const TICK_MS = 20;
 /**
- * The share of a lease, counted from its stamp, during which no ticks are needed. The next extension normally
- * comes sooner, and an unresponsive member is tolerated for longer.
+ * The fraction at the start of a lease during which no ticks (checks of the expiry) are needed. The next
+ * extension normally comes sooner, and an unresponsive member is tolerated for longer.
  */
 const SUSPENDED_SHARE = 1 / 6;
 

@@ -11,7 +11,10 @@ import type { Epoch } from "../../base/ids.ts";
 export interface Lease {
   readonly epoch: Epoch;
   readonly untilMs: number;
-  /** The duration of the lease, counted from its last stamp. The timing of the shutdown depends on it. */
+  /**
+   * The duration of the lease, counted from the timestamp of its last extension (`stampMs`). The timing of
+   * the shutdown depends on the duration.
+   */
   readonly durationMs: number;
 }
 
@@ -67,8 +70,8 @@ export function shutdownTimeouts(
 
 /**
  * Returns the lease after an extension, which never shortens a lease within its epoch. The extension has no
- * effect if it is of an older epoch, if its stamp is too old, or if its stamp lies in the future because it
- * is of another boot.
+ * effect if it is of an older epoch, if its timestamp is too old, or if its timestamp lies in the future
+ * because it is of another boot.
  */
 export function extendedLease(lease: Lease | null, extension: LeaseExtension, nowMs: number): Lease | null {
   const { epoch, stampMs, durationMs } = extension;

@@ -255,7 +255,10 @@ export class HostShutdown {
     );
   }
 
-  /** Polls the running transactions until the stop of PostgreSQL begins, and keeps `#hasNoLongTransactions` up to date. */
+  /**
+   * Polls the running transactions until the stop of PostgreSQL begins, and keeps `#hasNoLongTransactions` up
+   * to date.
+   */
   async #watchTransactions(): Promise<void> {
     const { clock, guard } = this.#options;
     const listenSettings = (await this.#readSupervisorReport())?.postmaster?.place;

@@ -4,8 +4,9 @@
  * files is done by the disk thread.
  *
  * Requests are passed to the disk thread in the order of their arrival, and only the disk thread's answers
- * confirm that something was done. So no answer of the main thread's own can serve as a pledge, as a WAL
- * position, or as a timestamp for a lease.
+ * confirm that something was done. So no answer of the main thread's own can serve as a pledge (a standby's
+ * record on disk that it accepts no more WAL from the current primary), as a WAL position, or as a timestamp
+ * for a lease.
  */
 
 import type { Clock } from "../../base/clock.ts";

@@ -40,7 +40,10 @@ const TERMINATE_IDLE_QUERY = `SELECT count(*) AS sessions, count(CASE
   ${FROM_CLIENT_SESSIONS} AND (state IN ('idle', 'active') OR xact_start IS NOT NULL)`;
 
 export class RunningTransactions {
-  /** True if, at the last query, a commit had waited for synchronous standbys for `COMMIT_STUCK_AFTER_MS` or longer. */
+  /**
+   * True if, at the last query, a commit had waited for synchronous standbys for `COMMIT_STUCK_AFTER_MS` or
+   * longer.
+   */
   isStuck = false;
   readonly #listenSettings: ListenSettings;
   readonly #clock: Clock;

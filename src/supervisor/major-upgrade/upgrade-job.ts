@@ -16,8 +16,8 @@ import type { SupervisorRequest } from "../socket/protocol.ts";
 import { upgradePathsOf } from "./upgrade-paths.ts";
 
 /**
- * The request and the supervisor's parts with which each step of an upgrade works. A step that fails throws
- * an error with a message for the operator.
+ * The request and the supervisor's components with which each step of an upgrade works. A step that fails
+ * throws an error with a message for the operator.
  */
 export interface UpgradeJob extends Parts {
   readonly request: SupervisorRequest<"begin-upgrade-step">;

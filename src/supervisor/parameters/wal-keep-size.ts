@@ -3,8 +3,8 @@
  * that WAL.
  *
  * The raised value is in a separate file that is not part of the managed settings or their hash, so no step
- * of a failover depends on it. All file access in this module is asynchronous, because a pledge must not wait
- * for it.
+ * of a failover depends on it. All file access in this module is asynchronous, because a pledge (a standby's
+ * promise in a failover to accept no more WAL) must not wait for it.
  */
 import { open, readdir, readFile, rename, rm, stat, statfs, truncate } from "node:fs/promises";
 import { join } from "node:path";

@@ -82,8 +82,8 @@ const CREDENTIALS_REFUSED = new RegExp(`^(?!.*pg_hba).*\\W${POOLER_ROLE}[^\\w.]|
  */
 const MESSAGE_PREFIX_CHARS = 24;
 /**
- * How long a failure must last before `diagnoseFailure` runs `psql`. Most failures pass sooner, and a failover has no
- * time to spare for starting a program.
+ * How long a failure must last before `diagnoseFailure` runs `psql`. Most failures pass sooner, and a
+ * failover has no time to spare for starting a program.
  */
 const DIAGNOSIS_DELAY_MS = 1_000;
 
@@ -93,8 +93,8 @@ export type PoolerLogin = Pick<PsqlRun, "binDirectory" | "session">;
 export class PoolerCheck {
   readonly readOnly = new ReadOnlyWatch();
   /**
-   * The revision of the rules that the primary shows, as `publishedRulesTextOf` formats it. Null if no server has
-   * answered yet.
+   * The revision of the rules that the primary shows, as `publishedRulesTextOf` formats it. Null if no server
+   * has answered yet.
    */
   shownRules: string | null = null;
   /** The number of processes that the primary had at the last check. */

@@ -40,8 +40,8 @@ export class WriterHold {
    * Disconnects the logins that have waited long enough.
    *
    * @param isHolding whether the files that PgBouncer has loaded hold writers.
-   * @param disconnectWriters disconnects the writers that are connected when the hold starts, so that their new
-   * connections try the other poolers.
+   * @param disconnectWriters disconnects the writers that are connected when the hold starts, so that their
+   * new connections try the other poolers.
    */
   async follow(isHolding: boolean, disconnectWriters: () => Promise<void>): Promise<void> {
     if (!isHolding && !this.#isHolding && this.#firstSeenAtMs.size === 0) return;

@@ -105,8 +105,8 @@ interface TitledProcess extends OwnProcess {
 }
 
 /**
- * The state of one fast shutdown. Its owner calls `pollCheckpoint` and `sampleWorker` until the postmaster has exited or
- * `untilMs` has passed.
+ * The state of one fast shutdown. Its owner calls `pollCheckpoint` and `sampleWorker` until the postmaster
+ * has exited or `untilMs` has passed.
  */
 export class FastStop {
   readonly #options: FastStopOptions;
@@ -126,8 +126,8 @@ export class FastStop {
   #hasSentAll = false;
   #hasStoppedCommitting = false;
   /**
-   * The process ids of the consumers' WAL senders that `#terminateAllConsumers` has terminated. Null while the consumers
-   * may still finish by themselves.
+   * The process ids of the consumers' WAL senders that `#terminateAllConsumers` has terminated. Null while
+   * the consumers may still finish by themselves.
    */
   #terminatedConsumerPids: ReadonlySet<number> | null = null;
 

@@ -15,9 +15,9 @@ const POLL_MS = 10;
  * The old supervisor's side of its replacement. It hands the lock of the data directory over to the next
  * supervisor, and takes the lock back if that one fails.
  *
- * Only one process may record pledges, because each process knows only the pledges that it recorded. So the
- * handover is granted only while no work runs, and from then on this supervisor starts no work (invariant F3
- * in `roadmap/0002-failover.md`).
+ * Only one process may record pledges (a standby's promises to accept no more WAL from a primary), because
+ * each process knows only the pledges that it recorded. So the handover is granted only while no work runs,
+ * and from then on this supervisor starts no work (invariant F3 in `roadmap/0002-failover.md`).
  */
 export class SupervisorHandover {
   readonly #lock: StateLock;

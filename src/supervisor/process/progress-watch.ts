@@ -57,8 +57,8 @@ const SAMPLE_INTERVAL_MS_MIN = 100;
 /**
  * Checks whether a process has made progress between two samples.
  * @param unchangedMs how long no counter of the process has changed.
- * @param areDisksResponding whether the disks respond, so that a wait for a disk that has lasted since `before` may
- * be work.
+ * @param areDisksResponding whether the disks respond, so that a wait for a disk that has lasted since
+ * `before` may be work.
  */
 export function hasAdvanced(
   before: ProcessSample,

@@ -2,9 +2,9 @@
  * The new supervisor's side of replacing a supervisor of another release, or with other settings, while
  * PostgreSQL keeps running (`roadmap/0002-failover.md`, *Replacing a supervisor*).
  *
- * Only one process may record pledges. So the new supervisor waits until the old one has no work, asks it to
- * hand over, and then takes the lock of the data directory. A supervisor of release 0.2.0 cannot hand over,
- * and is killed instead.
+ * Only one process may record pledges (a standby's promises to accept no more WAL from a primary). So the new
+ * supervisor waits until the old one has no work, asks it to hand over, and then takes the lock of the data
+ * directory. A supervisor of release 0.2.0 cannot hand over, and is killed instead.
  */
 
 import { closeSync, existsSync, readFileSync } from "node:fs";

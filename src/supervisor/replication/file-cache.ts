@@ -23,7 +23,7 @@ function openRelation(dataDirectory: string, path: string): Promise<FileHandle |
   return unlessMissing(open(join(dataDirectory, path), constants.O_RDONLY | constants.O_NOATIME));
 }
 
-/** Returns which blocks of each file part are in the page cache, in the order of `parts`. */
+/** Returns which blocks of each of the given file ranges are in the page cache, in the same order. */
 export async function findCached(
   dataDirectory: string,
   parts: readonly FilePart[],

@@ -103,8 +103,8 @@ export class StandbyFiles {
    * it before the standby starts, or follows a new primary. It never rejects, because most standbys continue
    * without this repair, and one that does not is restarted.
    *
-   * @param switchPoint the position at which the new timeline branches off. If absent, the function handles each
-   * timeline switch in the newest local history that replay has not passed.
+   * @param switchPoint the position at which the new timeline branches off. If absent, the function handles
+   * each timeline switch in the newest local history that replay has not passed.
    */
   async endTornRecord(switchPoint?: Position): Promise<void> {
     const { data, postmaster, paths, log } = this.#parts;

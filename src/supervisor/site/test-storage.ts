@@ -260,7 +260,7 @@ class StorageTest {
     };
   }
 
-  /** Tests the backup location. @param writeVerdict the verdict on writing the test file to `place`. */
+  /** Tests the backup location. @param writeVerdict the verdict on writing the test file to `location`. */
   async backups(
     tool: BackupTool,
     location: ArchiveLocation | null,

@@ -48,7 +48,7 @@ import { MESSAGES } from "./messages.ts";
 import type { Answer, KindsInLanes, SupervisorRequest } from "./protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "./refused.ts";
 
-/** The parts of the supervisor that handlers use. */
+/** The components of the supervisor that handlers use. */
 export interface HandlerParts extends Parts {
   readonly watch: DataWatch;
   readonly access: AccessRules;
@@ -107,8 +107,8 @@ export const HANDLERS = {
     postmaster.adopt();
     return wantsKinds ? { understands: Object.keys(MESSAGES) } : {};
   },
-  // This handler only refreshes what is known about the postmaster. `SupervisorHandover` then decides from the report
-  // in the response.
+  // This handler only refreshes what is known about the postmaster. `SupervisorHandover` then decides from
+  // the report in the response.
   "hand-over": ({ postmaster }) => postmaster.adopt(),
   hello: ({ memberGuard, leases }, request) => memberGuard?.register(request, () => leases.resumeTicks()),
   "install-certificates": ({ configuration, postmaster }, request) => {

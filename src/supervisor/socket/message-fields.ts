@@ -202,8 +202,8 @@ export function databaseFilePath(value: unknown, name: string): string {
 }
 
 /**
- * Reads the path of a relation's file relative to the data directory. Unlike `databaseFilePath`, this reader also
- * accepts the files of shared catalogs.
+ * Reads the path of a relation's file relative to the data directory. Unlike `databaseFilePath`, this reader
+ * also accepts the files of shared catalogs.
  */
 export function relationPath(value: unknown, name: string): string {
   const path = text(value, name);

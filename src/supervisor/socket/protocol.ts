@@ -215,7 +215,10 @@ export interface SupervisorReport {
    */
   readonly lease?: { readonly epoch: Epoch; readonly remainingMs: number } | null;
   readonly disks?: readonly DiskStatus[];
-  /** The supervisor's fencing state on disk, which includes its pledges. */
+  /**
+   * The supervisor's fencing state on disk. It includes the pledges, which record that this host accepts no
+   * more WAL of an epoch (one primary's term of office).
+   */
   readonly promises: FencingState;
   readonly work: WorkProgress | null;
   /**

@@ -124,7 +124,10 @@ export class ConnectionLimit {
   }
 }
 
-/** Chooses the connections to close so that `keptCountMax` remain. Clients with few connections keep all of them. */
+/**
+ * Chooses the connections to close so that `keptCountMax` remain. Clients with few connections keep all of
+ * them.
+ */
 export function chooseSurplus(
   accepted: readonly AcceptedConnection[],
   keptCountMax: number,

@@ -98,8 +98,8 @@ export class DiskProbe {
   #hasFile = false;
 
   /**
-   * @param shareableProbes the probes whose results may be shared. If one of them tests the same device, its results
-   * are reported for this directory too.
+   * @param shareableProbes the probes whose results may be shared. If one of them tests the same device, its
+   * results are reported for this directory too.
    */
   constructor(place: ProbedDirectory, clock: Clock, shareableProbes: readonly DiskProbe[] = []) {
     this.#target = place;

@@ -53,10 +53,10 @@ const TCP_BACKOFF_MS = 3_000;
 /**
  * Returns the member's last view, reduced to what is still true.
  *
- * An epoch ends only after so many of its standbys have pledged that too few remain for a commit, and a
- * standby closes its stream before it pledges. So this server is still the primary while enough of the
- * streams that the member saw remain open. A stream that was opened later may be any client's, and is
- * ignored.
+ * An epoch (one primary's term of office) ends only after so many of its standbys have pledged (recorded on
+ * disk that they accept no more of its WAL) that too few remain for a commit, and a standby closes its stream
+ * before it pledges. So this server is still the primary while enough of the streams that the member saw
+ * remain open. A stream that was opened later may be any client's, and is ignored.
  */
 export function viewWithoutMember(lastView: HealthView, facts: SupervisorFacts): HealthView {
   const { self, state } = lastView;

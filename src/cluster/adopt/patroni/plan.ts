@@ -37,8 +37,8 @@ const SYNC_HEALTH_CHECK_WARNING =
   "Load balancers that check /sync, /read-only-sync or /quorum lose their standbys when Patroni stops: point them at /replica first. Afterwards commits wait for whichever standbys answer first, and these answer /quorum, and neither /sync nor /async.";
 
 /**
- * Plans Patroni's tags and features. `durability.ts` plans its replication mode, and `upstreams-and-delays.ts` its
- * cascading replication.
+ * Plans Patroni's tags and features. `durability.ts` plans its replication mode, and
+ * `upstreams-and-delays.ts` its cascading replication.
  */
 export function planPatroni(adoption: Adoption): PlanPart {
   const { primary } = adoption;
