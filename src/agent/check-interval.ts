@@ -3,10 +3,10 @@
  * function sets no limit.
  */
 import type { Observation } from "../cluster/observation.ts";
-import { mayDegrade } from "../cluster/spec/spec.ts";
+import { mayDegradeQuorum } from "../cluster/spec/spec.ts";
 import { type ClusterState, leaseMsOf } from "../cluster/state.ts";
 import { needsLease } from "../decision/failover/quorum.ts";
-import type { Pace, Plan } from "../decision/plan.ts";
+import type { Plan, RecheckPace } from "../decision/plan.ts";
 import type { LocalStatus } from "./local-status.ts";
 
 /**
@@ -26,7 +26,7 @@ const URGENT_INTERVAL_MS = 4;
  * The fraction of the heartbeat timeout (`suspectMs`) after which a standby closely watches the WAL stream of
  * an unresponsive primary.
  */
-const SUSPICION_FRACTION = 0.75;
+const WATCH_STREAM_AFTER_TIMEOUT_FRACTION = 0.75;
 /**
  * How many checks a primary makes during one lease. Each check renews the lease, and some renewals may be
  * lost.
@@ -41,7 +41,7 @@ const STOP_POLLING_AFTER_MS = 10_000;
  * Returns the interval between checks while a plan waits for something. The longer the wait has lasted, the
  * less often the member checks.
  */
-export function intervalWhileWaitingMs(pace: Pace, waitedMs: number): number {
+export function intervalWhileWaitingMs(pace: RecheckPace, waitedMs: number): number {
   if (pace === "calm" || waitedMs > STOP_POLLING_AFTER_MS) return Infinity;
   if (waitedMs > SLOW_DOWN_AFTER_MS) return SHORT_INTERVAL_MS;
   return pace === "urgent" ? URGENT_INTERVAL_MS : RAPID_INTERVAL_MS;
@@ -60,7 +60,8 @@ export function intervalForServerStateMs(
 ): number {
   if (postmasterState === "stopped") return SHORT_INTERVAL_MS;
   if (postgres.kind === "standby" && primary !== null) {
-    const untilSuspicionMs = state.spec.timing.suspectMs * SUSPICION_FRACTION - (nowMs - primary.heardAtMs);
+    const untilSuspicionMs =
+      state.spec.timing.suspectMs * WATCH_STREAM_AFTER_TIMEOUT_FRACTION - (nowMs - primary.heardAtMs);
     // If the primary's member is unresponsive, the leader waits for this standby to report whether the WAL
     // stream has stopped too.
     const mayBeLost = postgres.walReceiver !== null && (!primary.isConnected || untilSuspicionMs <= 0);
@@ -71,5 +72,5 @@ export function intervalForServerStateMs(
   if (postgres.kind !== "primary" || state.reign === null) return Infinity;
   if (needsLease(state)) return Math.min(ACTIVE_INTERVAL_MS, leaseMsOf(state) / CHECKS_PER_LEASE);
   if ((postgres.commitWaitMs ?? 0) >= LONG_COMMIT_WAIT_MS) return RAPID_INTERVAL_MS;
-  return mayDegrade(state.spec) ? LONG_COMMIT_WAIT_MS : Infinity;
+  return mayDegradeQuorum(state.spec) ? LONG_COMMIT_WAIT_MS : Infinity;
 }

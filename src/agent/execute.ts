@@ -43,7 +43,7 @@ const STOP_NO_PROGRESS_MS_MAX = 10 * SECOND_MS;
  * @throws {ActionFailed} if the supervisor refused the action or failed at it. Errors of the connections to
  * the supervisor and to PostgreSQL are passed on.
  */
-export async function perform(action: Action, postgres: LocalPostgres): Promise<void> {
+export async function performAction(action: Action, postgres: LocalPostgres): Promise<void> {
   switch (action.kind) {
     case "provision":
       return postgres.probe.provision(10 * SECOND_MS);
@@ -81,7 +81,7 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
  * It skips actions that were already sent along with a `configure`. If an optional checkpoint (one with
  * `attemptMs`) fails, the failure is only logged.
  */
-export function performerOf(
+export function createPlanExecutor(
   actions: readonly Action[],
   postgres: LocalPostgres,
   log: Log,
@@ -90,7 +90,7 @@ export function performerOf(
   return async (action) => {
     if (alreadyPerformed.includes(action)) return;
     try {
-      if (action.kind !== "configure") await perform(action, postgres);
+      if (action.kind !== "configure") await performAction(action, postgres);
       else alreadyPerformed = await configure(action, actions.slice(actions.indexOf(action) + 1), postgres);
     } catch (error) {
       if (action.kind !== "checkpoint" || action.attemptMs === undefined) throw error;

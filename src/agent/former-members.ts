@@ -7,9 +7,9 @@
 import { commonNameOf } from "../cluster/identity/common-name.ts";
 import { LoopBase, type SideLoop } from "./side-loops.ts";
 import type { ThisMember } from "./this-member.ts";
-import type { Pause } from "./wakeable-loop.ts";
+import type { IterationPause } from "./wakeable-loop.ts";
 
-export interface FormerMembersOptions extends ThisMember {
+export interface RemovedMemberSessionsOptions extends ThisMember {
   /**
    * `endSessionsOf` terminates the sessions of the certificates with these common names, and returns how many
    * there were. It rejects if PostgreSQL does not answer.
@@ -17,7 +17,7 @@ export interface FormerMembersOptions extends ThisMember {
   readonly server: { endSessionsOf(commonNames: readonly string[], deadlineMs: number): Promise<number> };
 }
 
-const DEADLINE_MS = 5_000;
+const TERMINATE_DEADLINE_MS = 5_000;
 /**
  * The delay before sessions are searched again after a removal or a termination, because PostgreSQL may not
  * have reloaded `pg_ident.conf` yet.
@@ -25,13 +25,13 @@ const DEADLINE_MS = 5_000;
 const RECHECK_MS = 5_000;
 const IDLE_INTERVAL_MS = 60_000;
 
-export class FormerMembers extends LoopBase<FormerMembersOptions> implements SideLoop {
+export class RemovedMemberSessionsLoop extends LoopBase<RemovedMemberSessionsOptions> implements SideLoop {
   readonly name = "former-members";
   readonly needsPostgres = true;
   readonly retryMs = RECHECK_MS;
   #handledRemovedId: string | undefined;
 
-  wakesOn(): string {
+  wakeKey(): string {
     return this.#newestRemovedId ?? "";
   }
 
@@ -39,14 +39,14 @@ export class FormerMembers extends LoopBase<FormerMembersOptions> implements Sid
     return this.options.consensus.state.removed?.at(-1)?.id;
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { consensus, server, log } = this.options;
     const { removed = [] } = consensus.state;
     if (removed.length === 0) return { until: () => this.#newestRemovedId !== undefined };
     const isNewRemoval = this.#newestRemovedId !== this.#handledRemovedId;
     this.#handledRemovedId = this.#newestRemovedId;
     const names = removed.map(({ id }) => commonNameOf(id));
-    const terminatedCount = await server.endSessionsOf(names, DEADLINE_MS);
+    const terminatedCount = await server.endSessionsOf(names, TERMINATE_DEADLINE_MS);
     if (terminatedCount > 0) log.warn("former-members.sessions-ended", { ended: terminatedCount });
     return isNewRemoval || terminatedCount > 0 ? RECHECK_MS : IDLE_INTERVAL_MS;
   }

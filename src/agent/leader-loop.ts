@@ -27,9 +27,9 @@ import {
   type FailbackCandidate,
   isHostInMaintenance,
   type LastPrimaryStatus,
+  msSinceContact,
   type SwitchoverHookCall,
   type SwitchoverHookRequest,
-  silentMs,
   type WritableSince,
 } from "../decision/cluster-view.ts";
 import { decideCluster } from "../decision/decide-cluster.ts";
@@ -40,7 +40,11 @@ import { type PromotionProgress, updatePromotionProgress } from "../decision/fai
 import { needsLease } from "../decision/failover/quorum.ts";
 import { updatePrimariesSeen } from "../decision/failover/record-losses.ts";
 import { isPostgresOutlivingMember, primaryToProbe } from "../decision/failover/suspicion.ts";
-import { type ConfigDecision, decideConfig, type GroupView } from "../decision/members/decide-config.ts";
+import {
+  type ConfigDecision,
+  decideRaftConfig,
+  type RaftGroupView,
+} from "../decision/members/decide-config.ts";
 import { decideMembership, isLeavingWithRunningServer } from "../decision/members/decide-membership.ts";
 import {
   NO_OPERATION_WAITS,
@@ -57,7 +61,7 @@ import { ImpactWatch, type ImpactWatchOptions } from "./failover/impact-watch.ts
 import { type LeaseGrant, LeaseGrants } from "./failover/lease-grants.ts";
 import { PortWatch, type PortWatchOptions } from "./failover/port-watch.ts";
 import { isReadyLeader, propose, type ThisMember } from "./this-member.ts";
-import { type Pause, WakeableLoop } from "./wakeable-loop.ts";
+import { type IterationPause, WakeableLoop } from "./wakeable-loop.ts";
 
 /**
  * How long the cluster state must be unchanged before the loop may sleep for long. A decision that follows a
@@ -72,10 +76,10 @@ const IDLE_SLEEP_MS_MAX = 500;
 /**
  * While the Raft group is idle, routine statuses do not wake the loop for this many of the member's check
  * intervals. So every second check of the member starts an iteration, and the loop's own timer
- * (`CHECK_INTERVALS_SLEPT_MAX` intervals) would fire only after that.
+ * (`IDLE_SLEEP_INTERVALS_MAX` intervals) would fire only after that.
  */
-const CHECK_INTERVALS_IGNORED = 1.5;
-const CHECK_INTERVALS_SLEPT_MAX = 2.5;
+const ROUTINE_STATUS_IGNORED_INTERVALS = 1.5;
+const IDLE_SLEEP_INTERVALS_MAX = 2.5;
 
 export interface LeaderLoopOptions extends Omit<ThisMember, "status"> {
   /** Grants a lease to this member itself, when the leader is also the primary. */
@@ -89,7 +93,7 @@ export interface LeaderLoopOptions extends Omit<ThisMember, "status"> {
     targetId: MemberId,
   ) => Promise<Result<null, string>>;
   readonly isRefusing: PortWatchOptions["isRefusing"];
-  readonly gatherFacts: ImpactWatchOptions["gatherFacts"];
+  readonly gatherImpactFacts: ImpactWatchOptions["gatherImpactFacts"];
 }
 
 /**
@@ -101,7 +105,7 @@ const POLL_INTERVAL_MS = 50;
  * The cap on `heldMs` in the leader's status. No reader needs a higher value, and a value that kept growing
  * would keep changing the status.
  */
-const HELD_MS_MAX = 5_000;
+const REPORTED_HOLD_MS_MAX = 5_000;
 const PROPOSE_DEADLINE_MS = 5_000;
 /**
  * The minimum interval between requests to change the Raft configuration or to transfer the leadership. Both
@@ -127,21 +131,21 @@ export class LeaderLoop {
   #termStart: { readonly term: Term; readonly index: LogIndex } | null = null;
   #configDecision: { readonly reason: Reason; readonly detail: string | null } | null = null;
   #formerLeaderId: MemberId | null = null;
-  #streamedAtMs: number | null = null;
-  #writableSeen: WritableSince | null = null;
+  #postgresOutlivedMemberAtMs: number | null = null;
+  #writableSince: WritableSince | null = null;
   #currentLeaderId: MemberId | null = null;
   #currentTerm: Term | null = null;
   #epochSeen: EpochSeen = NO_EPOCH_SEEN;
-  #primariesSeen: readonly LastPrimaryStatus[] = [];
+  #lastPrimaryStatuses: readonly LastPrimaryStatus[] = [];
   /**
    * The other site's undecided offer of a site switchover: its term, and since when this member has known of
    * it.
    */
   #siteOffer: { readonly term: number; readonly sinceMs: number } | null = null;
   #switchoverHookCall: SwitchoverHookCall | null = null;
-  #restartSeen: RestartObservation = NO_RESTART_OBSERVATION;
-  #waitsSeen: OperationWaits = NO_OPERATION_WAITS;
-  #replaySeen: PromotionProgress | null = null;
+  #restartObservation: RestartObservation = NO_RESTART_OBSERVATION;
+  #operationWaits: OperationWaits = NO_OPERATION_WAITS;
+  #promotionProgress: PromotionProgress | null = null;
   #failbackCandidates: readonly FailbackCandidate[] = [];
   #failbackWait: FailbackWait | null = null;
   readonly #idleTimer = new LeaderIdleTimer();
@@ -166,7 +170,7 @@ export class LeaderLoop {
   get decision(): LeaderActivity | null {
     if (this.#decision === null) return null;
     const sinceMs = this.#options.clock.nowMs() - this.#decision.sinceMs;
-    const heldMs = Math.min(Math.round(sinceMs), HELD_MS_MAX);
+    const heldMs = Math.min(Math.round(sinceMs), REPORTED_HOLD_MS_MAX);
     const failbackFields = this.#failbackWait === null ? {} : { returnWaits: this.#failbackWait };
     const leading = { ...describeDecision(this.#decision), heldMs, ...failbackFields };
     return this.#configDecision === null
@@ -217,14 +221,18 @@ export class LeaderLoop {
   #trackEpoch(): void {
     const { consensus, clock } = this.#options;
     this.#epochSeen = updateEpochSeen(this.#epochSeen, followedEpochStateOf(consensus.state), clock.nowMs());
-    this.#primariesSeen = updatePrimariesSeen(this.#primariesSeen, consensus.state, consensus.observations);
+    this.#lastPrimaryStatuses = updatePrimariesSeen(
+      this.#lastPrimaryStatuses,
+      consensus.state,
+      consensus.observations,
+    );
     const { link } = consensus.state;
     const term = link == null ? undefined : openOffer(link)?.term;
     if (term !== this.#siteOffer?.term)
       this.#siteOffer = term === undefined ? null : { term, sinceMs: clock.nowMs() };
   }
 
-  async #iterate(): Promise<Pause> {
+  async #iterate(): Promise<IterationPause> {
     const { consensus, clock, selfId } = this.#options;
     const { state, raft } = consensus;
     const nowMs = clock.nowMs();
@@ -234,24 +242,29 @@ export class LeaderLoop {
       this.#configDecision = null;
       this.#isConfigRequested = false;
       this.#switchoverHookCall = null;
-      this.#restartSeen = NO_RESTART_OBSERVATION;
-      this.#waitsSeen = NO_OPERATION_WAITS;
-      this.#replaySeen = null;
+      this.#restartObservation = NO_RESTART_OBSERVATION;
+      this.#operationWaits = NO_OPERATION_WAITS;
+      this.#promotionProgress = null;
       this.#failbackCandidates = [];
       this.#leaseGrants.forget();
       this.#idleTimer.reset();
       return { until: () => this.#isLeading() };
     }
     this.#leaseGrants.grantIfDue(raft.leadingSinceMs);
-    this.#restartSeen = observeRestart(
-      this.#restartSeen,
+    this.#restartObservation = observeRestart(
+      this.#restartObservation,
       state.restart?.step ?? null,
       consensus.observations,
       nowMs,
     );
-    this.#waitsSeen = updateOperationWaits(this.#waitsSeen, state, consensus.observations, nowMs);
-    this.#replaySeen = updatePromotionProgress(this.#replaySeen, state.reign, consensus.observations, nowMs);
-    this.#writableSeen = updateWritableSeen(this.#writableSeen, consensus, nowMs);
+    this.#operationWaits = updateOperationWaits(this.#operationWaits, state, consensus.observations, nowMs);
+    this.#promotionProgress = updatePromotionProgress(
+      this.#promotionProgress,
+      state.reign,
+      consensus.observations,
+      nowMs,
+    );
+    this.#writableSince = updateWritableSeen(this.#writableSince, consensus, nowMs);
     const view: ClusterView = {
       state,
       selfId,
@@ -266,27 +279,28 @@ export class LeaderLoop {
       leaseUntilMs: this.#leaseGrants.leaseUntilMs(raft.leadingSinceMs),
       primaryLsn: this.#leaseGrants.primaryLsn,
       formerLeaderId: this.#formerLeaderId,
-      writableSince: this.#writableSeen,
-      streamedAtMs: this.#streamedAtMs,
+      writableSince: this.#writableSince,
+      standbysStreamedAtMs: this.#postgresOutlivedMemberAtMs,
       refusedAtMs: this.#portWatch.refusedAtMs(state.reign?.primaryId),
       handOver: this.#switchoverHookCall,
-      offerSinceMs: this.#siteOffer === null ? null : Math.max(this.#siteOffer.sinceMs, raft.leadingSinceMs),
-      restartSeen: this.#restartSeen,
-      waitsSeen: this.#waitsSeen,
-      promotionProgress: this.#replaySeen,
+      siteOfferSinceMs:
+        this.#siteOffer === null ? null : Math.max(this.#siteOffer.sinceMs, raft.leadingSinceMs),
+      restartSeen: this.#restartObservation,
+      waitsSeen: this.#operationWaits,
+      promotionProgress: this.#promotionProgress,
       failbackCandidates: this.#failbackCandidates,
       priceLooks: this.#impactWatch.checks,
-      primariesSeen: this.#primariesSeen,
+      primariesSeen: this.#lastPrimaryStatuses,
     };
     this.#failbackCandidates = updateFailbackCandidates(view);
-    if (isPostgresOutlivingMember(view)) this.#streamedAtMs = nowMs;
+    if (isPostgresOutlivingMember(view)) this.#postgresOutlivedMemberAtMs = nowMs;
     const suspectedPrimary = primaryToProbe(view);
     if (suspectedPrimary !== null) this.#portWatch.probe(suspectedPrimary, () => this.#loop.wake());
-    const group: GroupView = {
+    const group: RaftGroupView = {
       state,
       selfId,
       raft,
-      longSilentIds: longSilentMemberIds(view),
+      longUnresponsiveIds: longSilentMemberIds(view),
       stoppingIds: stoppingMemberIds(view),
     };
     const isStateCurrent = this.#hasAppliedEarlierTerms();
@@ -311,8 +325,8 @@ export class LeaderLoop {
     return appliedIndex >= this.#termStart.index;
   }
 
-  #changeRaftConfig(group: GroupView, nowMs: number): void {
-    const decision: ConfigDecision = decideConfig(group);
+  #changeRaftConfig(group: RaftGroupView, nowMs: number): void {
+    const decision: ConfigDecision = decideRaftConfig(group);
     const { reason, detail } = decision;
     if (reason !== this.#configDecision?.reason || detail !== this.#configDecision.detail) {
       this.#options.log.info("group.decided", {
@@ -337,7 +351,7 @@ export class LeaderLoop {
    * Withdraws the requested Raft configuration by requesting the current one. Consensus retries a requested
    * configuration until it is in effect, and it may name members that are gone.
    */
-  #withdrawConfig({ raft }: GroupView): void {
+  #withdrawConfig({ raft }: RaftGroupView): void {
     if (!this.#isConfigRequested) return;
     this.#isConfigRequested = false;
     const { voters, learners } = raft.config;
@@ -423,7 +437,9 @@ function stoppingMemberIds(view: ClusterView): ReadonlySet<MemberId> {
 function longSilentMemberIds(view: ClusterView): ReadonlySet<MemberId> {
   const ids = view.state.members.map(({ id }) => id);
   return new Set(
-    ids.filter((id) => silentMs(view, id) >= VOTER_SILENT_MS_MAX || isHostInMaintenance(view.state, id)),
+    ids.filter(
+      (id) => msSinceContact(view, id) >= VOTER_SILENT_MS_MAX || isHostInMaintenance(view.state, id),
+    ),
   );
 }
 
@@ -439,7 +455,7 @@ export class LeaderIdleTimer {
    * The cluster state that has been unchanged since `sinceMs`. `state` is null after the routine recording of
    * members' positions, so that the next state is not taken for a change.
    */
-  #steady: { readonly state: ClusterState | null; readonly sinceMs: number } | null = null;
+  #unchangedState: { readonly state: ClusterState | null; readonly sinceMs: number } | null = null;
   #sleepsUntilMs = Number.NEGATIVE_INFINITY;
 
   /**
@@ -450,11 +466,11 @@ export class LeaderIdleTimer {
     const { state, nowMs } = view;
     const { timing } = state.spec;
     this.#sleepsUntilMs = Number.NEGATIVE_INFINITY;
-    if (decision.reason === "log-noted" && this.#steady !== null) {
-      this.#steady = { ...this.#steady, state: null };
+    if (decision.reason === "log-noted" && this.#unchangedState !== null) {
+      this.#unchangedState = { ...this.#unchangedState, state: null };
       return null;
     }
-    const longestSilenceMs = Math.max(...state.members.map(({ id }) => silentMs(view, id)));
+    const longestSilenceMs = Math.max(...state.members.map(({ id }) => msSinceContact(view, id)));
     // An unresponsive member affects decisions from half the heartbeat timeout on, so the loop must be awake
     // by then.
     const untilSilenceMattersMs = timing.suspectMs / 2 - longestSilenceMs;
@@ -462,17 +478,17 @@ export class LeaderIdleTimer {
     const areAllConnected = state.members.every(({ id }) => view.observations.get(id)?.isConnected === true);
     const idleIntervalMs =
       areAllConnected && idleHeartbeatExtraMsOf(timing) > 0 ? idleCheckIntervalMsOf(timing) : 0;
-    const pauseMsMax = Math.max(IDLE_SLEEP_MS_MAX, CHECK_INTERVALS_SLEPT_MAX * idleIntervalMs);
+    const pauseMsMax = Math.max(IDLE_SLEEP_MS_MAX, IDLE_SLEEP_INTERVALS_MAX * idleIntervalMs);
     const untilSwitchoverDueMs =
       (state.scheduledSwitchover?.dueAtMs ?? Number.POSITIVE_INFINITY) - view.nowWallMs;
     if (!isSteady || untilSilenceMattersMs <= 0 || untilSwitchoverDueMs <= pauseMsMax || needsLease(state)) {
       this.reset();
       return null;
     }
-    const isSameState = this.#steady !== null && (this.#steady.state ?? state) === state;
-    this.#steady = { state, sinceMs: isSameState ? (this.#steady?.sinceMs ?? nowMs) : nowMs };
-    if (nowMs - Math.max(this.#steady.sinceMs, view.leadingSinceMs) < IDLE_AFTER_MS) return null;
-    this.#sleepsUntilMs = nowMs + CHECK_INTERVALS_IGNORED * idleIntervalMs;
+    const isSameState = this.#unchangedState !== null && (this.#unchangedState.state ?? state) === state;
+    this.#unchangedState = { state, sinceMs: isSameState ? (this.#unchangedState?.sinceMs ?? nowMs) : nowMs };
+    if (nowMs - Math.max(this.#unchangedState.sinceMs, view.leadingSinceMs) < IDLE_AFTER_MS) return null;
+    this.#sleepsUntilMs = nowMs + ROUTINE_STATUS_IGNORED_INTERVALS * idleIntervalMs;
     return Math.ceil(Math.min(pauseMsMax, untilSilenceMattersMs));
   }
 
@@ -484,7 +500,7 @@ export class LeaderIdleTimer {
   }
 
   reset(): void {
-    this.#steady = null;
+    this.#unchangedState = null;
     this.#sleepsUntilMs = Number.NEGATIVE_INFINITY;
   }
 }

@@ -20,8 +20,8 @@ import type {
   PostgresStatus,
   PostmasterState,
   PrimaryStatus,
-  Recovery,
-  ServerLimits,
+  RecoveryToConsistency,
+  SharedLimitValues,
   StandbyStatus,
   WalEndBounds,
   WorkProgress,
@@ -29,7 +29,7 @@ import type {
 import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
 import { whyNoSlotSync } from "../cluster/replication/logical-slots.ts";
-import type { ClusterState, Lineage } from "../cluster/state.ts";
+import type { ClusterState, TimelineLineage } from "../cluster/state.ts";
 import type { ProgressReport, WatchedWork } from "../cluster/status/progress-report.ts";
 import { type Refusal, refusesAllClients } from "../cluster/status/refusal.ts";
 import type { MemberView } from "../decision/member-view.ts";
@@ -37,10 +37,10 @@ import { isSynchronousFromStart } from "../postgres/failover/synchronous-from-st
 import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
-import { readObstacle } from "./replication/read-obstacle.ts";
+import { readReplayObstacle } from "./replication/read-obstacle.ts";
 import type { ReplayStallWatch } from "./replication/replay-stall-watch.ts";
 import { primaryWithoutSession, type ReportedSenders } from "./status/primary-without-session.ts";
-import type { UnopenedStandby } from "./status/unopened-standby.ts";
+import type { SessionlessStandbyObserver } from "./status/unopened-standby.ts";
 
 export interface LocalStatus {
   readonly postgres: PostgresStatus;
@@ -141,7 +141,7 @@ export interface LocalStatus {
   readonly neededLimits?: StandbyLimits | undefined;
 }
 
-export interface ReadOptions {
+export interface LocalStatusOptions {
   /** Whether the member is idle. A cheaper query may then replace the full SQL probe. */
   readonly isAtRest?: boolean;
   /**
@@ -160,14 +160,14 @@ export interface ReadOptions {
    * Derives the status of a standby that admits no session from its files and processes. If absent, such a
    * standby is reported as starting or unresponsive.
    */
-  readonly unopened?: UnopenedStandby;
+  readonly unopened?: SessionlessStandbyObserver;
   /** Detects a replay that makes no progress. If absent, the cause of a stuck replay is not searched for. */
   readonly standstill?: ReplayStallWatch;
   /**
    * The timeline history of the epoch in which this member is the primary, as it was recorded before this
    * check started. Absent or null if this member is not the primary, or its promotion was not recorded yet.
    */
-  readonly lineage?: Lineage | null;
+  readonly lineage?: TimelineLineage | null;
   /** The epoch whose WAL the standbys currently receive. */
   readonly epoch?: Epoch | undefined;
   /** The long work of PostgreSQL whose progress (`headway`) the supervisor should also report. */
@@ -202,14 +202,14 @@ export const INITIAL_FENCING_STATE: FencingState = {
 export async function readLocalStatus(
   local: LocalPostgres,
   watch: WatchPrimary,
-  options: ReadOptions = {},
+  options: LocalStatusOptions = {},
 ): Promise<LocalStatus> {
   const { wantsWal = false, wantsLimits = false, watches = null } = options;
   const firstReport = await askSupervisor(local, { kind: "look", ...(watches === null ? {} : { watches }) });
   if (typeof firstReport === "string") return unknownStatus(firstReport, local, watch);
   const observed = await readPostgres(local, firstReport, watch, options);
   const { supervisor } = observed;
-  const { obstacle, damaged: damagedStandby } = await readObstacle(
+  const { obstacle, damaged: damagedStandby } = await readReplayObstacle(
     observed,
     instanceOf(supervisor),
     options.standstill,
@@ -269,7 +269,7 @@ export async function readLocalStatus(
       ...(isSynchronousFromStart(supervisor.postgresVersion) ? {} : { mayStartAlone: true }),
       ...(supervisor.needsClone === null ? {} : { awaitsClone: true }),
       ...(supervisor.work?.kind === "clone" && supervisor.dataDirectory.kind === "present"
-        ? { besideClone: withoutPostmaster(supervisor.dataDirectory) }
+        ? { besideClone: statusWithoutPostmaster(supervisor.dataDirectory) }
         : {}),
       ...(supervisor.isRestored === true ? { isRestored: true } : {}),
       ...(supervisor.foundRestore === undefined ? {} : { foundRestore: supervisor.foundRestore }),
@@ -398,7 +398,10 @@ async function neededLimits(local: LocalPostgres): Promise<StandbyLimits | undef
  * PostgreSQL pauses replay at the record that raises a limit above the server's value, and only a restart can
  * raise that value.
  */
-export function lacksLimits({ neededLimits }: LocalStatus, serverLimits: ServerLimits | undefined): boolean {
+export function hasTooLowLimits(
+  { neededLimits }: LocalStatus,
+  serverLimits: SharedLimitValues | undefined,
+): boolean {
   if (neededLimits === undefined || serverLimits === undefined) return false;
   return STANDBY_LIMITS.some((name) => serverLimits[name].running < neededLimits[name]);
 }
@@ -438,7 +441,7 @@ async function readPostgres(
   local: LocalPostgres,
   supervisor: SupervisorReport,
   watch: WatchPrimary,
-  options: ReadOptions,
+  options: LocalStatusOptions,
 ): Promise<ObservedServer> {
   // A data directory that is partly rewound or cloned has no meaningful status yet.
   const { work } = supervisor;
@@ -447,7 +450,7 @@ async function readPostgres(
     return { postgres: { kind: "starting", detail: `${work.kind}: ${work.phase}` }, supervisor };
   }
   if (supervisor.postmaster === null)
-    return { postgres: withoutPostmaster(supervisor.dataDirectory), supervisor };
+    return { postgres: statusWithoutPostmaster(supervisor.dataDirectory), supervisor };
   if (isPrimaryStopping(supervisor))
     return { postgres: { kind: "starting", detail: "the database system is shutting down" }, supervisor };
   // If the kernel shows the postmaster as stopped, it is known not to answer, so the probe waits only
@@ -497,7 +500,7 @@ async function readClosedStandby(
   local: LocalPostgres,
   supervisor: SupervisorReport,
   watch: WatchPrimary,
-  { unopened }: ReadOptions,
+  { unopened }: LocalStatusOptions,
 ): Promise<ObservedServer> {
   const { detail } = probeResult;
   const isFrozen = supervisor.postmaster?.state === "stopped";
@@ -538,7 +541,7 @@ async function addSupervisorFacts(
   local: LocalPostgres,
   supervisor: SupervisorReport,
   watch: WatchPrimary,
-  lineage?: Lineage | null,
+  lineage?: TimelineLineage | null,
 ): Promise<ObservedServer> {
   if (probed.kind === "standby" && supervisor.postmaster?.isPromoted === true)
     return { postgres: { ...probed, isPromoting: true }, supervisor };
@@ -581,7 +584,7 @@ const STARTUP_REPORT_REQUEST = { kind: "look", isStarting: true } as const;
 /**
  * Returns what a standby must replay before it accepts connections. The result is empty if that is unknown.
  */
-function recoveryOf(report: SupervisorReport | null): { readonly recovery?: Recovery } {
+function recoveryOf(report: SupervisorReport | null): { readonly recovery?: RecoveryToConsistency } {
   if (report?.dataDirectory.kind !== "present") return {};
   const { consistentAt, timeline } = report.dataDirectory;
   if (consistentAt == null) return {};
@@ -618,7 +621,7 @@ async function reportAfterPromotion(
   return secondReport;
 }
 
-function withoutPostmaster(directory: DataDirectory): PostgresStatus {
+function statusWithoutPostmaster(directory: DataDirectory): PostgresStatus {
   switch (directory.kind) {
     case "absent":
     case "foreign":

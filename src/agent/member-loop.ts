@@ -27,10 +27,10 @@ import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/fail
 import { primaryChanges } from "../decision/failover/primary-changes.ts";
 import { needsLease } from "../decision/failover/quorum.ts";
 import type { MemberView, WalGapEvidence } from "../decision/member-view.ts";
-import { type Action, type Pace, type Plan, wait } from "../decision/plan.ts";
+import { type Action, type Plan, type RecheckPace, wait } from "../decision/plan.ts";
 import { REASONS } from "../decision/reasons.ts";
 import { servedRole } from "../decision/served-role.ts";
-import { siteUpstreamWalOf } from "../decision/site/follow-source.ts";
+import { oldestUpstreamWalOf } from "../decision/site/follow-source.ts";
 import { connectivityKeyOf, primaryKeyOf } from "./change-keys.ts";
 import {
   ACTIVE_INTERVAL_MS,
@@ -40,23 +40,23 @@ import {
   RAPID_INTERVAL_MS,
   SHORT_INTERVAL_MS,
 } from "./check-interval.ts";
-import { isArchiveFetchFailure, perform, performerOf } from "./execute.ts";
+import { createPlanExecutor, isArchiveFetchFailure, performAction } from "./execute.ts";
 import { FailedStarts, hasStarted } from "./failed-starts.ts";
 import { CutOffWatch } from "./failover/cut-off-watch.ts";
 import { ClientDisconnector } from "./failover/disconnect-clients.ts";
-import { DownWatch } from "./failover/down-watch.ts";
+import { PrimaryDowntimeWatch } from "./failover/down-watch.ts";
 import { canPostponeCheck, DowntimeStartWatch } from "./failover/downtime-start-watch.ts";
 import type { LeaseGrant } from "./failover/lease-grants.ts";
-import { goneMsOf, PrimaryWatch } from "./failover/primary-watch.ts";
+import { PrimaryWatch, standbyGoneAfterMsOf } from "./failover/primary-watch.ts";
 import { StartWatch } from "./failover/start-watch.ts";
-import { SynchronousWatch } from "./failover/synchronous-watch.ts";
+import { SyncStandbyNamesWatch } from "./failover/synchronous-watch.ts";
 import { VoterPorts } from "./failover/voter-ports.ts";
 import {
   accessStatus,
   EMPTY_LOCAL_STATUS,
+  hasTooLowLimits,
   INITIAL_FENCING_STATE,
   type LocalStatus,
-  lacksLimits,
   readLocalStatus,
   toCompatibleStatus,
   type WatchPrimary,
@@ -66,7 +66,7 @@ import { BackupCloneWatch } from "./replication/backup-clone-watch.ts";
 import { CopyWatch } from "./replication/copy-watch.ts";
 import { ReplayStallWatch } from "./replication/replay-stall-watch.ts";
 import { ReplayWatch } from "./replication/replay-watch.ts";
-import { SlotWatch } from "./replication/slot-watch.ts";
+import { SlotAvoidanceWatch } from "./replication/slot-watch.ts";
 import { StreamManager } from "./replication/stream-manager.ts";
 import { StreamingMonitor } from "./replication/streaming-monitor.ts";
 import { UpstreamWatch } from "./replication/upstream-watch.ts";
@@ -81,9 +81,9 @@ import {
 } from "./running-plans.ts";
 import { HealthChecks } from "./status/health-checks.ts";
 import { IdleWatch } from "./status/idle-watch.ts";
-import { loginLocks } from "./status/login-locks.ts";
+import { createLoginDeadlockCallbacks } from "./status/login-locks.ts";
 import { reportedSendersOf } from "./status/primary-without-session.ts";
-import { UnopenedStandby } from "./status/unopened-standby.ts";
+import { SessionlessStandbyObserver } from "./status/unopened-standby.ts";
 import { UnresponsiveWatch } from "./status/unresponsive-watch.ts";
 import type { ThisMember } from "./this-member.ts";
 import { TriedRemedies } from "./tried-remedies.ts";
@@ -107,7 +107,7 @@ export interface MemberLoopOptions extends Omit<ThisMember, "status" | "newId"> 
   /** The version and commit of the binary. */
   readonly release?: string;
   /** Returns the last decision of this member's leader loop, or null if this member is not the leader. */
-  readonly leading: () => MemberStatus["leading"];
+  readonly leaderDecision: () => MemberStatus["leading"];
   /** The local PostgreSQL. Null on a witness. */
   readonly local: LocalPostgres | null;
   /** The hook programs of this host. Null if none are configured. */
@@ -134,9 +134,9 @@ export class MemberLoop {
   readonly #retryBackoff = new RetryBackoff();
   readonly #unsubscribe: (() => void)[] = [];
   #runningPlan: RunningPlan | null = null;
-  readonly #synchronousWatch = new SynchronousWatch();
+  readonly #synchronousWatch = new SyncStandbyNamesWatch();
   readonly #primaryWatch = new PrimaryWatch();
-  readonly #closedStandby = new UnopenedStandby(() => this.wake());
+  readonly #closedStandby = new SessionlessStandbyObserver(() => this.wake());
   readonly streaming = new StreamingMonitor();
   readonly #healthChecks: HealthChecks | null;
   readonly #silenceWatch = new UnresponsiveWatch();
@@ -148,11 +148,11 @@ export class MemberLoop {
   readonly #cutOffWatch = new CutOffWatch();
   readonly #voterPorts: VoterPorts;
   readonly #clientDisconnector: ClientDisconnector | null;
-  readonly #downtimeWatch = new DownWatch();
+  readonly #downtimeWatch = new PrimaryDowntimeWatch();
   #leaseEnded: Pick<MemberStatus, "leaseEndedIn"> = {};
   readonly #upstreamWatch = new UpstreamWatch();
   readonly #streamManager: StreamManager | null;
-  readonly #slotWatch = new SlotWatch();
+  readonly #slotWatch = new SlotAvoidanceWatch();
   readonly #replayWatch = new ReplayWatch();
   readonly #failedStarts = new FailedStarts();
   readonly #remedies = new TriedRemedies();
@@ -177,17 +177,17 @@ export class MemberLoop {
   #nextPlan: PromiseWithResolvers<Plan> | null = null;
   /** How many plans have finished, successfully or not. */
   #finishedPlanCount = 0;
-  #failure: string | null = null;
-  #currentWait: { readonly reason: string; readonly pace: Pace; readonly sinceMs: number } = {
+  #lastPlanFailure: string | null = null;
+  #currentWait: { readonly reason: string; readonly pace: RecheckPace; readonly sinceMs: number } = {
     reason: "",
     pace: "calm",
     sinceMs: 0,
   };
   /** The kind of the action that the running plan is carrying out. */
   #currentAction: Action["kind"] | null = null;
-  #reason = "";
+  #lastPlanReason = "";
   #specInForce: AppliedSpecVersion | null = null;
-  #sequence = 0;
+  #statusSequence = 0;
   readonly #startWatch = new StartWatch();
   #status: MemberStatus | null = null;
   #iteratedAtMs: number | null = null;
@@ -196,8 +196,11 @@ export class MemberLoop {
    * changed PostgreSQL since.
    */
   #lastView: MemberView | null = null;
-  #lastConsensus: { readonly state: ClusterState; readonly contacts: string; readonly news: string } | null =
-    null;
+  #lastConsensus: {
+    readonly state: ClusterState;
+    readonly connectivityKey: string;
+    readonly primaryKey: string;
+  } | null = null;
   readonly #writePauseWatch = new DowntimeStartWatch();
 
   constructor(options: MemberLoopOptions) {
@@ -206,7 +209,9 @@ export class MemberLoop {
     const wake = (): void => this.wake();
     this.#idleWatch = new IdleWatch(options.selfId);
     this.#healthChecks =
-      local === null ? null : new HealthChecks(local.probe, clock, wake, loginLocks(options));
+      local === null
+        ? null
+        : new HealthChecks(local.probe, clock, wake, createLoginDeadlockCallbacks(options));
     this.#streamManager = local === null ? null : new StreamManager(local, clock, options.log);
     this.#voterPorts = new VoterPorts(clock, local?.isRefusing);
     this.#clientDisconnector = local === null ? null : new ClientDisconnector(local, options.log);
@@ -298,18 +303,18 @@ export class MemberLoop {
     ];
     const hasIdleEnded = this.#idleWatch.recordOtherMembers(consensus, clock.nowMs());
     const isSameState = previous !== null && !this.#idleWatch.isEvent(previous.state, state, clock.nowMs());
-    this.#lastConsensus = { state, contacts: connectivity, news: primarySummary };
+    this.#lastConsensus = { state, connectivityKey: connectivity, primaryKey: primarySummary };
     if (
       isSameState &&
-      connectivity === previous.contacts &&
-      primarySummary === previous.news &&
+      connectivity === previous.connectivityKey &&
+      primarySummary === previous.primaryKey &&
       !hasIdleEnded
     )
       return;
     this.#idleWatch.recordEvent(clock.nowMs());
     if (failoverStepOf(state) !== failoverStepOf(previous?.state) && this.#actOnLastView()) return;
     const isUninvolved =
-      connectivity === previous?.contacts && canPostponeCheck(this.#status, state, previous.state);
+      connectivity === previous?.connectivityKey && canPostponeCheck(this.#status, state, previous.state);
     const isEarlyInWritePause = this.#writePauseWatch.hasJustStarted(state, this.#primary(), clock.nowMs());
     if (isUninvolved && isEarlyInWritePause) this.#loop.wakeWithin(SHORT_INTERVAL_MS);
     else this.#loop.wake();
@@ -352,7 +357,7 @@ export class MemberLoop {
   #primaryWal(): Omit<WalGapEvidence, "untilLsn"> | null {
     const { consensus, selfId } = this.#options;
     const { state, observations } = consensus;
-    if (state.following != null) return siteUpstreamWalOf({ state, observations, selfId });
+    if (state.following != null) return oldestUpstreamWalOf({ state, observations, selfId });
     const status = this.#primary()?.status;
     if (status?.postgres.kind !== "primary" || status.postgres.walFromLsn === undefined) return null;
     return { primaryFromLsn: status.postgres.walFromLsn, epoch: status.promises.walEpoch };
@@ -365,7 +370,7 @@ export class MemberLoop {
   async #iterate(): Promise<number> {
     const { local, selfId, consensus } = this.#options;
     const finishedPlansAtStart = this.#finishedPlanCount;
-    const cohortKnown = this.#knownSyncStandbys();
+    const cohortKnown = this.#syncStandbysIdToReport();
     const startedAtMs = this.#options.clock.nowMs();
     const watch: WatchPrimary = (probedPrimary) => this.#watchPrimary(probedPrimary);
     const primaryWal = this.#primaryWal();
@@ -417,7 +422,7 @@ export class MemberLoop {
       ...this.#clusterFields(nowMs),
       selfId,
       bootId: this.#options.bootId,
-      isUnproven: this.#startWatch.mayBeCopy(consensus, nowMs),
+      mayBeHostCopy: this.#startWatch.mayBeDuplicateHost(consensus, nowMs),
       postgres: status.postgres,
       promises: status.promises,
       needsClone: status.needsClone,
@@ -439,7 +444,7 @@ export class MemberLoop {
       waitsForDisk: status.postgres.kind === "unknown" && status.disks.length > 0,
       isDiskFull: status.disks.some(({ isFull }) => isFull),
       lacksWalRoom: status.lacksWalRoom === true,
-      lacksLimits: lacksLimits(status, this.#healthChecks?.findings.limits),
+      hasLimitsBelowPrimary: hasTooLowLimits(status, this.#healthChecks?.findings.limits),
       ...this.#failedStarts.seen,
       failedCopies: this.#copyWatch.failures({ state: consensus.state, selfId }, nowMs),
       triedRemedy: this.#remedies.seen(nowMs),
@@ -474,7 +479,7 @@ export class MemberLoop {
       this.#carryOut(plan, local),
       intervalForServerStateMs(status, plan, consensus.state, this.#primary(), this.#options.clock.nowMs()),
       this.#isStreamEnding(postgres) ? RAPID_INTERVAL_MS : Infinity,
-      this.#streamManager?.isInDoubt === true ? SHORT_INTERVAL_MS : Infinity,
+      this.#streamManager?.isWalOverdue === true ? SHORT_INTERVAL_MS : Infinity,
     );
     this.#nextPlan?.resolve(plan);
     this.#nextPlan = null;
@@ -499,7 +504,7 @@ export class MemberLoop {
     const hasStreams = [...postgres.standbys, ...this.#primaryWatch.gone].some(({ name }) =>
       standbyNames.has(name),
     );
-    if (!hasStreams && this.#reason !== "cut-off") this.#voterPorts.probe(hungUpVoters);
+    if (!hasStreams && this.#lastPlanReason !== "cut-off") this.#voterPorts.probe(hungUpVoters);
     return { ...cutOffFields, otherVoters: this.#voterPorts.seen(voters, nowMs) };
   }
 
@@ -523,7 +528,7 @@ export class MemberLoop {
 
   async #reload(local: LocalPostgres): Promise<void> {
     try {
-      await perform({ kind: "reload" }, local);
+      await performAction({ kind: "reload" }, local);
       this.#isReloadPending = false;
     } catch (error) {
       // PostgreSQL has just exited, or the supervisor is being restarted. The reload remains pending for a
@@ -538,7 +543,7 @@ export class MemberLoop {
     return {
       ...(isEstablished ? { isEstablished } : {}),
       synchronous: this.#synchronousWatch.observe(probed, this.#runningPlan?.plan.reason === "configuring"),
-      ...this.#primaryWatch.observe(probed, nowMs, goneMsOf(spec)),
+      ...this.#primaryWatch.observe(probed, nowMs, standbyGoneAfterMsOf(spec)),
     };
   }
 
@@ -546,7 +551,7 @@ export class MemberLoop {
    * Returns the version of the synchronous standbys that the next status is about. While plans run, that is
    * the version known to the oldest plan, because that plan may still put its version into effect.
    */
-  #knownSyncStandbys(): SyncStandbysId | null {
+  #syncStandbysIdToReport(): SyncStandbysId | null {
     const [oldest] = this.#syncStandbysOfPlans;
     return oldest === undefined ? this.#newestSyncStandbys() : oldest.cohort;
   }
@@ -591,9 +596,9 @@ export class MemberLoop {
     const hasFatalError = plan.reason === "starting" && status.fatal !== undefined;
     const fatalErrorText = hasFatalError ? `PostgreSQL has ended with ${status.fatal}` : undefined;
     const whyShut = status.postgres.kind === "standby" ? status.postgres.whyShut : undefined;
-    if (plan.reason === "not-initialized") this.#failure = null;
+    if (plan.reason === "not-initialized") this.#lastPlanFailure = null;
     const detail =
-      this.#failure ??
+      this.#lastPlanFailure ??
       delayedFailure ??
       fatalErrorText ??
       plan.detail ??
@@ -601,7 +606,7 @@ export class MemberLoop {
       access?.problem ??
       status.startProblem ??
       null;
-    this.#sequence += 1;
+    this.#statusSequence += 1;
     const reports = mergeStatusFields(this.#options.reports());
     if (reports.ending !== undefined && consensus.state.reign?.primaryId === selfId)
       this.#startWatch.recordHostShutdown();
@@ -610,7 +615,7 @@ export class MemberLoop {
       memberId: selfId,
       bootId,
       life,
-      sequence: this.#sequence,
+      sequence: this.#statusSequence,
       logIndex: consensus.appliedIndex,
       postgres: toCompatibleStatus(status.postgres, consensus.state),
       promises: status.promises,
@@ -620,7 +625,7 @@ export class MemberLoop {
       ...this.#copyWatch.status,
       reason: plan.reason,
       detail,
-      leading: this.#options.leading(),
+      leading: this.#options.leaderDecision(),
       version,
       ...(release === undefined ? {} : { release }),
       featureLevel: FEATURE_LEVEL,
@@ -641,7 +646,7 @@ export class MemberLoop {
       ...(status.startProblem === undefined ? {} : { startProblem: status.startProblem }),
       ...(status.instance === null ? {} : { instance: status.instance }),
       ...(hooks === null ? {} : { hooks: hooks.status }),
-      ...(this.#isLeased() && status.stampMs !== null ? { leaseStampMs: status.stampMs } : {}),
+      ...(this.#isPrimaryNeedingLease() && status.stampMs !== null ? { leaseStampMs: status.stampMs } : {}),
     };
     if (status.postgres.kind !== "primary") {
       this.#synchronousWatch.forget();
@@ -654,7 +659,7 @@ export class MemberLoop {
   }
 
   #recordReason({ reason }: Plan, postgres: string, detail: string | null): void {
-    const previousReason = this.#reason;
+    const previousReason = this.#lastPlanReason;
     if (reason !== previousReason)
       this.#options.log.info("member.decided", {
         text: REASONS[reason],
@@ -663,11 +668,11 @@ export class MemberLoop {
         postgres,
         detail,
       });
-    this.#reason = reason;
+    this.#lastPlanReason = reason;
   }
 
   /** Checks whether this member is the appointed primary of an unfenced epoch, and needs a lease to run. */
-  #isLeased(): boolean {
+  #isPrimaryNeedingLease(): boolean {
     const { state } = this.#options.consensus;
     const { reign } = state;
     return reign?.primaryId === this.#options.selfId && reign.fence === null && needsLease(state);
@@ -679,7 +684,7 @@ export class MemberLoop {
    * @returns the milliseconds until the next check.
    */
   #carryOut(plan: Plan, local: LocalPostgres): number {
-    const paceMs = this.#paceMs(plan);
+    const paceMs = this.#nextCheckDelayMs(plan);
     if (plan.actions.length === 0) return paceMs;
     const waitedMs = this.#options.clock.nowMs() - this.#currentWait.sinceMs;
     if (
@@ -702,7 +707,7 @@ export class MemberLoop {
    * Returns the milliseconds until the next check, from the plan's pace and from how long the plan has had
    * its reason.
    */
-  #paceMs({ reason, pace }: Plan): number {
+  #nextCheckDelayMs({ reason, pace }: Plan): number {
     const nowMs = this.#options.clock.nowMs();
     const isNew = reason !== this.#currentWait.reason || pace !== this.#currentWait.pace;
     if (isNew) this.#currentWait = { reason, pace, sinceMs: nowMs };
@@ -727,7 +732,7 @@ export class MemberLoop {
     this.#syncStandbysOfPlans.add(knownAtDecision);
     let currentAction: Action["kind"] | null = null;
     let failure: string | null = null;
-    const performStep = performerOf(plan.actions, local, log);
+    const performStep = createPlanExecutor(plan.actions, local, log);
     try {
       for (const action of plan.actions) {
         // The earlier actions may have taken minutes, so the server is stopped only if a fresh decision still
@@ -748,7 +753,7 @@ export class MemberLoop {
         if (action.kind === "restart-in-place") this.#leaseEnded = {};
         if (action.kind === "reload") this.#healthChecks?.recordReload();
       }
-      this.#failure = null;
+      this.#lastPlanFailure = null;
       this.#remedies.recordPlan(plan, clock.nowMs());
       log.info("member.acted", {
         reason: plan.reason,
@@ -758,7 +763,7 @@ export class MemberLoop {
     } catch (error) {
       // A failed action is not fatal: the next iteration observes the result and decides again.
       failure = messageOf(error);
-      this.#failure = failure;
+      this.#lastPlanFailure = failure;
       this.#isReloadPending = true;
       if (isArchiveFetchFailure(error)) this.#archiveFetchCount = ARCHIVE_FETCHES_MAX;
       log.warn("member.action-failed", { reason: plan.reason, action: currentAction, error: failure });

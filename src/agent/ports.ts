@@ -7,7 +7,12 @@ import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import type { HooksStatus } from "../cluster/failover/hooks-status.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
-import type { ChangeIndicators, CheckRequest, CheckResult, ProbedStatus } from "../cluster/probed-server.ts";
+import type {
+  ChangeIndicators,
+  CheckResult,
+  HealthCheckRequest,
+  ProbedStatus,
+} from "../cluster/probed-server.ts";
 import type { ReplicationReport } from "../cluster/replication/logical-replication.ts";
 import type { ObservedLogicalSlots } from "../cluster/replication/logical-slots.ts";
 import type { RestorePause, SubscriptionRef } from "../cluster/replication/paused-subscriptions.ts";
@@ -21,7 +26,7 @@ import type {
   CatalogStatement,
   ObservedCatalog,
 } from "../cluster/roles/catalog.ts";
-import type { ContentsRequest, DatabaseSpec } from "../cluster/roles/declared.ts";
+import type { DatabaseContentsRequest, DatabaseSpec } from "../cluster/roles/declared.ts";
 import type { PrimaryChange } from "../decision/failover/primary-changes.ts";
 import type { Action } from "../decision/plan.ts";
 import type { ServedRole } from "../decision/served-role.ts";
@@ -74,13 +79,13 @@ export interface ProbePort {
    * @param waiting whether sessions whose commits wait for a standby are spared or terminated.
    * @returns the process ids of the spared sessions.
    */
-  endClients(waiting: "spared" | "ended", deadlineMs: number): Promise<readonly number[]>;
+  terminateClients(waiting: "spared" | "ended", deadlineMs: number): Promise<readonly number[]>;
   /** Terminates the given WAL senders. If this method is absent, they are left to exit by themselves. */
   endSessionsOf?(targets: { readonly senderPids: readonly number[] }, deadlineMs: number): Promise<unknown>;
   /**
    * Opens a test connection and, on a primary that writes nothing else, writes a little WAL. Never rejects.
    */
-  check(question: CheckRequest, deadlineMs: number): Promise<CheckResult>;
+  check(question: HealthCheckRequest, deadlineMs: number): Promise<CheckResult>;
 }
 
 /**
@@ -89,12 +94,12 @@ export interface ProbePort {
  */
 export interface CatalogPort {
   /** Reads a cheap fingerprint of the catalogs, which stays equal as long as nothing has changed. */
-  glance(): Promise<CatalogFingerprint>;
+  readFingerprint(): Promise<CatalogFingerprint>;
   /**
    * Reads the catalogs.
    * @param databases the databases whose contents are read too, each with what must be read from it.
    */
-  read(databases: ReadonlyMap<string, ContentsRequest>): Promise<ObservedCatalog>;
+  read(databases: ReadonlyMap<string, DatabaseContentsRequest>): Promise<ObservedCatalog>;
   /** Runs the statements in order. Returns for each statement why it failed, or null if it succeeded. */
   run(
     statements: readonly CatalogStatement[],

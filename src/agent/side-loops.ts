@@ -9,13 +9,13 @@ import { AssertionError } from "../base/assert.ts";
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import { shortened } from "../base/shortened.ts";
+import { shortenMessage } from "../base/shortened.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import { acceptsSessions, type MemberStatus } from "../cluster/observation.ts";
 import { maskedText } from "../cluster/spec/secrets.ts";
 import type { StatusFields } from "./member-loop.ts";
 import type { ThisMember } from "./this-member.ts";
-import { IDLE_FOREVER, type Pause, untilAlignedTickMs, WakeableLoop } from "./wakeable-loop.ts";
+import { IDLE_FOREVER, type IterationPause, untilAlignedTickMs, WakeableLoop } from "./wakeable-loop.ts";
 
 /** A background task that `SideLoops` runs. Each of its functions may throw. */
 export interface SideLoop {
@@ -24,14 +24,14 @@ export interface SideLoop {
   /**
    * Runs one iteration, and returns the pause before the next. Absent if the loop only listens or reports.
    */
-  turn?(): Promise<Pause> | Pause;
+  turn?(): Promise<IterationPause> | IterationPause;
   /** Called at each change in consensus, including each new status of this member. */
   onChange?(): void;
   /**
    * Called at the same changes as `onChange`. A result that differs from the previous one starts an
    * iteration.
    */
-  wakesOn?(): string;
+  wakeKey?(): string;
   /** Returns the fields that the loop contributes to the member's status. */
   reports?(): StatusFields;
   /** Releases the loop's resources. Called after the last iteration, unless `atStop` says otherwise. */
@@ -40,7 +40,7 @@ export interface SideLoop {
    * What happens to an iteration that is running when the loop is stopped: an early call of `close`
    * interrupts it, or it is left running. If absent, the stop waits for the iteration.
    */
-  readonly atStop?: "interrupt" | "leave";
+  readonly iterationOnStop?: "interrupt" | "leave";
   /**
    * The delay after a failure: either a fixed one, or a pair between which the delay doubles. If absent,
    * `DEFAULT_RETRY_MS` applies.
@@ -57,11 +57,11 @@ export interface SideLoop {
    */
   readonly failureEvent?: string;
   /** The loop's driver, which sets this field itself. */
-  driver?: Driver;
+  driver?: LoopControl;
 }
 
 /** What a side loop can use of the `LoopDriver` that runs it. */
-export interface Driver {
+export interface LoopControl {
   /** The current problem, and since when the loop has been failing. Null if the last iteration succeeded. */
   readonly failure: { readonly problem: string; readonly sinceMs: number } | null;
   /** Starts another iteration as soon as the current one has finished. */
@@ -70,13 +70,13 @@ export interface Driver {
    * Tracks work that the iteration does not wait for, or whose failure must not abort the iteration. A
    * rejection is recorded as a failure of the loop, and is not passed on.
    */
-  guard(work: Promise<void>): Promise<void>;
+  trackBackgroundWork(work: Promise<void>): Promise<void>;
 }
 
 /** The base class of side loops that have state of their own. */
 export abstract class LoopBase<Options = ThisMember> {
   /** This default does nothing. It is replaced when the loop is added to `SideLoops`. */
-  driver: Driver = { failure: null, wake: () => {}, guard: (work) => work };
+  driver: LoopControl = { failure: null, wake: () => {}, trackBackgroundWork: (work) => work };
   protected readonly options: Options;
 
   constructor(options: Options) {
@@ -156,14 +156,14 @@ export class SideLoops {
       if (driver.loop.reports !== undefined) reports.push(driver.reports());
       const { failure } = driver;
       if (failure === null || nowMs - failure.sinceMs < WARN_AFTER_MS || failureEvent !== undefined) continue;
-      if (needsPostgres !== true || admitsMember(status))
+      if (needsPostgres !== true || isPostgresUsable(status))
         failingLoops.push({ name, problem: failure.problem });
     }
     return failingLoops.length === 0 ? reports : [...reports, { failingLoops }];
   }
 }
 
-function admitsMember(status: MemberStatus | null): boolean {
+function isPostgresUsable(status: MemberStatus | null): boolean {
   const { refusal, lockWait, connectionFailingMs } = status?.checks ?? {};
   return (
     acceptsSessions(status?.postgres) && (status?.entry ?? refusal ?? lockWait ?? connectionFailingMs) == null
@@ -171,20 +171,20 @@ function admitsMember(status: MemberStatus | null): boolean {
 }
 
 /** Runs one side loop, and handles its failures and retries. */
-export class LoopDriver implements Driver {
+export class LoopDriver implements LoopControl {
   readonly loop: SideLoop;
   readonly #dependencies: DriverDependencies;
   readonly #wakeableLoop: WakeableLoop;
   #phase: "new" | "started" | "listening" | "stopped" = "new";
-  #failure: Driver["failure"] = null;
+  #failure: LoopControl["failure"] = null;
   /** Whether any function of the loop has failed since the end of the last iteration. */
   #hasFailed = false;
   /**
-   * How many promises that were passed to `guard` are pending, and whether the last one that settled was
+   * How many promises that were passed to `trackBackgroundWork` are pending, and whether the last one that settled was
    * rejected.
    */
-  #guardedCount = 0;
-  #isGuardedFailing = false;
+  #backgroundWorkCount = 0;
+  #isBackgroundWorkFailing = false;
   #retryMs = 0;
   #lastProblem: { readonly problem: string; readonly atMs: number } | null = null;
   #isLogged = false;
@@ -196,7 +196,7 @@ export class LoopDriver implements Driver {
     loop.driver = this;
   }
 
-  get failure(): Driver["failure"] {
+  get failure(): LoopControl["failure"] {
     return this.#failure;
   }
 
@@ -210,14 +210,14 @@ export class LoopDriver implements Driver {
     this.#phase = consensus === null ? "started" : "listening";
     const wakeKey = () => {
       this.loop.onChange?.();
-      return this.loop.wakesOn?.() ?? "";
+      return this.loop.wakeKey?.() ?? "";
     };
     if (consensus !== null) this.#wakeableLoop.listen(consensus, () => this.#callCatching(wakeKey, ""));
     if (phase === "new") this.#wakeableLoop.start();
   }
 
   async stop(): Promise<void> {
-    const { name: loop, atStop } = this.loop;
+    const { name: loop, iterationOnStop: atStop } = this.loop;
     const close = () =>
       Promise.try(() => this.loop.close?.()).catch((error: unknown) =>
         this.#dependencies.log.warn("loop.not-closed", { loop, problem: messageOf(error) }),
@@ -233,20 +233,20 @@ export class LoopDriver implements Driver {
     this.#wakeableLoop.wake();
   }
 
-  guard(work: Promise<void>): Promise<void> {
-    this.#guardedCount += 1;
+  trackBackgroundWork(work: Promise<void>): Promise<void> {
+    this.#backgroundWorkCount += 1;
     return work
       .then(
         () => {
-          this.#isGuardedFailing = false;
+          this.#isBackgroundWorkFailing = false;
         },
         (error: unknown) => {
-          this.#isGuardedFailing = true;
+          this.#isBackgroundWorkFailing = true;
           this.#failOutsideIteration(error);
         },
       )
       .finally(() => {
-        this.#guardedCount -= 1;
+        this.#backgroundWorkCount -= 1;
       });
   }
 
@@ -254,8 +254,8 @@ export class LoopDriver implements Driver {
     return this.#callCatching(() => this.loop.reports?.() ?? {}, {});
   }
 
-  async #iterate(): Promise<Pause> {
-    let pause: Pause | null = null;
+  async #iterate(): Promise<IterationPause> {
+    let pause: IterationPause | null = null;
     try {
       pause = await (this.loop.turn?.() ?? IDLE_FOREVER);
       // The condition that ends the idle state is tested once here, so that the iteration fails if the
@@ -266,7 +266,8 @@ export class LoopDriver implements Driver {
     }
     // An iteration that only finds the next attempt of failed background work still running is no evidence of
     // recovery.
-    const isUndecided = this.#failure !== null && this.#isGuardedFailing && this.#guardedCount > 0;
+    const isUndecided =
+      this.#failure !== null && this.#isBackgroundWorkFailing && this.#backgroundWorkCount > 0;
     if (pause === null || this.#hasFailed || isUndecided) {
       const { retryMs = DEFAULT_RETRY_MS } = this.loop;
       const [firstMs, lastMs] = typeof retryMs === "number" ? [retryMs, retryMs] : retryMs;
@@ -309,7 +310,7 @@ export class LoopDriver implements Driver {
     // An error after the stop is not logged: the stop has closed the connection that the iteration was using.
     if (this.#phase === "stopped") return;
     const { name: loop, failureEvent = "loop.failed" } = this.loop;
-    const problem = shortened(maskedText(messageOf(error)));
+    const problem = shortenMessage(maskedText(messageOf(error)));
     const nowMs = this.#dependencies.clock.nowMs();
     const isAlreadyLogged =
       problem === this.#lastProblem?.problem &&

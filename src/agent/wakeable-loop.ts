@@ -31,7 +31,7 @@ export const IDLE_FOREVER: Idle = { until: () => false };
 /**
  * The result of an iteration: the milliseconds until the next iteration, or `Idle` if none is needed for now.
  */
-export type Pause = number | Idle;
+export type IterationPause = number | Idle;
 
 /**
  * Returns the time until the first multiple of `intervalMs` that is at least `minimumMs` away. Loops that
@@ -51,7 +51,7 @@ export function untilAlignedTickMs(nowMs: number, intervalMs: number, minimumMs:
  */
 export class WakeableLoop {
   readonly #clock: Clock;
-  readonly #iterate: () => Promise<Pause>;
+  readonly #iterate: () => Promise<IterationPause>;
   readonly #stop = new AbortController();
   #wake: AbortController = new AbortController();
   #idle: { readonly until: () => boolean; readonly over: AbortController } | null = null;
@@ -63,7 +63,7 @@ export class WakeableLoop {
    * `iterate` runs one iteration, and resolves with the pause before the next one. A wake-up cuts that pause
    * short.
    */
-  constructor(clock: Clock, iterate: () => Promise<Pause>) {
+  constructor(clock: Clock, iterate: () => Promise<IterationPause>) {
     this.#clock = clock;
     this.#iterate = iterate;
   }

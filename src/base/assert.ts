@@ -1,4 +1,4 @@
-import { shortened } from "./shortened.ts";
+import { shortenMessage } from "./shortened.ts";
 
 /**
  * A failed assertion, which means a bug in guacamole's own code. The process normally exits and prints the
@@ -26,7 +26,7 @@ export function assert(condition: boolean, invariant: string): asserts condition
  */
 export function unreachable(value: never): never {
   throw new AssertionError(
-    `broken promise: every case is handled, but got ${shortened(String(JSON.stringify(value)))}`,
+    `broken promise: every case is handled, but got ${shortenMessage(String(JSON.stringify(value)))}`,
   );
 }
 

@@ -4,7 +4,7 @@
  */
 
 const POLYNOMIAL = 0x82f63b78;
-const SLICES = 8;
+const LOOKUP_TABLE_COUNT = 8;
 
 let cachedTables: Int32Array | null = null;
 
@@ -13,10 +13,10 @@ let cachedTables: Int32Array | null = null;
  * holds the contribution to the CRC of a byte that is followed by n more bytes.
  */
 function buildTables(): Int32Array {
-  const tables = new Int32Array(SLICES * 256);
+  const tables = new Int32Array(LOOKUP_TABLE_COUNT * 256);
   for (let byte = 0; byte < 256; byte += 1) {
     let crc = byte;
-    for (let slice = 0; slice < SLICES; slice += 1) {
+    for (let slice = 0; slice < LOOKUP_TABLE_COUNT; slice += 1) {
       for (let bit = 0; bit < 8; bit += 1) crc = (crc >>> 1) ^ (crc & 1 ? POLYNOMIAL : 0);
       tables[slice * 256 + byte] = crc;
     }
@@ -34,7 +34,7 @@ export function crc32c(bytes: DataView, from: number, to: number, previousCrc = 
   const tableEntry = (slice: number, byte: number) => tables[slice * 256 + (byte & 0xff)] ?? 0;
   let crc = ~previousCrc;
   let offset = from;
-  for (; offset + SLICES <= to; offset += SLICES) {
+  for (; offset + LOOKUP_TABLE_COUNT <= to; offset += LOOKUP_TABLE_COUNT) {
     const low = crc ^ bytes.getInt32(offset, true);
     const high = bytes.getInt32(offset + 4, true);
     crc =

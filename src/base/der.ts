@@ -41,7 +41,7 @@ function childrenOf(element: { readonly contents: Buffer } | undefined) {
 }
 
 /** Returns the length of the certificate's DER-encoded subject, in bytes. */
-export function subjectBytesOf(certificate: Buffer): number {
+export function subjectLengthBytesOf(certificate: Buffer): number {
   const [_serial, _algorithm, _issuer, _validity, subject] = signedFieldsOf(certificate);
   return subject?.whole.length ?? 0;
 }

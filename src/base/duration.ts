@@ -13,7 +13,7 @@ const UNIT_BY_SPELLING: Readonly<Record<string, Unit>> = {
   ...{ w: "w", week: "w", weeks: "w" },
 };
 
-const EXAMPLES = "a duration looks like 30s, 5m, 1h30m, 12h or 90d";
+const DURATION_EXAMPLES = "a duration looks like 30s, 5m, 1h30m, 12h or 90d";
 
 /**
  * Parses a duration into milliseconds. An ambiguous text, such as `5` or `5M`, is refused with an error that
@@ -27,16 +27,16 @@ export function parseDuration(text: string): Result<number, string> {
     return err(`'${trimmed}' has no unit: ${trimmed}s is in seconds, ${trimmed}m in minutes`);
   const parts = [...trimmed.matchAll(/(\d+(?:\.\d+)?)\s*([A-Za-z]+)\s*/g)];
   const isFullyMatched = parts.length > 0 && parts.map(([part]) => part).join("") === trimmed;
-  if (!isFullyMatched) return err(EXAMPLES);
+  if (!isFullyMatched) return err(DURATION_EXAMPLES);
   let [sumMs, lastUnitMs]: [number, number] = [0, Number.POSITIVE_INFINITY];
   for (const [, count = "", word = ""] of parts) {
     if (word === "M") return err(`'${count}M' may be minutes or months: ${count}m is in minutes`);
     const unit = Object.hasOwn(UNIT_BY_SPELLING, word.toLowerCase())
       ? UNIT_BY_SPELLING[word.toLowerCase()]
       : undefined;
-    if (unit === undefined) return err(`'${word}' is no unit of time: ${EXAMPLES}`);
+    if (unit === undefined) return err(`'${word}' is no unit of time: ${DURATION_EXAMPLES}`);
     // Each unit may appear once, and larger units come first. Anything else is probably a typing error.
-    if (UNIT_MS[unit] >= lastUnitMs) return err(EXAMPLES);
+    if (UNIT_MS[unit] >= lastUnitMs) return err(DURATION_EXAMPLES);
     lastUnitMs = UNIT_MS[unit];
     sumMs += Number(count) * lastUnitMs;
   }

@@ -5,7 +5,7 @@
  * `word`. Returns an empty string if no candidate is similar, or if that candidate is `word` itself.
  */
 export function didYouMean(word: string, candidates: readonly string[]): string {
-  const suggestion = nearest(word, candidates);
+  const suggestion = mostSimilarName(word, candidates);
   return suggestion === null || suggestion === word ? "" : ` Did you mean '${suggestion}'?`;
 }
 
@@ -13,7 +13,7 @@ export function didYouMean(word: string, candidates: readonly string[]): string 
  * Returns the candidate that is most similar to `word`, or null if none is similar enough. A candidate may
  * differ by two typing errors, or by a quarter of the word's length if that is more.
  */
-export function nearest(word: string, candidates: readonly string[]): string | null {
+export function mostSimilarName(word: string, candidates: readonly string[]): string | null {
   const lastPart = word.split(".").at(-1) ?? word;
   let best: string | null = null;
   let bestDistance = Math.max(2, Math.floor(word.length / 4)) + 1;

@@ -44,7 +44,8 @@ export function parseJson(text: string): unknown {
 export function requireShallowJson(text: string): void {
   // Frames and log entries seldom have more than `NESTING_DEPTH_MAX` opening brackets in total, and counting
   // the brackets is much quicker than the full scan.
-  if (countToLimit(text, "{") + countToLimit(text, "[") > NESTING_DEPTH_MAX) countEntries(text);
+  if (countUpToDepthLimit(text, "{") + countUpToDepthLimit(text, "[") > NESTING_DEPTH_MAX)
+    countJsonEntries(text);
 }
 
 /**
@@ -52,7 +53,7 @@ export function requireShallowJson(text: string): void {
  * one entry.
  * @throws {TooDeepError} if the text is nested too deeply.
  */
-export function countEntries(text: string): number {
+export function countJsonEntries(text: string): number {
   let [count, depth] = [0, 0];
   for (let at = 0; at < text.length; at += 1) {
     const code = text.charCodeAt(at);
@@ -86,7 +87,7 @@ const OPEN_OBJECT = 0x7b;
 const CLOSE_OBJECT = 0x7d;
 
 /** Counts the occurrences of `character`, but stops as soon as the count exceeds `NESTING_DEPTH_MAX`. */
-function countToLimit(text: string, character: string): number {
+function countUpToDepthLimit(text: string, character: string): number {
   let count = 0;
   for (
     let at = text.indexOf(character);

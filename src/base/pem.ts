@@ -19,7 +19,7 @@ export function certificatesIn(text: string): Result<readonly string[], string> 
   }));
   const certificates = blocks.filter(({ label }) => /^(X509 )?CERTIFICATE$/.test(label));
   if (certificates.length === 0)
-    return err(`holds no certificate in PEM${describeOtherContents(text, blocks)}`);
+    return err(`holds no certificate in PEM${describeNonCertificateContents(text, blocks)}`);
   const damagedIndex = certificates.findIndex(({ body, end }) => end === undefined || !isBase64(body));
   if (damagedIndex !== -1)
     return err(
@@ -38,7 +38,7 @@ function formatCertificate(base64: string): string {
   return ["-----BEGIN CERTIFICATE-----", ...lines, "-----END CERTIFICATE-----", ""].join("\n");
 }
 
-function describeOtherContents(text: string, blocks: readonly { readonly label: string }[]): string {
+function describeNonCertificateContents(text: string, blocks: readonly { readonly label: string }[]): string {
   if (text.trim() === "") return ": it is empty";
   return blocks.length === 0 ? "" : `, but ${blocks[0]?.label.toLowerCase()}`;
 }

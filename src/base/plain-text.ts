@@ -21,7 +21,7 @@ export function decodeText(bytes: Uint8Array): Result<string, string> {
 }
 
 /** Returns the text without a byte-order mark, and with line feeds as its only line endings. */
-export function plainText(text: string): string {
+export function normalizeBomAndNewlines(text: string): string {
   const withoutBom = text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text;
   if (!withoutBom.includes("\r")) return withoutBom;
   // A lone carriage return is a line ending only if the text has no line feeds. Otherwise a stray carriage
@@ -33,8 +33,8 @@ export function plainText(text: string): string {
  * Returns the value of an environment variable or an option without surrounding spaces and line endings,
  * which people often copy by accident.
  */
-export function plainValue(text: string): string {
-  return plainText(text).trim();
+export function trimPastedValue(text: string): string {
+  return normalizeBomAndNewlines(text).trim();
 }
 
 /**
@@ -62,7 +62,7 @@ const HIDDEN_CHARACTER_NAMES: Readonly<Record<string, string>> = {
 
 function decode(bytes: Uint8Array, encoding: "utf-8" | "utf-16le" | "utf-16be"): string | null {
   try {
-    return plainText(new TextDecoder(encoding, { fatal: true }).decode(bytes));
+    return normalizeBomAndNewlines(new TextDecoder(encoding, { fatal: true }).decode(bytes));
   } catch {
     return null;
   }

@@ -5,10 +5,10 @@ import { parseIpAddress } from "./ip-network.ts";
  * brackets, and in its long or short form.
  */
 export function isSameAddress(one: string, other: string): boolean {
-  return one === other || canonical(one) === canonical(other);
+  return one === other || canonicalAddressOf(one) === canonicalAddressOf(other);
 }
 
-function canonical(text: string): string {
+function canonicalAddressOf(text: string): string {
   const colonAt = text.lastIndexOf(":");
   const host = text.slice(0, colonAt).replace(/^\[(.*)\]$/, "$1");
   return `${parseIpAddress(host)?.join(".") ?? host.toLowerCase()} ${text.slice(colonAt + 1)}`;

@@ -23,11 +23,11 @@ const INTERVAL_PATTERN = /^every (.+)$/;
 const INTERVAL_MS_MIN = 1_000;
 /** The longest time that clocks skip at a change to daylight saving time, in any time zone. */
 const DAYLIGHT_SAVING_SKIP_MS_MAX = 2 * 3_600_000;
-const EXAMPLES =
+const SCHEDULE_EXAMPLES =
   "'0 2 * * *' is each day at 02:00, '0 2 * * sun' each Sunday, and 'every 6h' four times a day";
 
 /** Returns a clause that explains why the text is not a valid schedule, or null if it is valid. */
-export function whyNoSchedule(text: string): string | null {
+export function whyScheduleIsInvalid(text: string): string | null {
   const interval = INTERVAL_PATTERN.exec(text)?.[1];
   if (interval !== undefined) {
     const parsed = parseDuration(interval);
@@ -39,12 +39,12 @@ export function whyNoSchedule(text: string): string | null {
       ? `'${text}' is a day that no year has`
       : null;
   } catch (error) {
-    return `'${text}' is no schedule (${messageOf(error).replace(/^Invalid cron expression: |\. Bun\.cron.*/g, "")}). ${EXAMPLES}`;
+    return `'${text}' is no schedule (${messageOf(error).replace(/^Invalid cron expression: |\. Bun\.cron.*/g, "")}). ${SCHEDULE_EXAMPLES}`;
   }
 }
 
 /** Returns a clause that explains why the text is not a valid time zone, or null if it is valid. */
-export function whyNoTimeZone(timeZone: string): string | null {
+export function whyTimeZoneIsInvalid(timeZone: string): string | null {
   try {
     parseCron("@daily", 0, { tz: timeZone });
     return null;

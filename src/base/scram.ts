@@ -1,6 +1,6 @@
 /** Builds and parses the SCRAM-SHA-256 verifiers in which PostgreSQL stores passwords. */
 import {
-  isWithin,
+  containsCodePoint,
   LEFT_TO_RIGHT,
   MAPPED_TO_NOTHING,
   MAPPED_TO_SPACE,
@@ -90,9 +90,13 @@ export function preparePassword(password: string): string {
   const codePoints = Array.from(password, (each) => each.codePointAt(0) ?? 0);
   if (codePoints.every((each) => each < 0x80)) return password;
   const mapped = codePoints.flatMap((each) =>
-    isWithin(MAPPED_TO_SPACE, each) ? [0x20] : isWithin(MAPPED_TO_NOTHING, each) ? [] : [each],
+    containsCodePoint(MAPPED_TO_SPACE, each)
+      ? [0x20]
+      : containsCodePoint(MAPPED_TO_NOTHING, each)
+        ? []
+        : [each],
   );
-  if (mapped.length === 0 || mapped.some((each) => isWithin(PROHIBITED, each))) return password;
+  if (mapped.length === 0 || mapped.some((each) => containsCodePoint(PROHIBITED, each))) return password;
   if (!satisfiesBidiRule(mapped)) return password;
   return String.fromCodePoint(...mapped).normalize("NFKC");
 }
@@ -102,7 +106,10 @@ export function preparePassword(password: string): string {
  * and end with one, and must have no left-to-right character.
  */
 function satisfiesBidiRule(codePoints: readonly number[]): boolean {
-  if (!codePoints.some((each) => isWithin(RIGHT_TO_LEFT, each))) return true;
-  if (codePoints.some((each) => isWithin(LEFT_TO_RIGHT, each))) return false;
-  return isWithin(RIGHT_TO_LEFT, codePoints[0] ?? 0) && isWithin(RIGHT_TO_LEFT, codePoints.at(-1) ?? 0);
+  if (!codePoints.some((each) => containsCodePoint(RIGHT_TO_LEFT, each))) return true;
+  if (codePoints.some((each) => containsCodePoint(LEFT_TO_RIGHT, each))) return false;
+  return (
+    containsCodePoint(RIGHT_TO_LEFT, codePoints[0] ?? 0) &&
+    containsCodePoint(RIGHT_TO_LEFT, codePoints.at(-1) ?? 0)
+  );
 }

@@ -9,7 +9,7 @@ export const MESSAGE_CHARACTERS_MAX = 4_000;
  * or the log. The middle is omitted, because the start says what is wrong, and the end says why or what to
  * do.
  */
-export function shortened(message: string): string {
+export function shortenMessage(message: string): string {
   if (message.length <= MESSAGE_CHARACTERS_MAX) return message;
   const omittedCount = message.length - 2 * CHARACTERS_AT_EACH_END;
   return `${message.slice(0, CHARACTERS_AT_EACH_END)}…(${omittedCount} more characters)…${message.slice(-CHARACTERS_AT_EACH_END)}`.toWellFormed();

@@ -84,7 +84,7 @@ fa30-fa6a fb00-fb06 fb13-fb17 ff21-ff3a ff41-ff5a ff66-ffbe ffc2-ffc7 ffca-ffcf 
 1d53b-1d53e 1d540-1d544 1d546 1d54a-1d550 1d552-1d6a3 1d6a8-1d7c9 20000-2a6d6 2f800-2fa1d f0000-ffffd
 100000-10fffd`);
 
-export function isWithin(ranges: CodePointRanges, codePoint: number): boolean {
+export function containsCodePoint(ranges: CodePointRanges, codePoint: number): boolean {
   let low = 0;
   let high = ranges.length - 1;
   while (low <= high) {

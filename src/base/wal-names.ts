@@ -37,6 +37,6 @@ export function segmentName(timeline: TimelineId, lsn: Lsn, segmentBytes: number
  * Returns the 16 digits of a WAL file's name that encode where the segment starts, without the timeline. Two
  * results can be compared as text.
  */
-export function positionInName(walFileName: string): string {
+export function segmentPositionDigitsOf(walFileName: string): string {
   return walFileName.slice(8, 24);
 }

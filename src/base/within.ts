@@ -27,13 +27,13 @@ export function within<T>(
   deadlineMs: number,
   { clock, what }: { readonly clock: Clock; readonly what: string },
 ): Promise<T> {
-  return withinOr(work, deadlineMs, clock, () => {
+  return withDeadlineOr(work, deadlineMs, clock, () => {
     throw new DeadlineExceeded(what, deadlineMs);
   });
 }
 
 /** Waits like `within`, but calls `ifLate` at the deadline. `ifLate` supplies the result, or throws. */
-export async function withinOr<T, Late>(
+export async function withDeadlineOr<T, Late>(
   work: PromiseLike<T>,
   deadlineMs: number,
   clock: Clock,

@@ -41,12 +41,15 @@ export interface BootstrapperOptions {
   /**
    * Checks the backup storage and the Kubernetes Service for evidence that this cluster has existed before.
    */
-  readonly formerCluster: (plan: SitePlan | null) => Promise<BootstrapHold | null>;
+  readonly formerCluster: (plan: ResolvedSiteSpec | null) => Promise<BootstrapHold | null>;
   /**
    * Reports the verdict on the spec file to whoever waits for it, which is Helm's hook. A null `refusal`
    * means that the spec is accepted, and that the data will be created later.
    */
-  readonly reportVerdict: (plan: Result<SitePlan | null, string>, refusal: string | null) => Promise<void>;
+  readonly reportVerdict: (
+    plan: Result<ResolvedSiteSpec | null, string>,
+    refusal: string | null,
+  ) => Promise<void>;
   /** Sends a request to this member's own API, with all rights. */
   readonly asOwner: (
     method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE",
@@ -60,7 +63,7 @@ export interface BootstrapperOptions {
    * Reads the part of the spec file that applies to this cluster. The value is null if there is no spec file.
    * The error includes the line number and the remedy.
    */
-  readonly readPlan: (part: PlanPart) => Promise<Result<SitePlan | null, string>>;
+  readonly readPlan: (part: SpecReadScope) => Promise<Result<ResolvedSiteSpec | null, string>>;
   /** How this host reaches the API of another site. */
   readonly siteRoute: Route;
 }
@@ -69,7 +72,7 @@ export interface BootstrapperOptions {
  * How much of the spec file is read. With `links`, only the `follow` sections are read and checked. That
  * costs the same for a spec of any size, and an error in the settings cannot block a link.
  */
-export type PlanPart = "all" | "links";
+export type SpecReadScope = "all" | "links";
 
 /**
  * The reason why the bootstrap does not continue now. The kind `ask` means that a person has to change
@@ -92,7 +95,7 @@ export interface LocalApiRefusal {
 }
 
 /** The part of a spec file that applies to one cluster, with the secrets that it refers to already read. */
-export interface SitePlan {
+export interface ResolvedSiteSpec {
   /** A hash of the plan, which is equal on two hosts if their plans are equal. */
   readonly mark: string;
   /**
@@ -117,7 +120,7 @@ export interface SitePlan {
   /** The paths of the files from which the spec's secrets are read. */
   readonly files: readonly string[];
   /** Formats the API's refusal of one part of the plan, with that part's location in the spec file. */
-  readonly explain: (part: "sections" | "initialize" | "follow", refusal: LocalApiRefusal) => string;
+  readonly explainRefusal: (part: "sections" | "initialize" | "follow", refusal: LocalApiRefusal) => string;
 }
 
 /** The name of another site, and the shared secret with which the two sites are linked. */

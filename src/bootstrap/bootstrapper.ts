@@ -8,17 +8,22 @@
  */
 import { ok, type Result } from "../base/result.ts";
 import { memberById } from "../cluster/state.ts";
-import type { BootstrapHold, BootstrapperOptions, PlanPart, RunningMember } from "./bootstrapper-options.ts";
+import type {
+  BootstrapHold,
+  BootstrapperOptions,
+  RunningMember,
+  SpecReadScope,
+} from "./bootstrapper-options.ts";
 import { decideAdmission, type Newcomer } from "./decide-admission.ts";
 import { decideBootstrap, type HostAnswer } from "./decide-bootstrap.ts";
 import { describeMissingSpecFile } from "./decide-first-start.ts";
 import { decideInitialization } from "./decide-initialization.ts";
-import { FirstStart } from "./first-start.ts";
+import { ClusterInitializer } from "./first-start.ts";
 import { LinkResponder } from "./link-responder.ts";
 import { linkSecretHashOf } from "./link-secret-hash.ts";
-import type { Answer, HostState, Presence, Question } from "./presence.ts";
-import { Seal } from "./sealed.ts";
-import { answerSealed, askMember, resolveAddresses } from "./sealed-questions.ts";
+import type { Answer, HostSelfReport, HostState, Question } from "./presence.ts";
+import { SharedSecretCipher } from "./sealed.ts";
+import { answerEncryptedQuestion, askMember, resolveAddresses } from "./sealed-questions.ts";
 
 const ITERATION_INTERVAL_MS = 500;
 /**
@@ -37,24 +42,24 @@ type PlanPromise = ReturnType<BootstrapperOptions["readPlan"]>;
 
 export class Bootstrapper {
   readonly #options: BootstrapperOptions;
-  readonly #seal: Seal;
-  readonly #firstStart: FirstStart;
+  readonly #seal: SharedSecretCipher;
+  readonly #firstStart: ClusterInitializer;
   readonly #linkResponder: LinkResponder;
-  readonly #cachedPlans = new Map<PlanPart, { readonly read: PlanPromise; untilMs: number }>();
+  readonly #cachedPlans = new Map<SpecReadScope, { readonly read: PlanPromise; untilMs: number }>();
   readonly #stopping = new AbortController();
   /** The `instance` of the host that this host nominates to form the cluster, or null. */
   #nominee: string | null = null;
   /** The evidence of an earlier cluster because of which this host nominates nobody, or null. */
-  #objection: string | null = null;
+  #formerClusterEvidence: string | null = null;
   #lastVerdict: { readonly why: string; readonly untilMs: number } | null = null;
   #waitReason: string | null = null;
   /** The last `form` or `join` request. If it is interrupted halfway, only the same request can finish it. */
-  #lastAttempt: (() => Promise<unknown>) | null = null;
+  #lastFormOrJoinRequest: (() => Promise<unknown>) | null = null;
 
   constructor(options: BootstrapperOptions) {
     this.#options = options;
-    this.#seal = new Seal(options.config.secret);
-    this.#firstStart = new FirstStart(options);
+    this.#seal = new SharedSecretCipher(options.config.secret);
+    this.#firstStart = new ClusterInitializer(options);
     this.#linkResponder = new LinkResponder(options, () => this.waitsFor);
   }
 
@@ -77,7 +82,9 @@ export class Bootstrapper {
    * sender's secret is unknown.
    */
   async answer(sealedQuestion: string): Promise<string | null> {
-    const answer = await answerSealed(this.#seal, sealedQuestion, (question) => this.#answer(question));
+    const answer = await answerEncryptedQuestion(this.#seal, sealedQuestion, (question) =>
+      this.#answer(question),
+    );
     return answer ?? this.#linkResponder.answer(sealedQuestion, await this.#readPlan("links"));
   }
 
@@ -92,7 +99,7 @@ export class Bootstrapper {
     return [...followers, ...(follow !== null && "secret" in follow ? [follow] : [])].map(linkSecretHashOf);
   }
 
-  #readPlan(part: PlanPart = "all"): PlanPromise {
+  #readPlan(part: SpecReadScope = "all"): PlanPromise {
     const { clock, readPlan } = this.#options;
     const cached = this.#cachedPlans.get(part);
     if (cached !== undefined && clock.nowMs() < cached.untilMs) return cached.read;
@@ -121,7 +128,7 @@ export class Bootstrapper {
   async #iterate(): Promise<boolean> {
     const member = this.#options.member();
     if (member === null) await this.#formOrJoin();
-    if (member === "entering") await this.#lastAttempt?.();
+    if (member === "entering") await this.#lastFormOrJoinRequest?.();
     return member !== null && member !== "entering" && this.#driveInitialization(member);
   }
 
@@ -131,7 +138,7 @@ export class Bootstrapper {
     const hostAnswers = await this.#askAllHosts();
     const areAllEmpty = hostAnswers.every(({ presence }) => presence?.standing.kind === "empty");
     const formerCluster = areAllEmpty ? await this.#checkForFormerCluster() : null;
-    this.#objection = formerCluster?.kind === "ask" ? formerCluster.why : null;
+    this.#formerClusterEvidence = formerCluster?.kind === "ask" ? formerCluster.why : null;
     const step = decideBootstrap({ instance, clusterName, size, formerCluster, heard: hostAnswers });
     this.#nominee = step.kind === "wait" ? step.appoints : null;
     switch (step.kind) {
@@ -167,7 +174,7 @@ export class Bootstrapper {
   }
 
   async #form(): Promise<void> {
-    this.#lastAttempt = () => this.#form();
+    this.#lastFormOrJoinRequest = () => this.#form();
     const formed = await this.#options.asOwner("POST", "/v1/form", {
       name: this.#options.config.clusterName,
       requireTls: true,
@@ -198,7 +205,7 @@ export class Bootstrapper {
       }
       const body = { address: memberAddress, token: result.value.token, expectedName: config.clusterName };
       const join = () => this.#options.asOwner("POST", "/v1/join", body);
-      this.#lastAttempt = join;
+      this.#lastFormOrJoinRequest = join;
       const joined = await join();
       if (joined.ok) return;
       problems.push(`${memberAddress}: ${joined.error.why}`);
@@ -247,7 +254,7 @@ export class Bootstrapper {
     if (!plan.ok) return this.#reportWaitReason("founding.needs-a-person", plan.error);
     const leader = raft.leaderId === null ? undefined : memberById(state, raft.leaderId);
     const presenceResult =
-      plan.value === null || leader === undefined ? null : await this.#presenceAt(leader.apiAddress);
+      plan.value === null || leader === undefined ? null : await this.#fetchPresenceAt(leader.apiAddress);
     if (presenceResult?.ok !== true) this.#waitReason = null;
     else
       this.#reportWaitReason(
@@ -268,13 +275,13 @@ export class Bootstrapper {
   }
 
   async #askHost(address: string): Promise<HostAnswer> {
-    const presenceResult = await this.#presenceAt(address);
+    const presenceResult = await this.#fetchPresenceAt(address);
     return presenceResult.ok
       ? { address, presence: presenceResult.value, problem: null }
       : { address, presence: null, problem: presenceResult.error };
   }
 
-  async #presenceAt(address: string): Promise<Result<Presence, string>> {
+  async #fetchPresenceAt(address: string): Promise<Result<HostSelfReport, string>> {
     const answer = await askMember(this.#seal, address, { kind: "presence" });
     if (!answer.ok) return answer;
     if (answer.value.kind === "presence") return ok(answer.value.presence);
@@ -291,7 +298,7 @@ export class Bootstrapper {
       : this.#issueJoinToken(question);
   }
 
-  async #presence(): Promise<Presence> {
+  async #presence(): Promise<HostSelfReport> {
     const { instance, name, config } = this.#options;
     const member = this.#options.member();
     const isMember = member !== null && member !== "entering";
@@ -300,7 +307,7 @@ export class Bootstrapper {
       instance,
       name,
       clusterName,
-      standing: hostStateOf(member, this.#nominee, this.#objection),
+      standing: hostStateOf(member, this.#nominee, this.#formerClusterEvidence),
     };
     if (!isMember || member.consensus.state.initialization !== null) return presence;
     const plan = await this.#readPlan();
@@ -313,7 +320,7 @@ export class Bootstrapper {
   }
 
   async #issueJoinToken(newcomer: Newcomer): Promise<Answer> {
-    const presenceResult = await this.#presenceAt(newcomer.address);
+    const presenceResult = await this.#fetchPresenceAt(newcomer.address);
     const member = this.#options.member();
     if (member === null || member === "entering")
       return { kind: "refused", why: `${this.#options.name} belongs to no cluster yet` };

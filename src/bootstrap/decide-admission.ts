@@ -1,7 +1,7 @@
 /** Decides whether a host that knows the cluster's secret gets a join token. */
 import { err, ok, type Result } from "../base/result.ts";
 import { type ClusterState, memberByName } from "../cluster/state.ts";
-import type { Presence } from "./presence.ts";
+import type { HostSelfReport } from "./presence.ts";
 
 /** An empty host that asks to join the cluster. */
 export interface Newcomer {
@@ -21,7 +21,7 @@ export interface Newcomer {
 export function decideAdmission(
   state: ClusterState,
   { instance, name, address }: Newcomer,
-  hostAtAddress: Result<Presence, string>,
+  hostAtAddress: Result<HostSelfReport, string>,
 ): Result<string | null, string> {
   const addressClause = `${name} advertises its API at ${address}`;
   if (!hostAtAddress.ok)

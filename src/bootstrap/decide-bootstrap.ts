@@ -7,13 +7,13 @@
  * the cluster once all have nominated it.
  */
 import type { BootstrapHold } from "./bootstrapper-options.ts";
-import type { Presence } from "./presence.ts";
+import type { HostSelfReport } from "./presence.ts";
 
 /** The answer from one address of `[cluster] members`. */
 export interface HostAnswer {
   readonly address: string;
   /** Null if no host with the right secret answered at this address. `problem` then says why. */
-  readonly presence: Presence | null;
+  readonly presence: HostSelfReport | null;
   readonly problem: string | null;
 }
 
@@ -64,7 +64,7 @@ export function decideBootstrap(view: BootstrapView): BootstrapStep {
 /** A host that has answered, with the address at which it was asked. */
 interface Responder {
   readonly address: string;
-  readonly presence: Presence;
+  readonly presence: HostSelfReport;
 }
 
 function waitForAllHosts(
@@ -137,7 +137,7 @@ function joinOnlyCluster(clusters: readonly (readonly Responder[])[]): Bootstrap
 }
 
 /** Returns each answering host once, because two addresses may lead to the same host. */
-function distinctHosts(responders: readonly Responder[]): readonly Presence[] {
+function distinctHosts(responders: readonly Responder[]): readonly HostSelfReport[] {
   return [...new Map(responders.map(({ presence }) => [presence.instance, presence])).values()];
 }
 

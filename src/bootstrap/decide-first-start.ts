@@ -4,15 +4,15 @@
  * has the same spec file, or none has one (roadmap/0015-automatic-initialization.md).
  */
 import type { Result } from "../base/result.ts";
-import type { BootstrapHold, SitePlan } from "./bootstrapper-options.ts";
+import type { BootstrapHold, ResolvedSiteSpec } from "./bootstrapper-options.ts";
 import type { HostAnswer } from "./decide-bootstrap.ts";
-import type { Presence } from "./presence.ts";
+import type { HostSelfReport } from "./presence.ts";
 
 /** What the Raft leader knows when it decides. */
 export interface FirstStartView {
   /** The plan from the leader's own spec file. Its value is null if the leader has no spec file. */
-  readonly plan: Result<SitePlan | null, string>;
-  readonly own: Presence;
+  readonly plan: Result<ResolvedSiteSpec | null, string>;
+  readonly own: HostSelfReport;
   readonly hostAnswers: readonly HostAnswer[];
   readonly size: number;
   /** The hash of the plan that this leader has applied, or null if it has applied none. */
@@ -22,9 +22,13 @@ export interface FirstStartView {
 /** What the Raft leader does next. */
 export type FirstStartStep =
   | BootstrapHold
-  | { readonly kind: "apply"; readonly plan: SitePlan }
-  | { readonly kind: "follow"; readonly plan: SitePlan; readonly follow: NonNullable<SitePlan["follow"]> }
-  | { readonly kind: "initialize"; readonly plan: SitePlan | null };
+  | { readonly kind: "apply"; readonly plan: ResolvedSiteSpec }
+  | {
+      readonly kind: "follow";
+      readonly plan: ResolvedSiteSpec;
+      readonly follow: NonNullable<ResolvedSiteSpec["follow"]>;
+    }
+  | { readonly kind: "initialize"; readonly plan: ResolvedSiteSpec | null };
 
 /** Must be called only after `decideInitialization` has allowed the initialization. */
 export function decideFirstStart(view: FirstStartView): FirstStartStep {
@@ -66,8 +70,8 @@ export function describeMissingSpecFile(name: string): string {
 
 function whySpecFilesDiffer(
   ownName: string,
-  plan: SitePlan | null,
-  hosts: readonly Presence[],
+  plan: ResolvedSiteSpec | null,
+  hosts: readonly HostSelfReport[],
 ): string | null {
   const hostWithInvalidFile = hosts.find(({ file }) => file?.mark === null);
   if (hostWithInvalidFile !== undefined)

@@ -6,7 +6,7 @@ import type { MemberId } from "../base/ids.ts";
 import type { PostgresStatus } from "../cluster/observation.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { HostAnswer } from "./decide-bootstrap.ts";
-import type { Presence } from "./presence.ts";
+import type { HostSelfReport } from "./presence.ts";
 
 export interface InitializationView {
   readonly state: ClusterState;
@@ -51,7 +51,7 @@ export function decideInitialization({
   return { kind: "initialize" };
 }
 
-function isInAnotherCluster({ clusterId }: ClusterState, presence: Presence | null): boolean {
+function isInAnotherCluster({ clusterId }: ClusterState, presence: HostSelfReport | null): boolean {
   return presence?.standing.kind === "member" && presence.standing.clusterId !== clusterId;
 }
 

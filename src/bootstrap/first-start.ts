@@ -3,7 +3,7 @@
  * PostgreSQL or makes the cluster a standby cluster.
  */
 import { err, ok, type Result } from "../base/result.ts";
-import { shortened } from "../base/shortened.ts";
+import { shortenMessage } from "../base/shortened.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type {
@@ -11,12 +11,12 @@ import type {
   BootstrapperOptions,
   FollowedSite,
   LocalApiRefusal,
-  SitePlan,
+  ResolvedSiteSpec,
 } from "./bootstrapper-options.ts";
 import type { HostAnswer } from "./decide-bootstrap.ts";
 import { decideFirstStart, type FirstStartStep } from "./decide-first-start.ts";
-import type { Presence } from "./presence.ts";
-import { Seal } from "./sealed.ts";
+import type { HostSelfReport } from "./presence.ts";
+import { SharedSecretCipher } from "./sealed.ts";
 import { askMember } from "./sealed-questions.ts";
 
 /**
@@ -51,9 +51,9 @@ interface Attempt {
  * The state of this class is only in memory, and is lost with the leader. That is safe because each step can
  * be repeated.
  */
-export class FirstStart {
+export class ClusterInitializer {
   readonly #options: BootstrapperOptions;
-  #applied: { readonly mark: string; readonly term: number } | null = null;
+  #appliedPlan: { readonly mark: string; readonly term: number } | null = null;
   #attempt: Attempt | null = null;
   /** The cluster id that each host of the site to follow has reported, by the host's address. */
   readonly #clusterIds = new Map<string, string | null>();
@@ -69,21 +69,21 @@ export class FirstStart {
    */
   async advance(
     { state, raft }: Consensus,
-    plan: Result<SitePlan | null, string>,
-    selfPresence: Presence,
+    plan: Result<ResolvedSiteSpec | null, string>,
+    selfPresence: HostSelfReport,
     hostAnswers: readonly HostAnswer[],
   ): Promise<BootstrapHold | null> {
     const { config, clock } = this.#options;
     if (state.initialization !== null) return null;
     // In a new Raft term the spec is applied again, because another leader may have applied another version
     // meanwhile.
-    if (this.#applied?.term !== raft.term) this.#applied = null;
+    if (this.#appliedPlan?.term !== raft.term) this.#appliedPlan = null;
     const step = decideFirstStart({
       plan,
       own: selfPresence,
       hostAnswers,
       size: config.size,
-      appliedPlanHash: this.#applied?.mark ?? null,
+      appliedPlanHash: this.#appliedPlan?.mark ?? null,
     });
     if ("why" in step) return step;
     const planHash = step.plan?.mark ?? null;
@@ -122,12 +122,19 @@ export class FirstStart {
     return hold && { ...hold, spec: "accepted" };
   }
 
-  async #followServer(plan: SitePlan, follow: { readonly source: object }): Promise<BootstrapHold | null> {
+  async #followServer(
+    plan: ResolvedSiteSpec,
+    follow: { readonly source: object },
+  ): Promise<BootstrapHold | null> {
     const response = await this.#options.asOwner("POST", "/v1/site/source", follow);
     return response.ok ? null : holdForRefusal(plan, "follow", response.error);
   }
 
-  async #apply(plan: SitePlan, { generation }: ClusterState, term: number): Promise<BootstrapHold | null> {
+  async #apply(
+    plan: ResolvedSiteSpec,
+    { generation }: ClusterState,
+    term: number,
+  ): Promise<BootstrapHold | null> {
     const { asOwner, log } = this.#options;
     const fromFiles = plan.fromFiles ? `&fromFiles=${encodeURIComponent(plan.fromFiles)}` : "";
     const path = `/v1/spec?declare=true${plan.hasPasswords ? "&passwords=true" : ""}${fromFiles}`;
@@ -137,12 +144,12 @@ export class FirstStart {
     if (!applied.ok) return holdForRefusal(plan, "sections", applied.error);
     const { notices } = applied.value;
     log.info("founding.spec-applied", { notices: Array.isArray(notices) ? notices.join(" ") : "" });
-    this.#applied = { mark: plan.mark, term };
+    this.#appliedPlan = { mark: plan.mark, term };
     return null;
   }
 
   async #initialize(
-    plan: SitePlan | null,
+    plan: ResolvedSiteSpec | null,
     attempt: Attempt,
     state: ClusterState,
   ): Promise<BootstrapHold | null> {
@@ -162,7 +169,7 @@ export class FirstStart {
   }
 
   async #followSite(
-    plan: SitePlan,
+    plan: ResolvedSiteSpec,
     follow: FollowedSite,
     attempt: Attempt,
     state: ClusterState,
@@ -186,7 +193,7 @@ export class FirstStart {
     { site, hosts, secret }: FollowedSite,
     state: ClusterState,
   ): Promise<Result<LinkInvitation, BootstrapHold>> {
-    const seal = new Seal(secret, "link");
+    const seal = new SharedSecretCipher(secret, "link");
     const reasons: { readonly address: string; readonly why: string }[] = [];
     let [wasDeferred, isRefused] = [false, false];
     for (const address of hosts) {
@@ -205,7 +212,7 @@ export class FirstStart {
           : "something else answered";
       // The other site's text goes into this site's logs and terminals, so it is shortened and its control
       // characters are replaced.
-      reasons.push({ address, why: shortened(why).replaceAll(/\p{Cc}/gu, " ") });
+      reasons.push({ address, why: shortenMessage(why).replaceAll(/\p{Cc}/gu, " ") });
     }
     const reasonTexts = [...Map.groupBy(reasons, ({ why }) => why)].map(
       ([why, all]) => `${all.map(({ address }) => address).join(", ")}: ${why}`,
@@ -220,11 +227,11 @@ export class FirstStart {
 
 /** Converts a refusal by the member's own API to a hold. Only a status below 500 is a refusal of the spec. */
 function holdForRefusal(
-  plan: SitePlan | null,
-  part: Parameters<SitePlan["explain"]>[0],
+  plan: ResolvedSiteSpec | null,
+  part: Parameters<ResolvedSiteSpec["explainRefusal"]>[0],
   refusal: LocalApiRefusal,
 ): BootstrapHold {
-  const why = (plan?.explain(part, refusal) ?? refusal.why).replace(/\.$/, "");
+  const why = (plan?.explainRefusal(part, refusal) ?? refusal.why).replace(/\.$/, "");
   return refusal.status >= 500 ? { kind: "ask", why } : { kind: "ask", why, spec: "refused" };
 }
 

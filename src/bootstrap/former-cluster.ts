@@ -4,14 +4,14 @@
  */
 import { isRecord } from "../base/records.ts";
 import {
-  DEFAULT_PGBACKREST_CALL,
+  backupToolForCommand,
+  DEFAULT_PGBACKREST_INVOCATION,
   directoryInCommand,
-  toolFor,
-  toolInCommand,
+  pgbackrestInCommand,
 } from "../cluster/backup/archive-setting.ts";
-import type { HostTool, PgBackRest } from "../cluster/backup/backup-tool.ts";
+import type { ConfiguredBackupTool, PgBackRest } from "../cluster/backup/backup-tool.ts";
 import type { StorageFinding } from "../cluster/backup/storage-finding.ts";
-import type { BootstrapConfig, BootstrapHold, SitePlan } from "./bootstrapper-options.ts";
+import type { BootstrapConfig, BootstrapHold, ResolvedSiteSpec } from "./bootstrapper-options.ts";
 
 /** The directories and pgBackRest stanzas in which a cluster's backups and WAL would be. */
 export interface StorageLocations {
@@ -31,8 +31,8 @@ export interface StorageLocations {
  * no locations to check.
  */
 export function storageLocationsOf(
-  tool: HostTool | null,
-  plan: SitePlan | null,
+  tool: ConfiguredBackupTool | null,
+  plan: ResolvedSiteSpec | null,
   clusterName: string,
 ): StorageLocations {
   if (plan?.follow != null) return { directories: [], stanzas: [] };
@@ -42,12 +42,12 @@ export function storageLocationsOf(
   };
   const command = textAt("postgres", "parameters", "cluster", "archive_command") ?? "";
   const stanza = textAt("backups", "archive", "stanza");
-  const pgBackRest = tool?.kind === "pgbackrest" ? tool : DEFAULT_PGBACKREST_CALL;
+  const pgBackRest = tool?.kind === "pgbackrest" ? tool : DEFAULT_PGBACKREST_INVOCATION;
   const stanzaNamed = (name: string) =>
     ({ ...pgBackRest, kind: "pgbackrest", stanza: name, repository: null }) as const;
   const tools = [
-    toolFor(tool, command),
-    toolInCommand(command),
+    backupToolForCommand(tool, command),
+    pgbackrestInCommand(command),
     stanza === null ? null : stanzaNamed(stanza),
   ];
   const directories = [
@@ -69,7 +69,7 @@ export function storageLocationsOf(
  *
  * @param findings null if the storage has not answered yet.
  */
-export function holdForStorage(
+export function holdIfStorageWasUsed(
   { clusterName, backup }: Pick<BootstrapConfig, "clusterName" | "backup">,
   findings: readonly StorageFinding[] | null,
 ): BootstrapHold | null {

@@ -3,26 +3,26 @@
  * and only from the sites that this host's copy of the spec file names.
  */
 import type { Result } from "../base/result.ts";
-import type { BootstrapperOptions, SitePlan, SiteSecret } from "./bootstrapper-options.ts";
+import type { BootstrapperOptions, ResolvedSiteSpec, SiteSecret } from "./bootstrapper-options.ts";
 import { decideLink } from "./decide-link.ts";
 import { linkSecretHashOf } from "./link-secret-hash.ts";
 import type { Answer, Question } from "./presence.ts";
-import { Seal } from "./sealed.ts";
-import { answerSealed } from "./sealed-questions.ts";
+import { SharedSecretCipher } from "./sealed.ts";
+import { answerEncryptedQuestion } from "./sealed-questions.ts";
 
 const TOKEN_TTL_SECONDS = 600;
 
 /** Answers requests for a link token. It has no loop of its own. */
 export class LinkResponder {
   readonly #options: BootstrapperOptions;
-  readonly #waitsFor: () => string;
+  readonly #readWaitReason: () => string;
   readonly #emptySites = new Set<string>();
   #lastLoggedReason: string | null = null;
 
   /** @param waitsFor returns why this host belongs to no cluster yet. */
   constructor(options: BootstrapperOptions, waitsFor: () => string) {
     this.#options = options;
-    this.#waitsFor = waitsFor;
+    this.#readWaitReason = waitsFor;
   }
 
   /**
@@ -34,11 +34,16 @@ export class LinkResponder {
   }
 
   /** Answers an encrypted question. Returns null if the spec file has no site with the sender's secret. */
-  async answer(sealedQuestion: string, plan: Result<SitePlan | null, string>): Promise<string | null> {
+  async answer(
+    sealedQuestion: string,
+    plan: Result<ResolvedSiteSpec | null, string>,
+  ): Promise<string | null> {
     if (!plan.ok) this.#log("founding.file-not-read", plan.error);
     for (const follower of (plan.ok && plan.value?.followers) || []) {
-      const seal = new Seal(follower.secret, "link");
-      const answer = await answerSealed(seal, sealedQuestion, (question) => this.#answer(follower, question));
+      const seal = new SharedSecretCipher(follower.secret, "link");
+      const answer = await answerEncryptedQuestion(seal, sealedQuestion, (question) =>
+        this.#answer(follower, question),
+      );
       if (answer !== null) return answer;
     }
     return null;
@@ -51,7 +56,7 @@ export class LinkResponder {
     if (member === null || member === "entering")
       return {
         kind: "link-later",
-        why: `it belongs to no cluster yet: ${this.#waitsFor()}`,
+        why: `it belongs to no cluster yet: ${this.#readWaitReason()}`,
         clusterId: null,
       };
     const { state } = member.consensus;

@@ -3,7 +3,7 @@ import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 
 /** What a host reports about itself during bootstrap. */
-export interface Presence {
+export interface HostSelfReport {
   /**
    * The random id of the host's process, which is new after each start. It shows when two addresses lead to
    * the same host.
@@ -20,7 +20,7 @@ export interface Presence {
 
 /** What a member of a cluster without data reports about its spec file. */
 export interface SpecFileStatus {
-  /** The hash of the member's `SitePlan`, or null if the spec file is invalid. */
+  /** The hash of the member's `ResolvedSiteSpec`, or null if the spec file is invalid. */
   readonly mark: string | null;
   /** The error in the spec file, or else what the member is waiting for. */
   readonly says: string;
@@ -74,7 +74,7 @@ export type Question =
     };
 
 export type Answer =
-  | { readonly kind: "presence"; readonly presence: Presence }
+  | { readonly kind: "presence"; readonly presence: HostSelfReport }
   | { readonly kind: "join-token"; readonly token: string }
   | { readonly kind: "link-token"; readonly token: string }
   /**
@@ -111,7 +111,7 @@ export function parseAnswer(text: string): Result<Answer, string> {
   return presence === null ? err("its release is incompatible") : ok({ kind: "presence", presence });
 }
 
-function parsePresence(value: unknown): Presence | null {
+function parsePresence(value: unknown): HostSelfReport | null {
   if (!isObject(value)) return null;
   const { instance, name, clusterName } = value;
   const standing = parseHostState(value["standing"]);

@@ -9,10 +9,10 @@ import { parseJsonObject } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { http, type Route } from "../system/http.ts";
 import { type Answer, parseAnswer, parseQuestion, type Question } from "./presence.ts";
-import type { Seal } from "./sealed.ts";
+import type { SharedSecretCipher } from "./sealed.ts";
 
 const DEADLINE_MS = 5_000;
-const MEET_PATH = "/v1/members/meet";
+const BOOTSTRAP_QUESTION_PATH = "/v1/members/meet";
 /**
  * The authenticated context with which questions are encrypted. The context of an answer is the encrypted
  * question itself, so an answer is valid for only that question.
@@ -25,14 +25,14 @@ const QUESTION_CONTEXT = "question";
  * @param address the host:port of the other host's API.
  */
 export async function askMember(
-  seal: Seal,
+  seal: SharedSecretCipher,
   address: string,
   question: Question,
   route: Route = "direct",
 ): Promise<Result<Answer, string>> {
   const sealedQuestion = seal.encrypt(JSON.stringify(question), QUESTION_CONTEXT);
   const response = await http({
-    url: `https://${address}${MEET_PATH}?question=${sealedQuestion}`,
+    url: `https://${address}${BOOTSTRAP_QUESTION_PATH}?question=${sealedQuestion}`,
     route,
     deadlineMs: DEADLINE_MS,
     // The encryption with the shared secret authenticates the answering host, so the TLS certificate is not
@@ -56,8 +56,8 @@ export async function askMember(
 }
 
 /** Decrypts a question, and returns the encrypted answer. Returns null if the sender has another secret. */
-export async function answerSealed(
-  seal: Seal,
+export async function answerEncryptedQuestion(
+  seal: SharedSecretCipher,
   sealedQuestion: string,
   answer: (question: Question) => Promise<Answer>,
 ): Promise<string | null> {

@@ -9,7 +9,7 @@ const ALGORITHM = "aes-256-gcm";
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 
-export class Seal {
+export class SharedSecretCipher {
   readonly #key: Buffer;
 
   /**

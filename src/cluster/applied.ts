@@ -7,7 +7,7 @@ import type { EventFields, EventName } from "./history/event-fields.ts";
 import type { Member } from "./member.ts";
 import type { ClusterState } from "./state.ts";
 
-export interface Applied {
+export interface ApplyResult {
   /** The cluster state after the command. Null only before the cluster is formed. */
   readonly state: ClusterState | null;
   readonly outcome: Outcome;
@@ -36,7 +36,7 @@ export function event<Name extends EventName>(
 }
 
 /** Returns the result of a command that has taken effect. */
-export function accept(state: ClusterState, ...events: readonly ClusterEvent[]): Applied {
+export function accept(state: ClusterState, ...events: readonly ClusterEvent[]): ApplyResult {
   return { state, outcome: { ok: true }, events };
 }
 
@@ -44,7 +44,7 @@ export function accept(state: ClusterState, ...events: readonly ClusterEvent[]):
  * Returns the result of a refused command, with `state` unchanged. In a standby cluster `not-initialized`
  * becomes `following`, because such a cluster lacks a primary for a different reason than a new cluster does.
  */
-export function refuse(state: ClusterState | null, why: RefusalCode): Applied {
+export function refuse(state: ClusterState | null, why: RefusalCode): ApplyResult {
   const code = why === "not-initialized" && state?.following != null ? "following" : why;
   return { state, outcome: { ok: false, code }, events: [] };
 }

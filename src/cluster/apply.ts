@@ -11,9 +11,13 @@
  */
 
 import { unreachable } from "../base/assert.ts";
-import { type Applied, accept, type ChangeOf, refuse } from "./applied.ts";
+import { type ApplyResult, accept, type ChangeOf, refuse } from "./applied.ts";
 import { beginExpiry, endExpiry, endRetentionGrace } from "./backup/apply-expiry.ts";
-import { beginHostOperation, beginJob, cancelHostOperation } from "./backup/apply-host-operations.ts";
+import {
+  beginHostOperation,
+  beginScheduledJob,
+  cancelHostOperation,
+} from "./backup/apply-host-operations.ts";
 import { recordStanza } from "./backup/apply-stanza.ts";
 import { enforceDrillIsolation } from "./backup/drill.ts";
 import { withProtectionsRecorded } from "./backup/protections.ts";
@@ -21,13 +25,13 @@ import { withJobsRecorded } from "./backup/record-jobs.ts";
 import type { Change, Command } from "./command.ts";
 import { signOut, signOutAll } from "./console/apply-sessions.ts";
 import {
-  allowResume,
+  allowPrimaryResume,
   appoint,
   changeSyncStandbys,
   fence,
   recordLineage,
   recordPhase,
-  recordResumed,
+  recordPrimaryResumed,
   recordSuspectWal,
   settleSyncStandbys,
 } from "./failover/apply-epoch.ts";
@@ -39,11 +43,11 @@ import {
   planFailback,
   scheduleSwitchover,
 } from "./failover/apply-switchover.ts";
-import { recordLost } from "./failover/failover-history.ts";
+import { recordLostTablesAndSlots } from "./failover/failover-history.ts";
 import { FEATURE_LEVEL, isUnderstoodByAll } from "./feature-level.ts";
 import { finishOperation, progressOperation } from "./history/apply-operations.ts";
 import { withAuditEntry } from "./history/audit.ts";
-import { advanceAuthority, controlAuthorityChange, replaceAuthority } from "./identity/apply-authority.ts";
+import { advanceCaRotation, controlCaRotation, startCaRotation } from "./identity/apply-authority.ts";
 import { createToken, recordTokenUse, revokeToken } from "./identity/apply-tokens.ts";
 import {
   advanceUpgrade,
@@ -51,7 +55,7 @@ import {
   beginUpgrade,
   closeRollbackWindow,
 } from "./major-upgrade/apply-upgrade.ts";
-import { unlessLostInUpgrade } from "./major-upgrade/late-additions.ts";
+import { refuseAdditionsLostInUpgrade } from "./major-upgrade/late-additions.ts";
 import { confirmRecovery } from "./members/apply-former.ts";
 import {
   recordConfigDrift,
@@ -64,10 +68,10 @@ import {
   addMember,
   createJoinToken,
   markDataReady,
-  moveMember,
   recordAsksPassword,
   recordHasPooler,
   recordLogPositions,
+  recordMemberAddresses,
   reinitializeMember,
   setMemberTags,
   setMemberVoting,
@@ -75,7 +79,12 @@ import {
 } from "./members/apply-members.ts";
 import { forgetMember, recordSecretsErased, removeMember } from "./members/apply-removal.ts";
 import { controlRestart, finishRestartStep, planRestart, startRestartStep } from "./members/apply-restart.ts";
-import { form, initialize, raiseFeatureLevel, recordSystemIdentifier } from "./members/apply-setup.ts";
+import {
+  applyFormCluster,
+  initialize,
+  raiseFeatureLevel,
+  recordSystemIdentifier,
+} from "./members/apply-setup.ts";
 import { startMember, stopMember } from "./members/apply-stop.ts";
 import { recordPendingRestart, startWindowRestart } from "./members/apply-window.ts";
 import { recoverGroup } from "./members/recover-group.ts";
@@ -91,7 +100,7 @@ import {
   extendBreakGlass,
   requestBreakGlass,
 } from "./roles/apply-break-glass.ts";
-import { declare, recordDeclaredInForce } from "./roles/apply-declared.ts";
+import { applyDeclaredChanges, recordDeclaredInForce } from "./roles/apply-declared.ts";
 import { recordDropTargets, withDropTargetsUpdated } from "./roles/apply-drops.ts";
 import { recordLocalAccess } from "./roles/apply-local-access.ts";
 import {
@@ -112,26 +121,26 @@ import {
   addLink,
   applySiteReport,
   beginSiteSwitchover,
-  cede,
-  reclaim,
+  offerPrimaryRole,
+  reclaimPrimaryRole,
   refuseOffer,
   removeLink,
   takeOffer,
   updateLink,
 } from "./site/apply-link.ts";
-import { mirrorSite, unlessMirrored } from "./site/apply-mirror.ts";
-import { beginRenewal, renewSite } from "./site/apply-renewal.ts";
+import { applyMirrorStep, refuseMirroredSpecChange } from "./site/apply-mirror.ts";
+import { beginMajorReclone, completeMajorReclone } from "./site/apply-renewal.ts";
 import { withSpecVersion } from "./spec/spec-history.ts";
 import type { ClusterState } from "./state.ts";
 import { applyDamageRecord } from "./status/damage.ts";
 
-export type { Applied } from "./applied.ts";
+export type { ApplyResult } from "./applied.ts";
 
 /**
  * Applies one command. A refusal returns the same `state` object. An accepted command that came through the
  * API also creates an entry in the audit trail.
  */
-export function apply(state: ClusterState | null, command: Command): Applied {
+export function apply(state: ClusterState | null, command: Command): ApplyResult {
   if (featureLevelOf(state) >= CODES_FEATURE_LEVEL) return applySafely(state, command);
   const applied = applyAudited(state, command);
   return featureLevelOf(applied.state) >= CODES_FEATURE_LEVEL ? applied : asRelease020(state, applied);
@@ -154,7 +163,7 @@ function featureLevelOf(state: ClusterState | null): number {
  * @throws the handler's exception if the Raft log has a higher feature level than this release knows, because
  * members of the newer release may have applied the command successfully.
  */
-function applySafely(state: ClusterState | null, command: Command): Applied {
+function applySafely(state: ClusterState | null, command: Command): ApplyResult {
   try {
     return applyAudited(state, command);
   } catch (error) {
@@ -165,7 +174,7 @@ function applySafely(state: ClusterState | null, command: Command): Applied {
   }
 }
 
-function applyAudited(state: ClusterState | null, command: Command): Applied {
+function applyAudited(state: ClusterState | null, command: Command): ApplyResult {
   const changed = withDropTargetsUpdated(
     state,
     command.change,
@@ -179,27 +188,28 @@ function applyAudited(state: ClusterState | null, command: Command): Applied {
   );
 }
 
-function applyUnaudited(state: ClusterState | null, command: Command): Applied {
+function applyUnaudited(state: ClusterState | null, command: Command): ApplyResult {
   const { change } = command;
-  if (change.kind === "form") return state === null ? form(command, change) : refuse(state, "already-formed");
+  if (change.kind === "form")
+    return state === null ? applyFormCluster(command, change) : refuse(state, "already-formed");
   if (state === null) return refuse(state, "not-formed");
   if (!isUnderstoodByAll(state, change)) return refuse(state, "feature-level-low");
   // An unknown kind comes from a newer release. It must throw, and not be mistaken for any other kind.
   if (!Object.hasOwn(HANDLERS, change.kind)) return unreachable(change as never);
   // The cast is safe, because `HANDLERS` has the matching handler for each kind.
-  const handler = HANDLERS[change.kind] as Handler<KindAfterForm>;
-  return unlessLostInUpgrade(state, enforceDrillIsolation(state, handler(state, command, change)));
+  const handler = HANDLERS[change.kind] as Handler<ChangeKindExceptForm>;
+  return refuseAdditionsLostInUpgrade(state, enforceDrillIsolation(state, handler(state, command, change)));
 }
 
-type KindAfterForm = Exclude<Change["kind"], "form">;
-type Handler<Kind extends KindAfterForm> = (
+type ChangeKindExceptForm = Exclude<Change["kind"], "form">;
+type Handler<Kind extends ChangeKindExceptForm> = (
   state: ClusterState,
   command: Command,
   change: ChangeOf<Kind>,
-) => Applied;
+) => ApplyResult;
 
 /** The handler of each kind of command, for a cluster that has been formed. */
-const HANDLERS: { readonly [Kind in KindAfterForm]: Handler<Kind> } = {
+const HANDLERS: { readonly [Kind in ChangeKindExceptForm]: Handler<Kind> } = {
   "create-join-token": createJoinToken,
   "create-token": createToken,
   "revoke-token": revokeToken,
@@ -207,7 +217,7 @@ const HANDLERS: { readonly [Kind in KindAfterForm]: Handler<Kind> } = {
   "sign-out": signOut,
   "sign-out-all": signOutAll,
   "add-member": addMember,
-  "move-member": moveMember,
+  "move-member": recordMemberAddresses,
   "ask-password": recordAsksPassword,
   "note-pooler": recordHasPooler,
   "note-log": recordLogPositions,
@@ -227,18 +237,19 @@ const HANDLERS: { readonly [Kind in KindAfterForm]: Handler<Kind> } = {
   "change-cohort": changeSyncStandbys,
   "settle-cohort": settleSyncStandbys,
   "record-phase": recordPhase,
-  "record-lost": recordLost,
-  "allow-resume": allowResume,
-  "record-resumed": recordResumed,
+  "record-lost": recordLostTablesAndSlots,
+  "allow-resume": allowPrimaryResume,
+  "record-resumed": recordPrimaryResumed,
   "doubt-wal": recordSuspectWal,
   "change-spec": (state, command, change) =>
     withTagsOfSpec(
       state,
       command,
       change.tags ?? [],
-      unlessMirrored(state, changeSpec(state, command, change)),
+      refuseMirroredSpecChange(state, changeSpec(state, command, change)),
     ),
-  declare: (state, ...commandAndChange) => unlessMirrored(state, declare(state, ...commandAndChange)),
+  declare: (state, ...commandAndChange) =>
+    refuseMirroredSpecChange(state, applyDeclaredChanges(state, ...commandAndChange)),
   "note-declared": recordDeclaredInForce,
   "note-drops": recordDropTargets,
   "forget-slots": forgetSlots,
@@ -277,9 +288,9 @@ const HANDLERS: { readonly [Kind in KindAfterForm]: Handler<Kind> } = {
   "begin-window-restart": startWindowRestart,
   "note-window": recordPendingRestart,
   "plan-return": planFailback,
-  "replace-authority": replaceAuthority,
-  "advance-authority": advanceAuthority,
-  "steer-authority": controlAuthorityChange,
+  "replace-authority": startCaRotation,
+  "advance-authority": advanceCaRotation,
+  "steer-authority": controlCaRotation,
   "abort-switchover": abortSwitchover,
   "begin-host-operation": beginHostOperation,
   "begin-expiry": beginExpiry,
@@ -287,13 +298,13 @@ const HANDLERS: { readonly [Kind in KindAfterForm]: Handler<Kind> } = {
   "end-retention-grace": endRetentionGrace,
   "note-stanza": recordStanza,
   "cancel-host-operation": cancelHostOperation,
-  "begin-job": beginJob,
+  "begin-job": beginScheduledJob,
   follow: initializeStandbyCluster,
   "change-source": changeSource,
   "record-source": recordSource,
   "halt-following": haltFollowing,
-  "begin-renewal": beginRenewal,
-  "renew-site": renewSite,
+  "begin-renewal": beginMajorReclone,
+  "renew-site": completeMajorReclone,
   "move-head": moveStandbyLeader,
   "begin-promotion": beginPromotion,
   "abort-promotion": abortPromotion,
@@ -302,11 +313,11 @@ const HANDLERS: { readonly [Kind in KindAfterForm]: Handler<Kind> } = {
   "remove-link": removeLink,
   "hear-site": applySiteReport,
   "begin-handover": beginSiteSwitchover,
-  cede,
+  cede: offerPrimaryRole,
   "take-offer": takeOffer,
   "refuse-offer": refuseOffer,
-  reclaim,
-  "mirror-site": mirrorSite,
+  reclaim: reclaimPrimaryRole,
+  "mirror-site": applyMirrorStep,
   "begin-upgrade": beginUpgrade,
   "advance-upgrade": advanceUpgrade,
   "begin-rollback": beginRollback,

@@ -10,7 +10,7 @@ import type { DueRun, Job, RestoreTestResult } from "./backup/job-records.ts";
 import type { HookResult } from "./failover/hooks-status.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { HostOperationKind, OperationKind } from "./history/operation-kind.ts";
-import type { AuthorityAdvance, CertificateAuthority } from "./identity/authority-change.ts";
+import type { CaRotationTransition, CertificateAuthority } from "./identity/authority-change.ts";
 import type { Scope } from "./identity/identity.ts";
 import type { UpgradeChange } from "./major-upgrade/upgrade-changes.ts";
 import type {
@@ -44,9 +44,9 @@ import type {
   FailoverPhase,
   FailoverPosition,
   InitdbOptions,
-  Lineage,
   NonCommitLosses,
   SyncStandbys,
+  TimelineLineage,
 } from "./state.ts";
 
 /**
@@ -201,7 +201,7 @@ export type Change =
        * Present if all members were lost, so that `memberId` is this new member. `history` is the lost
        * cluster's last timeline history, according to its WAL archive. Absent if a member has survived.
        */
-      readonly newcomer?: { readonly member: Member; readonly history: Lineage };
+      readonly newcomer?: { readonly member: Member; readonly history: TimelineLineage };
       /**
        * Makes the new cluster remember the former cluster, so that it can stop that cluster's members
        * (`cluster/members/former-clusters.ts`). Absent before feature level 7.
@@ -276,7 +276,7 @@ export type Change =
   | {
       readonly kind: "record-lineage";
       readonly epoch: Epoch;
-      readonly timeline: Lineage["timeline"];
+      readonly timeline: TimelineLineage["timeline"];
       readonly ancestors: readonly Ancestor[];
       /**
        * A hash of the timeline's first WAL record, which distinguishes it from another timeline with the same
@@ -587,7 +587,7 @@ export type Change =
   | {
       readonly kind: "advance-authority";
       readonly operationId: string;
-      readonly step: AuthorityAdvance;
+      readonly step: CaRotationTransition;
     }
   | {
       readonly kind: "steer-authority";

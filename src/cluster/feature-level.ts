@@ -31,7 +31,7 @@ export const FEATURE_LEVEL = 8;
  * A kind of change, a field or a field's value that was added to the Raft log's format at the feature level
  * `level`.
  */
-interface Addition {
+interface LogFormatAddition {
   readonly kind: Change["kind"];
   /** The path to the new field within an older kind of change. If absent, the kind itself is new. */
   readonly field?: readonly string[];
@@ -43,13 +43,13 @@ interface Addition {
 const CA_FILE_FIELD = ["databases", "*", "subscriptions", "*", "source", "caFile"];
 
 /** Everything that has been added to the format of changes since the first release. */
-const ADDITIONS: readonly Addition[] = [
+const LOG_FORMAT_ADDITIONS: readonly LogFormatAddition[] = [
   { kind: "move-member", level: 5 },
   { kind: "note-log", level: 5 },
   { kind: "record-powerful-roles", level: 5 },
   { kind: "forget-slots", level: 5 },
   { kind: "change-spec", field: ["spec", "replication"], level: 5 },
-  ...["publications", "subscriptions", "logicalSlots"].flatMap((field): readonly Addition[] => [
+  ...["publications", "subscriptions", "logicalSlots"].flatMap((field): readonly LogFormatAddition[] => [
     { kind: "declare", field: ["changes", "databases", "*", field], level: 5 },
     { kind: "change-spec", field: ["declares", "databases", "*", field], level: 5 },
     { kind: "change-spec", field: ["spec", "declared", "databases", "*", field], level: 5 },
@@ -78,7 +78,12 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "appoint", field: ["continues"], level: 6 },
   { kind: "begin-host-operation", level: 6 },
   ...Object.entries(HOST_OPERATIONS).map(
-    ([value, level]): Addition => ({ kind: "begin-host-operation", field: ["operationKind"], value, level }),
+    ([value, level]): LogFormatAddition => ({
+      kind: "begin-host-operation",
+      field: ["operationKind"],
+      value,
+      level,
+    }),
   ),
   { kind: "cancel-host-operation", level: 6 },
   { kind: "begin-job", level: 6 },
@@ -168,7 +173,7 @@ export function isUnderstoodByAll(
   { featureLevel }: Pick<ClusterState, "featureLevel">,
   change: Change,
 ): boolean {
-  return ADDITIONS.every(
+  return LOG_FORMAT_ADDITIONS.every(
     ({ kind, field = [], value, level }) =>
       featureLevel >= level ||
       kind !== change.kind ||

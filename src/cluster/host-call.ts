@@ -35,11 +35,11 @@ export function hostCall<Method extends string, Request, Answer>(
  * A parser that checks nothing, because a member of this cluster has written the value. The supervisor checks
  * each field that is passed on to it.
  */
-export function trusted<Value>(payload: unknown): Value {
+export function parseUnchecked<Value>(payload: unknown): Value {
   return payload as Value;
 }
 
 /** The parser for a request that has no content. */
-export function nothing(): null {
+export function parseEmptyRequest(): null {
   return null;
 }

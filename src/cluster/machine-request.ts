@@ -3,7 +3,7 @@
  * as F7 name the invariants in `roadmap/0002-failover.md`.
  */
 import type { EpochToFollow } from "./adopt/existing-data.ts";
-import { trusted } from "./host-call.ts";
+import { parseUnchecked } from "./host-call.ts";
 import {
   ancestors,
   clusterId,
@@ -56,7 +56,7 @@ export type DivergedWalProtection = "lasting" | "whole";
 
 /** Reads a field as `flag` does, but its type lets the sender pass `false`. */
 const booleanFlag: Reader<boolean | undefined> = flag;
-const forkCare = optional(oneOf<DivergedWalProtection>(["lasting", "whole"]));
+const divergedWalProtection = optional(oneOf<DivergedWalProtection>(["lasting", "whole"]));
 const timelines = listOf(object({ timeline: timelineId, epoch }));
 
 const PROMOTION_FIELDS = { needsLease: isTrue, takenTimeline: optional(timelineId) };
@@ -147,7 +147,7 @@ export const MACHINE_MESSAGES = {
       mayRemoveFirst: booleanFlag,
       /** If set, the diverged WAL from this position on is saved first, as before a rewind. */
       fork: optional(position),
-      forkCare,
+      forkCare: divergedWalProtection,
       /**
        * The id of the data directory that the Raft log has recorded for this member, and that the copy
        * replaces. Absent if none is recorded.
@@ -184,7 +184,14 @@ export const MACHINE_MESSAGES = {
    * repairs it.
    */
   rewind: message({
-    request: { epoch, timelines, source: upstream, forkTimeline: timelineId, forkLsn: lsn, forkCare },
+    request: {
+      epoch,
+      timelines,
+      source: upstream,
+      forkTimeline: timelineId,
+      forkLsn: lsn,
+      forkCare: divergedWalProtection,
+    },
     deadlineMs: HOUR_MS,
     lane: "queue",
   }),
@@ -223,7 +230,7 @@ export const MACHINE_MESSAGES = {
       promotes: optional(object(PROMOTION_FIELDS)),
       fork: optional(position),
     },
-    answer: trusted<{ readonly wentOn?: true }>,
+    answer: parseUnchecked<{ readonly wentOn?: true }>,
     deadlineMs: 10_000,
   }),
   /**

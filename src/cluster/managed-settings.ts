@@ -3,7 +3,7 @@ import type { Parameters } from "./parameters/parameters.ts";
 import type { SourceLogin } from "./site/standby-cluster.ts";
 
 /** The prefix of the `application_name` with which a member connects to a server outside its cluster. */
-export const SITE_NAME_PREFIX = "guacamole-site:";
+export const SITE_APPLICATION_NAME_PREFIX = "guacamole-site:";
 
 /** The PostgreSQL server from which a standby streams. */
 export interface Upstream {
@@ -76,7 +76,7 @@ export interface DelayedReplay {
 /**
  * The settings that make PostgreSQL synchronize logical replication slots to standbys (`logical-slots.ts`).
  */
-export interface LogicalSettings {
+export interface LogicalSlotSyncSettings {
   /**
    * The physical replication slot through which this server receives WAL. Null if the server uses no slot.
    */
@@ -134,7 +134,7 @@ export interface ManagedSettings {
    * The settings for synchronizing logical slots to standbys. If absent, logical slots exist only on the
    * server where they were created.
    */
-  readonly logical?: LogicalSettings;
+  readonly logical?: LogicalSlotSyncSettings;
 }
 
 /** Checks whether a server with these settings receives new WAL, from an upstream or from the archive. */

@@ -131,7 +131,7 @@ export interface RecordedData {
   readonly dataId: string;
   readonly position: EpochPosition;
   /**
-   * When the supervisor last saw the data volume, by the host's wall clock (see `Presence`). Absent if
+   * When the supervisor last saw the data volume, by the host's wall clock (see `HostSelfReport`). Absent if
    * unknown.
    */
   readonly seenAtMs?: number;
@@ -211,10 +211,10 @@ export function withTags(member: Member, changedTags: Partial<MemberTags>): Memb
 }
 
 /** Matches a valid zone name. */
-export const ZONE = /^[A-Za-z0-9._-]{1,60}$/;
+export const ZONE_NAME_PATTERN = /^[A-Za-z0-9._-]{1,60}$/;
 
 /** Matches a user-defined tag, `NAME=VALUE`, in the form that it has in a URL. */
-export const CUSTOM_TAG = /^([\w.-]{1,60})=([\w.:-]{1,60})$/;
+export const CUSTOM_TAG_PATTERN = /^([\w.-]{1,60})=([\w.:-]{1,60})$/;
 
 export const DEFAULT_TAGS: MemberTags = { failoverPriority: 0, isNoFailover: false };
 
@@ -231,7 +231,7 @@ export const UPGRADED_DATA_ID_PREFIX = "upgraded-";
  * clone is done. That evidence is weaker, because the old data may be left over from an earlier clone that
  * never streamed.
  */
-export function isToBeReplaced(
+export function isDataToBeReplaced(
   member: Member | undefined,
   dataId: string | undefined,
   hasOldDataAside: boolean,

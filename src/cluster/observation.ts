@@ -12,7 +12,7 @@ import { type Lsn, mayBeInsideRecord, type Position } from "../base/lsn.ts";
 import { isSameAddress } from "../base/same-address.ts";
 import type { ExistingData } from "./adopt/existing-data.ts";
 import type { ArchiveStatus } from "./backup/archive.ts";
-import type { ToolReport } from "./backup/backup-tool.ts";
+import type { BackupToolReport } from "./backup/backup-tool.ts";
 import type { RetentionWarning } from "./backup/expiry.ts";
 import type { ManualRestore } from "./backup/restore.ts";
 import type { HooksStatus } from "./failover/hooks-status.ts";
@@ -59,7 +59,7 @@ export interface MemberStatus
   extends FormerMembersReport,
     RetainedWalReport,
     StartReport,
-    ToolReport,
+    BackupToolReport,
     MonitoringReport,
     ReadinessStatus {
   readonly memberId: MemberId;
@@ -161,7 +161,7 @@ export interface MemberStatus
    */
   readonly lowDisks?: readonly LowDisk[];
   /** The results of the member's test connections and test writes. Absent while no tests run. */
-  readonly checks?: Checks;
+  readonly checks?: HealthCheckStatus;
   /**
    * Whether each database can be used on this host. Absent if no database was tested yet. Older releases omit
    * it.
@@ -221,7 +221,7 @@ export interface MemberStatus
    * The present values of the limits that standbys share with their primary, such as `max_connections`, and
    * their values after a restart.
    */
-  readonly limits?: ServerLimits;
+  readonly limits?: SharedLimitValues;
   /**
    * The time of this status by the host's clock, which the leader returns when it grants a lease. Only a
    * primary that uses a lease sends it.
@@ -254,7 +254,7 @@ export interface MemberStatus
   /** The state of break-glass access on this member. Absent if there is none, and was none recently. */
   readonly breakGlass?: BreakGlassStatus;
   /** The state of the declared roles and databases. Only a primary reports it. */
-  readonly declared?: DeclaredStatus;
+  readonly declared?: DeclaredObjectsStatus;
   /** The problems that block applications although PostgreSQL runs. Absent if none are known. */
   readonly obstacles?: Obstacles;
   /**
@@ -406,7 +406,7 @@ export interface AppliedSpecVersion {
  * restart. `MemberStatus` has the limits only once the running server has reported them, which shows that
  * `pendingRestart` comes from the same server.
  */
-export type ServerLimits = Readonly<
+export type SharedLimitValues = Readonly<
   Record<
     StandbyLimit,
     {
@@ -439,7 +439,7 @@ export interface AccessStatus {
  * How many declared roles and databases differ on this primary from one revision of their declaration,
  * counted by the kind of difference.
  */
-export interface DeclaredStatus {
+export interface DeclaredObjectsStatus {
   readonly revision: number | null;
   readonly impossible: number;
   readonly drift: number;
@@ -508,7 +508,7 @@ export interface DiskImpairment {
  * The results of the member's health tests of PostgreSQL. A duration is null if its test succeeds, or does
  * not run at present.
  */
-export interface Checks {
+export interface HealthCheckStatus {
   /** For how long new test connections, which are made like a client's, have been failing. */
   readonly connectionFailingMs: number | null;
   /** For how long small test writes to the primary's WAL have been failing. */
@@ -636,7 +636,7 @@ export type PostgresStatus =
        * What the standby must replay before it accepts connections. Absent if that is unknown, or if the
        * server is in crash recovery with its own WAL.
        */
-      readonly recovery?: Recovery;
+      readonly recovery?: RecoveryToConsistency;
       /**
        * True if the server has replayed all the WAL that it has, and receives no more. Absent if it is making
        * progress, or if that is unknown.
@@ -649,7 +649,7 @@ export type PostgresStatus =
   | PrimaryStatus;
 
 /** What a standby must replay before it accepts connections. */
-export interface Recovery {
+export interface RecoveryToConsistency {
   /**
    * The position at which the data becomes consistent. The data files may contain any change up to this
    * position, and none beyond it.

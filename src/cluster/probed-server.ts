@@ -8,7 +8,7 @@ import type {
   ArchiveFailure,
   IdleSlot,
   PrimaryStatus,
-  ServerLimits,
+  SharedLimitValues,
   StandbyStatus,
   SuperuserLoginProblem,
   WalSender,
@@ -21,7 +21,7 @@ import type { Refusal } from "./status/refusal.ts";
 /**
  * The options for one health check, which makes a test connection and, on a primary, may make a test write.
  */
-export interface CheckRequest {
+export interface HealthCheckRequest {
   readonly isPrimary: boolean;
   /**
    * Whether the check also finds the parameters with a pending restart, which requires reading every
@@ -103,7 +103,7 @@ export interface CheckResult {
   /** The parameters with a pending restart. Absent if this check did not read the parameters. */
   readonly pendingRestart?: readonly string[];
   /** The limits that standbys share with their primary. They are reported together with `pendingRestart`. */
-  readonly limits?: ServerLimits;
+  readonly limits?: SharedLimitValues;
   /** The unused slots that retain WAL. They are reported together with `pendingRestart`. */
   readonly idleSlots?: readonly IdleSlot[];
   /** The slots that PostgreSQL has invalidated. They are reported together with `pendingRestart`. */

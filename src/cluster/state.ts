@@ -15,7 +15,7 @@ import type { Ancestor, EpochPosition, TimelineEpoch } from "./failover/timeline
 import { failureTimeoutsOf } from "./failover/timeouts.ts";
 import type { OperationKind } from "./history/operation-kind.ts";
 import type { OperationLine } from "./history/operation-lines.ts";
-import type { AuthorityChange, CertificateAuthority } from "./identity/authority-change.ts";
+import type { CaRotation, CertificateAuthority } from "./identity/authority-change.ts";
 import type { Scope } from "./identity/identity.ts";
 import type { MajorUpgrade, RollbackWindow } from "./major-upgrade/major-upgrade.ts";
 import type { Member } from "./member.ts";
@@ -23,12 +23,12 @@ import type { FormerCluster } from "./members/former-clusters.ts";
 import type { PlannedRestart, RestartStep } from "./members/restart.ts";
 import type { WindowRecord } from "./members/window.ts";
 import type { OpenWarning } from "./monitoring/open-warnings.ts";
-import type { Delivery } from "./monitoring/receivers.ts";
-import type { Unconfirmed } from "./monitoring/unconfirmed.ts";
+import type { DeliveryPosition } from "./monitoring/receivers.ts";
+import type { UnconfirmedWarning } from "./monitoring/unconfirmed.ts";
 import type { Parameters } from "./parameters/parameters.ts";
 import type { Workload } from "./parameters/suggest-parameters.ts";
 import type { RestorePause } from "./replication/paused-subscriptions.ts";
-import type { DroppedSlot, FormerSlot } from "./replication/replication-slots.ts";
+import type { DroppedSlot, PreAdoptionSlot } from "./replication/replication-slots.ts";
 import type { BreakGlassGrant } from "./roles/break-glass.ts";
 import type { PowerfulRoles } from "./roles/declared.ts";
 import type { DropTargets } from "./roles/drop-targets.ts";
@@ -59,14 +59,14 @@ export interface ClusterState {
   /** The certificate authority that signs the members' certificates. */
   readonly authority: CertificateAuthority;
   /** The replacement of the certificate authority that is under way. Absent or null if there is none. */
-  readonly authorityChange?: AuthorityChange | null;
+  readonly authorityChange?: CaRotation | null;
   /**
    * The certificates (PEM) of former authorities that are no longer trusted, oldest first, up to a limit.
    * Absent if there are none.
    */
   readonly formerAuthorities?: readonly string[];
   /**
-   * If true, clients on other hosts must use TLS (`TLS_RULES`) unless somebody has set access rules. The
+   * If true, clients on other hosts must use TLS (`DEFAULT_TLS_RULES`) unless somebody has set access rules. The
    * field is absent in every cluster that the first release created.
    */
   readonly requiresTls?: true;
@@ -177,7 +177,7 @@ export interface ClusterState {
    */
   readonly slotsBeforeLoss?: readonly string[];
   /** The reasons why automatic failover is paused. Absent if it is not paused. */
-  readonly pauses?: readonly Pause[];
+  readonly pauses?: readonly FailoverPause[];
   /**
    * Set if an operator has accepted data loss, so that an epoch can end although not all of its commits can
    * be found.
@@ -231,12 +231,12 @@ export interface ClusterState {
    * The incidents that remain a warning until an operator confirms them. Absent if there are none, or before
    * feature level 7.
    */
-  readonly unconfirmed?: readonly Unconfirmed[];
+  readonly unconfirmed?: readonly UnconfirmedWarning[];
   /**
    * The delivery progress of each receiver of notifications, for a limited number of receivers. Absent if no
    * host has configured a receiver.
    */
-  readonly deliveries?: readonly Delivery[];
+  readonly deliveries?: readonly DeliveryPosition[];
   /**
    * The latest backups and restore tests, and the progress of their schedules. Absent if there was none since
    * feature level 6.
@@ -285,7 +285,7 @@ export interface BackupExpiry {
 }
 
 /** A reason why automatic failover is paused. */
-export interface Pause {
+export interface FailoverPause {
   /** The reason for the pause. An operator lifts the pause by giving the same text. */
   readonly reason: string;
   readonly by: string;
@@ -454,7 +454,7 @@ export interface InitdbOptions {
   /**
    * The replication slots that the adopted server and its standbys no longer need. Absent if there are none.
    */
-  readonly formerSlots?: readonly FormerSlot[];
+  readonly formerSlots?: readonly PreAdoptionSlot[];
 }
 
 /**
@@ -523,7 +523,7 @@ export interface EpochState {
   /** The epochs that wrote the timelines in this epoch's history. */
   readonly timelines: readonly TimelineEpoch[];
   /** The epoch's timeline and its ancestors. Null until the leader has seen the promotion. */
-  readonly lineage: Lineage | null;
+  readonly lineage: TimelineLineage | null;
   /**
    * Set once the epoch is ending. Each standby then pledges (records on disk) that it accepts no more WAL of
    * the epoch, and the next step is to appoint a successor.
@@ -549,7 +549,7 @@ export interface EpochState {
    * The epochs in this history that continued under another number after a recovery, oldest first. Absent if
    * there are none.
    */
-  readonly renumbered?: readonly Renumbering[];
+  readonly renumbered?: readonly EpochRenumbering[];
   /**
    * The latest clean shutdown after which the primary may start again in this epoch. Absent if there was
    * none.
@@ -582,7 +582,7 @@ export interface ResumePermission {
  * Records that a primary kept running through a recovery, which changed the number of its epoch. Hosts that
  * missed the recovery still attribute its WAL, up to `timeline`, to the epoch `from`.
  */
-export interface Renumbering {
+export interface EpochRenumbering {
   readonly from: Epoch;
   readonly to: Epoch;
   readonly timeline: TimelineId;
@@ -599,13 +599,13 @@ export interface Fence {
 }
 
 /** The timeline of an epoch, and the positions at which the earlier timelines ended. */
-export interface Lineage {
+export interface TimelineLineage {
   readonly timeline: TimelineId;
   readonly ancestors: readonly Ancestor[];
 }
 
 /** A timeline history that the cluster has abandoned, for example in a restore (see `histories.ts`). */
-export interface ReplacedHistory extends Lineage {
+export interface ReplacedHistory extends TimelineLineage {
   /** The time until which this was the cluster's history, by the leader's wall clock. */
   readonly untilMs: number;
   /**

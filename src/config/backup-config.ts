@@ -1,12 +1,12 @@
 /** Reads `[backup]` and `[postgres] backup-dir` of the host's configuration file. */
-import { type HostTool, STANZA_NAME_PATTERN } from "../cluster/backup/backup-tool.ts";
+import { type ConfiguredBackupTool, STANZA_NAME_PATTERN } from "../cluster/backup/backup-tool.ts";
 import type { ConfigKeyReader } from "./config-keys.ts";
 
 const REPOSITORY_MAX = 256;
 const PGBACKREST_KEYS = ["backup.stanza", "backup.program", "backup.config-file"];
 
 /** Builds this host's backup tool. Returns null if the file configures none. */
-export function buildBackupTool(keys: ConfigKeyReader): HostTool | null {
+export function buildBackupTool(keys: ConfigKeyReader): ConfiguredBackupTool | null {
   const pathOrNull = (key: string) => (keys.text(key) === null ? null : keys.path(key, ""));
   const [directory, walDirectory] = [pathOrNull("postgres.backup-dir"), pathOrNull("backup.wal-dir")];
   const [kind, repository] = [keys.text("backup.tool"), keys.number("backup.repository", Number.NaN)];

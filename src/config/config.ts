@@ -9,17 +9,17 @@
 import { parse, TomlError } from "smol-toml";
 import { parseMemberName } from "../base/ids.ts";
 import { parseIpAddress } from "../base/ip-network.ts";
-import { nearest } from "../base/nearest.ts";
+import { mostSimilarName } from "../base/nearest.ts";
 import { isTooDeep, NESTING_DEPTH_MAX, TOO_DEEP_MESSAGE } from "../base/nesting.ts";
-import { plainValue } from "../base/plain-text.ts";
+import { trimPastedValue } from "../base/plain-text.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { shortened } from "../base/shortened.ts";
+import { shortenMessage } from "../base/shortened.ts";
 import type { BootstrapConfig } from "../bootstrap/bootstrapper-options.ts";
-import type { HostTool } from "../cluster/backup/backup-tool.ts";
-import { DEFAULT_TAGS, type MemberTags, ZONE } from "../cluster/member.ts";
+import type { ConfiguredBackupTool } from "../cluster/backup/backup-tool.ts";
+import { DEFAULT_TAGS, type MemberTags, ZONE_NAME_PATTERN } from "../cluster/member.ts";
 import type { PoolerHost } from "../cluster/pooler/pooler.ts";
 import type { PoolMode } from "../cluster/pooler/pooler-spec.ts";
-import { type Balancing, parseCustomTags } from "../cluster/status/balancing.ts";
+import { type LoadBalancerTags, parseCustomTags } from "../cluster/status/balancing.ts";
 import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../supervisor/failover/watchdog.ts";
 import { defaultSocketPath } from "../supervisor/state-directory.ts";
 import type { Route } from "../system/http.ts";
@@ -82,7 +82,7 @@ export interface MemberConfig {
   /** The syslog daemon to which the audit trail is sent. Null if none is configured. */
   readonly syslog: SyslogConfig | null;
   readonly tags: MemberTags;
-  readonly balancing: Balancing;
+  readonly balancing: LoadBalancerTags;
   /**
    * Whether this host reaches the API of a linked site directly, or through the proxy that the environment
    * names.
@@ -109,7 +109,7 @@ export interface Endpoint {
    * Set if the file names no address, so that `advertise` is this host's first address. That address may
    * differ after the next boot.
    */
-  readonly isGuessed?: true;
+  readonly isAdvertiseGuessed?: true;
 }
 
 export interface PostgresConfig extends Endpoint {
@@ -117,7 +117,7 @@ export interface PostgresConfig extends Endpoint {
   readonly binDir: string | null;
   readonly dataDir: string;
   /** Null if the file configures no backup tool for this host. */
-  readonly backupTool: HostTool | null;
+  readonly backupTool: ConfiguredBackupTool | null;
   /** The directory for restore tests. If null, they run beside the data directory. */
   readonly restoreTestDir: string | null;
   readonly socketDir: string;
@@ -229,7 +229,7 @@ export function parseMemberConfig(
     env,
     warnings,
   );
-  return problems.length === 0 ? ok(config) : err(problems.map(shortened));
+  return problems.length === 0 ? ok(config) : err(problems.map(shortenMessage));
 }
 
 /** Reads only the member's `data-dir`, for commands that need the directory or the API's socket in it. */
@@ -238,7 +238,7 @@ export function readDataDir(text: string, env: Environment): Result<string, stri
   if (!tree.ok) return tree;
   const value = env[environmentName("data-dir")] ?? tree.value["data-dir"] ?? DEFAULT_DATA_DIR;
   if (typeof value !== "string") return err("data-dir must be a string");
-  return value === plainValue(value) ? ok(value) : err(`data-dir ${SURROUNDING_SPACE_PROBLEM}`);
+  return value === trimPastedValue(value) ? ok(value) : err(`data-dir ${SURROUNDING_SPACE_PROBLEM}`);
 }
 
 /** Returns the path of the API's Unix socket. */
@@ -291,7 +291,7 @@ function readKey(
 ): void {
   const kind = Object.hasOwn(KEYS, key) ? KEYS[key] : undefined;
   if (kind === undefined) {
-    const guess = nearest(key, [...Object.keys(KEYS), ...SECTIONS]);
+    const guess = mostSimilarName(key, [...Object.keys(KEYS), ...SECTIONS]);
     problems.push(
       `${linePrefixOf(text, key)}there is no key '${key}'${guess === null ? "" : `: did you mean '${guess}'?`}`,
     );
@@ -356,7 +356,7 @@ function readEnvironment(
       // Kubernetes sets `…_SERVICE_…` and `…_PORT` variables in every pod for a Service that is named
       // guacamole.
       const hasOtherPurpose = NON_CONFIG_VARIABLES.includes(name) || /_(SERVICE|PORT)(_|$)/.test(name);
-      const guess = hasOtherPurpose ? null : nearest(name, [...keysByVariable.keys()]);
+      const guess = hasOtherPurpose ? null : mostSimilarName(name, [...keysByVariable.keys()]);
       if (guess !== null) warnings.push(`unknown environment variable ${name}: did you mean ${guess}?`);
       continue;
     }
@@ -372,7 +372,7 @@ function readEnvironment(
 function parseVariable(rawValue: string, kind: ValueType): Value | null {
   // A string is not trimmed yet, so that `ConfigReader.path` can refuse a path with surrounding white space.
   if (kind === "string") return rawValue;
-  const text = plainValue(rawValue);
+  const text = trimPastedValue(rawValue);
   if (kind === "list") return text.split(",").flatMap((each) => (each.trim() === "" ? [] : [each.trim()]));
   if (kind === "integer") return /^-?[0-9]{1,9}$/.test(text) ? Number(text) : null;
   if (text === "true" || text === "1") return true;
@@ -404,7 +404,7 @@ class ConfigReader {
 
   text(key: string): string | null {
     const value = this.#values.get(key);
-    return typeof value === "string" ? plainValue(value) : null;
+    return typeof value === "string" ? trimPastedValue(value) : null;
   }
 
   number(key: string, fallback: number): number {
@@ -429,7 +429,7 @@ class ConfigReader {
   path(key: string, fallback: string): string {
     const value = this.#values.get(key);
     if (typeof value !== "string") return fallback;
-    if (value !== plainValue(value)) this.fail(key, SURROUNDING_SPACE_PROBLEM);
+    if (value !== trimPastedValue(value)) this.fail(key, SURROUNDING_SPACE_PROBLEM);
     if (!value.startsWith("/")) this.fail(key, "must be an absolute path");
     return value.length > 1 ? value.replace(/\/+$/, "") : value;
   }
@@ -475,7 +475,11 @@ class ConfigReader {
       );
       return { listen, advertise: "" };
     }
-    return { listen, advertise: formatHostPort({ host: firstAddress, port: listen.port }), isGuessed: true };
+    return {
+      listen,
+      advertise: formatHostPort({ host: firstAddress, port: listen.port }),
+      isAdvertiseGuessed: true,
+    };
   }
 }
 
@@ -549,7 +553,7 @@ function buildMemberConfig(
     supervisorSocket: reader.path("supervisor.socket", supervisorSocketPath(dataDir, postgres)),
     watchdog: buildWatchdog(reader),
     hooks: buildHooks(reader),
-    notify: buildNotify(reader, reader.number("hooks.timeout-seconds", HOOK_SECONDS) * 1_000),
+    notify: buildNotify(reader, reader.number("hooks.timeout-seconds", DEFAULT_HOOK_TIMEOUT_SECONDS) * 1_000),
     syslog: buildSyslog(reader),
     tags: buildTags(reader),
     balancing: buildBalancing(reader),
@@ -561,22 +565,22 @@ function buildMemberConfig(
   };
 }
 
-const HOOK_SECONDS = 10;
+const DEFAULT_HOOK_TIMEOUT_SECONDS = 10;
 /** The timeout of hooks is limited, because the caller of a switchover waits for `before-switchover`. */
-const HOOK_SECONDS_MAX = 20;
-const HOOK_ATTEMPTS = 3;
+const HOOK_TIMEOUT_SECONDS_MAX = 20;
+const DEFAULT_HOOK_ATTEMPTS = 3;
 const HOOK_ATTEMPTS_MAX = 10;
 
 function buildHooks(reader: ConfigReader): HooksConfig | null {
   const pathOrNull = (key: string) => (reader.text(key) === null ? null : reader.path(key, ""));
   const onRoleChange = pathOrNull("hooks.on-role-change");
   const beforeSwitchover = pathOrNull("hooks.before-switchover");
-  const seconds = reader.number("hooks.timeout-seconds", HOOK_SECONDS);
-  if (seconds < 1 || seconds > HOOK_SECONDS_MAX)
-    reader.fail("hooks.timeout-seconds", `must be 1 to ${HOOK_SECONDS_MAX}`);
+  const seconds = reader.number("hooks.timeout-seconds", DEFAULT_HOOK_TIMEOUT_SECONDS);
+  if (seconds < 1 || seconds > HOOK_TIMEOUT_SECONDS_MAX)
+    reader.fail("hooks.timeout-seconds", `must be 1 to ${HOOK_TIMEOUT_SECONDS_MAX}`);
   const afterSwitchover = pathOrNull("hooks.after-switchover");
   const afterFailover = pathOrNull("hooks.after-failover");
-  const attempts = reader.number("hooks.attempts", HOOK_ATTEMPTS);
+  const attempts = reader.number("hooks.attempts", DEFAULT_HOOK_ATTEMPTS);
   if (attempts < 1 || attempts > HOOK_ATTEMPTS_MAX)
     reader.fail("hooks.attempts", `must be 1 to ${HOOK_ATTEMPTS_MAX}`);
   const programs = { onRoleChange, beforeSwitchover, afterSwitchover, afterFailover };
@@ -608,7 +612,7 @@ function buildSyslog(reader: ConfigReader): SyslogConfig | null {
  */
 function buildTags(reader: ConfigReader): MemberTags {
   const zone = reader.text("tags.zone");
-  if (zone !== null && !ZONE.test(zone))
+  if (zone !== null && !ZONE_NAME_PATTERN.test(zone))
     reader.fail("tags.zone", "must be 1 to 60 letters, digits, dots, dashes or underscores");
   return {
     failoverPriority: reader.number("tags.failover-priority", DEFAULT_TAGS.failoverPriority),
@@ -619,7 +623,7 @@ function buildTags(reader: ConfigReader): MemberTags {
   };
 }
 
-function buildBalancing(reader: ConfigReader): Balancing {
+function buildBalancing(reader: ConfigReader): LoadBalancerTags {
   const tags = parseCustomTags(reader.text("tags.custom") ?? "");
   if (tags === null) reader.fail("tags.custom", "must be names with values, for instance 'dc=ams, disk=ssd'");
   return {

@@ -1,7 +1,7 @@
 /** Reads `[notify]` and `[hooks] on-event` of the host's configuration file. */
 import { EVENT_SENTENCES } from "../api/history/event-sentences.ts";
-import { matchesName, type NotificationFilter } from "../api/monitoring/notification.ts";
-import { nearest } from "../base/nearest.ts";
+import { matchesEventName, type NotificationFilter } from "../api/monitoring/notification.ts";
+import { mostSimilarName } from "../base/nearest.ts";
 import { SEVERITIES } from "../cluster/monitoring/warning-codes.ts";
 import type { ConfigKeyReader } from "./config-keys.ts";
 
@@ -67,8 +67,8 @@ function buildWebhook(keys: ConfigKeyReader): WebhookConfig | null {
 function buildEventFilter(keys: ConfigKeyReader): NotificationFilter {
   const events = keys.list("notify.events");
   const names = Object.keys(EVENT_SENTENCES);
-  for (const pattern of events.filter((each) => !names.some((name) => matchesName(each, name)))) {
-    const guess = nearest(pattern.slice(0, 80), names);
+  for (const pattern of events.filter((each) => !names.some((name) => matchesEventName(each, name)))) {
+    const guess = mostSimilarName(pattern.slice(0, 80), names);
     const hint =
       guess === null
         ? 'write names of events, such as "primary.promoted" or "warning.*"'

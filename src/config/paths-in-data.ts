@@ -9,7 +9,7 @@ import type { MemberConfig } from "./config.ts";
  * Returns the keys whose paths lie inside PostgreSQL's data directory. Earlier releases accept that for the
  * keys listed here, so they only cause a warning. For other keys the configuration is refused.
  */
-export function keysInData({ apiCertificate, postgres }: MemberConfig): string[] {
+export function keysWithPathsInPgdata({ apiCertificate, postgres }: MemberConfig): string[] {
   if (postgres === null) return [];
   const { backupTool } = postgres;
   const backups = backupTool?.kind === "pg_basebackup" ? backupTool : null;

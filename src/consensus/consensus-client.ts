@@ -22,7 +22,7 @@ import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import { type ClusterState, memberName } from "../cluster/state.ts";
 import { type KnownAddresses, knownAddresses, setKnownAddresses } from "../peer/known-addresses.ts";
 import type { PeerCredentials } from "../peer/transport-options.ts";
-import { withParts } from "./state-parts.ts";
+import { applyStateDelta } from "./state-parts.ts";
 import { withSharedTimes } from "./status/observation-times.ts";
 import { isSignificantChange, statusContentOf } from "./status/status-content.ts";
 import {
@@ -66,7 +66,7 @@ export interface ConsensusOptions {
 /** `Consensus` with the additions that the member's process needs, such as renewing its certificate. */
 export interface MemberConsensus extends Consensus {
   /** Uses this certificate for new connections. Established connections continue. */
-  renew(credentials: PeerCredentials): void;
+  renewCredentials(credentials: PeerCredentials): void;
   /** Replaces the known IP addresses of host names, in this thread and in the worker. */
   setAddresses(addresses: KnownAddresses): void;
   /**
@@ -241,7 +241,7 @@ class ConsensusClient implements MemberConsensus {
   }
 
   call(to: MemberId | null, method: string, payload: unknown, deadlineMs: number): Promise<unknown> {
-    const refusal = this.#whyNotRequest();
+    const refusal = this.#whyRequestIsRefused();
     if (refusal !== null) return Promise.reject(new Error(refusal));
     return new Promise((resolve, reject) => {
       const requestId = this.#registerRequest((message) => {
@@ -257,7 +257,7 @@ class ConsensusClient implements MemberConsensus {
     this.#callHandler = handler;
   }
 
-  renew(credentials: PeerCredentials): void {
+  renewCredentials(credentials: PeerCredentials): void {
     this.#post({ type: "renew", credentials });
   }
 
@@ -271,7 +271,7 @@ class ConsensusClient implements MemberConsensus {
   }
 
   barrier(deadlineMs: number): Promise<BarrierResult> {
-    const refusal = this.#whyNotRequest();
+    const refusal = this.#whyRequestIsRefused();
     if (refusal !== null) return Promise.resolve({ kind: "unknown", reason: refusal });
     return new Promise((resolve) => {
       const requestId = this.#registerRequest((message) => {
@@ -282,7 +282,7 @@ class ConsensusClient implements MemberConsensus {
   }
 
   backup(): Promise<StateBackup> {
-    const refusal = this.#whyNotRequest();
+    const refusal = this.#whyRequestIsRefused();
     if (refusal !== null) return Promise.reject(new Error(refusal));
     return new Promise((resolve, reject) => {
       const requestId = this.#registerRequest((message) => {
@@ -299,7 +299,7 @@ class ConsensusClient implements MemberConsensus {
   }
 
   readEvents(afterId: number, countMax: number): Promise<readonly StoredEvent[]> {
-    const refusal = this.#whyNotRequest();
+    const refusal = this.#whyRequestIsRefused();
     if (refusal !== null) return Promise.reject(new Error(refusal));
     return new Promise((resolve) => {
       const requestId = this.#registerRequest((message) => {
@@ -310,7 +310,7 @@ class ConsensusClient implements MemberConsensus {
   }
 
   outcomeOf(commandId: string): Promise<Outcome | null> {
-    if (this.#whyNotRequest() !== null) return Promise.resolve(null);
+    if (this.#whyRequestIsRefused() !== null) return Promise.resolve(null);
     return new Promise((resolve) => {
       const requestId = this.#registerRequest((message) => {
         if (message.type === "outcome") resolve(message.outcome);
@@ -386,7 +386,7 @@ class ConsensusClient implements MemberConsensus {
         this.#answerIncomingCall(message);
         return;
       case "state":
-        this.#state = withParts(this.#state, message.parts);
+        this.#state = applyStateDelta(this.#state, message.parts);
         this.#appliedIndex = message.appliedIndex;
         break;
       case "raft": {
@@ -474,7 +474,7 @@ class ConsensusClient implements MemberConsensus {
   }
 
   /** Returns why no request can be sent to the worker at the moment, or null if one can. */
-  #whyNotRequest(): string | null {
+  #whyRequestIsRefused(): string | null {
     if (this.#isTerminated) return "this member is shutting down";
     return this.#pendingRequests.size < PENDING_REQUESTS_MAX
       ? null

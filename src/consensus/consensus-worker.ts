@@ -30,13 +30,13 @@ import { type StoreIdentity, verifyIdentity } from "../store/identity.ts";
 import { SqliteLogStore } from "../store/sqlite-log-store.ts";
 import { DiskFullError, REJOIN_REMEDY, StoreError } from "../store/store-error.ts";
 import { FormerClusterWatch } from "./former-cluster-watch.ts";
-import { GuardedStore } from "./guarded-store.ts";
+import { FullDiskTolerantStore } from "./guarded-store.ts";
 import { IncomingCalls } from "./incoming-calls.ts";
 import { lastCommandTimeOf } from "./last-command-time.ts";
 import type { LeaderContact } from "./leadership/leader-contact.ts";
 import type { LeaderWatch } from "./leadership/leader-watch.ts";
 import { type StepDownPorts, stepDownThen } from "./leadership/step-down.ts";
-import { loggedRules } from "./logged-rules.ts";
+import { rulesThatLogExceptions } from "./logged-rules.ts";
 import { peersOf } from "./peer-list.ts";
 import { PendingConfigChange } from "./pending-config-change.ts";
 import { ProposalQueue } from "./proposals/proposal-queue.ts";
@@ -44,8 +44,8 @@ import type { Proposals } from "./proposals/proposals.ts";
 import type { Reads } from "./reads.ts";
 import { RecoveryEvidence } from "./recovery-evidence.ts";
 import {
+  type ClusterReplacement,
   diskMismatchMessage,
-  type Replacement,
   removalMessage,
   replacementMessage,
   whyRemoved,
@@ -105,7 +105,7 @@ export class ConsensusWorker {
   readonly #log: Log;
   readonly #identity: StoreIdentity;
   readonly #store: SqliteLogStore;
-  readonly #guardedStore: GuardedStore;
+  readonly #guardedStore: FullDiskTolerantStore;
   readonly #transport: PeerTransport;
   readonly #formerClusterWatch: FormerClusterWatch;
   readonly #statusExchange: StatusExchange;
@@ -150,12 +150,12 @@ export class ConsensusWorker {
       throw new StoreError(`${start.databasePath} belongs to no member yet: form or join first`);
     }
     this.#identity = identity;
-    this.#store = new SqliteLogStore(database, loggedRules(log));
+    this.#store = new SqliteLogStore(database, rulesThatLogExceptions(log));
     this.#tickTimer = this.#createTickTimer();
-    this.#guardedStore = new GuardedStore({
+    this.#guardedStore = new FullDiskTolerantStore({
       store: this.#store,
-      keepReserve: () => this.#store.keepReserve(),
-      reuseSpace: () => this.#store.reuseSpace(),
+      refillDiskReserve: () => this.#store.refillDiskReserve(),
+      checkpointToReuseWal: () => this.#store.checkpointToReuseWal(),
       nowMs: () => this.#ports.nowMs(),
       log,
     });
@@ -198,7 +198,7 @@ export class ConsensusWorker {
     this.#ports.post({ type: "listening", port, lastEventId: this.#store.lastEventId });
     this.#connectPeers();
     void this.#formerClusterWatch.poll();
-    this.#guard(() => {
+    this.#runUnlessStopped(() => {
       this.#node.campaign();
       this.#runIteration();
       this.#postRaftStatus();
@@ -210,7 +210,7 @@ export class ConsensusWorker {
    * Handles a message from the main thread. `raft-worker.ts` itself handles `clock`, `addresses` and `start`.
    */
   receive(message: ToWorker): void {
-    this.#guard(() => {
+    this.#runUnlessStopped(() => {
       if (this.#raftStatus.role === "leader") this.#tickElapsedTime();
       this.#requestHandler.handleMainThreadMessage(message);
     });
@@ -218,7 +218,7 @@ export class ConsensusWorker {
 
   // --- Time -------------------------------------------------------------------------------------------------------
 
-  #onTimer({ ticks, lostTicks }: DueTicks): void {
+  #onTimer({ ticks, overdueTicks: lostTicks }: DueTicks): void {
     if (ticks > 0) this.#node.tick(ticks + lostTicks, ticks);
     this.#runIteration();
     this.#snapshots.checkUploads();
@@ -257,12 +257,12 @@ export class ConsensusWorker {
     this.#isIterationScheduled = true;
     setImmediate(() => {
       this.#isIterationScheduled = false;
-      this.#guard(() => this.#runIteration());
+      this.#runUnlessStopped(() => this.#runIteration());
     });
   }
 
-  #runThenIterate(step: () => void): void {
-    this.#guard(step);
+  #runThenScheduleIteration(step: () => void): void {
+    this.#runUnlessStopped(step);
     this.#scheduleIteration();
   }
 
@@ -325,8 +325,8 @@ export class ConsensusWorker {
     }
     // A snapshot changes the state without applying any command, and waiting reads must see the new state.
     this.#postState();
-    this.#proposals.raftChanged(status.term, status.leaderId, status.appliedIndex);
-    this.#reads.raftChanged();
+    this.#proposals.onRaftStatusChanged(status.term, status.leaderId, status.appliedIndex);
+    this.#reads.onRaftStatusChanged();
     // The proposals that were just retried are written in the next iteration.
     if (isLeading) this.#scheduleIteration();
     this.#postRaftStatus();
@@ -350,13 +350,13 @@ export class ConsensusWorker {
       id: this.#identity.memberId,
       store: this.#guardedStore,
       transport: {
-        send: (message) => this.#transport.send(message, this.#statusExchange.agesToSendWith(message)),
+        send: (message) => this.#transport.send(message, this.#statusExchange.statusAgesToSendWith(message)),
       },
       random: seededRandom(this.#startOptions.seed),
       timing: this.#tickTiming,
       limits: this.#startOptions.limits ?? {},
       onApplied: (applied) => this.#onApplied(applied),
-      onReads: (reads) => this.#reads.onLocalIndexes(reads),
+      onReads: (reads) => this.#reads.onLocalReadIndexes(reads),
       onSnapshotNeeded: (to) => this.#snapshots.onSnapshotNeeded(to),
       onStatus: (status) => this.#onStatus(status),
     });
@@ -367,7 +367,7 @@ export class ConsensusWorker {
       nowMs: () => this.#ports.nowMs(),
       sleepTicks: () => this.#sleepTicks(),
       lateLimitMs: () => this.#timing.electionMsMin / 2,
-      onWake: (due) => this.#guard(() => this.#onTimer(due)),
+      onWake: (due) => this.#runUnlessStopped(() => this.#onTimer(due)),
     });
   }
 
@@ -380,17 +380,17 @@ export class ConsensusWorker {
       incoming: this.#incomingCalls,
       post: (message) => this.#ports.post(message),
       planTurn: () => this.#scheduleIteration(),
-      publish: (status, atMs) => {
+      publishStatus: (status, atMs) => {
         // A follower's timer never fires while heartbeats arrive. The delay of this message from the main
         // thread therefore measures how late the worker wakes.
         const nowMs = this.#ports.nowMs();
         this.#tickTimer.lateness.add(nowMs - atMs, nowMs, this.#timing.electionMsMin / 2);
         this.#statusExchange.publish(status, atMs);
       },
-      renew: (credentials) => this.#transport.renew(credentials),
+      renewCredentials: (credentials) => this.#transport.renewCredentials(credentials),
       call: (to, method, payload, deadlineMs) =>
         to === null
-          ? this.#transport.callAll(method, payload, deadlineMs)
+          ? this.#transport.callAllForFirstAnswer(method, payload, deadlineMs)
           : this.#transport.call(to, method, payload, deadlineMs),
       setConfigTarget: (target) => this.#pendingConfigChange.setTarget(target),
       transferLeadership: (to) => {
@@ -425,7 +425,7 @@ export class ConsensusWorker {
       heartbeatMs: () => this.#timing.heartbeatMs,
       planTurn: () => this.#scheduleIteration(),
       runIteration: () => this.#runIteration(),
-      guard: (step) => this.#guard(step),
+      runGuarded: (step) => this.#runUnlessStopped(step),
       runOrFail: (step) => this.#runOrFail(step),
       failAsDiverged: (index) => this.#failAsDiverged(index),
     };
@@ -441,7 +441,7 @@ export class ConsensusWorker {
         void this.#formerClusterWatch.handleForeignMember(socket, foreignMember),
       patienceMs: () => (this.#store.state === null ? 0 : failureTimeoutsOf(this.#store.state.spec).hostMs),
       isAtRest: () => this.#tickTiming.slackTicks > 0 && this.#sleepTicks() !== null,
-      onLook: () => void this.#formerClusterWatch.poll(),
+      onConnectionCheck: () => void this.#formerClusterWatch.poll(),
       disk: {
         life: crypto.randomUUID(),
         logIndex: () => this.#node.status().lastIndex,
@@ -451,26 +451,27 @@ export class ConsensusWorker {
         },
       },
       events: {
-        onMessage: (message) => this.#guard(() => this.#onMessage(message)),
+        onMessage: (message) => this.#runUnlessStopped(() => this.#onMessage(message)),
         onStatus: (from, status) =>
-          this.#runThenIterate(() => this.#statusExchange.receiveStatus(from, status)),
+          this.#runThenScheduleIteration(() => this.#statusExchange.receiveStatus(from, status)),
         onDigest: (from, digest) =>
-          this.#runThenIterate(() => this.#statusExchange.receiveDigest(from, digest)),
-        onAges: (from, ages) => this.#runThenIterate(() => this.#statusExchange.receiveAges(from, ages)),
+          this.#runThenScheduleIteration(() => this.#statusExchange.receiveDigest(from, digest)),
+        onStatusAges: (from, ages) =>
+          this.#runThenScheduleIteration(() => this.#statusExchange.receiveStatusAges(from, ages)),
         onConnectionFailed: (id, address) => void this.#leaderContact.onConnectionFailed(id, address),
         onCall: (from, method, payload) => this.#requestHandler.handleMemberCall(from, method, payload),
         onBulkCall: (from, method, payload) => this.#snapshots.onBulkCall(from, method, payload),
-        onRemoved: (_, index) => this.#guard(() => this.#onRemoved(index)),
+        onRemoved: (_, index) => this.#runUnlessStopped(() => this.#onRemoved(index)),
         onErased: (from) =>
           void this.#incomingCalls
             .forwardCall(from, ERASED_METHOD, null)
             .catch((error: unknown) => this.#log.warn("peer.erasure-not-noted", { why: messageOf(error) })),
         onDiskMismatch: (mismatch) =>
-          this.#guard(() =>
+          this.#runUnlessStopped(() =>
             this.#shutDownAsRemoved(diskMismatchMessage(mismatch, this.#nameAndDataDirectory())),
           ),
         onContact: (from) => this.#statusExchange.board.recordContact(from, this.#ports.nowMs()),
-        onConnected: (id, isConnected) => this.#guard(() => this.#onConnected(id, isConnected)),
+        onConnected: (id, isConnected) => this.#runUnlessStopped(() => this.#onConnected(id, isConnected)),
         onHungUp: (id) => this.#statusExchange.board.recordHangUp(id),
       },
     });
@@ -489,7 +490,7 @@ export class ConsensusWorker {
       nowMs: () => this.#ports.nowMs(),
       wallMs: () => this.#ports.wallMs(),
       onFormerMembersChanged: (formers) => this.#ports.post({ type: "formers", formers }),
-      onReplaced: (replacement) => this.#guard(() => this.#onReplacedByRecovery(replacement)),
+      onReplaced: (replacement) => this.#runUnlessStopped(() => this.#onReplacedByRecovery(replacement)),
       log: this.#log,
     });
   }
@@ -519,9 +520,9 @@ export class ConsensusWorker {
   #connectPeers(): void {
     const { state, appliedIndex } = this.#store;
     const removedMembers = state?.removed ?? [];
-    // `setRemoved` must come first, because it notifies removed members over the connections that `setPeers`
+    // `setRemovedMembers` must come first, because it notifies removed members over the connections that `setPeers`
     // closes.
-    this.#transport.setRemoved(new Map(removedMembers.map(({ id }) => [id, appliedIndex])));
+    this.#transport.setRemovedMembers(new Map(removedMembers.map(({ id }) => [id, appliedIndex])));
     this.#transport.setPeers(peersOf(this.#identity, state, appliedIndex));
     if (removedMembers.some(({ id }) => id === this.#identity.memberId)) this.#onRemoved(appliedIndex);
   }
@@ -553,7 +554,7 @@ export class ConsensusWorker {
   #postState(): void {
     const state = this.#statusPublisher.postState();
     if (state === null) return;
-    this.#statusExchange.keepOnly(new Set(state.members.map(({ id }) => id)));
+    this.#statusExchange.forgetMembersExcept(new Set(state.members.map(({ id }) => id)));
     this.#connectPeers();
   }
 
@@ -564,7 +565,7 @@ export class ConsensusWorker {
       node: () => this.#node,
       nowMs: () => this.#ports.nowMs(),
       planTurn: () => this.#scheduleIteration(),
-      guard: (step) => this.#guard(step),
+      runUnlessStopped: (step) => this.#runUnlessStopped(step),
     };
     stepDownThen(ports, finish);
   }
@@ -586,7 +587,7 @@ export class ConsensusWorker {
   }
 
   /** Records that a recovery has replaced this member's cluster, and shuts the member down. */
-  #onReplacedByRecovery(replacement: Replacement): void {
+  #onReplacedByRecovery(replacement: ClusterReplacement): void {
     if (this.#isLeaving) return;
     const { databasePath } = this.#startOptions;
     try {
@@ -606,7 +607,7 @@ export class ConsensusWorker {
     // The shutdown runs outside the current iteration, because a leader may need further iterations to
     // transfer the leadership first.
     setImmediate(() =>
-      this.#guard(() =>
+      this.#runUnlessStopped(() =>
         this.#stepDownThen(() => {
           this.#stopComponents();
           this.#ports.post({ type: "removed", message });
@@ -628,7 +629,7 @@ export class ConsensusWorker {
   }
 
   /** Closes the database and releases its lock, after the worker has failed to start. */
-  abandon(): void {
+  closeAfterFailedStart(): void {
     this.#stopComponents();
     this.#store.close();
   }
@@ -645,7 +646,7 @@ export class ConsensusWorker {
   }
 
   /** Runs a step, unless the worker has stopped. An exception in the step stops the worker. */
-  #guard(step: () => void): void {
+  #runUnlessStopped(step: () => void): void {
     if (this.#isStopped) return;
     try {
       this.#runOrFail(step);

@@ -15,9 +15,9 @@
 import type { ClusterId, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import {
+  decideOnReplacementNotice,
   type FormerCluster,
   isObjection,
-  judgeNotice,
   type LocalClusterKnowledge,
   type RunningFormerMember,
 } from "../cluster/members/former-clusters.ts";
@@ -34,7 +34,7 @@ import {
 import { LogLimiter } from "../peer/log-limiter.ts";
 import { type Credentials, dialSecurely, type SecureSocket } from "../peer/secure-socket.ts";
 import type { RecoveryEvidence } from "./recovery-evidence.ts";
-import type { Replacement } from "./removal-record.ts";
+import type { ClusterReplacement } from "./removal-record.ts";
 
 const DIAL_DEADLINE_MS = 1000;
 /**
@@ -66,7 +66,7 @@ export interface FormerClusterWatchOptions {
    * Called when this member must stop, because a recovery has replaced its cluster. The verdict is sent after
    * this call.
    */
-  readonly onReplaced: (replacement: Replacement) => void;
+  readonly onReplaced: (replacement: ClusterReplacement) => void;
   readonly log: Log;
 }
 
@@ -79,11 +79,11 @@ export class FormerClusterWatch {
   readonly #options: FormerClusterWatchOptions;
   readonly #contacts = new Map<MemberId, FormerMemberContact>();
   /** The former clusters whose reachable members have all had the chance to object. */
-  readonly #askedClusters = new Set<ClusterId>();
+  readonly #clustersAskedForObjections = new Set<ClusterId>();
   readonly #sockets = new Set<SecureSocket>();
   readonly #logLimiter = new LogLimiter();
   /** When this process first and last had a Raft leader. Null if it has never had one. */
-  #leaderPeriod: LocalClusterKnowledge["led"] = null;
+  #leaderPeriod: LocalClusterKnowledge["hadLeader"] = null;
   #dialRound: Promise<void> | null = null;
   #dialRoundAtMs = Number.NEGATIVE_INFINITY;
   #lastReportJson = "[]";
@@ -153,8 +153,10 @@ export class FormerClusterWatch {
     const dialEach = () => Promise.all(unusedAddresses.map((address) => this.#dialAddress(address)));
     this.#dialRoundAtMs = nowMs();
     await dialEach();
-    const newlyAskedIds = [...this.#runningClusterIds()].filter((id) => !this.#askedClusters.has(id));
-    for (const id of newlyAskedIds) this.#askedClusters.add(id);
+    const newlyAskedIds = [...this.#runningClusterIds()].filter(
+      (id) => !this.#clustersAskedForObjections.has(id),
+    );
+    for (const id of newlyAskedIds) this.#clustersAskedForObjections.add(id);
     // The second round follows immediately, because the members that have agreed to stop are about to accept
     // writes.
     if (newlyAskedIds.length > 0) await dialEach();
@@ -208,7 +210,7 @@ export class FormerClusterWatch {
     if (claim === "none") return this.#recordContact(foreignMember, "not-told", name);
     const { evidence } = this.#options;
     const objection = evidence.objectionTo(formerCluster);
-    const isUndisputed = this.#askedClusters.has(clusterId) && objection === null;
+    const isUndisputed = this.#clustersAskedForObjections.has(clusterId) && objection === null;
     const force = claim === "confirmed" || isUndisputed ? claim : "question";
     const answer = readJsonLine(socket);
     writeJsonLine(socket, { ...recoveryFacts, force, ...(objection === null ? {} : { objection }) });
@@ -234,12 +236,12 @@ export class FormerClusterWatch {
     } = this.#options;
     const notice = parseNotice(await readJsonLine(socket));
     if (notice?.clusterId !== clusterId || this.#isClosed) return;
-    const verdict = judgeNotice(notice, {
+    const verdict = decideOnReplacementNotice(notice, {
       selfId,
       members: state()?.members ?? [],
       isSurvivorConnected: isConnected(notice.survivorId),
       workedAtMs: Math.max(lastCommandAtMs ?? 0, evidence.lastHadLeaderAtMs ?? 0),
-      led: this.#leaderPeriod,
+      hadLeader: this.#leaderPeriod,
       objection: evidence.objectionTo(notice),
     });
     if (isObjection(verdict)) evidence.recordObjection(notice, verdict);
@@ -274,7 +276,8 @@ export class FormerClusterWatch {
     for (const [id, { atMs }] of this.#contacts)
       if (nowMs - atMs > CONTACT_TIMEOUT_MS) this.#contacts.delete(id);
     const runningIds = this.#runningClusterIds();
-    for (const id of this.#askedClusters) if (!runningIds.has(id)) this.#askedClusters.delete(id);
+    for (const id of this.#clustersAskedForObjections)
+      if (!runningIds.has(id)) this.#clustersAskedForObjections.delete(id);
     this.#reportFormerMembers();
   }
 

@@ -34,28 +34,28 @@ const ENTRY_OVERHEAD_BYTES = 512;
  */
 const FULL_DISK_COMPACTION_BATCH = 256;
 
-export interface GuardedStoreOptions {
+export interface FullDiskTolerantStoreOptions {
   readonly store: LogStore;
   /**
    * Refills the disk space that the store reserves.
    * @returns whether the reserve is complete and the disk has further free space.
    */
-  readonly keepReserve: () => boolean;
+  readonly refillDiskReserve: () => boolean;
   /** Makes the next write reuse the space that SQLite's WAL file already occupies. */
-  readonly reuseSpace: () => void;
+  readonly checkpointToReuseWal: () => void;
   readonly nowMs: () => number;
   readonly log: Log;
 }
 
-export class GuardedStore implements LogStore {
+export class FullDiskTolerantStore implements LogStore {
   readonly commitDurations = new SlidingMax(COMMIT_SLOW_MS);
-  readonly #options: GuardedStoreOptions;
+  readonly #options: FullDiskTolerantStoreOptions;
   #isFull = false;
   #mustCompact = false;
   #spaceCheckedAtMs = Number.NEGATIVE_INFINITY;
   #bytesSinceSpaceCheck = 0;
 
-  constructor(options: GuardedStoreOptions) {
+  constructor(options: FullDiskTolerantStoreOptions) {
     this.#options = options;
   }
 
@@ -113,7 +113,7 @@ export class GuardedStore implements LogStore {
    * @throws the same errors as `commit`.
    */
   checkFreeSpace(compact: () => void): boolean {
-    const { keepReserve, log, nowMs } = this.#options;
+    const { refillDiskReserve: keepReserve, log, nowMs } = this.#options;
     const wasFull = this.#isFull;
     if (
       nowMs() - this.#spaceCheckedAtMs >= SPACE_CHECK_INTERVAL_MS ||
@@ -148,7 +148,7 @@ export class GuardedStore implements LogStore {
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
       this.#becomeFull(error.message);
-      this.#options.reuseSpace();
+      this.#options.checkpointToReuseWal();
       return write();
     }
   }

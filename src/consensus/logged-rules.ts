@@ -4,9 +4,9 @@
  */
 import type { Log } from "../base/log.ts";
 import { apply } from "../cluster/apply.ts";
-import type { Rules } from "../store/state-machine.ts";
+import type { StateMachineRules } from "../store/state-machine.ts";
 
-export function loggedRules(log: Log): Rules {
+export function rulesThatLogExceptions(log: Log): StateMachineRules {
   return {
     apply: (state, command) => {
       const applied = apply(state, command);

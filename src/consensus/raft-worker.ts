@@ -55,7 +55,7 @@ async function start(message: ToWorker & { type: "start" }): Promise<void> {
     worker = new ConsensusWorker(message.start, { post, nowMs, wallMs: () => Date.now(), killProcess }, log);
     await worker.run();
   } catch (error) {
-    worker?.abandon();
+    worker?.closeAfterFailedStart();
     post({ type: "failed", message: messageOf(error) });
   }
 }

@@ -15,7 +15,7 @@ export interface ReadPorts {
   /** Returns the leader's id, null if this member is the leader, or `undefined` if no leader is known. */
   leader(): MemberId | null | undefined;
   /**
-   * Requests a read index from this member's own Raft engine, which answers through `onLocalIndexes`.
+   * Requests a read index from this member's own Raft engine, which answers through `onLocalReadIndexes`.
    * @returns why Raft refuses the request, or null if it accepts it.
    */
   requestLocalIndex(id: ReadId): string | null;
@@ -91,7 +91,7 @@ export class Reads {
   }
 
   /** Handles the read indexes with which this member's own Raft engine has answered. */
-  onLocalIndexes(reads: readonly ReadState[]): void {
+  onLocalReadIndexes(reads: readonly ReadState[]): void {
     for (const { id, index } of reads) {
       const resolve = this.#localRequests.get(id);
       this.#localRequests.delete(id);
@@ -104,11 +104,11 @@ export class Reads {
    * stopping, and will never answer them.
    */
   failLocalRequests(): void {
-    this.onLocalIndexes([...this.#localRequests.keys()].map((id) => ({ id, index: null })));
+    this.onLocalReadIndexes([...this.#localRequests.keys()].map((id) => ({ id, index: null })));
   }
 
   /** Must be called when entries were applied or the leader has changed. */
-  raftChanged(): void {
+  onRaftStatusChanged(): void {
     const appliedIndex = this.#ports.appliedIndex();
     for (const read of this.#pendingReads) {
       if (read.index !== null && read.index <= appliedIndex)
@@ -163,7 +163,7 @@ export class Reads {
       read.index = index;
       read.reason = "earlier changes are not applied here yet";
     }
-    this.raftChanged();
+    this.onRaftStatusChanged();
   }
 
   #requeue(reads: ReadonlySet<PendingRead>, reason: string): void {

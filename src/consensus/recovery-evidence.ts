@@ -35,7 +35,7 @@ export class RecoveryEvidence {
   readonly #objections: Map<string, Objection> | null;
   readonly #failingFiles = new Set<string>();
   #hasUnwrittenObjections = false;
-  #isRecordingLeader = false;
+  #isWritingLeaderTime = false;
   #leaderRecordedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(directory: string, log: Log) {
@@ -81,9 +81,9 @@ export class RecoveryEvidence {
    * needs no disk space and no sync, and Raft does not wait for it. Never rejects.
    */
   async recordHasLeader(wallMs: number): Promise<void> {
-    if (this.#isRecordingLeader || Math.abs(wallMs - this.#leaderRecordedAtMs) < LEADER_RECORD_INTERVAL_MS)
+    if (this.#isWritingLeaderTime || Math.abs(wallMs - this.#leaderRecordedAtMs) < LEADER_RECORD_INTERVAL_MS)
       return;
-    this.#isRecordingLeader = true;
+    this.#isWritingLeaderTime = true;
     this.#leaderRecordedAtMs = wallMs;
     try {
       await using file = await open(this.#leaderTimeFile, "a", 0o600);
@@ -92,7 +92,7 @@ export class RecoveryEvidence {
     } catch (error) {
       this.#logWriteFailure(this.#leaderTimeFile, error);
     } finally {
-      this.#isRecordingLeader = false;
+      this.#isWritingLeaderTime = false;
     }
   }
 

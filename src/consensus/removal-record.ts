@@ -25,7 +25,7 @@ export function writeRemovalRecord(databasePath: string, index: number): void {
 }
 
 /** A recovery that has replaced this member's cluster. `by` is the id of the recovered cluster. */
-export interface Replacement {
+export interface ClusterReplacement {
   readonly by: ClusterId;
   /** The IP address of the host that reported the recovery. */
   readonly address: string;
@@ -34,7 +34,7 @@ export interface Replacement {
 
 interface RemovalRecord {
   readonly removedAtIndex?: unknown;
-  readonly replaced?: Replacement;
+  readonly replaced?: ClusterReplacement;
 }
 
 /**
@@ -42,7 +42,7 @@ interface RemovalRecord {
  * they do not take part either.
  * @throws if the file cannot be written.
  */
-export function writeReplacementRecord(databasePath: string, replaced: Replacement): void {
+export function writeReplacementRecord(databasePath: string, replaced: ClusterReplacement): void {
   writeDurably(removalRecordPathOf(databasePath), `${JSON.stringify({ replaced })}\n`);
 }
 
@@ -80,7 +80,10 @@ export function whyRemoved(databasePath: string): string | null {
   return removalMessage(typeof index === "number" ? index : 0, dirname(databasePath));
 }
 
-export function replacementMessage({ by, address, recoveredAt }: Replacement, databasePath: string): string {
+export function replacementMessage(
+  { by, address, recoveredAt }: ClusterReplacement,
+  databasePath: string,
+): string {
   return `this member's cluster was replaced by a recovery at ${recoveredAt} (cluster ${by}, reported by ${address}), so PostgreSQL is stopped here. Its data is kept. To use this host in the recovered cluster, run 'guacamole member add' there, empty ${dirname(databasePath)} here (not PostgreSQL's data), start guacamole, and run the 'guacamole join' command that was printed: commits that only this host has are rewound then. To go on with the old cluster instead, stop the recovered one for good, delete ${removalRecordPathOf(databasePath)} on each old member, and start guacamole`;
 }
 

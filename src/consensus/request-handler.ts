@@ -31,9 +31,9 @@ export interface RequestPorts {
   post(message: FromWorker): void;
   /** Schedules an iteration of the worker, because Raft has new work. */
   planTurn(): void;
-  publish(status: MemberStatus | number, atMs: number): void;
+  publishStatus(status: MemberStatus | number, atMs: number): void;
   call(to: MemberId | null, method: string, payload: unknown, deadlineMs: number): Promise<unknown>;
-  renew(credentials: PeerCredentials): void;
+  renewCredentials(credentials: PeerCredentials): void;
   setConfigTarget(target: ConfigTarget): void;
   transferLeadership(to: MemberId): void;
   readEvents(afterId: number, countMax: number): readonly StoredEvent[];
@@ -65,7 +65,7 @@ export class RequestHandler {
         break;
       }
       case "renew":
-        this.#ports.renew(message.credentials);
+        this.#ports.renewCredentials(message.credentials);
         return;
       case "barrier": {
         const { requestId, deadlineMs } = message;
@@ -73,7 +73,7 @@ export class RequestHandler {
         return;
       }
       case "publish":
-        this.#ports.publish(message.status, message.atMs);
+        this.#ports.publishStatus(message.status, message.atMs);
         break;
       case "call":
         this.#callMember(message);

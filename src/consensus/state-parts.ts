@@ -4,7 +4,7 @@
  */
 import type { ClusterState } from "../cluster/state.ts";
 
-export interface StateParts {
+export interface StateDelta {
   readonly changed: Partial<ClusterState>;
   /** The names of the fields that the new state does not have. */
   readonly gone: readonly string[];
@@ -14,7 +14,7 @@ export interface StateParts {
  * Returns the fields in which `after` differs from `before`. `before` is null if the receiver has no state
  * yet.
  */
-export function changedPartsOf(before: ClusterState | null, after: ClusterState): StateParts {
+export function stateDeltaOf(before: ClusterState | null, after: ClusterState): StateDelta {
   const previousFields = new Map<string, unknown>(Object.entries(before ?? {}));
   const changed = Object.entries(after).filter(
     ([name, value]) => !previousFields.has(name) || previousFields.get(name) !== value,
@@ -24,7 +24,7 @@ export function changedPartsOf(before: ClusterState | null, after: ClusterState)
 }
 
 /** Applies the received changes to the receiver's copy of the state. */
-export function withParts(before: ClusterState | null, { changed, gone }: StateParts): ClusterState {
+export function applyStateDelta(before: ClusterState | null, { changed, gone }: StateDelta): ClusterState {
   const retainedFields = Object.entries(before ?? {}).filter(([name]) => !gone.includes(name));
   return { ...Object.fromEntries(retainedFields), ...changed } as ClusterState;
 }

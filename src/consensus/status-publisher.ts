@@ -6,7 +6,7 @@ import type { LogIndex } from "../base/ids.ts";
 import type { RaftStatus, StateHash } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { NodeStatus } from "../raft/node.ts";
-import { changedPartsOf } from "./state-parts.ts";
+import { stateDeltaOf } from "./state-parts.ts";
 import type { ObservationBoard } from "./status/observation-board.ts";
 import { createSharedTimes, type ObservationTimes, writeSharedTimes } from "./status/observation-times.ts";
 import type { FromWorker } from "./worker-protocol.ts";
@@ -49,7 +49,7 @@ export class StatusPublisher {
   postState(): ClusterState | null {
     const state = this.#ports.state();
     if (state === null || state === this.#postedState) return null;
-    const parts = changedPartsOf(this.#postedState, state);
+    const parts = stateDeltaOf(this.#postedState, state);
     this.#postedState = state;
     this.#ports.post({ type: "state", parts, appliedIndex: this.#ports.appliedIndex() });
     return state;

@@ -70,7 +70,7 @@ export interface DueTicks {
    * The rest of a late wake-up's delay, in ticks. It is charged only to the time for which a leader may lead
    * without contact to a quorum.
    */
-  readonly lostTicks: number;
+  readonly overdueTicks: number;
 }
 
 export class TickSchedule {
@@ -78,7 +78,7 @@ export class TickSchedule {
   #countedToMs: number;
   #wakeAtMs: number;
   /** The delay of late wake-ups that `takeDueTicks` has not returned yet. */
-  #lostMs = 0;
+  #overdueMs = 0;
 
   constructor(nowMs: number) {
     this.#countedToMs = nowMs;
@@ -91,7 +91,7 @@ export class TickSchedule {
    */
   onLeaderContact(nowMs: number): void {
     this.#accountForDelay(nowMs);
-    this.#lostMs = 0;
+    this.#overdueMs = 0;
     this.#countedToMs = Math.max(this.#countedToMs, nowMs);
   }
 
@@ -141,20 +141,20 @@ export class TickSchedule {
   takeDueTicks(nowMs: number): DueTicks {
     this.#accountForDelay(nowMs);
     const ticks = Math.max(0, Math.floor((nowMs - this.#countedToMs) / TICK_MS));
-    const lostTicks = Math.floor(this.#lostMs / TICK_MS);
+    const lostTicks = Math.floor(this.#overdueMs / TICK_MS);
     this.#countedToMs += ticks * TICK_MS;
-    this.#lostMs = 0;
-    return { ticks, lostTicks };
+    this.#overdueMs = 0;
+    return { ticks, overdueTicks: lostTicks };
   }
 
   /**
-   * Moves the delay of an overdue wake-up to `#lostMs`, exactly once. Every caller that changes the plan does
+   * Moves the delay of an overdue wake-up to `#overdueMs`, exactly once. Every caller that changes the plan does
    * this first, because a message may change the plan before the next tick.
    */
   #accountForDelay(nowMs: number): void {
     if (!this.isLate(nowMs)) return;
     const lostMs = nowMs - (this.#wakeAtMs + TICK_MS);
-    this.#lostMs += lostMs;
+    this.#overdueMs += lostMs;
     this.#countedToMs = Math.min(this.#countedToMs + lostMs, nowMs);
     this.#wakeAtMs = nowMs;
   }

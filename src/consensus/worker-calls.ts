@@ -5,7 +5,7 @@
 import type { LogIndex } from "../base/ids.ts";
 import type { Command } from "../cluster/command.ts";
 import type { ClientSession, EntryData } from "../cluster/command-codec.ts";
-import type { Acceptance } from "./proposals/proposals.ts";
+import type { ProposalVerdict } from "./proposals/proposals.ts";
 
 export const PROPOSE_METHOD = "consensus.propose";
 export const READ_INDEX_METHOD = "consensus.read-index";
@@ -32,10 +32,10 @@ export function parseProposal(value: unknown): EntryData | null {
   return isSession(session) ? { kind: "command", command, session } : null;
 }
 
-export function parseAcceptance(value: unknown): Acceptance {
+export function parseAcceptance(value: unknown): ProposalVerdict {
   const { ok, id, reason, isFinal, isOverloaded } = asRecord(value);
   const { term, index } = asRecord(id);
-  if (ok === true && typeof term === "number" && typeof index === "number") return value as Acceptance;
+  if (ok === true && typeof term === "number" && typeof index === "number") return value as ProposalVerdict;
   return {
     ok: false,
     reason: typeof reason === "string" ? reason : "no answer",

@@ -13,7 +13,7 @@ import type { PeerTransport } from "../peer/transport.ts";
 import type { NodeStatus, RaftNode } from "../raft/node.ts";
 import type { StoreIdentity } from "../store/identity.ts";
 import type { SqliteLogStore } from "../store/sqlite-log-store.ts";
-import type { GuardedStore } from "./guarded-store.ts";
+import type { FullDiskTolerantStore } from "./guarded-store.ts";
 import { LeaderContact } from "./leadership/leader-contact.ts";
 import { LeaderWatch } from "./leadership/leader-watch.ts";
 import type { ProposalQueue } from "./proposals/proposal-queue.ts";
@@ -35,7 +35,7 @@ export interface WorkerCore {
   readonly databasePath: string;
   readonly identity: StoreIdentity;
   readonly store: SqliteLogStore;
-  readonly guardedStore: GuardedStore;
+  readonly guardedStore: FullDiskTolerantStore;
   readonly transport: PeerTransport;
   readonly lateness: EventLoopDelay;
   readonly log: Log;
@@ -53,7 +53,7 @@ export interface WorkerCore {
   /** Runs an iteration of the worker immediately. */
   runIteration(): void;
   /** Runs a step, unless the worker has stopped. An exception in the step stops the worker. */
-  guard(step: () => void): void;
+  runGuarded(step: () => void): void;
   /** Runs a step and returns its result. An exception in the step stops the worker, and the call throws. */
   runOrFail<Result>(step: () => Result): Result;
   failAsDiverged(index: LogIndex): void;
@@ -83,9 +83,9 @@ export function createLeaderContact(core: WorkerCore): LeaderContact {
     leaderId: () => core.raft().leaderId,
     isRefusing: isPortRefusing,
     onLeaderExited: (leaderId) =>
-      core.guard(() => {
+      core.runGuarded(() => {
         core.log.info("raft.leader-gone", { leaderId });
-        core.node().reportGone(leaderId);
+        core.node().reportProcessExited(leaderId);
         core.runIteration();
       }),
   });
@@ -130,13 +130,13 @@ export function createSnapshotTraffic(core: WorkerCore): SnapshotTraffic {
     log,
     nowMs: () => core.nowMs(),
     raft: () => core.raft(),
-    defer: (step) => setImmediate(() => core.guard(step)),
-    reportSnapshot: (to) => {
-      core.node().reportSnapshot(to);
+    defer: (step) => setImmediate(() => core.runGuarded(step)),
+    reportSnapshotEnded: (to) => {
+      core.node().reportSnapshotEnded(to);
       core.planTurn();
     },
     install: (from, { term, meta }, path) =>
-      core.guard(() => {
+      core.runGuarded(() => {
         const message = { type: "snapshot", from, to: identity.memberId, term, meta } as const;
         core.node().receiveSnapshot(message, path);
         core.runIteration();

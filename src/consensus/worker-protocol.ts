@@ -20,7 +20,7 @@ import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { KnownAddresses } from "../peer/known-addresses.ts";
 import type { PeerCredentials } from "../peer/transport-options.ts";
 import type { EngineLimits } from "../raft/engine/limits.ts";
-import type { StateParts } from "./state-parts.ts";
+import type { StateDelta } from "./state-parts.ts";
 import type { ObservationTimes } from "./status/observation-times.ts";
 
 export interface WorkerStart {
@@ -86,7 +86,7 @@ export type FromWorker =
   /** The worker has opened the port for other members. */
   | { readonly type: "listening"; readonly port: number; readonly lastEventId: number }
   /** The top-level fields of the cluster state that have changed or were removed. */
-  | { readonly type: "state"; readonly parts: StateParts; readonly appliedIndex: LogIndex }
+  | { readonly type: "state"; readonly parts: StateDelta; readonly appliedIndex: LogIndex }
   | { readonly type: "raft"; readonly raft: RaftStatus; readonly appliedIndex: LogIndex }
   | {
       readonly type: "observations";

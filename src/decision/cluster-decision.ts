@@ -31,7 +31,7 @@ export function propose(change: Change, reason: Reason): ClusterDecision {
 }
 
 /** Returns the decision to finish an operation, with the last line of its log. */
-export function finish(
+export function finishOperation(
   operationId: string,
   status: "succeeded" | "failed",
   message: string,
@@ -41,7 +41,7 @@ export function finish(
 }
 
 /** Returns the decision to move an operation to its next phase, with a line for its log. */
-export function progress(operationId: string, phase: string, message: string): ClusterDecision {
+export function advanceOperation(operationId: string, phase: string, message: string): ClusterDecision {
   return propose({ kind: "progress-operation", operationId, phase, message }, "operation-progress");
 }
 

@@ -3,7 +3,7 @@ import type { Lsn } from "../base/lsn.ts";
 import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/occupied-directory.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
 import { whyNotSynchronous } from "../cluster/failover/non-synchronous-standbys.ts";
-import type { WalTimes } from "../cluster/monitoring/wal-times.ts";
+import type { PrimaryLsnHistory } from "../cluster/monitoring/wal-times.ts";
 import {
   asSeenByClients,
   type MemberStatus,
@@ -13,8 +13,8 @@ import {
 import { withLatestKnownPositions } from "../cluster/replication/standby-progress.ts";
 import { isPausedForUpgrade } from "../cluster/site/exchange.ts";
 import { type ClusterState, type EpochState, longestLeaseMs, memberName } from "../cluster/state.ts";
-import { whyUnfit } from "../cluster/status/fitness.ts";
-import { stopsWrites } from "../cluster/status/obstacles.ts";
+import { whyUnfitForSomeClients } from "../cluster/status/fitness.ts";
+import { wraparoundStopsWrites } from "../cluster/status/obstacles.ts";
 import { refusesAllClients } from "../cluster/status/refusal.ts";
 import {
   isUnfencedPrimary,
@@ -52,7 +52,7 @@ export interface ClusterSnapshot {
    * The times at which this member saw the primary reach each WAL position. Only snapshots for the API have
    * them, because only the API shows lag as a time.
    */
-  readonly walTimes?: Pick<WalTimes, "ageBeyondMs"> | null;
+  readonly walTimes?: Pick<PrimaryLsnHistory, "lagMsOf"> | null;
   /** Set if the other members have informed this member that it was removed, so that it is about to exit. */
   readonly ownRemoval?: { readonly isErased: boolean } | null;
 }
@@ -61,7 +61,7 @@ export interface ClusterSnapshot {
  * Returns the view that this member would have as the leader. Facts that only a leader knows get their most
  * cautious value.
  */
-export function viewOf(snapshot: ClusterSnapshot): ClusterView {
+export function leaderViewOf(snapshot: ClusterSnapshot): ClusterView {
   const { state, selfId, observations, raft, nowMs, nowWallMs, seenLsn = null } = snapshot;
   const primary = state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.postgres;
   return {
@@ -126,7 +126,7 @@ export function standbysAbleToAcknowledge(
   const { state } = snapshot;
   const candidates = state.members.filter((member) => {
     const isUnfitReserve =
-      whyUnfit(snapshot, statusOf(snapshot, member.id)) !== null &&
+      whyUnfitForSomeClients(snapshot, statusOf(snapshot, member.id)) !== null &&
       whyNotSynchronous(state, primaryId, member) === null;
     return isUnfitReserve || cohort.standbyIds.includes(member.id);
   });
@@ -190,7 +190,7 @@ export function writability(snapshot: ClusterSnapshot): {
   if (!isUnfencedPrimary(reign, status)) return notWritable(`${name} has given up its role as primary`);
   if (status.reason === "cut-off")
     return notWritable(`${name} can reach neither a Raft majority nor a standby, and is read-only`);
-  if (stopsWrites(status.obstacles?.wraparound))
+  if (wraparoundStopsWrites(status.obstacles?.wraparound))
     return notWritable(`PostgreSQL on ${name} assigns no more transaction IDs, to prevent a wraparound`);
   const cohort = syncStandbysInEffect(state, reign, postgres);
   const streamingCount = streamingStandbysOf(state, cohort, postgres).length;
@@ -217,7 +217,7 @@ export function writability(snapshot: ClusterSnapshot): {
  * Returns the LSN up to which the primary has written, or null if that is not known. In a standby cluster,
  * this is the remote primary's position as the standby leader last saw it.
  */
-export function newestLsnOf(snapshot: ClusterSnapshot): Lsn | null {
+export function primaryWrittenLsnOf(snapshot: ClusterSnapshot): Lsn | null {
   const { following } = snapshot.state;
   if (following == null) return reachablePrimaryOf(snapshot)?.writtenLsn ?? null;
   const standbyLeader = isUnreachable(snapshot, following.headId)
@@ -237,14 +237,14 @@ export function lagOf(
   snapshot: ClusterSnapshot,
   status: MemberStatus | null,
 ): { readonly receivedBytes: number; readonly replayedBytes: number; readonly replayedMs: number } | null {
-  const newestLsn = newestLsnOf(snapshot);
+  const newestLsn = primaryWrittenLsnOf(snapshot);
   if (newestLsn === null || status === null || status.postgres.kind !== "standby") return null;
   const { receivedLsn, replayedLsn } = withLatestKnownPositions(snapshot, status.memberId, status.postgres);
   // The lag in time is the age of the oldest WAL that the standby had not replayed at its last status. So the
   // lag is 0 behind an idle primary.
   const atMs = snapshot.observations.get(status.memberId)?.statusAtMs ?? snapshot.nowMs;
   return {
-    replayedMs: Math.max(0, Math.round(snapshot.walTimes?.ageBeyondMs(replayedLsn, atMs) ?? 0)),
+    replayedMs: Math.max(0, Math.round(snapshot.walTimes?.lagMsOf(replayedLsn, atMs) ?? 0)),
     receivedBytes: Math.max(0, newestLsn - receivedLsn),
     replayedBytes: Math.max(0, newestLsn - replayedLsn),
   };

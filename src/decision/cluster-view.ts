@@ -3,7 +3,7 @@ import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
 import type { ImpactFacts } from "../cluster/failover/impact-facts.ts";
 import { whyMemberDataUnknown } from "../cluster/failover/known-data.ts";
-import { isToBeReplaced, type Member, shouldRun } from "../cluster/member.ts";
+import { isDataToBeReplaced, type Member, shouldRun } from "../cluster/member.ts";
 import type { MemberStatus, Observation, StandbyStatus } from "../cluster/observation.ts";
 import { failoverOf } from "../cluster/spec/spec.ts";
 import { type ClusterState, type EpochState, memberById } from "../cluster/state.ts";
@@ -45,7 +45,7 @@ export interface ClusterView extends Pick<FitnessView, "lastReports"> {
    * When standbys were last seen streaming from a primary whose member was unresponsive. Absent or null if
    * that never happened.
    */
-  readonly streamedAtMs?: number | null;
+  readonly standbysStreamedAtMs?: number | null;
   /**
    * When the ports of the primary's member and of its PostgreSQL both refused a connection from this member.
    * Absent or null if they did not.
@@ -60,7 +60,7 @@ export interface ClusterView extends Pick<FitnessView, "lastReports"> {
    * When this leader first saw the other site's offer of the primary role in a site switchover. Absent or
    * null if there is no offer to decide on.
    */
-  readonly offerSinceMs?: number | null;
+  readonly siteOfferSinceMs?: number | null;
   /** The call of the `before-switchover` hook, with its answer. Absent or null if the hook was not called. */
   readonly handOver?: SwitchoverHookCall | null;
   /**
@@ -149,7 +149,7 @@ export interface SwitchoverHookCall {
  * at the earliest, because members had no reason to contact it before. The exception is the previous leader,
  * whose missing heartbeats this member noticed itself.
  */
-export function silentMs(view: ClusterView, id: MemberId): number {
+export function msSinceContact(view: ClusterView, id: MemberId): number {
   if (id === view.selfId) return 0;
   const heardAtMs = view.observations.get(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY;
   const countedFromMs = id === view.formerLeaderId ? heardAtMs : Math.max(heardAtMs, view.leadingSinceMs);
@@ -161,7 +161,7 @@ export function silentMs(view: ClusterView, id: MemberId): number {
  * relied on.
  */
 export function hasRecentContact(view: ClusterView, id: MemberId): boolean {
-  return view.observations.has(id) && silentMs(view, id) < view.state.spec.timing.suspectMs;
+  return view.observations.has(id) && msSinceContact(view, id) < view.state.spec.timing.suspectMs;
 }
 
 /**
@@ -212,7 +212,7 @@ export function stayingDataMembers(state: ClusterState): readonly Member[] {
 }
 
 /** Returns the data members whose PostgreSQL should run. */
-export function runningDataMembers(state: ClusterState): readonly Member[] {
+export function dataMembersThatShouldRun(state: ClusterState): readonly Member[] {
   return dataMembers(state).filter(shouldRun);
 }
 
@@ -225,7 +225,7 @@ export function isHostInMaintenance(state: ClusterState, id: MemberId): boolean 
  * Checks whether an operation will clone the member again and has not replaced its data yet. Whatever the
  * member streams meanwhile goes into the old data.
  */
-export function isAboutToBeReplaced(view: ClusterView, id: MemberId): boolean {
+export function isAboutToBeRecloned(view: ClusterView, id: MemberId): boolean {
   const status = view.observations.get(id)?.status;
-  return isToBeReplaced(memberById(view.state, id), status?.promises.dataId, status?.isRebuilt === true);
+  return isDataToBeReplaced(memberById(view.state, id), status?.promises.dataId, status?.isRebuilt === true);
 }

@@ -6,7 +6,7 @@ import { type Action, type Plan, wait } from "./plan.ts";
 import { planClone } from "./replication/clone-from-backup.ts";
 import { chooseCloneSource } from "./replication/clone-source.ts";
 import { mayCloneSiteUpstream, observedSourcePrimary } from "./site/follow-source.ts";
-import { divergedWalCareOf } from "./site/keep-standby-cluster-data.ts";
+import { divergedWalProtectionOf } from "./site/keep-standby-cluster-data.ts";
 
 /**
  * Plans a clone of this member's data, or waits until a clone is allowed and the primary is ready for it.
@@ -18,11 +18,12 @@ export function decideClone(view: MemberView, why: string | null): Plan {
   const keepDataPlan = why === null ? null : planToKeepData(view, reign, why);
   if (keepDataPlan !== null) return keepDataPlan;
   if (view.isDiskFull) return wait("disk-full", "there is not enough space for a clone");
-  if (!isPrimaryReady(view, reign) || !mayCloneSiteUpstream(view)) return wait("waiting-for-primary");
+  if (!isPrimaryReadyAsCopySource(view, reign) || !mayCloneSiteUpstream(view))
+    return wait("waiting-for-primary");
   // A member that has just started first waits for contact with the leader. A power cut may have undone the
   // last changes to its copy of the cluster state, such as the record that it has data, and the data volume
   // may only be mounted late.
-  if (view.isUnproven === true) return wait("meeting-others", null, "soon");
+  if (view.mayBeHostCopy === true) return wait("meeting-others", null, "soon");
   const source = chooseCloneSource(view, reign);
   if ("actions" in source) return source;
   // The supervisor expects the reason on one line, but a message from PostgreSQL's programs may have several.
@@ -38,7 +39,7 @@ export function decideClone(view: MemberView, why: string | null): Plan {
     replace,
     ...(rateMax === undefined ? {} : { rateMax }),
     ...(replace === null || isNeededByEpoch(view.state, view.selfId) ? {} : { mayRemoveFirst: true }),
-    ...(fork === null ? {} : { fork, ...divergedWalCareOf(view, reign) }),
+    ...(fork === null ? {} : { fork, ...divergedWalProtectionOf(view, reign) }),
     ...(formerDataId === undefined ? {} : { formerDataId }),
   };
   return planClone(view, reign, clone);
@@ -48,7 +49,7 @@ export function decideClone(view: MemberView, why: string | null): Plan {
  * Checks whether the primary runs and has everything that a clone or a rewind needs, which is the members'
  * roles and a checkpoint on its present timeline.
  */
-export function isPrimaryReady(view: MemberView, reign: EpochState): boolean {
+export function isPrimaryReadyAsCopySource(view: MemberView, reign: EpochState): boolean {
   if (view.state.following != null) return observedSourcePrimary(view)?.hasCheckpointed === true;
   const primary = view.primary?.status.postgres;
   if (primary?.kind !== "primary" || reign.lineage === null) return false;

@@ -25,7 +25,7 @@ import { type Member, shouldRun } from "../cluster/member.ts";
 import { type PrimaryStatus, positionOf } from "../cluster/observation.ts";
 import { sourceEpochStateOf } from "../cluster/site/source-epoch.ts";
 import type { StandbyClusterState } from "../cluster/site/standby-cluster.ts";
-import { isLeased, synchronousStandbysOf } from "../cluster/spec/spec.ts";
+import { isAsyncDurability, synchronousStandbysOf } from "../cluster/spec/spec.ts";
 import {
   type ClusterState,
   type EpochState,
@@ -37,17 +37,23 @@ import {
 } from "../cluster/state.ts";
 import { isWritable } from "../cluster/status/writable.ts";
 import { decideAdoptionOutcome } from "./adopt/adoption-outcome.ts";
-import { decideAdoptionEnd } from "./backup/end-adoption.ts";
-import { type ClusterDecision, finish, hold, progress, propose } from "./cluster-decision.ts";
+import { decideRestoreAdoptionEnd } from "./backup/end-adoption.ts";
+import {
+  advanceOperation,
+  type ClusterDecision,
+  finishOperation,
+  hold,
+  propose,
+} from "./cluster-decision.ts";
 import {
   type ClusterView,
   dataMembers,
-  isAboutToBeReplaced,
+  dataMembersThatShouldRun,
+  isAboutToBeRecloned,
   isHostInMaintenance,
+  msSinceContact,
   recentStatusOf,
   responsiveStandbyOf,
-  runningDataMembers,
-  silentMs,
 } from "./cluster-view.ts";
 import { chooseSuccessor } from "./failover/choose-successor.ts";
 import { decideFailback } from "./failover/decide-failback.ts";
@@ -60,31 +66,40 @@ import { isLeasedEpoch } from "./failover/quorum.ts";
 import { decideRecordLosses } from "./failover/record-losses.ts";
 import { shouldPreferOldPrimary } from "./failover/restart-first.ts";
 import { isShuttingDown, judgePrimary, PROMOTION_STALL_MS_MAX } from "./failover/suspicion.ts";
-import { decideAuthority } from "./identity/decide-authority.ts";
+import { decideCaRotation } from "./identity/decide-authority.ts";
 import { decideRollbackWindow } from "./major-upgrade/decide-rollback-window.ts";
 import { decideUpgrade, decideUpgradeDowntime } from "./major-upgrade/decide-upgrade.ts";
 import { decideOverdue } from "./members/decide-overdue.ts";
-import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./members/decide-restart.ts";
+import {
+  awaitInPlaceRestart,
+  awaitStandbysAfterRestart,
+  decideRestart,
+  failInPlaceRestart,
+} from "./members/decide-restart.ts";
 import { decideStop } from "./members/decide-stop.ts";
 import { decideWindow } from "./members/decide-window.ts";
-import { decideResume, decideResumed, isPrimaryFromSnapshot } from "./members/resume.ts";
+import { decideAfterResume, decideResume, isPrimaryFromSnapshot } from "./members/resume.ts";
 import { decideAfterRecovery } from "./members/surviving-primary.ts";
 import type { Reason } from "./reasons.ts";
 import { holdForReplay } from "./replication/blocked-replay.ts";
 import { decideForgetSlots } from "./replication/decide-slots.ts";
 import { isReceivingWal } from "./replication/receives-wal.ts";
 import { decideGrantEnd } from "./roles/decide-break-glass.ts";
-import { decideCeding, isCeding, unrecordedFingerprintOf } from "./site/decide-handover.ts";
+import {
+  decideHandoverStep,
+  isHandingOverPrimaryRole,
+  unrecordedFingerprintOf,
+} from "./site/decide-handover.ts";
 import { decideStandbyCluster } from "./site/decide-standby-cluster.ts";
 
 const LACK_OF_STANDBYS_REASONS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
 
 export function decideCluster(view: ClusterView): ClusterDecision {
-  const urgent = decideVanishedWalRecord(view) ?? decideUrgent(view);
+  const urgent = decideVanishedWalRecord(view) ?? decideForClusterMode(view);
   if (urgent.kind === "propose") return urgent;
   const scheduled = decideSchedule(view, urgent);
   return (
-    decideLostSwitchover(view) ??
+    failSupersededSwitchover(view) ??
     decideRecordLosses(view) ??
     decideUpgrade(view) ??
     decideRollbackWindow(view) ??
@@ -95,7 +110,7 @@ export function decideCluster(view: ClusterView): ClusterDecision {
     decideStop(view, urgent) ??
     decideWindow(view, urgent) ??
     decideRestart(view, urgent) ??
-    decideAuthority(view, urgent) ??
+    decideCaRotation(view, urgent) ??
     decideForgetSlots(view) ??
     decideFailback(view, urgent) ??
     (LACK_OF_STANDBYS_REASONS.includes(urgent.reason) ? holdForReplay(view) : null) ??
@@ -125,7 +140,7 @@ function decideVanishedWalRecord({
  * failover then chooses the next primary. If the operation stayed open, it would block its target, or later
  * succeed by accident.
  */
-function decideLostSwitchover({ state }: ClusterView): ClusterDecision | null {
+function failSupersededSwitchover({ state }: ClusterView): ClusterDecision | null {
   const { reign, switchover, operations } = state;
   const orphanedSwitchover = operations.find(
     ({ id, kind, status, memberId }) =>
@@ -136,7 +151,7 @@ function decideLostSwitchover({ state }: ClusterView): ClusterDecision | null {
   );
   if (orphanedSwitchover === undefined) return null;
   const message = `${memberName(state, orphanedSwitchover.memberId)} was chosen for promotion, but was replaced before it accepted writes`;
-  return finish(orphanedSwitchover.id, "failed", message, "switchover-target-lost");
+  return finishOperation(orphanedSwitchover.id, "failed", message, "switchover-target-lost");
 }
 
 /**
@@ -153,7 +168,7 @@ function decideBreakGlassEnd({ state, observations, nowWallMs }: ClusterView): C
  * The situation of the cluster, which selects the leader's most urgent decision. `following` is a standby
  * cluster, and `ceding` is a site that hands the primary role to the other site.
  */
-type Mode =
+type ClusterMode =
   | { readonly kind: "following"; readonly following: StandbyClusterState }
   | { readonly kind: "ceding" | "upgrading" | "changing-primary" | "serving"; readonly reign: EpochState }
   | { readonly kind: "initializing"; readonly memberId: Member["id"] }
@@ -163,7 +178,7 @@ type Mode =
  * Returns the first mode that applies. A site switchover and a major upgrade fence the epoch on purpose, so
  * they take precedence over the choice of a successor.
  */
-function modeOf(state: ClusterState): Mode {
+function modeOf(state: ClusterState): ClusterMode {
   const { following, reign, initialization } = state;
   if (following != null) return { kind: "following", following };
   if (reign === null)
@@ -171,21 +186,21 @@ function modeOf(state: ClusterState): Mode {
       ? { kind: "uninitialized" }
       : { kind: "initializing", memberId: initialization.memberId };
   if (reign.fence === null && !reign.isAbandoned) return { kind: "serving", reign };
-  if (reign.fence !== null && isCeding(state)) return { kind: "ceding", reign };
+  if (reign.fence !== null && isHandingOverPrimaryRole(state)) return { kind: "ceding", reign };
   return { kind: reign.fence !== null && state.upgrade != null ? "upgrading" : "changing-primary", reign };
 }
 
-function decideUrgent(view: ClusterView): ClusterDecision {
+function decideForClusterMode(view: ClusterView): ClusterDecision {
   const mode = modeOf(view.state);
   switch (mode.kind) {
     case "serving":
-      return decideServing(view, mode.reign);
+      return decideUnfencedEpoch(view, mode.reign);
     case "changing-primary":
       return decidePrimaryChange(view, mode.reign);
     // If a site switchover or a major upgrade cannot continue, an ordinary failover follows.
     case "ceding":
       return (
-        decideCeding(view, mode.reign) ??
+        decideHandoverStep(view, mode.reign) ??
         decideUpgradeDowntime(view, mode.reign) ??
         decidePrimaryChange(view, mode.reign)
       );
@@ -211,7 +226,7 @@ function decidePrimaryChange(view: ClusterView, reign: EpochState): ClusterDecis
  * Decides while the epoch is not fenced. If the primary has a problem but still works, other pending changes
  * continue, because one of them may solve the problem, for example by making a standby synchronous.
  */
-function decideServing(view: ClusterView, reign: EpochState): ClusterDecision {
+function decideUnfencedEpoch(view: ClusterView, reign: EpochState): ClusterDecision {
   const failover = decideEndOfEpoch(view, reign);
   if (failover === null) return decideRoutineWork(view, reign);
   const isServing = recentStatusOf(view, reign.primaryId)?.postgres.kind === "primary";
@@ -309,9 +324,13 @@ function awaitLeaseEnd(
 function decideDuringInPlaceRestart(view: ClusterView, { reason }: LostVerdict): ClusterDecision | null {
   const step = inPlaceRestartStep(view.state);
   if (step === null || view.state.restart == null) return null;
-  const restartHold = awaitInPlace(view, step, reason === "postmaster-died" || reason === "lease-ended");
+  const restartHold = awaitInPlaceRestart(
+    view,
+    step,
+    reason === "postmaster-died" || reason === "lease-ended",
+  );
   const status = view.observations.get(step.memberId)?.status;
-  return restartHold ?? giveUpInPlace(view.state.restart, memberName(view.state, step.memberId), status);
+  return restartHold ?? failInPlaceRestart(view.state.restart, memberName(view.state, step.memberId), status);
 }
 
 function fence(view: ClusterView, reign: EpochState, judgement: LostVerdict): ClusterDecision {
@@ -407,7 +426,7 @@ function decideFirstEpoch(view: ClusterView, memberId: Member["id"]): ClusterDec
 function failInitialization(view: ClusterView, message: string): ClusterDecision {
   const operationId = view.state.initialization?.operationId;
   if (operationId === undefined) return hold("not-initialized");
-  return finish(operationId, "failed", message, "initialization-given-up");
+  return finishOperation(operationId, "failed", message, "initialization-given-up");
 }
 
 /**
@@ -441,7 +460,8 @@ function decideRoutineWork(view: ClusterView, reign: EpochState): ClusterDecisio
       "promotion-seen",
     );
   }
-  const streamsDecision = decideResumed(view, reign, primary) ?? awaitStreams(view, reign, primary);
+  const streamsDecision =
+    decideAfterResume(view, reign, primary) ?? awaitStandbysAfterRestart(view, reign, primary);
   if (streamsDecision !== null) return streamsDecision;
   const syncStandbysDecision = decideSyncStandbys(view, reign, primary);
   if (syncStandbysDecision?.kind === "propose") return syncStandbysDecision;
@@ -475,7 +495,7 @@ function decideFailoverPhase(
       ? recordPhase("writable", view.writableSince?.atMs)
       : null;
   if (hasPhase(record, "rejoined")) return null;
-  const others = runningDataMembers(view.state).filter(({ id }) => id !== reign.primaryId);
+  const others = dataMembersThatShouldRun(view.state).filter(({ id }) => id !== reign.primaryId);
   const haveAllRejoined = others.every((member) => isReceivingWal(view, reign, primary, member));
   return haveAllRejoined ? recordPhase("rejoined") : null;
 }
@@ -521,7 +541,7 @@ function decideDataReady(
     if (data === "ready") return false;
     if (id === reign.primaryId) return true;
     const isStreaming = isReceivingWal(view, reign, primary, member);
-    return isStreaming && responsiveStandbyOf(view, id) !== null && !isAboutToBeReplaced(view, id);
+    return isStreaming && responsiveStandbyOf(view, id) !== null && !isAboutToBeRecloned(view, id);
   });
   return readyMember === undefined
     ? null
@@ -551,11 +571,11 @@ function decideOperation(
   isStreaming: (member: Member) => boolean,
 ): ClusterDecision | null {
   const { state } = view;
-  if (operation.kind === "restore-adopt") return decideAdoptionEnd(state, operation, isStreaming);
+  if (operation.kind === "restore-adopt") return decideRestoreAdoptionEnd(state, operation, isStreaming);
   if (isHostOperation(operation.kind)) return null;
   const name = memberName(state, operation.memberId);
   const finishWith = (message: string, status: "succeeded" | "failed" = "succeeded") =>
-    finish(operation.id, status, message);
+    finishOperation(operation.id, status, message);
   switch (operation.kind) {
     case "initialize": {
       if (!isServing) return null;
@@ -568,7 +588,7 @@ function decideOperation(
         return finishWith(`${name} accepts writes, ${dataMembers(state).length - 1} standbys stream`);
       if (membersWithoutData.length === 0 || operation.phase === "cloning") return null;
       const names = membersWithoutData.map((member) => member.name).join(", ");
-      return progress(operation.id, "cloning", `${name} accepts writes; cloning to ${names}`);
+      return advanceOperation(operation.id, "cloning", `${name} accepts writes; cloning to ${names}`);
     }
     case "switchover": {
       if (!isServing || state.reign?.primaryId !== operation.memberId) return null;
@@ -623,7 +643,7 @@ function decideOperation(
 function areSyncStandbysComplete(state: ClusterState): boolean {
   const { reign, spec, members } = state;
   if (reign === null || reign.pendingCohort !== null || reign.inheritedRules.length > 0) return false;
-  if (isLeased(spec)) return reign.cohort.isLeased === true;
+  if (isAsyncDurability(spec)) return reign.cohort.isLeased === true;
   const eligibleMembers = members.filter(
     (member) =>
       member.kind === "data" &&
@@ -656,7 +676,7 @@ function withLeadershipTransfer(
  * How long a new leader waits before it transfers the leadership away from the primary's host, or from a host
  * under maintenance.
  */
-const LEADING_MS_MIN = 2_000;
+const LEADERSHIP_TRANSFER_DELAY_MS = 2_000;
 
 /**
  * Transfers the Raft leadership to another voter if the leader is on the primary's host, or on a host under
@@ -664,20 +684,21 @@ const LEADING_MS_MIN = 2_000;
  */
 function decideLeadershipTransfer(view: ClusterView, reign: EpochState): ClusterDecision | null {
   const isOnPrimaryHost = reign.primaryId === view.selfId;
-  const hasLedLongEnough = view.nowMs - view.leadingSinceMs >= LEADING_MS_MIN;
+  const hasLedLongEnough = view.nowMs - view.leadingSinceMs >= LEADERSHIP_TRANSFER_DELAY_MS;
   if (!isOnPrimaryHost && !isHostInMaintenance(view.state, view.selfId)) return null;
   // Nothing can be proposed during a transfer. So the target must have had very recent contact with the
   // leader, and being within the heartbeat timeout is not enough.
   const { relayedContactMs: hearsayMs } = failureTimeoutsOf(view.state.spec);
   const candidateIds = view.voterIds.filter((id) => {
     const isStaying = view.state.members.some((member) => member.id === id && !member.isLeaving);
-    const isReachable = silentMs(view, id) < hearsayMs && view.observations.get(id)?.isConnected === true;
+    const isReachable =
+      msSinceContact(view, id) < hearsayMs && view.observations.get(id)?.isConnected === true;
     const isGoingDown = isHostInMaintenance(view.state, id) || recentStatusOf(view, id)?.ending !== undefined;
     return id !== view.selfId && isStaying && isReachable && !isGoingDown;
   });
   const targetId = candidateIds.find((id) => id !== reign.primaryId) ?? candidateIds[0];
   if (targetId === undefined) return null;
-  if (!hasLedLongEnough) return hold("steady", null, view.leadingSinceMs + LEADING_MS_MIN);
+  if (!hasLedLongEnough) return hold("steady", null, view.leadingSinceMs + LEADERSHIP_TRANSFER_DELAY_MS);
   const reason = isOnPrimaryHost ? "leader-beside-primary" : "leader-in-maintenance";
   return { kind: "transfer-leadership", to: targetId, reason };
 }

@@ -13,7 +13,7 @@ import { formatLsn, type Position } from "../base/lsn.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { StandbyStatus } from "../cluster/observation.ts";
 import { type EpochState, memberById } from "../cluster/state.ts";
-import { decideClone, isPrimaryReady } from "./decide-clone.ts";
+import { decideClone, isPrimaryReadyAsCopySource } from "./decide-clone.ts";
 import { isConfigured } from "./decide-primary.ts";
 import {
   effectiveDelayOf,
@@ -36,11 +36,11 @@ import { REASONS } from "./reasons.ts";
 import { isReplayBlocked } from "./replication/blocked-replay.ts";
 import { chooseUpstream } from "./replication/choose-upstream.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
-import { decideDelayed } from "./replication/decide-delayed.ts";
+import { decideDelayedStandby } from "./replication/decide-delayed.ts";
 import {
   decideAfterFailedRewind,
   describeFailure,
-  exhaustingFailureOf,
+  failureThatRulesOutSource,
 } from "./replication/failed-copies.ts";
 import { archiveFetchOf, type MissingWal, missingWalOf } from "./replication/missing-wal.ts";
 import {
@@ -49,8 +49,8 @@ import {
   restartIfStuck,
   whyDamageNeedsClone,
 } from "./replication/stuck-standby.ts";
-import { whyOtherTimeline } from "./site/follow-source.ts";
-import { divergedWalCareOf } from "./site/keep-standby-cluster-data.ts";
+import { whyTimelineDiffersFromSource } from "./site/follow-source.ts";
+import { divergedWalProtectionOf } from "./site/keep-standby-cluster-data.ts";
 
 const BEHIND: WalRelation = { kind: "behind" };
 
@@ -82,7 +82,7 @@ function isOnPrimarysTimeline(
  * else a clone.
  */
 export function decideFollow(view: MemberView, reign: EpochState, postgres: StandbyStatus): Plan {
-  const otherTimelineReason = whyOtherTimeline(view, postgres.timeline);
+  const otherTimelineReason = whyTimelineDiffersFromSource(view, postgres.timeline);
   if (otherTimelineReason !== null) return decideClone(view, otherTimelineReason);
   const localWal = {
     timeline: postgres.timeline,
@@ -104,11 +104,11 @@ export function decideFollow(view: MemberView, reign: EpochState, postgres: Stan
     case "forked": {
       const keepDataPlan = planToKeepData(view, reign, `its WAL diverged at ${formatLsn(relation.atLsn)}`);
       if (keepDataPlan !== null) return keepDataPlan;
-      if (!isPrimaryReady(view, reign)) return wait("waiting-for-primary", REASONS.rewinding);
+      if (!isPrimaryReadyAsCopySource(view, reign)) return wait("waiting-for-primary", REASONS.rewinding);
       const disconnectPlan = disconnectFromFormerPrimary(view, reign, postgres);
       if (disconnectPlan !== null) return disconnectPlan;
       const source = upstreamOf(view.state, reign.primaryId);
-      const failedRewind = exhaustingFailureOf(view, "rewind", source);
+      const failedRewind = failureThatRulesOutSource(view, "rewind", source);
       if (failedRewind !== null) {
         const [next, why] = [decideAfterFailedRewind(view, failedRewind), describeFailure(failedRewind)];
         if (next === "wait") return wait("disk-full", why);
@@ -118,7 +118,7 @@ export function decideFollow(view: MemberView, reign: EpochState, postgres: Stan
       const divergence = {
         forkTimeline: relation.timeline,
         forkLsn: relation.atLsn,
-        ...divergedWalCareOf(view, reign),
+        ...divergedWalProtectionOf(view, reign),
       };
       return act(
         "rewinding",
@@ -177,9 +177,9 @@ function decideStream(view: MemberView, reign: EpochState, postgres: StandbyStat
     return wait("wal-damaged", null, "soon");
   const upstreamId = chooseUpstream(view, reign);
   const settings = followingSettings(view, upstreamId);
-  const delayPlan = decideDelayed(postgres, effectiveDelayOf(view));
+  const delayPlan = decideDelayedStandby(postgres, effectiveDelayOf(view));
   if (delayPlan === "restart") return restartStandby(view, reign);
-  if (!isFollowing(view, reign, settings)) return follow(view, reign, settings, postgres.timeline);
+  if (!isFollowing(view, reign, settings)) return planFollowing(view, reign, settings, postgres.timeline);
   if (delayPlan !== null) return delayPlan;
   if (postgres.damagedAtLsn !== undefined) return wait("wal-damaged", null, "soon");
   if (postgres.walReceiver?.status !== "streaming") {
@@ -241,7 +241,7 @@ export function isFollowing(view: MemberView, reign: EpochState, settings: Manag
  * also gets the position at which the primary's history left the standby's `timeline`, because a torn WAL
  * record may lie there.
  */
-export function follow(
+export function planFollowing(
   view: MemberView,
   reign: EpochState,
   settings: ManagedSettings,

@@ -15,18 +15,18 @@ import { formatLsn } from "../base/lsn.ts";
 import { timelinesToSkip } from "../cluster/backup/histories.ts";
 import { failureTimeoutsOf } from "../cluster/failover/timeouts.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
-import { isToBeReplaced } from "../cluster/member.ts";
+import { isDataToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
 import { type EpochState, memberById } from "../cluster/state.ts";
-import { decideForeign, decidePrimaryAdoption, isAdoptingPrimary } from "./adopt/decide-existing.ts";
-import { decideClone, isPrimaryReady } from "./decide-clone.ts";
+import { decideForeignData, decidePrimaryAdoption, isAdoptingPrimary } from "./adopt/decide-existing.ts";
+import { decideClone, isPrimaryReadyAsCopySource } from "./decide-clone.ts";
 import {
   decideDamagedWal,
   decideFollow,
   decideMissingWal,
   decideOwnWalReplay,
-  follow,
   isFollowing,
+  planFollowing,
 } from "./decide-follow.ts";
 import { decidePrimary, holdsLease, isConfigured } from "./decide-primary.ts";
 import {
@@ -36,13 +36,13 @@ import {
   primarySettings,
   standbySettings,
 } from "./desired-settings.ts";
-import { awaitOperator, doubtOfOwnData, planToKeepData } from "./failover/data-gate.ts";
+import { awaitOperatorIfDataUnknown, planToKeepData, whyLocalDataUnknown } from "./failover/data-gate.ts";
 import { decideRefusingStandby, isNeededForCommits } from "./failover/decide-refusing-server.ts";
 import { relateRecoveringServer, wasPromotedInEpoch } from "./failover/lineage.ts";
 import { isLeasedEpoch, needsLease } from "./failover/quorum.ts";
 import { isRestartFirst } from "./failover/restart-first.ts";
-import { isAwaitedAfterUpgrade } from "./major-upgrade/awaited-primary.ts";
-import { decideOtherSystem } from "./major-upgrade/other-system.ts";
+import { shouldKeepPrimaryAfterUpgrade } from "./major-upgrade/awaited-primary.ts";
+import { decideSystemIdMismatch } from "./major-upgrade/other-system.ts";
 import { decideUpgradeStop, withUpgradeWork } from "./major-upgrade/upgrade-member.ts";
 import type { MemberView } from "./member-view.ts";
 import { unlessShuttingDown } from "./members/decide-host-shutdown.ts";
@@ -64,12 +64,16 @@ import { decideBlockedReplay, isReplayBlocked } from "./replication/blocked-repl
 import { decideAbortBackupClone } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
 import { missingWalOf } from "./replication/missing-wal.ts";
-import { mayRefetchDamage, mustReplayDoubtedWal, whyNeverConsistent } from "./replication/stuck-standby.ts";
+import {
+  mayRefetchDamage,
+  mustReplayPossiblyZeroedWal,
+  whyNeverConsistent,
+} from "./replication/stuck-standby.ts";
 import { decideFinishedReclone, decideStandbyLeaderReclone } from "./site/decide-major-reclone.ts";
 import { decideDropStaleSlots } from "./site/drop-stale-slots.ts";
 import {
   decideStandbyClusterPledge,
-  withHandoverPace,
+  withFastPollingDuringOffer,
   withSourceAsPrimary,
   withWhyNoWalArrives,
 } from "./site/follow-source.ts";
@@ -79,7 +83,7 @@ type UnknownStatus = Extract<PostgresStatus, { kind: "unknown" }>;
 
 export function decideMember(originalView: MemberView): Plan {
   const view = withSourceAsPrimary(originalView);
-  const isCloneRequested = isToBeReplaced(
+  const isCloneRequested = isDataToBeReplaced(
     memberById(view.state, view.selfId),
     view.promises.dataId,
     view.hasAside,
@@ -104,10 +108,14 @@ function decideServer(view: MemberView): Plan {
   // After an interrupted rewind the data directory does not show which cluster it belongs to, and so looks
   // foreign. But the supervisor remembers that the directory needs a clone.
   const isBroken = view.needsClone !== null;
-  if (postgres.kind === "foreign" && !isBroken) return decideForeign(view, postgres, isPrimaryReady);
-  const otherDataPlan = decideFinishedReclone(view) ?? decideOtherSystem(view, decideClone);
+  if (postgres.kind === "foreign" && !isBroken)
+    return decideForeignData(view, postgres, isPrimaryReadyAsCopySource);
+  const otherDataPlan = decideFinishedReclone(view) ?? decideSystemIdMismatch(view, decideClone);
   if (otherDataPlan !== null) return otherDataPlan;
-  if (doubtOfOwnData(view)?.kind === "without-promises" && memberById(state, view.selfId)?.data === "ready")
+  if (
+    whyLocalDataUnknown(view)?.kind === "without-promises" &&
+    memberById(state, view.selfId)?.data === "ready"
+  )
     return wait("promises-missing", MISSING_FENCING_STATE_REMEDY);
   const urgentPlan =
     decideDropStaleSlots(view) ??
@@ -171,12 +179,13 @@ function decideFencing(view: MemberView): Plan | null {
   if (reign?.fence && view.promises.pledgedEpoch < reign.epoch) {
     const pledge: Action = { kind: "pledge", epoch: reign.epoch };
     if (mayBePrimary) return act("pledging", stopFencedPrimary(reign), pledge);
-    return mayStillReceive(view, reign) ? wait("draining", null, "urgent") : act("pledging", pledge);
+    return shouldDelayPledge(view, reign) ? wait("draining", null, "urgent") : act("pledging", pledge);
   }
   if (mayBePrimary && !isAppointed(view)) return act("superseded", { kind: "stop", mode: "immediate" });
   // If this member is the primary, but its data is not the data with which it served, it pledges because its
   // epoch is over.
-  const isPrimaryDataReplaced = reign?.primaryId === view.selfId && awaitOperator(view, reign) !== null;
+  const isPrimaryDataReplaced =
+    reign?.primaryId === view.selfId && awaitOperatorIfDataUnknown(view, reign) !== null;
   if (isPrimaryDataReplaced && view.promises.pledgedEpoch < reign.epoch)
     return act("pledging", { kind: "pledge", epoch: reign.epoch });
   return null;
@@ -191,7 +200,7 @@ function isPromoting(postgres: PostgresStatus): boolean {
 }
 
 /** How long a fenced primary gets to send its last WAL, if it acknowledged commits without standbys. */
-const DRAIN_MS_MAX = 1_500;
+const FENCED_WAL_SEND_MS_MAX = 1_500;
 
 /**
  * Returns the action that stops a fenced primary. If standbys have every commit, the stop is immediate. A
@@ -200,7 +209,7 @@ const DRAIN_MS_MAX = 1_500;
  */
 function stopFencedPrimary(reign: EpochState): Action {
   return isLeasedEpoch(reign)
-    ? { kind: "stop", mode: "fast", withinMs: DRAIN_MS_MAX }
+    ? { kind: "stop", mode: "fast", withinMs: FENCED_WAL_SEND_MS_MAX }
     : { kind: "stop", mode: "immediate" };
 }
 
@@ -209,7 +218,7 @@ function stopFencedPrimary(reign: EpochState): Action {
  * epoch, and not the pledges. So standbys keep receiving until that stop, for a limited time, and fewer
  * commits are lost.
  */
-function mayStillReceive({ primary, fenceKnownMs, postgres }: MemberView, reign: EpochState): boolean {
+function shouldDelayPledge({ primary, fenceKnownMs, postgres }: MemberView, reign: EpochState): boolean {
   if (!isLeasedEpoch(reign) || primary === null) return false;
   const { promises, postgres: primaryPostgres, disks = [] } = primary.status;
   // The primary's member also stops PostgreSQL when a stalled disk has blocked Raft on that host, so this
@@ -218,7 +227,7 @@ function mayStillReceive({ primary, fenceKnownMs, postgres }: MemberView, reign:
   const mayWrite = waitsForDisk || (primary.isConnected && primaryPostgres.kind === "primary");
   const isPrimaryDraining = promises.pledgedEpoch < reign.epoch && mayWrite;
   const isReceiving = postgres.kind === "standby" && postgres.walReceiver !== null;
-  return isPrimaryDraining && isReceiving && (fenceKnownMs ?? 0) < 2 * DRAIN_MS_MAX;
+  return isPrimaryDraining && isReceiving && (fenceKnownMs ?? 0) < 2 * FENCED_WAL_SEND_MS_MAX;
 }
 
 /**
@@ -249,7 +258,7 @@ function decideRequestedRemedy(view: MemberView): Plan | null {
     return isActingPrimary ? (decideSwitchoverStop(view, reign) ?? decideRestartInPlace(view, reign)) : null;
   }
   if (isDueForRestart(view, "standby")) return stopUnresponsiveStandby();
-  if (whyReplace(view) !== CLONE_REASONS.requested) return null;
+  if (whyDataNeedsClone(view) !== CLONE_REASONS.requested) return null;
   const clone = decideClone(view, CLONE_REASONS.requested);
   return clone.actions.length > 0 || clone.reason === "leaving-cohort" || clone.reason === "clone-failed"
     ? clone
@@ -259,13 +268,13 @@ function decideRequestedRemedy(view: MemberView): Plan | null {
 /**
  * How long a standby must be unresponsive before it is restarted, unless the cluster's timeouts are longer.
  */
-const UNRESPONSIVE_MS_MIN = 10_000;
+const HUNG_STANDBY_RESTART_MS_MIN = 10_000;
 
 /** Stops a standby that hangs. A primary that hangs is left running, because the leader decides about it. */
 function decideUnresponsive(view: MemberView, detail: string): Plan {
   const isAnotherMemberPrimary = view.state.reign !== null && view.state.reign.primaryId !== view.selfId;
   const { hostMs, serverMs } = failureTimeoutsOf(view.state.spec);
-  const isHung = (view.unansweredMs ?? 0) >= Math.max(UNRESPONSIVE_MS_MIN, hostMs, serverMs);
+  const isHung = (view.unansweredMs ?? 0) >= Math.max(HUNG_STANDBY_RESTART_MS_MIN, hostMs, serverMs);
   // A delayed standby is not restarted. It may be waiting at a commit whose lock blocks new sessions, and
   // would do the same after a restart.
   if (!isAnotherMemberPrimary || !isHung || effectiveDelayOf(view) !== null || isNeededForCommits(view))
@@ -308,16 +317,16 @@ const FAILED_STARTS_MAX = 10;
 
 function decideStart(view: MemberView): Plan {
   const { reign } = view.state;
-  const cloneReason = whyReplace(view);
+  const cloneReason = whyDataNeedsClone(view);
   if (cloneReason !== null) return decideClone(view, cloneReason);
   if (reign === null) return wait("initdb-done");
-  const isAwaitingOperator = awaitOperator(view, reign) !== null;
+  const isAwaitingOperator = awaitOperatorIfDataUnknown(view, reign) !== null;
   const resume = isAwaitingOperator ? null : decideOwnResume(view, reign);
   if (resume !== null) return resume;
   if (!isAwaitingOperator && mayHinderFailover(view, reign)) return wait("waiting-for-primary");
   const isFollower = reign.primaryId !== view.selfId && reign.fence === null;
   const isBeyondRepair = view.isDamaged === true && view.failedStarts >= FAILED_STARTS_MAX;
-  if (isBeyondRepair && isFollower && isPrimaryReady(view, reign)) {
+  if (isBeyondRepair && isFollower && isPrimaryReadyAsCopySource(view, reign)) {
     const why = `${CLONE_REASONS.failedStarts} ${view.failedStarts} times while it started`;
     if (planToKeepData(view, reign, why) === null) return decideClone(view, why);
   }
@@ -332,7 +341,7 @@ function decideStart(view: MemberView): Plan {
   const isPledged = view.promises.pledgedEpoch >= reign.epoch;
   const shouldConnect = mayReceive && !isPledged && !mayRefetchDamage(view, reign);
   const settings = shouldConnect ? followingSettings(view, reign.primaryId) : standbySettings(view, null);
-  if (view.isUnproven === true) return wait("meeting-others", null, "soon");
+  if (view.mayBeHostCopy === true) return wait("meeting-others", null, "soon");
   return act(
     "starting",
     { kind: "configure", ...epochFieldsOf(reign), settings },
@@ -344,7 +353,7 @@ function decideStart(view: MemberView): Plan {
  * How long a standby may try to start if the present primary cannot supply the WAL that it needs to become
  * consistent.
  */
-const INCONSISTENT_MS_MAX = 60_000;
+const CONSISTENCY_WAIT_MS_MAX = 60_000;
 
 /**
  * Decides for a server that does not accept connections yet. A standby becomes consistent when it has
@@ -362,7 +371,7 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
   if (recovery === undefined || !view.hasStandbySignal || reign === null || reign.fence !== null)
     return keepWaiting;
   if (reign.primaryId === view.selfId || isRecoveredWithoutPrimary(view, reign)) return keepWaiting;
-  if (awaitOperator(view, reign) !== null) return keepWaiting;
+  if (awaitOperatorIfDataUnknown(view, reign) !== null) return keepWaiting;
   const relation = relateRecoveringServer(recovery, view.promises, reign);
   if (relation.kind === "behind") {
     const { walEpoch, pledgedEpoch } = view.promises;
@@ -375,15 +384,17 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
       return damage === null ? keepWaiting : decideDamagedWal(view, reign, damage);
     }
     const settings = followingSettings(view, reign.primaryId);
-    if (!isFollowing(view, reign, settings)) return follow(view, reign, settings, recovery.newestTimeline);
+    if (!isFollowing(view, reign, settings))
+      return planFollowing(view, reign, settings, recovery.newestTimeline);
     // A delayed standby can get the WAL that it needs from the archive, even if the primary has removed that
     // WAL.
-    if (effectiveDelayOf(view) !== null && (view.startingMs ?? 0) < INCONSISTENT_MS_MAX) return keepWaiting;
+    if (effectiveDelayOf(view) !== null && (view.startingMs ?? 0) < CONSISTENCY_WAIT_MS_MAX)
+      return keepWaiting;
     const missingWal = missingWalOf(view, reign);
     return missingWal === null ? keepWaiting : decideMissingWal(view, reign, missingWal);
   }
   const isOutsideHistory = relation.kind === "forked" || relation.kind === "alien";
-  if (!isOutsideHistory || (view.startingMs ?? 0) < INCONSISTENT_MS_MAX) return keepWaiting;
+  if (!isOutsideHistory || (view.startingMs ?? 0) < CONSISTENCY_WAIT_MS_MAX) return keepWaiting;
   const { timeline, lsn } = recovery.consistentAt;
   return decideClone(
     view,
@@ -405,18 +416,18 @@ function mayHinderFailover(
 ): boolean {
   if (reign.primaryId === selfId) {
     const wasPromoted = reign.lineage !== null;
-    if (isRestartFirst(state.spec, reign.fence) || isAwaitedAfterUpgrade(state, reign)) return false;
+    if (isRestartFirst(state.spec, reign.fence) || shouldKeepPrimaryAfterUpgrade(state, reign)) return false;
     return wasPromoted && (fenceKnownMs === null || fenceKnownMs < CRASH_RECOVERY_DELAY_MS);
   }
   return reign.lineage === null && reign.appointedAt !== null && reignKnownMs < CRASH_RECOVERY_DELAY_MS;
 }
 
 /** Returns the reason why a clone must replace this member's data, or null if the data stays. */
-function whyReplace(view: MemberView): string | null {
+function whyDataNeedsClone(view: MemberView): string | null {
   const { reign } = view.state;
   if (reign?.primaryId === view.selfId) return null;
   if (view.needsClone !== null) return view.needsClone;
-  const isCloneRequested = isToBeReplaced(
+  const isCloneRequested = isDataToBeReplaced(
     memberById(view.state, view.selfId),
     view.promises.dataId,
     view.hasAside,
@@ -428,7 +439,7 @@ function whyReplace(view: MemberView): string | null {
   // Untrusted data that no operator has chosen must be cloned, because it can have a different timeline with
   // the same number as the primary's.
   const isUntrustedAndNotChosen =
-    reign != null && doubtOfOwnData(view) !== null && awaitOperator(view, reign) === null;
+    reign != null && whyLocalDataUnknown(view) !== null && awaitOperatorIfDataUnknown(view, reign) === null;
   return isUntrustedAndNotChosen ? CLONE_REASONS.notAdopted : null;
 }
 
@@ -444,13 +455,13 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
     if (hasObsoleteDelay && !isConfigured(view, standbySettings(view, null)))
       return restartStandby(view, reign);
     if (postgres.isReplayingOwnWal) return decideOwnWalReplay(postgres);
-    if (mustReplayDoubtedWal(view, reign, postgres)) return decideOwnWalReplay(postgres);
+    if (mustReplayPossiblyZeroedWal(view, reign, postgres)) return decideOwnWalReplay(postgres);
     return postgres.walReceiver === null
       ? wait("pledged")
       : wait("pledging", "the WAL receiver is stopping", "urgent");
   }
   if (isRecoveredWithoutPrimary(view, reign)) return wait("primary-left-behind");
-  const operatorWait = awaitOperator(view, reign);
+  const operatorWait = awaitOperatorIfDataUnknown(view, reign);
   if (operatorWait !== null) return operatorWait;
   if (reign.primaryId === view.selfId) {
     // A member is promoted only once per epoch. After a crash it waits for the leader, which ends the epoch
@@ -459,11 +470,12 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
       ? wait("waiting-for-primary")
       : decidePromotion(view, reign, postgres);
   }
-  const cloneReason = whyReplace(view);
+  const cloneReason = whyDataNeedsClone(view);
   if (cloneReason !== null) return decideClone(view, cloneReason);
-  if (isDueForRestart(view, "standby") || view.lacksLimits === true) return restartStandby(view, reign);
+  if (isDueForRestart(view, "standby") || view.hasLimitsBelowPrimary === true)
+    return restartStandby(view, reign);
   const plan = decideFollow(view, reign, postgres);
-  if (view.state.following != null) return withHandoverPace(view, withWhyNoWalArrives(view, plan));
+  if (view.state.following != null) return withFastPollingDuringOffer(view, withWhyNoWalArrives(view, plan));
   const isSetUp = plan.actions.length === 0 && FOLLOWING_REASONS.includes(plan.reason);
   return (isSetUp ? decideBlockedReplay(view, reign, postgres) : null) ?? plan;
 }

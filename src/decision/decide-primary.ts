@@ -32,7 +32,7 @@ export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
   const restart = decideRestartInPlace(view, reign);
   if (restart !== null) return restart;
   if (!postgres.isProvisioned) return act("provisioning", { kind: "provision" });
-  if (postgres.checkpointTimeline !== postgres.timeline && mayCheckpoint(view, postgres)) {
+  if (postgres.checkpointTimeline !== postgres.timeline && mayRunFirstCheckpoint(view, postgres)) {
     return act("checkpointing", { kind: "checkpoint" });
   }
   if (view.hasAside) return act("cleaning-up", { kind: "discard-aside" });
@@ -69,7 +69,7 @@ const FIRST_CHECKPOINT_DELAY_MS_MAX = 1_000;
  * so it waits until the primary is writable. The wait is limited, because the standbys that those commits
  * wait for may need the checkpoint for a rewind.
  */
-function mayCheckpoint(view: MemberView, postgres: PrimaryStatus): boolean {
+function mayRunFirstCheckpoint(view: MemberView, postgres: PrimaryStatus): boolean {
   return view.reignKnownMs > FIRST_CHECKPOINT_DELAY_MS_MAX || isWritable(view.state, view.selfId, postgres);
 }
 

@@ -9,7 +9,7 @@ import { accessForMembers, accessLinesFor } from "../cluster/hba/hba-own.ts";
 import type { HbaRole } from "../cluster/hba/hba-rule.ts";
 import {
   type ManagedSettings,
-  SITE_NAME_PREFIX,
+  SITE_APPLICATION_NAME_PREFIX,
   type Upstream,
   withIpAddresses,
 } from "../cluster/managed-settings.ts";
@@ -40,7 +40,7 @@ import {
 import { slotsToAwait } from "./replication/slots-to-await.ts";
 import { isSlotSynchronizer, mayCopySlots } from "./site/copy-slots.ts";
 import { mayStreamFromSiteUpstream, observedSourcePrimary, siteUpstreamIdOf } from "./site/follow-source.ts";
-import { awaitsComparison } from "./site/same-history.ts";
+import { awaitsWalComparison } from "./site/same-history.ts";
 
 /**
  * Returns the settings of this member's PostgreSQL as a standby of `upstream`. If `upstream` is null, the
@@ -65,7 +65,7 @@ export function standbySettings(
   const delay = effectiveDelayOf(view);
   const awaitedSlots = slotsAwaitedAtPromotion(view);
   return {
-    ...settings(view, "standby", upstream, syncStandbyNames),
+    ...commonSettings(view, "standby", upstream, syncStandbyNames),
     ...(delay === null ? {} : { late: delayedReplaySettingsOf(view, delay, restoreCommand) }),
     ...(synchronizesLogicalSlots(view) ? { logical: { slotName: null, awaitedSlots } } : {}),
   };
@@ -79,14 +79,14 @@ export function standbySettings(
  */
 export function followingSettings(view: MemberView, wantedUpstreamId: MemberId): ManagedSettings {
   const { following } = view.state;
-  if (following != null && (!mayStreamFromSiteUpstream(view, following) || awaitsComparison(view)))
+  if (following != null && (!mayStreamFromSiteUpstream(view, following) || awaitsWalComparison(view)))
     return standbySettings(view, null);
   const upstreamId = following == null ? wantedUpstreamId : siteUpstreamIdOf(following, view.selfId);
   const delay = effectiveDelayOf(view);
   const restoreCommand = delay === null ? "" : restoreCommandOf(view.state.spec);
   // A standby that replays up to a chosen time does not stream, because PostgreSQL terminates no WAL receiver
   // while replay is paused.
-  const needsNoStream = delay?.untilMs !== undefined || isDoneStreaming(view.postgres);
+  const needsNoStream = delay?.untilMs !== undefined || canDelayedStandbyStopStreaming(view.postgres);
   const readsArchive = restoreCommand !== "" && needsNoStream;
   const upstream = readsArchive ? null : withUsableSlot(view, upstreamWithAddresses(view, upstreamId));
   const settings = standbySettings(view, upstream, restoreCommand);
@@ -164,7 +164,7 @@ function withUsableSlot(view: MemberView, upstream: Upstream): Upstream {
  * PostgreSQL delays only commit records. If the next commit were that of a DROP TABLE, all WAL before it
  * would be replayed at once, and would lock the table.
  */
-function isDoneStreaming(postgres: PostgresStatus): boolean {
+function canDelayedStandbyStopStreaming(postgres: PostgresStatus): boolean {
   if (postgres.kind !== "standby") return false;
   return postgres.walReceiver?.status !== "streaming" || postgres.late?.isWaiting === true;
 }
@@ -214,7 +214,7 @@ export function primarySettings(view: MemberView): ManagedSettings {
   const names = standbyIds.map((id) => standbyNameOf(view.state, id)).sort();
   const awaitedSlots = synchronizesLogicalSlots(view) ? slotsToAwait(view.state, reign, view.postgres) : null;
   return {
-    ...settings(view, "primary", null, k === 0 ? null : { k, names }),
+    ...commonSettings(view, "primary", null, k === 0 ? null : { k, names }),
     ...(awaitedSlots === null ? {} : { logical: { slotName: null, awaitedSlots } }),
     ...(awaitsSubscriptionPause(view) ? { holdsWorkers: true } : {}),
   };
@@ -263,7 +263,7 @@ function readableLogParameters({ observations, selfId }: MemberView): Readonly<R
  * Returns the settings that a primary and a standby have in common. Settings that an older supervisor does
  * not support are left out.
  */
-function settings(
+function commonSettings(
   view: MemberView,
   role: HbaRole,
   upstream: Upstream | null,
@@ -338,7 +338,10 @@ export function remoteUpstream(
   { hosts: _hosts, ...login }: Source,
   address: string,
 ): Upstream {
-  return { ...parseHostAndPort(address), outside: { ...login, name: `${SITE_NAME_PREFIX}${clusterId}` } };
+  return {
+    ...parseHostAndPort(address),
+    outside: { ...login, name: `${SITE_APPLICATION_NAME_PREFIX}${clusterId}` },
+  };
 }
 
 /**

@@ -5,7 +5,7 @@ import type { VanishedWal } from "../cluster/failover/vanished-wal.ts";
 import type { UpgradeReport } from "../cluster/major-upgrade/major-upgrade.ts";
 import type { ManagedSettings, Upstream } from "../cluster/managed-settings.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
-import type { BackupAttempt, BackupListing } from "../cluster/replication/backup-clone.ts";
+import type { BackupCloneProgress, BackupListing } from "../cluster/replication/backup-clone.ts";
 import type { FailedCopy } from "../cluster/replication/copy-status.ts";
 import type { LastingObstacle } from "../cluster/replication/replay-obstacle.ts";
 import type { ClusterState } from "../cluster/state.ts";
@@ -35,7 +35,7 @@ export interface MemberView extends Omit<ReportedData, "memberId"> {
    * True if this process has just started and has had no contact with a leader yet, so that its host may be a
    * copy of another host.
    */
-  readonly isUnproven?: boolean;
+  readonly mayBeHostCopy?: boolean;
   /** Why only a clone can repair this data directory. Null if the directory needs no clone. */
   readonly needsClone: string | null;
   /** Whether the old data directory that a clone has replaced is still retained. */
@@ -67,7 +67,7 @@ export interface MemberView extends Omit<ReportedData, "memberId"> {
    * For how long commits have been waiting for this standby to connect. Absent if no commits are waiting for
    * it.
    */
-  readonly awaitedMs?: number;
+  readonly awaitedByCommitsMs?: number;
   /** While commits wait for this standby, for how long its replay has made no progress. */
   readonly replayStalledMs?: number;
   /**
@@ -110,7 +110,7 @@ export interface MemberView extends Omit<ReportedData, "memberId"> {
    */
   readonly backupCloneProblem?: string | null;
   /** The clone from a backup that is running. Absent or null if there is none. */
-  readonly backupAttempt?: BackupAttempt | null;
+  readonly backupAttempt?: BackupCloneProgress | null;
   /**
    * For how long this member has been waiting to be removed from the synchronous standbys, so that it can be
    * cloned from a backup. Absent or 0 if it is not waiting.
@@ -194,7 +194,7 @@ export interface MemberView extends Omit<ReportedData, "memberId"> {
    * True if this standby's replay has stopped because the remote primary has raised a limit that standbys
    * must match, such as `max_connections`.
    */
-  readonly lacksLimits?: boolean;
+  readonly hasLimitsBelowPrimary?: boolean;
   /**
    * Whether the supervisor supports connections to and from other sites. The default is true. A supervisor of
    * release 0.3.0 does not.

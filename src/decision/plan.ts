@@ -13,7 +13,7 @@ export interface Plan {
   readonly reason: Reason;
   readonly detail: string | null;
   readonly actions: readonly Action[];
-  readonly pace: Pace;
+  readonly pace: RecheckPace;
 }
 
 /**
@@ -21,7 +21,7 @@ export interface Plan {
  * With `soon` it checks after tens of milliseconds. `urgent` is the fastest, for when a failover waits for
  * this member.
  */
-export type Pace = "calm" | "soon" | "urgent";
+export type RecheckPace = "calm" | "soon" | "urgent";
 
 /** One action of a plan. `agent/execute.ts` carries out actions, and makes no decisions. */
 export type Action =
@@ -112,7 +112,7 @@ export type Action =
 /**
  * Returns a plan that does nothing until something changes. The reason says what the member is waiting for.
  */
-export function wait(reason: Reason, detail: string | null = null, pace: Pace = "calm"): Plan {
+export function wait(reason: Reason, detail: string | null = null, pace: RecheckPace = "calm"): Plan {
   return { reason, detail, actions: [], pace };
 }
 

@@ -21,10 +21,10 @@ export interface Refused {
 }
 
 /** The result of a decision: the chosen value, or the refusal. */
-export type Decided<Value> = Result<Value, Refused>;
+export type ChoiceOrRefusal<Value> = Result<Value, Refused>;
 
 /** Returns a refusal that can serve as the result of a decision of any type. */
-export function refused(code: Refused["code"], detail: string, hint: string): Decided<never> {
+export function refused(code: Refused["code"], detail: string, hint: string): ChoiceOrRefusal<never> {
   return err({ code, detail, hint });
 }
 
@@ -32,7 +32,7 @@ export function refused(code: Refused["code"], detail: string, hint: string): De
  * Returns the refusal for a cluster that has no epoch, because it is not initialized or is a standby cluster.
  * @param purpose completes the sentence "There is no primary …".
  */
-export function refusedWithoutPrimary(snapshot: ClusterSnapshot, purpose: string): Decided<never> {
+export function refusedWithoutPrimary(snapshot: ClusterSnapshot, purpose: string): ChoiceOrRefusal<never> {
   const [code, why] =
     snapshot.state.following == null
       ? (["not-initialized", "PostgreSQL is not initialized"] as const)

@@ -22,7 +22,7 @@ import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
 import { ApiClient } from "../cli/client/client.ts";
 import { Client } from "../cli/client/typed-client.ts";
-import { type Environment, startDaemon, variablesOf } from "../system/program.ts";
+import { type Environment, filterEnvironment, startDaemon } from "../system/program.ts";
 import { type PostgresUser, postgresUser } from "./postgres-user.ts";
 import {
   createReachableDirectory,
@@ -240,7 +240,7 @@ export class LocalCluster {
    * Fetches the cluster's document from the first member that answers and knows a Raft leader. Returns null
    * if no member does.
    */
-  async anyCluster(): Promise<ClusterDocument | null> {
+  async statusFromAnyMember(): Promise<ClusterDocument | null> {
     for (const member of this.members) {
       if (member.process === null) continue;
       const document = await this.cluster(member);
@@ -250,8 +250,8 @@ export class LocalCluster {
   }
 
   async isWhole(): Promise<boolean> {
-    const document = await this.anyCluster();
-    return document !== null && doAllStream(document);
+    const document = await this.statusFromAnyMember();
+    return document !== null && isWritableAndAllStreaming(document);
   }
 
   /** Polls until `condition` is true. After `deadlineMs` it throws an error that names `what` was awaited. */
@@ -433,7 +433,7 @@ user = ${quote(this.#user.name)}
  * of this process.
  */
 function cleanEnvironment(environment: Environment): Record<string, string> {
-  return variablesOf(environment, (name) => !/^(GUACAMOLE_|PG)/.test(name));
+  return filterEnvironment(environment, (name) => !/^(GUACAMOLE_|PG)/.test(name));
 }
 
 export function isAlive(pid: number): boolean {
@@ -477,7 +477,7 @@ function processes(): readonly { readonly pid: number; readonly argv: readonly s
 }
 
 /** Checks whether the primary accepts writes, and every other member streams on the primary's timeline. */
-export function doAllStream({ isWritable, members }: ClusterDocument): boolean {
+export function isWritableAndAllStreaming({ isWritable, members }: ClusterDocument): boolean {
   const primary = members.find(({ role }) => role === "primary");
   // The timeline is compared because a returning standby first streams the end of an older timeline, and then
   // reconnects.

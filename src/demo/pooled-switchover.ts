@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
 import { createLedgerDatabase, LedgerWriter } from "../postgres/ledger-writer.ts";
-import { doAllStream, type LocalCluster, type LocalMember } from "./local-cluster.ts";
+import { isWritableAndAllStreaming, type LocalCluster, type LocalMember } from "./local-cluster.ts";
 
 export interface DemoContext {
   readonly cluster: LocalCluster;
@@ -29,14 +29,14 @@ export interface PooledSwitchover {
 
 const CLIENTS = 4;
 /** How many rows the clients write before the switchover, and again after it. */
-const ROWS = 200;
+const ROWS_PER_PHASE = 200;
 const ROLE_AND_DATABASE_NAME = "pooled";
 
 /**
  * Runs a switchover while clients write, and measures what they notice. The clients know only one address,
  * that of the pooler on the old primary's host.
  */
-export async function switchOverPooled({
+export async function runPooledSwitchover({
   cluster,
   clock,
   primary,
@@ -55,14 +55,14 @@ export async function switchOverPooled({
   const pooler = { name: from.name, host: from.host.address, port: from.poolerPort ?? 0 };
   const clients = new LedgerWriter({ servers: [pooler], ...login, writers: CLIENTS, pauseMs: 2, clock });
   const awaitMoreRows = (): Promise<void> => {
-    const targetCount = clients.acknowledged.length + ROWS;
+    const targetCount = clients.acknowledged.length + ROWS_PER_PHASE;
     return until(
       "rows arrive through the pooler",
-      (result) => doAllStream(result) && clients.acknowledged.length >= targetCount,
+      (result) => isWritableAndAllStreaming(result) && clients.acknowledged.length >= targetCount,
     );
   };
   try {
-    await clients.prepare();
+    await clients.createTable();
     clients.start();
     await awaitMoreRows();
     print(`${CLIENTS} clients write through the pooler of ${from.name}, the primary; a switchover begins`);

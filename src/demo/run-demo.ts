@@ -17,9 +17,9 @@ import { findPgBouncer } from "../postgres/pooler/pgbouncer.ts";
 import { psqlIn } from "../postgres/psql.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { copyLogs, describeLogs } from "./failure-logs.ts";
-import { doAllStream, LocalCluster, type LocalMember } from "./local-cluster.ts";
+import { isWritableAndAllStreaming, LocalCluster, type LocalMember } from "./local-cluster.ts";
 import { Pgbench } from "./pgbench.ts";
-import { describePooledSwitchover, type PooledSwitchover, switchOverPooled } from "./pooled-switchover.ts";
+import { describePooledSwitchover, type PooledSwitchover, runPooledSwitchover } from "./pooled-switchover.ts";
 
 export interface DemoPorts {
   readonly selfCommand: readonly string[];
@@ -107,7 +107,7 @@ function showLogs(cluster: LocalCluster, terminal: Terminal): void {
   }
 }
 
-interface Failure {
+interface FailoverResult {
   readonly title: string;
   /** The longest time without an acknowledged write during the failover. */
   readonly gapMs: number;
@@ -121,7 +121,7 @@ class Demo {
   readonly #options: DemoOptions;
   readonly #ports: DemoPorts;
   readonly #startedAtMs: number;
-  readonly #failures: Failure[] = [];
+  readonly #failures: FailoverResult[] = [];
   #ledgerWriter: LedgerWriter | null = null;
   #pgbench: Pgbench | null = null;
   #pooledSwitchover: PooledSwitchover | null = null;
@@ -141,16 +141,16 @@ class Demo {
     await this.#createCluster();
     if (this.#cluster.members.some(({ poolerPort }) => poolerPort !== undefined)) await this.#switchOver();
     await this.#startLoad();
-    await this.#watch(this.#options.seconds * 1000, "writing");
+    await this.#showStatusFor(this.#options.seconds * 1000, "writing");
     await this.#killPrimary("the primary's postmaster is killed (SIGKILL)", async (primary) => {
       this.#cluster.killPostmaster(primary);
     });
-    await this.#watch(this.#options.seconds * 1000, "writing");
+    await this.#showStatusFor(this.#options.seconds * 1000, "writing");
     await this.#killPrimary("the primary's whole member is killed, all its processes (SIGKILL)", (primary) =>
       this.#cluster.killEverything(primary),
     );
-    await this.#watch(this.#options.seconds * 1000, "writing");
-    return this.#conclude();
+    await this.#showStatusFor(this.#options.seconds * 1000, "writing");
+    return this.#verifyAndSummarize();
   }
 
   async close(): Promise<void> {
@@ -188,7 +188,7 @@ class Demo {
     await this.#until("every pooler serves", REJOIN_MS_MAX, ({ members }) =>
       members.every(({ pooler }) => pooler?.state === "serving"),
     );
-    this.#pooledSwitchover = await switchOverPooled({
+    this.#pooledSwitchover = await runPooledSwitchover({
       cluster: this.#cluster,
       clock: this.#ports.clock,
       primary: () => this.#primary(),
@@ -210,7 +210,7 @@ class Demo {
     }));
     const login = { username: "demo", password, database: "demo" };
     this.#ledgerWriter = new LedgerWriter({ servers, ...login, writers: WRITERS, pauseMs: 2, clock });
-    await this.#ledgerWriter.prepare();
+    await this.#ledgerWriter.createTable();
     this.#pgbench = new Pgbench({
       program: join(this.#cluster.binDirectory, "pgbench"),
       servers,
@@ -240,7 +240,7 @@ class Demo {
       return successor !== primary.name && document.isWritable && this.#hasWrittenSince(killedAtMs + 1);
     });
     await clock.sleep(200);
-    const gapMs = Math.round(this.#ledgerWriter?.longestSilenceMs(killedAtMs - 20, clock.nowMs()) ?? 0);
+    const gapMs = Math.round(this.#ledgerWriter?.longestCommitGapMs(killedAtMs - 20, clock.nowMs()) ?? 0);
     this.print(`${successor} is the primary; writes were unavailable for ${gapMs} ms`);
     if (primary.process === null) {
       this.print(`${primary.name} starts again, as after a reboot`);
@@ -257,7 +257,7 @@ class Demo {
   }
 
   async #waitUntilAllStream(what: string): Promise<void> {
-    await this.#until(what, REJOIN_MS_MAX, doAllStream);
+    await this.#until(what, REJOIN_MS_MAX, isWritableAndAllStreaming);
   }
 
   async #until(
@@ -267,30 +267,30 @@ class Demo {
   ): Promise<void> {
     await this.#cluster.until(what, deadlineMs, async () => {
       this.#stopIfInterrupted();
-      const document = await this.#cluster.anyCluster();
+      const document = await this.#cluster.statusFromAnyMember();
       if (document !== null) this.#draw(document, `waiting until ${what}`);
       return document !== null && condition(document);
     });
   }
 
-  async #watch(durationMs: number, headline: string): Promise<void> {
+  async #showStatusFor(durationMs: number, headline: string): Promise<void> {
     const untilMs = this.#ports.clock.nowMs() + durationMs;
     this.#headline = headline;
     while (this.#ports.clock.nowMs() < untilMs) {
       this.#stopIfInterrupted();
-      const document = await this.#cluster.anyCluster();
+      const document = await this.#cluster.statusFromAnyMember();
       if (document !== null) this.#draw(document, headline);
       await this.#ports.clock.sleep(REDRAW_INTERVAL_MS);
     }
   }
 
   async #primary(): Promise<LocalMember> {
-    const document = await this.#cluster.anyCluster();
+    const document = await this.#cluster.statusFromAnyMember();
     if (document?.reign == null) throw new Error("the cluster has no primary");
     return this.#cluster.member(document.reign.primary);
   }
 
-  async #conclude(): Promise<number> {
+  async #verifyAndSummarize(): Promise<number> {
     const ledger = this.#ledgerWriter;
     if (ledger === null) throw new Error("the ledger was opened");
     await this.#pgbench?.stop();
@@ -298,8 +298,8 @@ class Demo {
     const lost = await ledger.findMissingRows();
     const acknowledged = ledger.acknowledged.length;
     const rejoined = this.#failures.filter(({ isRejoined }) => isRejoined).length;
-    const final = await this.#cluster.anyCluster();
-    const areAllStreaming = final !== null && doAllStream(final);
+    const final = await this.#cluster.statusFromAnyMember();
+    const areAllStreaming = final !== null && isWritableAndAllStreaming(final);
     this.print("the end");
     if (final !== null) this.#ports.terminal.out(`\n${renderStatus(final)}\n`);
     this.#ports.terminal.out(`${this.#renderSummary(acknowledged, lost.length, areAllStreaming)}\n`);
@@ -320,7 +320,7 @@ class Demo {
       ({ title, from, to, gapMs }) =>
         `  ${from}: ${title}\n      ${to} took over; writes were unavailable for ${gapMs} ms; ${from} rejoined by itself`,
     );
-    const unacknowledgedCount = this.#ledgerWriter?.unknownCount ?? 0;
+    const unacknowledgedCount = this.#ledgerWriter?.unknownOutcomeCount ?? 0;
     return [
       ...(this.#pooledSwitchover === null
         ? []

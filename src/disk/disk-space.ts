@@ -1,7 +1,7 @@
 /** Measures the disk space that files use, and the free space of their disks. */
 import { lstat, readdir, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
-import { isMissing } from "./missing.ts";
+import { isMissingFileError } from "./missing.ts";
 
 /** The number of bytes that will be written in the directory `place`. */
 export interface SpaceNeed {
@@ -10,17 +10,17 @@ export interface SpaceNeed {
 }
 
 /** Returns the disk space that the files in a directory and its subdirectories use. */
-export async function bytesIn(directory: string): Promise<number> {
+export async function usedBytesIn(directory: string): Promise<number> {
   let bytes = 0;
   for (const entry of await readdir(directory, { withFileTypes: true })) {
     // `lost+found` is at the root of a file system, and only root may read it.
     if (entry.name === "lost+found") continue;
     const path = join(directory, entry.name);
     try {
-      bytes += entry.isDirectory() ? await bytesIn(path) : (await lstat(path)).blocks * 512;
+      bytes += entry.isDirectory() ? await usedBytesIn(path) : (await lstat(path)).blocks * 512;
     } catch (error) {
       // A running server may remove files during the scan.
-      if (!isMissing(error)) throw error;
+      if (!isMissingFileError(error)) throw error;
     }
   }
   return bytes;

@@ -63,7 +63,7 @@ const BLOCK_BYTES = 4096;
  * Like `writeDurably`, but writes into the space that `reserveSpace` has reserved, so it works on a full
  * disk. The old file's space is freed, and the caller can reserve it for the next write.
  */
-export function writeReserved(path: string, contents: string, mode: number): void {
+export function writeIntoReservedSpace(path: string, contents: string, mode: number): void {
   const reservePath = reservePathOf(path);
   if (!existsSync(reservePath)) {
     writeDurably(path, contents, mode);
@@ -81,7 +81,7 @@ export function writeReserved(path: string, contents: string, mode: number): voi
 }
 
 /**
- * Reserves disk space for the next `writeReserved` of `path`, unless the disk is full. The reserve file is
+ * Reserves disk space for the next `writeIntoReservedSpace` of `path`, unless the disk is full. The reserve file is
  * not synced, because it holds no data.
  */
 export function reserveSpace(path: string, bytes: number, mode: number): void {

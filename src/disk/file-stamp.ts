@@ -4,7 +4,7 @@ import { statSync } from "node:fs";
  * Returns a fingerprint of the paths from `stat`, without reading their contents. The fingerprint changes
  * when a file is written, replaced or given another mode, or when a directory gains or loses an entry.
  */
-export function stampOf(paths: readonly string[]): string {
+export function statFingerprintOf(paths: readonly string[]): string {
   let stamp = "";
   for (const path of paths) {
     const stat = statSync(path, { throwIfNoEntry: false });

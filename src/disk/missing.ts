@@ -13,14 +13,14 @@ export function isPresent(path: string): boolean {
 }
 
 /** Checks whether the error is `ENOENT`. */
-export function isMissing(error: unknown): boolean {
+export function isMissingFileError(error: unknown): boolean {
   return error instanceof Error && "code" in error && error.code === "ENOENT";
 }
 
 /** Resolves with the result of `reading`, or with null if the file does not exist. */
 export function unlessMissing<T>(reading: Promise<T>): Promise<T | null> {
   return reading.catch((error: unknown) => {
-    if (isMissing(error)) return null;
+    if (isMissingFileError(error)) return null;
     throw error;
   });
 }
@@ -30,7 +30,7 @@ export function unlessMissingSync<T>(read: () => T): T | null {
   try {
     return read();
   } catch (error) {
-    if (isMissing(error)) return null;
+    if (isMissingFileError(error)) return null;
     throw error;
   }
 }

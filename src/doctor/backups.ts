@@ -1,7 +1,7 @@
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
-import { toolFor } from "../cluster/backup/archive-setting.ts";
+import { backupToolForCommand } from "../cluster/backup/archive-setting.ts";
 import type { BackupTool, PgBackRest } from "../cluster/backup/backup-tool.ts";
 import type { PostgresConfig } from "../config/config.ts";
 import {
@@ -10,11 +10,11 @@ import {
   pgbackrestCommand,
   repositoryHostCommand,
   StanzaMissing,
-  whyNoBackups,
+  whyHostCannotBackUp,
 } from "../postgres/backup/pgbackrest.ts";
 import { runBlocking, serverEnvironment } from "../system/program.ts";
 import { asSystemUser } from "../system/system-user.ts";
-import { STORAGE_MS_MAX, whyNotWritable } from "../system/write-access.ts";
+import { STORAGE_ACCESS_MS_MAX, whyNotWritable } from "../system/write-access.ts";
 import { readRecordedParameters } from "./archive.ts";
 
 /**
@@ -23,7 +23,10 @@ import { readRecordedParameters } from "./archive.ts";
  */
 export function examineBackups(postgres: PostgresConfig): readonly HostFinding[] {
   const recorded = readRecordedParameters(postgres);
-  const tool = toolFor(postgres.backupTool, (recorded.ok && recorded.value["archive_command"]) || "");
+  const tool = backupToolForCommand(
+    postgres.backupTool,
+    (recorded.ok && recorded.value["archive_command"]) || "",
+  );
   if (tool === null) return [];
   const problem =
     tool.kind === "pg_basebackup"
@@ -54,7 +57,7 @@ function whyRepositoryUnusable(tool: PgBackRest, postgres: PostgresConfig): stri
     if (!info.ok) return info.error;
     backupsInInfo(tool, info.value);
     const help = runPgBackRest(repositoryHostCommand(tool), postgres);
-    return help.ok ? whyNoBackups(tool, help.value) : help.error;
+    return help.ok ? whyHostCannotBackUp(tool, help.value) : help.error;
   } catch (error) {
     return error instanceof StanzaMissing ? error : messageOf(error);
   }
@@ -120,7 +123,11 @@ function runPgBackRest(
   const command = asSystemUser(user, commandLine);
   if (!command.ok) return command;
   const environment = serverEnvironment(process.env, dataDir);
-  const result = runBlocking(command.value, { environment, directory: "/", deadlineMs: STORAGE_MS_MAX });
+  const result = runBlocking(command.value, {
+    environment,
+    directory: "/",
+    deadlineMs: STORAGE_ACCESS_MS_MAX,
+  });
   if (result.ok) return ok(result.value.stdout);
   return err(
     result.error.hasTimedOut ? "pgBackRest's repository does not answer" : result.error.stderr.trim(),

@@ -9,10 +9,10 @@ import { WARNINGS } from "../cluster/monitoring/warning-codes.ts";
 import type { Environment, MemberConfig } from "../config/config.ts";
 import { DEFAULT_CONFIG_PATH, loadMemberConfig } from "../config/config-file.ts";
 import { formatHostPort } from "../config/host-port.ts";
-import { keysInData } from "../config/paths-in-data.ts";
+import { keysWithPathsInPgdata } from "../config/paths-in-data.ts";
 import { mayBeSidecar } from "../config/sidecar.ts";
 import { whyServerWouldBeLost } from "../host/members/former-supervisor.ts";
-import { whyNotRelocate } from "../host/members/listen-locations.ts";
+import { whyNewListenLocationFails } from "../host/members/listen-locations.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { findServer } from "../supervisor/postmaster.ts";
@@ -22,7 +22,7 @@ import { examineBackups } from "./backups.ts";
 import { examineClock } from "./clock.ts";
 import { examineDisk } from "./disk.ts";
 import { examineFiles } from "./files.ts";
-import { examineFormerService } from "./former-service.ts";
+import { examineFormerStartMethods } from "./former-service.ts";
 import { examineAddresses, examinePorts, examineSupervisor } from "./network.ts";
 import { examinePooler } from "./pooler.ts";
 import { examineData, examinePrograms, examineWatchdog } from "./postgres.ts";
@@ -53,14 +53,14 @@ export async function examineHost(
     ...findings,
     ...programs,
     ...examineConfigChanges(config),
-    ...keysInData(config).map((key): HostFinding => {
+    ...keysWithPathsInPgdata(config).map((key): HostFinding => {
       const { meaning, remedy } = WARNINGS["path-in-data"];
       return { subject: "configuration", state: "doubtful", detail: `${key}: ${meaning}`, hint: remedy };
     }),
     ...(postgres === null
       ? []
       : [examineData(postgres, installation), await examineDisk("PostgreSQL's disk", postgres.dataDir)]),
-    ...(postgres === null ? [] : await examineFormerService(postgres)),
+    ...(postgres === null ? [] : await examineFormerStartMethods(postgres)),
     await examineDisk("member's disk", dataDir),
     ...(postgres === null ? [] : [...examineBackups(postgres), ...examineArchive(postgres)]),
     ...examineFiles(config, systemClock.wallMs()),
@@ -83,7 +83,8 @@ export async function examineHost(
 function examineConfigChanges(config: MemberConfig): readonly HostFinding[] {
   const runningServer = config.postgres && findServer(config.postgres.dataDir);
   const detail =
-    whyServerWouldBeLost(config) ?? (runningServer && whyNotRelocate(config.postgres, runningServer.place));
+    whyServerWouldBeLost(config) ??
+    (runningServer && whyNewListenLocationFails(config.postgres, runningServer.place));
   return detail === null ? [] : [{ subject: "configuration", state: "wrong", detail, hint: null }];
 }
 

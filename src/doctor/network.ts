@@ -8,7 +8,7 @@ import { formatHostPort, type HostPort, parseHostPort } from "../config/host-por
 import { awaitsHealthPort, isPatroniHost } from "../host/adopt/patroni-port.ts";
 import { currentSocketOf } from "../host/members/listen-locations.ts";
 import { sharedPorts } from "../host/status/shared-ports.ts";
-import { tryPort } from "../host/try-port.ts";
+import { listenErrorOf } from "../host/try-port.ts";
 import { allPostgresIn, directoryId } from "../system/own-processes.ts";
 import { systemClock } from "../system/system-clock.ts";
 
@@ -34,7 +34,7 @@ export async function examinePorts(config: MemberConfig): Promise<readonly HostF
       : memberListeners.filter(([, listen]) => !supervisorPorts.includes(listen?.port ?? 0))),
     ...(postgres === null || isPostgresUp ? [] : [["postgres.listen", postgres.listen] as const]),
   ].flatMap(([key, listen]) => (listen === null ? [] : [{ key, listen }]));
-  const results = listenersToTest.map((each) => ({ ...each, why: whyNotListen(each.listen) }));
+  const results = listenersToTest.map((each) => ({ ...each, why: whyCannotListen(each.listen) }));
   const subject = "ports";
   const hintFor = (key: string) =>
     key === "api.listen" && isPatroniHost(config) ? `${PATRONI_PORT_HINT}.` : null;
@@ -169,8 +169,8 @@ const LISTEN_ERROR_TEXTS: Readonly<Record<string, string>> = {
 };
 
 /** Returns why the address cannot be listened on now, or null if it can. */
-export function whyNotListen(listen: HostPort): string | null {
-  const failure = tryPort(listen);
+export function whyCannotListen(listen: HostPort): string | null {
+  const failure = listenErrorOf(listen);
   return failure === null
     ? null
     : (LISTEN_ERROR_TEXTS[failure.code] ?? `cannot be listened on: ${failure.why}`);

@@ -13,7 +13,7 @@ import { PoolerFiles } from "../supervisor/pooler/pooler-files.ts";
 import { findPooler } from "../supervisor/pooler/pooler-process.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
 import { whyNotExecutable } from "./files.ts";
-import { whyNotListen } from "./network.ts";
+import { whyCannotListen } from "./network.ts";
 
 /** In releases of PgBouncer before this one, an unauthenticated client can make it crash or hang. */
 const FIRST_PATCHED_VERSION = "1.26.1";
@@ -21,7 +21,7 @@ const FIRST_PATCHED_VERSION = "1.26.1";
  * The open files that PgBouncer needs besides client connections: its own files and sockets, and the server
  * connections of some pools.
  */
-const FILES_BESIDE_CLIENTS = 200;
+const NON_CLIENT_OPEN_FILES = 200;
 
 /**
  * Checks PgBouncer's program, its port and its limit on open files.
@@ -58,7 +58,7 @@ async function examineProgram(host: PoolerHost, user: string, searchPath: string
 
 function examinePort({ listen }: PoolerHost, isUsedByPooler: boolean): HostFinding {
   const subject = "pooler's port";
-  const why = isUsedByPooler ? null : whyNotListen(listen);
+  const why = isUsedByPooler ? null : whyCannotListen(listen);
   if (why === null)
     return {
       subject,
@@ -95,7 +95,7 @@ export function judgeOpenFiles(
   clients: number,
   isRunning: boolean,
 ): Omit<HostFinding, "subject"> {
-  const needed = clients + FILES_BESIDE_CLIENTS;
+  const needed = clients + NON_CLIENT_OPEN_FILES;
   const detail = `${isRunning ? "PgBouncer" : "no pooler runs; this command"} may open ${limit} files, and about ${needed} are needed`;
   if (limit >= needed) return { state: "good", detail, hint: null };
   const hint =

@@ -3,10 +3,10 @@
  * its secrets.
  */
 import { statSync } from "node:fs";
-import type { SitePlan } from "../bootstrap/bootstrapper-options.ts";
+import type { ResolvedSiteSpec } from "../bootstrap/bootstrapper-options.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import type { MemberConfig } from "../config/config.ts";
-import { readPlan } from "../host/members/read-plan.ts";
+import { readBootstrapPlan } from "../host/members/read-plan.ts";
 import { runBlocking, SHORT_PROGRAM_MS_MAX } from "../system/program.ts";
 import { asSystemUser } from "../system/system-user.ts";
 
@@ -18,7 +18,7 @@ export async function examineSpecFile(config: MemberConfig): Promise<readonly Ho
   if (config.founding === null) return [];
   const subject = "spec file";
   const { clusterName, specFile = "the chart's spec" } = config.founding;
-  const plan = await readPlan(config, clusterName);
+  const plan = await readBootstrapPlan(config, clusterName);
   if (!plan.ok) return [{ subject, state: "wrong", detail: plan.error, hint: null }];
   if (plan.value === null) return [];
   const problem = whyUnreadable(config, [config.founding.specFile ?? [], plan.value.files].flat());
@@ -55,7 +55,7 @@ function whyUnreadable({ dataDir, postgres }: MemberConfig, files: readonly stri
     : `the system user ${user} cannot read ${unreadableFiles.join(", ")}`;
 }
 
-function describeSiteLinks({ follow, followers }: SitePlan): string {
+function describeSiteLinks({ follow, followers }: ResolvedSiteSpec): string {
   if (follow !== null) return `, a standby cluster of ${"site" in follow ? follow.site : "a server"}`;
   return followers.map(({ site }) => `, with the standby cluster ${site}`).join("");
 }

@@ -66,7 +66,7 @@ export async function lockDataDirectory(options: DataLockOptions): Promise<Resul
   const untilMs = clock.nowMs() + STAND_IN_EXIT_MS_MAX;
   let signalledProcess: StartedProcess | null = null;
   while (!tryLock(file)) {
-    const holder: StartedProcess | null = signalledProcess ?? standInOf(path);
+    const holder: StartedProcess | null = signalledProcess ?? standInHoldingLock(path);
     if (isStandIn || holder === null || clock.nowMs() >= untilMs) {
       closeSync(file);
       return err(`another guacamole process uses data-dir ${dataDir}: each member needs one of its own`);
@@ -88,7 +88,7 @@ export async function lockDataDirectory(options: DataLockOptions): Promise<Resul
  * Returns the process that holds the lock, if it is a stand-in. Returns null if the holder is no stand-in, or
  * has not written the lock file yet.
  */
-function standInOf(path: string): StartedProcess | null {
+function standInHoldingLock(path: string): StartedProcess | null {
   let holder: Partial<LockHolder> | null;
   try {
     holder = parseJson(readFileSync(path, "utf8")) as Partial<LockHolder> | null;

@@ -8,13 +8,13 @@ import type { LocalPostgres } from "../agent/ports.ts";
 import { messageOf } from "../base/message-of.ts";
 import { ok } from "../base/result.ts";
 import type { PlannedHostSettings } from "../cluster/adopt/host.ts";
-import type { HostTool } from "../cluster/backup/backup-tool.ts";
+import type { ConfiguredBackupTool } from "../cluster/backup/backup-tool.ts";
 import type { SessionsAndSlots, UnloggedTables } from "../cluster/failover/impact-facts.ts";
 import type { DataOrigin } from "../cluster/members/data-origin.ts";
 import type { Backend } from "../cluster/pooler/failed-deallocate.ts";
 import type { EndedSessions } from "../cluster/roles/calls.ts";
 import type { ServerUsage } from "../cluster/status/host-survey.ts";
-import type { IdAges } from "../cluster/status/obstacles.ts";
+import type { TransactionIdAges } from "../cluster/status/obstacles.ts";
 import type { PostgresConfig } from "../config/config.ts";
 import { mayBeSidecar } from "../config/sidecar.ts";
 import { knownAddresses } from "../peer/known-addresses.ts";
@@ -23,7 +23,7 @@ import { isPortRefusing } from "../peer/port-refusal.ts";
 import { plannedSettingsOf } from "../postgres/adopt/planned-settings.ts";
 import { usualConfigPaths } from "../postgres/adopt/released-config.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
-import { readServerUsers, readUnloggedTables } from "../postgres/failover/read-impact-facts.ts";
+import { readSessionsAndSlots, readUnloggedTables } from "../postgres/failover/read-impact-facts.ts";
 import { readCodeAuthors } from "../postgres/major-upgrade/code-authors.ts";
 import { hashSettings } from "../postgres/parameters/render-config.ts";
 import { readBackends } from "../postgres/pooler/backends.ts";
@@ -31,13 +31,13 @@ import { idleAmong } from "../postgres/pooler/idle-sessions.ts";
 import { PoolerRole } from "../postgres/pooler/pooler-role.ts";
 import { Probe, type ProbeOptions } from "../postgres/probe.ts";
 import { type ListedBuffers, listBuffers } from "../postgres/replication/list-buffers.ts";
-import { releaseHorizon } from "../postgres/replication/release-horizon.ts";
+import { releaseSlotXmin } from "../postgres/replication/release-horizon.ts";
 import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
 import { Catalog } from "../postgres/roles/catalog.ts";
 import { endSessionsOf } from "../postgres/roles/end-sessions.ts";
 import { LinkRole } from "../postgres/site/link-role.ts";
 import { readIdAges } from "../postgres/status/id-ages.ts";
-import { readOrigin } from "../postgres/status/read-origin.ts";
+import { readInitdbOptions } from "../postgres/status/read-origin.ts";
 import { readUsage } from "../postgres/status/read-usage.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { storePaths } from "../store/marker.ts";
@@ -50,7 +50,7 @@ import { statePaths } from "../supervisor/state-directory.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { configuredListenLocation, ListenLocations } from "./members/listen-locations.ts";
 import { SupervisorLink, type SupervisorLinkOptions } from "./supervisor-link.ts";
-import { tryPort } from "./try-port.ts";
+import { listenErrorOf } from "./try-port.ts";
 
 /**
  * How long the fast shutdown of a removed member's PostgreSQL may take before it becomes an immediate
@@ -96,7 +96,7 @@ export function linkSupervisor(
     dataDirectory: postgres.dataDir,
     user: postgres.user,
     start,
-    wanted: {
+    desiredSettings: {
       binDirectory: start?.binDirectory ?? postgres.binDir,
       namesPrograms: postgres.binDir !== null,
       watchdog: watchdogInUse(config.watchdog),
@@ -123,7 +123,7 @@ export interface MemberPostgres extends LocalPostgres {
   readonly backends: (pids: readonly number[]) => Promise<readonly Backend[]>;
   readonly linkRole: LinkRole;
   readonly idleAmong: (pids: readonly number[]) => Promise<readonly number[]>;
-  readonly idAges: () => Promise<IdAges>;
+  readonly idAges: () => Promise<TransactionIdAges>;
   readonly listBuffers: () => Promise<ListedBuffers>;
   readonly releaseHorizon: (slot: string) => Promise<void>;
   readonly unloggedTables: (deadlineMs: number) => Promise<UnloggedTables>;
@@ -132,15 +132,18 @@ export interface MemberPostgres extends LocalPostgres {
   readonly origin: (deadlineMs: number) => Promise<DataOrigin>;
   readonly codeAuthors: (deadlineMs: number) => Promise<readonly string[]>;
   readonly endSessionsOf: (roles: readonly string[], deadlineMs: number) => Promise<EndedSessions>;
-  readonly backupTool: HostTool | null;
+  readonly backupTool: ConfiguredBackupTool | null;
 }
 
-export interface Supervision {
+export interface SupervisorAccess {
   readonly supervisor: SupervisorLink;
   readonly places: ListenLocations;
 }
 
-export function createSupervision(options: MemberProcessOptions, postgres: PostgresConfig): Supervision {
+export function createSupervisorAccess(
+  options: MemberProcessOptions,
+  postgres: PostgresConfig,
+): SupervisorAccess {
   const listenLocations = new ListenLocations(postgres, mayBeSidecar(options.config));
   return {
     places: listenLocations,
@@ -151,7 +154,7 @@ export function createSupervision(options: MemberProcessOptions, postgres: Postg
 /** Creates the access to this member's PostgreSQL. The probe connects at its first query. */
 export function createMemberPostgres(
   postgres: PostgresConfig,
-  { supervisor, places: listenLocations }: Supervision,
+  { supervisor, places: listenLocations }: SupervisorAccess,
   options: Omit<ProbeOptions, "socketDirectory" | "port">,
 ): MemberPostgres {
   const probe = new Probe(listenLocations.withSocket(options));
@@ -167,14 +170,14 @@ export function createMemberPostgres(
     idleAmong: (pids) => idleAmong(server, probe.home, pids),
     idAges: () => readIdAges(server, probe.home),
     listBuffers: () => listBuffers(server, probe.home),
-    releaseHorizon: (slot) => releaseHorizon(server, probe.home, slot),
+    releaseHorizon: (slot) => releaseSlotXmin(server, probe.home, slot),
     unloggedTables: (deadlineMs) => readUnloggedTables(server, probe.home, deadlineMs),
-    serverUsers: (deadlineMs) => readServerUsers(server, probe.home, deadlineMs),
+    serverUsers: (deadlineMs) => readSessionsAndSlots(server, probe.home, deadlineMs),
     usage: (deadlineMs) => readUsage(server, probe.home, deadlineMs),
-    origin: (deadlineMs) => readOrigin(server, probe.home, deadlineMs),
+    origin: (deadlineMs) => readInitdbOptions(server, probe.home, deadlineMs),
     codeAuthors: (deadlineMs) => readCodeAuthors(server, probe.home, deadlineMs),
     endSessionsOf: (roles, deadlineMs) => endSessionsOf(server, probe.home, roles, deadlineMs),
-    settings: listenLocations.next,
+    settings: listenLocations.afterNextStart,
     hashSettings,
     isResponding: pingPostgres,
     isRefusing: isPortRefusing,
@@ -196,7 +199,7 @@ export function managedSettingsOnHost(postgres: PostgresConfig): PlannedHostSett
   const managedSettings = plannedSettingsOf(configuredListenLocation(postgres), settingPaths);
   return {
     ...managedSettings,
-    whyNoPort: tryPort(postgres.listen)?.code ?? null,
+    whyNoPort: listenErrorOf(postgres.listen)?.code ?? null,
     canMakeSocket: mayWrite(postgres.socketDir),
   };
 }

@@ -22,7 +22,7 @@ export interface MemberProcessOptions {
   /** Called after a fatal error. The process must exit with this code, and must not write any more data. */
   readonly onFatal: (exitCode: number, message: string) => void;
   /** Called once the API answers, while the control plane may still be starting. */
-  readonly onUp?: () => void;
+  readonly onApiReady?: () => void;
 }
 
 /**

@@ -11,7 +11,7 @@ const START_DEADLINE_MS = 10_000;
  * member.
  * @throws {Error} if the new supervisor does not come up.
  */
-export async function reachSupervisor(
+export async function connectOrStartSupervisor(
   config: MemberConfig,
   postgres: PostgresConfig,
   binDirectory: string,

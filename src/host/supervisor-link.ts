@@ -28,14 +28,14 @@ import type { DesiredStartSettings } from "../supervisor/process/started-with.ts
 import { connectSupervisor, type SupervisorClient } from "../supervisor/socket/client.ts";
 import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type {
-  Answered,
   RequestOfKind,
+  SuccessResponse,
   SupervisorEvent,
   SupervisorReport,
   SupervisorRequest,
   SupervisorResponse,
 } from "../supervisor/socket/protocol.ts";
-import { SupervisorRelease } from "./members/supervisor-release.ts";
+import { SupervisorReplacer } from "./members/supervisor-release.ts";
 
 export interface SupervisorLinkOptions {
   readonly socketPath: string;
@@ -47,7 +47,7 @@ export interface SupervisorLinkOptions {
    * The settings that the supervisor should run with, according to the host's configuration file and
    * environment.
    */
-  readonly wanted: DesiredStartSettings;
+  readonly desiredSettings: DesiredStartSettings;
   /** Called with each report of the supervisor, before the request's caller gets the answer. */
   readonly onReport?: (report: SupervisorReport) => void;
   /**
@@ -82,7 +82,7 @@ function involvesExternalServer(request: SupervisorRequest): boolean {
  * Adds the last known IP addresses of the source server to a request, such as a clone, a rewind or a probe of
  * that server. The addresses for streaming replication are part of the settings instead.
  */
-function withAddresses<Request extends SupervisorRequest>(request: Request): Request {
+function withSourceIpAddresses<Request extends SupervisorRequest>(request: Request): Request {
   const withKnownAddresses = (server: Upstream) => withIpAddresses(server, knownAddresses().get(server.host));
   const anyRequest: SupervisorRequest = request;
   if (anyRequest.kind === "look-at-source")
@@ -98,7 +98,7 @@ export class SupervisorLink implements SupervisorPort {
    * A connection on which the supervisor has not accepted the certificates yet. Installing them needs its
    * disk, so a `stop` may use this connection without waiting.
    */
-  #unpreparedClient: SupervisorClient | null = null;
+  #clientAwaitingCertificates: SupervisorClient | null = null;
   #installedTls: MemberTls | null = null;
   #offeredCustomTls: CustomTls = {};
   #installedCustomTlsJson = "{}";
@@ -109,35 +109,40 @@ export class SupervisorLink implements SupervisorPort {
    * The last `share-health` request: its connection, its contents as JSON (`key`), and what that supervisor
    * accepts as evidence that this member is alive.
    */
-  #healthSharing: { readonly client: SupervisorClient; readonly key: string; takes: LivenessSource } | null =
-    null;
+  #lastShareHealthRequest: {
+    readonly client: SupervisorClient;
+    readonly key: string;
+    takes: LivenessSource;
+  } | null = null;
   /** Whether the supervisor uses the `addresses` of an upstream. Older releases ignore them. */
   supportsAddresses = false;
   /** Called whenever a `look` request without options has been sent. */
   onStatusRequest: () => void = () => undefined;
   #connecting: Promise<SupervisorClient> | null = null;
-  readonly #release: SupervisorRelease;
+  readonly #release: SupervisorReplacer;
 
   constructor(options: SupervisorLinkOptions) {
     this.#options = options;
-    const { release, wanted, start, clock, log } = options;
+    const { release, desiredSettings: wanted, start, clock, log } = options;
     const replace =
       start === null ? null : () => replaceSupervisorProcess(this.#howToStart(start, REPLACE_DEADLINE_MS));
-    this.#release = new SupervisorRelease({ release, wanted, replace, clock, log });
+    this.#release = new SupervisorReplacer({ release, desiredSettings: wanted, replace, clock, log });
   }
 
   async request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {
     if (request.kind === "look") this.#stalledDisks = [];
     const needsNoDisk = request.kind === "stop";
     const client =
-      this.#client ?? (needsNoDisk ? this.#unpreparedClient : null) ?? (await this.#ensureConnected());
+      this.#client ??
+      (needsNoDisk ? this.#clientAwaitingCertificates : null) ??
+      (await this.#ensureConnected());
     // An older supervisor would treat a server outside the cluster as a member.
     if (!this.#supportsExternalSource && involvesExternalServer(request))
       return { ok: false, code: "unsupported", message: EXTERNAL_SOURCE_UNSUPPORTED };
     const isPlainStatusRequest = request.kind === "look" && Object.keys(request).length === 1;
     const pendingResponse = isPlainStatusRequest
       ? client.look()
-      : client.request<Kind>(withAddresses(request));
+      : client.request<Kind>(withSourceIpAddresses(request));
     if (isPlainStatusRequest) this.onStatusRequest();
     const response = (await pendingResponse) as SupervisorResponse<Kind>;
     if (!response.ok && response.disks !== undefined) this.#stalledDisks = response.disks;
@@ -174,7 +179,7 @@ export class SupervisorLink implements SupervisorPort {
   /**
    * The certificates that were last installed for PostgreSQL. Null if this process has installed none yet.
    */
-  get installed(): MemberTls | null {
+  get installedTls(): MemberTls | null {
     return this.#installedTls;
   }
 
@@ -186,7 +191,7 @@ export class SupervisorLink implements SupervisorPort {
     const client = this.#client;
     if (client === null) return ok(undefined);
     try {
-      await this.#install(client);
+      await this.#installCertificates(client);
       return ok(undefined);
     } catch (error) {
       return err(messageOf(error));
@@ -222,8 +227,8 @@ export class SupervisorLink implements SupervisorPort {
 
   /** Which messages the connected supervisor accepts as evidence that this member is alive. */
   get livenessSource(): LivenessSource {
-    return this.#healthSharing !== null && this.#healthSharing.client === this.#client
-      ? this.#healthSharing.takes
+    return this.#lastShareHealthRequest !== null && this.#lastShareHealthRequest.client === this.#client
+      ? this.#lastShareHealthRequest.takes
       : "nothing";
   }
 
@@ -240,12 +245,12 @@ export class SupervisorLink implements SupervisorPort {
       ...(idleIntervalMs === undefined ? {} : { calmMs: idleIntervalMs }),
     };
     const key = JSON.stringify(offer);
-    if (this.#healthSharing?.client === client && this.#healthSharing.key === key) {
-      if (this.#healthSharing.takes !== "nothing") client.sendNotice({ health: notice });
+    if (this.#lastShareHealthRequest?.client === client && this.#lastShareHealthRequest.key === key) {
+      if (this.#lastShareHealthRequest.takes !== "nothing") client.sendNotice({ health: notice });
       return;
     }
     const sharing = { client, key, takes: "nothing" as LivenessSource };
-    this.#healthSharing = sharing;
+    this.#lastShareHealthRequest = sharing;
     client.request({ kind: "share-health", ...offer }).then(
       (answer) => {
         // A supervisor of an older release does not know this request, and answers no load balancer.
@@ -256,7 +261,7 @@ export class SupervisorLink implements SupervisorPort {
       // The connection was closed, or the answer is late. The supervisor may or may not have opened the
       // ports, so the next call sends the request again.
       () => {
-        if (this.#healthSharing === sharing) this.#healthSharing = null;
+        if (this.#lastShareHealthRequest === sharing) this.#lastShareHealthRequest = null;
       },
     );
   }
@@ -273,8 +278,8 @@ export class SupervisorLink implements SupervisorPort {
   close(): void {
     this.#client?.close();
     this.#client = null;
-    this.#unpreparedClient?.close();
-    this.#unpreparedClient = null;
+    this.#clientAwaitingCertificates?.close();
+    this.#clientAwaitingCertificates = null;
   }
 
   #ensureConnected(): Promise<SupervisorClient> {
@@ -293,15 +298,15 @@ export class SupervisorLink implements SupervisorPort {
     client.onDisconnect(() => {
       log.warn("supervisor.lost", { socketPath });
       this.#client = null;
-      this.#unpreparedClient = null;
+      this.#clientAwaitingCertificates = null;
     });
     return client;
   }
 
   async #connect(): Promise<SupervisorClient> {
     const { log, socketPath } = this.#options;
-    const client = this.#unpreparedClient ?? (await this.#open());
-    this.#unpreparedClient = client;
+    const client = this.#clientAwaitingCertificates ?? (await this.#open());
+    this.#clientAwaitingCertificates = client;
     // A `look` is sent first, because it is answered even while a disk hangs. The failover depends on the
     // stalled disks that the answer reports.
     const status = await client.request({ kind: "look", isPatient: true, wantsKinds: true });
@@ -309,7 +314,7 @@ export class SupervisorLink implements SupervisorPort {
       this.#stalledDisks = status.disks;
       throw new Error(status.message);
     }
-    const installed = await this.#install(client);
+    const installed = await this.#installCertificates(client);
     this.#supportsExternalSource = installed.look.knowsSites === true;
     await this.#sendHello(client);
     // Custom TLS files are installed before any request can start PostgreSQL. A failure is only logged,
@@ -320,7 +325,7 @@ export class SupervisorLink implements SupervisorPort {
       log.warn("certificate.not-taken", { by: "PostgreSQL", why: customTlsResult.error });
     if (!client.isConnected) throw new Error("the connection to the supervisor ended");
     this.#client = client;
-    this.#unpreparedClient = null;
+    this.#clientAwaitingCertificates = null;
     log.info("supervisor.connected", { socketPath, postgresVersion: installed.look.postgresVersion });
     return client;
   }
@@ -336,7 +341,7 @@ export class SupervisorLink implements SupervisorPort {
         JSON.stringify(customTls) !== this.#installedCustomTlsJson;
         customTls = this.#offeredCustomTls
       ) {
-        await this.#install(client, customTls);
+        await this.#installCertificates(client, customTls);
         this.#installedCustomTlsJson = JSON.stringify(customTls);
       }
       return ok(undefined);
@@ -345,10 +350,10 @@ export class SupervisorLink implements SupervisorPort {
     }
   }
 
-  async #install(
+  async #installCertificates(
     client: SupervisorClient,
     customTls: CustomTls = {},
-  ): Promise<Answered<"install-certificates">> {
+  ): Promise<SuccessResponse<"install-certificates">> {
     const tls = this.#options.tls();
     const installed = await client.request({ kind: "install-certificates", ...tls, own: customTls });
     if (!installed.ok) throw new Error(`the supervisor refused the certificates: ${installed.message}`);
@@ -376,7 +381,7 @@ export class SupervisorLink implements SupervisorPort {
 
   async #findOrStart(): Promise<SupervisorClient> {
     const { socketPath, clock, start, log } = this.#options;
-    await this.#release.settled();
+    await this.#release.awaitReplacement();
     const existing = await connectSupervisor({ socketPath, clock });
     if (existing.ok) return existing.value;
     if (start === null) throw new Error(existing.error);

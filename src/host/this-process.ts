@@ -62,7 +62,7 @@ export function fail(message: string, exitCode: number): number {
   return exitCode;
 }
 
-export function interrupted(): Promise<void> {
+export function waitForShutdownSignal(): Promise<void> {
   return new Promise((resolve) => {
     if (shutdownSignal.aborted) resolve();
     else shutdownSignal.addEventListener("abort", () => resolve(), { once: true });

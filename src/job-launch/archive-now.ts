@@ -11,7 +11,7 @@ import { PREPARE_WAL } from "../cluster/backup/calls.ts";
 import { historyOf, isOnHistory } from "../cluster/backup/histories.ts";
 import { positionOf } from "../cluster/observation.ts";
 import { type ClusterSnapshot, statusOf } from "../decision/cluster-snapshot.ts";
-import type { Dispatcher } from "./dispatcher.ts";
+import type { JobLaunchPorts } from "./dispatcher.ts";
 
 /** How far the archive reaches, compared with the end of the cluster's WAL. */
 export interface ArchiveEnd {
@@ -42,7 +42,7 @@ const POLL_MS = 100;
  * commit. `point` names a restore point to create.
  */
 export async function archiveNow(
-  ports: Dispatcher,
+  ports: JobLaunchPorts,
   {
     waitMs = ARCHIVE_WAIT_MS_MAX,
     ...restorePoint

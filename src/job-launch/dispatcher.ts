@@ -7,10 +7,10 @@ import type { Log } from "../base/log.ts";
 import type { CallHost } from "../cluster/host-calls.ts";
 import type { Member } from "../cluster/member.ts";
 import type { ClusterSnapshot } from "../decision/cluster-snapshot.ts";
-import type { Decided } from "../decision/refused.ts";
+import type { ChoiceOrRefusal } from "../decision/refused.ts";
 
 /** The ports that launching a job needs. */
-export interface Dispatcher {
+export interface JobLaunchPorts {
   readonly snapshot: () => ClusterSnapshot;
   readonly ask: CallHost;
   readonly newId: () => string;
@@ -25,5 +25,5 @@ export interface PlannedJob<Answer = unknown> {
    * Asks the member to start the job. A second call for the same operation starts nothing. `operationId` is
    * absent if the job could not be recorded as an operation.
    */
-  begin(operation: { readonly operationId?: string }): Promise<Decided<Answer>>;
+  begin(operation: { readonly operationId?: string }): Promise<ChoiceOrRefusal<Answer>>;
 }

@@ -6,15 +6,15 @@ import { ok } from "../base/result.ts";
 import type { BackupType } from "../cluster/backup/backup-tool.ts";
 import { BACKUPS, PREPARE_WAL } from "../cluster/backup/calls.ts";
 import type { Member } from "../cluster/member.ts";
-import { chooseSource, type SourceRequest } from "../decision/backup/choose-source.ts";
+import { type BackupMemberPreferences, chooseBackupMember } from "../decision/backup/choose-source.ts";
 import { statusOf } from "../decision/cluster-snapshot.ts";
-import { type Decided, refused } from "../decision/refused.ts";
-import type { Dispatcher, PlannedJob } from "./dispatcher.ts";
+import { type ChoiceOrRefusal, refused } from "../decision/refused.ts";
+import type { JobLaunchPorts, PlannedJob } from "./dispatcher.ts";
 
 const REPLAY_WAIT_MS_MAX = 20_000;
 const POLL_MS = 100;
 
-export interface BackupChoice extends SourceRequest {
+export interface BackupChoice extends BackupMemberPreferences {
   readonly type?: BackupType | undefined;
 }
 
@@ -23,10 +23,10 @@ export interface BackupChoice extends SourceRequest {
  * backup's name, if the name is known yet.
  */
 export function planBackup(
-  ports: Dispatcher,
+  ports: JobLaunchPorts,
   request: BackupChoice,
-): Decided<PlannedJob<string | undefined>> {
-  const source = chooseSource(ports.snapshot(), request);
+): ChoiceOrRefusal<PlannedJob<string | undefined>> {
+  const source = chooseBackupMember(ports.snapshot(), request);
   if (!source.ok) return source;
   const member = source.value;
   const refuseBackup = (why: string) =>
@@ -38,7 +38,7 @@ export function planBackup(
   return ok({
     member,
     async begin(operation) {
-      if (!(await checkpointTablespaces(ports, member)))
+      if (!(await checkpointIfNewTablespace(ports, member)))
         return refuseBackup("it has not replayed the checkpoint after a new tablespace yet");
       const faults = ports.snapshot().state.jobs?.rehearsal?.faults ?? [];
       const unsound = faults.flatMap(({ kind, backup }) => (kind === "files" ? [backup] : []));
@@ -62,7 +62,7 @@ export function planBackup(
  *
  * @returns false if the standby has not replayed the new checkpoint in time.
  */
-async function checkpointTablespaces(ports: Dispatcher, member: Member): Promise<boolean> {
+async function checkpointIfNewTablespace(ports: JobLaunchPorts, member: Member): Promise<boolean> {
   const postgresOf = (id: Member["id"]) => statusOf(ports.snapshot(), id)?.postgres;
   const primaryId = ports.snapshot().state.reign?.primaryId;
   if (primaryId === undefined || primaryId === member.id || postgresOf(primaryId)?.kind !== "primary")

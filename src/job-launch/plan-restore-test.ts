@@ -6,23 +6,23 @@ import { ok } from "../base/result.ts";
 import { timelineOfWal } from "../cluster/backup/archive.ts";
 import { retryingOnTimeout } from "../cluster/backup/ask-again.ts";
 import { BACKUPS, RESTORE_TEST } from "../cluster/backup/calls.ts";
-import { expectationOf } from "../cluster/backup/restore-plan.ts";
+import { restoreExpectationOf } from "../cluster/backup/restore-plan.ts";
 import type { RestoreTestQuestion, RestoreTestRequest } from "../cluster/backup/restore-test.ts";
 import type { Member } from "../cluster/member.ts";
 import {
   type BackupListing,
   type BackupOnHost,
-  checkListed,
-  checkNotExpiring,
   chooseForRestoreTest,
   LATEST_TARGET,
+  refuseIfBackupIsBeingRemoved,
+  refuseIfListingFailed,
   restoreCommandIn,
   restoreTestHosts,
 } from "../decision/backup/choose-copy.ts";
 import { statusOf } from "../decision/cluster-snapshot.ts";
-import { type Decided, refused, refusedWithoutPrimary } from "../decision/refused.ts";
+import { type ChoiceOrRefusal, refused, refusedWithoutPrimary } from "../decision/refused.ts";
 import { archiveNow } from "./archive-now.ts";
-import type { Dispatcher, PlannedJob } from "./dispatcher.ts";
+import type { JobLaunchPorts, PlannedJob } from "./dispatcher.ts";
 
 /** The feature level from which every member supports restore tests. */
 const RESTORE_TEST_LEVEL = 6;
@@ -42,9 +42,9 @@ const LIST_CALLS_MAX = 3;
  * with the id of the test's operation.
  */
 export async function planRestoreTest(
-  ports: Dispatcher,
+  ports: JobLaunchPorts,
   request: { readonly member?: Member | undefined; readonly backup?: string | undefined },
-): Promise<Decided<PlannedJob<string> & BackupOnHost>> {
+): Promise<ChoiceOrRefusal<PlannedJob<string> & BackupOnHost>> {
   const snapshot = ports.snapshot();
   const { state } = snapshot;
   if (state.featureLevel < RESTORE_TEST_LEVEL)
@@ -62,7 +62,7 @@ export async function planRestoreTest(
   if (hosts.length === 0)
     return refuseRestoreTest("No standby is available for the restore test.", "Name any host with --member.");
   const listings = await listBackups(ports, hosts);
-  const listingCheck = checkListed(listings);
+  const listingCheck = refuseIfListingFailed(listings);
   if (!listingCheck.ok) return listingCheck;
   const chosenBackup = chooseForRestoreTest(ports.snapshot().state, listings, request.backup);
   if (!chosenBackup.ok) return chosenBackup;
@@ -81,7 +81,7 @@ export async function planRestoreTest(
  * call timed out is asked again, up to `callsMax` calls in all.
  */
 export function listBackups(
-  { ask, clock }: Pick<Dispatcher, "ask" | "clock">,
+  { ask, clock }: Pick<JobLaunchPorts, "ask" | "clock">,
   hosts: readonly Member[],
   callsMax = LIST_CALLS_MAX,
 ): Promise<readonly BackupListing[]> {
@@ -96,15 +96,15 @@ export function listBackups(
   );
 }
 
-function refuseRestoreTest(detail: string, hint = "'guacamole status' shows why."): Decided<never> {
+function refuseRestoreTest(detail: string, hint = "'guacamole status' shows why."): ChoiceOrRefusal<never> {
   return refused("rehearsal-refused", detail, hint);
 }
 
 async function startRestoreTest(
-  ports: Dispatcher,
+  ports: JobLaunchPorts,
   { member, backup: { name, bytes, startWal, endedAtMs }, source }: BackupOnHost,
   testOptions: Pick<RestoreTestRequest, "operationId" | "restoreCommand" | "checks">,
-): Promise<Decided<string>> {
+): Promise<ChoiceOrRefusal<string>> {
   const ask = async (question: RestoreTestQuestion) => {
     const answer = await ports.ask(member.id, RESTORE_TEST, question);
     return answer.ok
@@ -117,7 +117,7 @@ async function startRestoreTest(
   const running = await ask({ kind: "describe-rehearsal" });
   if (!running.ok) return running;
   if (running.value?.operationId === testOptions.operationId) return ok(testOptions.operationId);
-  const expiryCheck = checkNotExpiring(ports.snapshot().state, source);
+  const expiryCheck = refuseIfBackupIsBeingRemoved(ports.snapshot().state, source);
   const point = expiryCheck.ok ? await createRestorePoint(ports) : expiryCheck;
   if (!point.ok) return point;
   const rehearsal = { ...point.value, ...testOptions, backup: { name, bytes, startWal, endedAtMs }, source };
@@ -130,8 +130,10 @@ async function startRestoreTest(
  * if the point does not reach the archive in time.
  */
 async function createRestorePoint(
-  ports: Dispatcher,
-): Promise<Decided<Pick<RestoreTestRequest, "point" | "history" | "takenTimeline" | "systemIdentifier">>> {
+  ports: JobLaunchPorts,
+): Promise<
+  ChoiceOrRefusal<Pick<RestoreTestRequest, "point" | "history" | "takenTimeline" | "systemIdentifier">>
+> {
   const point = `guacamole-rehearsal-${ports.newId()}`;
   const { closed: walEnd, whyIncomplete } = await archiveNow(ports, { point, waitMs: ARCHIVE_WAIT_MS_MAX });
   if (whyIncomplete !== null)
@@ -145,7 +147,7 @@ async function createRestorePoint(
       "The primary does not archive its WAL, so no backup can be recovered up to the present.",
       "Set archive_mode and archive_command, and make a new backup.",
     );
-  const expected = expectationOf(ports.snapshot().state, LATEST_TARGET, null);
+  const expected = restoreExpectationOf(ports.snapshot().state, LATEST_TARGET, null);
   const timeline = timelineOfWal(walEnd.wal);
   if (expected.history?.timeline !== timeline)
     return refuseRestoreTest(

@@ -155,7 +155,7 @@ export class ContainerLogs {
       textWithoutSecrets(maskQuotedValue(each).replace(PASSWORD_AND_REST, `$1${MASK}`), this.#secrets);
     if (format !== "jsonlog")
       return isCut ? { text: masked(withoutLastWord(text)), isCut } : { text: masked(text) };
-    const record = isCut ? null : recordIn(text);
+    const record = isCut ? null : parseJsonLogRecord(text);
     // The patterns of secrets are written for plain text, so JSON's escaped quotes are unescaped first.
     if (record === null) return { text: masked(withoutLastWord(text).replaceAll('\\"', '"')), isCut: true };
     const fields = Object.entries(record).map(([name, each]) => [
@@ -171,7 +171,7 @@ function withoutLastWord(text: string): string {
 }
 
 /** Parses a `jsonlog` line. Returns null if the line is not a complete record, as after a crash. */
-function recordIn(line: string): object | null {
+function parseJsonLogRecord(line: string): object | null {
   try {
     const record = parseJson(line);
     return typeof record === "object" ? record : null;

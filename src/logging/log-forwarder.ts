@@ -136,7 +136,9 @@ export class LogForwarder {
       await this.#reportingErrors(async () => {
         const { tail, log } = followed;
         await tail.poll(log.path);
-        followed.dropped += await tail.dropBeyond(isFinalPass ? FINAL_BACKLOG_BYTES_MAX : BACKLOG_BYTES_MAX);
+        followed.dropped += await tail.dropBacklogBeyond(
+          isFinalPass ? FINAL_BACKLOG_BYTES_MAX : BACKLOG_BYTES_MAX,
+        );
         if (log.needsRotation === true && tail.size > LOG_BYTES_MAX)
           await new LogRotation([log.path], LOG_BYTES_MAX, this.#log).rotate();
       });

@@ -16,7 +16,7 @@ const NEWEST_LINES_MAX = 20;
  * The value of `PIPE_BUF`. A writable pipe or socket accepts this number of bytes without blocking, even if
  * its file descriptor is in blocking mode.
  */
-const PIECE_BYTES = 4_096;
+const PIPE_BUF_BYTES = 4_096;
 const RETRY_MS = { first: 2, last: 500 };
 /** How long an exiting process waits for the reader to accept all remaining lines. */
 const EXIT_WAIT_MS_MAX = 2_000;
@@ -31,7 +31,7 @@ export class LogOutput {
    * A line is written to a regular file in one piece, because another process may append to the same file,
    * and must not write between two pieces of the line.
    */
-  readonly #pieceBytes = fstatSync(STANDARD_OUTPUT).isFile() ? Number.POSITIVE_INFINITY : PIECE_BYTES;
+  readonly #writeBytesMax = fstatSync(STANDARD_OUTPUT).isFile() ? Number.POSITIVE_INFINITY : PIPE_BUF_BYTES;
   readonly #unwritten: Buffer[] = [];
   #unwrittenBytes = 0;
   /**
@@ -120,7 +120,7 @@ export class LogOutput {
   #writePiece(bytes: Buffer): number {
     if (!isWritable(STANDARD_OUTPUT, 0)) return 0;
     try {
-      return writeSync(STANDARD_OUTPUT, bytes, 0, Math.min(bytes.length, this.#pieceBytes));
+      return writeSync(STANDARD_OUTPUT, bytes, 0, Math.min(bytes.length, this.#writeBytesMax));
     } catch {
       // A full disk or a reader that is gone must not stop the work that is being logged. The line stays in
       // the queue, as it does for a slow reader.

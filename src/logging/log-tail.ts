@@ -68,7 +68,7 @@ interface OpenLogFile {
 export class LogTail {
   /** The open files of the log, oldest first. Only the last file still grows. */
   readonly #files: OpenLogFile[] = [];
-  readonly #sinceMs: number;
+  readonly #readWholeIfCreatedAfterMs: number;
   #savedPosition: TailPosition | null;
 
   /**
@@ -77,7 +77,7 @@ export class LogTail {
    */
   constructor(savedPosition: TailPosition | null, sinceMs: number) {
     this.#savedPosition = savedPosition;
-    this.#sinceMs = sinceMs;
+    this.#readWholeIfCreatedAfterMs = sinceMs;
   }
 
   get position(): TailPosition | null {
@@ -123,7 +123,7 @@ export class LogTail {
    * Drops the oldest unread lines, until at most `bytesMax` unread bytes remain.
    * @returns the number of dropped lines.
    */
-  async dropBeyond(bytesMax: number): Promise<number> {
+  async dropBacklogBeyond(bytesMax: number): Promise<number> {
     let excessBytes = this.#files.reduce(
       (sum, { size, at: position }) => sum + size - position.offset,
       -bytesMax,
@@ -213,7 +213,11 @@ export class LogTail {
       return last.file.close();
     }
     const offset = logFile.size - INITIAL_TAIL_BYTES;
-    if (savedPosition === null && offset > 0 && (await logFile.file.stat()).birthtimeMs < this.#sinceMs)
+    if (
+      savedPosition === null &&
+      offset > 0 &&
+      (await logFile.file.stat()).birthtimeMs < this.#readWholeIfCreatedAfterMs
+    )
       logFile.at = { ...logFile.at, offset, isInside: true };
     this.#files.push(logFile);
   }

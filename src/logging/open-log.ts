@@ -1,4 +1,4 @@
-import { plainValue } from "../base/plain-text.ts";
+import { trimPastedValue } from "../base/plain-text.ts";
 import { type LogFormat, type LogLevel, type ProcessLog, processLog } from "./process-log.ts";
 
 /**
@@ -11,10 +11,10 @@ export function openLog(commonFields: Readonly<Record<string, unknown>>): Proces
 }
 
 function logLevel(): LogLevel {
-  const requested = plainValue(process.env["GUACAMOLE_LOG_LEVEL"] ?? "");
+  const requested = trimPastedValue(process.env["GUACAMOLE_LOG_LEVEL"] ?? "");
   return requested === "debug" || requested === "warn" || requested === "error" ? requested : "info";
 }
 
 function logFormat(): LogFormat {
-  return plainValue(process.env["GUACAMOLE_LOG_FORMAT"] ?? "") === "text" ? "text" : "json";
+  return trimPastedValue(process.env["GUACAMOLE_LOG_FORMAT"] ?? "") === "text" ? "text" : "json";
 }

@@ -1,10 +1,10 @@
 import { fstatSync } from "node:fs";
 import pino from "pino";
 import type { Log, LogFields } from "../base/log.ts";
-import { shortened } from "../base/shortened.ts";
+import { shortenMessage } from "../base/shortened.ts";
 import { LogOutput } from "./log-output.ts";
 import { sentenceOf } from "./log-sentences.ts";
-import { textLine } from "./text-line.ts";
+import { jsonLogLineToText } from "./text-line.ts";
 
 const LEVELS = ["debug", "info", "warn", "error"] as const;
 export type LogLevel = (typeof LEVELS)[number];
@@ -62,7 +62,7 @@ function withShortTexts(fields: LogFields): LogFields {
   return Object.fromEntries(
     Object.entries(fields).map(([name, value]) => [
       name,
-      typeof value === "string" ? shortened(value) : value,
+      typeof value === "string" ? shortenMessage(value) : value,
     ]),
   );
 }
@@ -80,7 +80,7 @@ function isJournal(stream: string | undefined): boolean {
 /**
  * Maps pino's level numbers to the priorities that syslog(3) calls debug, informational, warning and error.
  */
-const PRIORITIES: Readonly<Record<number, number>> = { 20: 7, 30: 6, 40: 4, 50: 3 };
+const SYSLOG_PRIORITIES: Readonly<Record<number, number>> = { 20: 7, 30: 6, 40: 4, 50: 3 };
 
 /**
  * Returns the destination to which pino writes. For the journal, each line is prefixed with its priority
@@ -92,8 +92,8 @@ function pinoDestinationOf(output: { write(line: string): unknown }, format: Log
     [Symbol.for("pino.metadata")]: true,
     lastLevel: 30,
     write(json: string): void {
-      const line = format === "text" ? textLine(json) : json;
-      output.write(isJournal ? `<${PRIORITIES[this.lastLevel] ?? 6}>${line}` : line);
+      const line = format === "text" ? jsonLogLineToText(json) : json;
+      output.write(isJournal ? `<${SYSLOG_PRIORITIES[this.lastLevel] ?? 6}>${line}` : line);
     },
   };
 }

@@ -1,6 +1,6 @@
 import type { Clock } from "../base/clock.ts";
 import type { Log, LogFields } from "../base/log.ts";
-import { shortened } from "../base/shortened.ts";
+import { shortenMessage } from "../base/shortened.ts";
 
 const REMEMBERED_CHARACTERS_MAX = 512 * 1024;
 
@@ -37,6 +37,6 @@ function lineOf(fixedFields: LogFields, fields: LogFields = {}): string {
 }
 
 function jsonReplacer(_name: string, value: unknown): unknown {
-  if (typeof value === "string") return shortened(value);
+  if (typeof value === "string") return shortenMessage(value);
   return typeof value === "bigint" || value instanceof Error ? String(value) : value;
 }

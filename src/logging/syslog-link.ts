@@ -5,8 +5,8 @@
 
 import { createSocket } from "node:dgram";
 import { closeSync } from "node:fs";
-import type { SyslogLink } from "../agent/history/syslog-forwarder.ts";
-import { framed } from "../agent/history/syslog-message.ts";
+import type { SyslogConnection } from "../agent/history/syslog-forwarder.ts";
+import { withLengthPrefix } from "../agent/history/syslog-message.ts";
 import type { Clock } from "../base/clock.ts";
 import { certificatesIn } from "../base/pem.ts";
 import { within } from "../base/within.ts";
@@ -20,13 +20,13 @@ const SEND_TIMEOUT_MS = 5_000;
 const RETRY_MS = 10;
 
 /** @throws {Error} with the reason why the daemon cannot be reached. */
-export function openSyslog({ target, caFile }: SyslogConfig, clock: Clock): Promise<SyslogLink> {
+export function openSyslog({ target, caFile }: SyslogConfig, clock: Clock): Promise<SyslogConnection> {
   if (target.kind === "unix") return openUnix(target.path, clock);
   if (target.kind === "udp") return openUdp(target, clock);
   return openStream(target, caFile, clock);
 }
 
-async function openUnix(path: string, clock: Clock): Promise<SyslogLink> {
+async function openUnix(path: string, clock: Clock): Promise<SyslogConnection> {
   const file = openDatagram(path);
   if (typeof file === "string") throw new Error(file);
   let isOpen = true;
@@ -51,7 +51,7 @@ async function openUnix(path: string, clock: Clock): Promise<SyslogLink> {
 
 type RemoteTarget = Exclude<SyslogTarget, { kind: "unix" }>;
 
-async function openUdp({ host, port }: RemoteTarget, clock: Clock): Promise<SyslogLink> {
+async function openUdp({ host, port }: RemoteTarget, clock: Clock): Promise<SyslogConnection> {
   const socket = createSocket({ type: host.includes(":") ? "udp6" : "udp4" });
   let failure: Error | null = null;
   let isOpen = true;
@@ -99,7 +99,7 @@ async function openStream(
   { kind, host, port }: RemoteTarget,
   caFile: string | null,
   clock: Clock,
-): Promise<SyslogLink> {
+): Promise<SyslogConnection> {
   const ready = Promise.withResolvers<void>();
   const state: { failure: Error | null; onDrain: () => void } = { failure: null, onDrain: () => {} };
   const fail = (error: Error) => {
@@ -147,7 +147,7 @@ async function openStream(
   }
   return {
     async send(message) {
-      await within(writeAll(socket, Buffer.from(framed(message)), state), SEND_TIMEOUT_MS, {
+      await within(writeAll(socket, Buffer.from(withLengthPrefix(message)), state), SEND_TIMEOUT_MS, {
         clock,
         what: host,
       });

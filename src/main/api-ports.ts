@@ -8,7 +8,7 @@ import type { ClientCertificateListener } from "../host/identity/client-certific
 import { readDesiredPods } from "../host/kubernetes/chart-secret.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
 import { createAuthority } from "../peer/certificates.ts";
-import { signRole } from "../peer/role-certificate.ts";
+import { signRoleCertificate } from "../peer/role-certificate.ts";
 import { newId, newSecret } from "../system/system-random.ts";
 import type { ControlPlane } from "./control-plane.ts";
 
@@ -16,7 +16,7 @@ import type { ControlPlane } from "./control-plane.ts";
  * The parts of the member process that the API uses. Most are functions, so that each request sees the
  * member's current state.
  */
-export interface ServedMember
+export interface MemberForApi
   extends Pick<
     ApiPorts,
     | "memberId"
@@ -41,7 +41,7 @@ export interface ServedMember
 /** Returns the ports that `createApi` takes. */
 export function apiPorts(
   { config, version, clock, log }: MemberProcessOptions,
-  { controlPlane: plane, certificateListener, syslogForwarder, ...member }: ServedMember,
+  { controlPlane: plane, certificateListener, syslogForwarder, ...member }: MemberForApi,
 ): ApiPorts {
   return {
     name: config.name,
@@ -57,10 +57,11 @@ export function apiPorts(
     walTimes: () => plane()?.walTimes ?? null,
     outage: () => plane()?.outageWatch.check() ?? null,
     ask: async (to, call, request) =>
-      (await plane()?.ask(to, call, request)) ?? err("this member is starting"),
+      (await plane()?.callHost(to, call, request)) ?? err("this member is starting"),
     measureHost: async () => (await plane()?.measureHost()) ?? null,
-    wantedPods: () => readDesiredPods(config.kubernetes),
-    signRole: (authority, { csrPem, role, expiresAtMs }) => signRole(authority, csrPem, role, expiresAtMs),
+    readDesiredPods: () => readDesiredPods(config.kubernetes),
+    signRole: (authority, { csrPem, role, expiresAtMs }) =>
+      signRoleCertificate(authority, csrPem, role, expiresAtMs),
     certificateListener: () => ({
       port: config.certificateListen?.port ?? null,
       problem: certificateListener()?.problem ?? null,

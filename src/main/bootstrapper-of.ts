@@ -9,9 +9,9 @@ import { parseJson } from "../base/nesting.ts";
 import { err, ok } from "../base/result.ts";
 import { Bootstrapper } from "../bootstrap/bootstrapper.ts";
 import type { BootstrapperOptions } from "../bootstrap/bootstrapper-options.ts";
-import { holdForStorage, storageLocationsOf } from "../bootstrap/former-cluster.ts";
+import { holdIfStorageWasUsed, storageLocationsOf } from "../bootstrap/former-cluster.ts";
 import { recordBootstrapVerdict } from "../host/kubernetes/bootstrap-verdict.ts";
-import { holdForService } from "../host/kubernetes/former-cluster.ts";
+import { holdIfServiceWasUsed } from "../host/kubernetes/former-cluster.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
 import { BackupStorageProbe } from "../host/members/storage-probe.ts";
 import { newId } from "../system/system-random.ts";
@@ -48,13 +48,14 @@ export function bootstrapperOf(
         storageLocationsOf(postgres?.backupTool ?? null, plan, bootstrapConfig.clusterName),
       );
       return (
-        holdForStorage(bootstrapConfig, findings) ?? (kubernetes === null ? null : holdForService(kubernetes))
+        holdIfStorageWasUsed(bootstrapConfig, findings) ??
+        (kubernetes === null ? null : holdIfServiceWasUsed(kubernetes))
       );
     },
     reportVerdict: (plan, refusal) => recordBootstrapVerdict(options, clusterName(), plan, refusal),
     asOwner: localApiClientOf(api, 'init = "auto"'),
     readPlan: async (part) =>
-      (await import("../host/members/read-plan.ts")).readPlan(config, clusterName(), part),
+      (await import("../host/members/read-plan.ts")).readBootstrapPlan(config, clusterName(), part),
     siteRoute: config.siteRoute,
   });
 }

@@ -7,12 +7,12 @@
 
 import { RELEASE } from "../base/version.ts";
 import type { CliPorts } from "../cli/client/ports.ts";
-import { isProcessCommand, runProcessProgram } from "../cli/program/process-program.ts";
-import { allWritten } from "../cli/program/terminal.ts";
+import { isDaemonCommand, runDaemonCommandLine } from "../cli/program/process-program.ts";
+import { waitForPendingOutput } from "../cli/program/terminal.ts";
 import { RESTORE_TEST_JOB, selfCommand, shutdownSignal, terminal } from "../host/this-process.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { newId } from "../system/system-random.ts";
-import { readerGoneSignal } from "./process/reader-gone.ts";
+import { stdoutClosedSignal } from "./process/reader-gone.ts";
 import { applyRuntimeSettings } from "./process/runtime-settings.ts";
 
 const ports: CliPorts = {
@@ -22,13 +22,13 @@ const ports: CliPorts = {
   clock: systemClock,
   interrupted: shutdownSignal,
   newId,
-  readerGone: readerGoneSignal,
+  stdoutClosedSignal: stdoutClosedSignal,
   socketPathOf: async (configPath) => {
     const { socketPathIn } = await import("../config/config-file.ts");
     return socketPathIn(configPath, process.env);
   },
   readClusters: async () => (await import("../config/clusters-file.ts")).readClusters(process.env),
-  specForm: async () => (await import("../api/spec/spec-form.ts")).SPEC_FORM,
+  loadSpecSchema: async () => (await import("../api/spec/spec-form.ts")).SPEC_FILE_VALIDATOR,
   readLine: async (question) => (await import("./process/read-line.ts")).readLine(question),
   readSecret: async (question) => (await import("./process/read-line.ts")).readSecret(question),
   readNewSecret: async (question) => (await import("./process/read-line.ts")).readNewSecret(question),
@@ -57,7 +57,7 @@ const ports: CliPorts = {
     cancel: async (host) => (await import("../host/members/shutdown.ts")).cancelShutdown(host),
   },
   accessLocally: async (options) =>
-    (await import("../host/roles/local-access-command.ts")).accessLocally(options),
+    (await import("../host/roles/local-access-command.ts")).runLocalBreakGlass(options),
   run: async (options) => (await import("./run-command.ts")).run(options),
   supervise: async (options) => (await import("./supervise-command.ts")).supervise(options),
   demo: async (options) => {
@@ -85,15 +85,15 @@ export async function main(argv: readonly string[]): Promise<number> {
     const exitCode = await runHelmHook(argv.slice(1), process.env, systemClock, (line) =>
       terminal.out(`${line}\n`),
     );
-    await allWritten();
+    await waitForPendingOutput();
     return exitCode;
   }
-  if (isProcessCommand(argv)) {
+  if (isDaemonCommand(argv)) {
     applyRuntimeSettings();
-    return runProcessProgram(ports, argv);
+    return runDaemonCommandLine(ports, argv);
   }
   const { runProgram } = await import("../cli/program/program.ts");
   const exitCode = await runProgram(ports, argv);
-  await allWritten();
+  await waitForPendingOutput();
   return exitCode;
 }

@@ -10,7 +10,7 @@ import { EventLog } from "../agent/history/event-log.ts";
 import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
 import { CustomTlsManager } from "../agent/identity/custom-tls-manager.ts";
 import { LeaderLoop } from "../agent/leader-loop.ts";
-import { feedUpgrade } from "../agent/major-upgrade/feed-upgrade.ts";
+import { relayUpgradedData } from "../agent/major-upgrade/feed-upgrade.ts";
 import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
 import { addressLoop, REPORT_ADDRESSES_METHOD } from "../agent/members/address-loop.ts";
 import { logCloneSource, recordErasure, recordFact } from "../agent/members/record-facts.ts";
@@ -23,20 +23,20 @@ import type { ApiListener } from "../api/server/listen-api.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { err, ok } from "../base/result.ts";
-import { toolInUse } from "../cluster/backup/archive-setting.ts";
+import { backupToolInUse } from "../cluster/backup/archive-setting.ts";
 import { PREPARE_WAL } from "../cluster/backup/calls.ts";
 import { BEFORE_SWITCHOVER } from "../cluster/failover/calls.ts";
 import { idleCheckIntervalMsOf } from "../cluster/failover/timeouts.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type { CallHost } from "../cluster/host-calls.ts";
 import type { HostMeasures } from "../cluster/monitoring/host-measures.ts";
-import type { WalTimes } from "../cluster/monitoring/wal-times.ts";
+import type { PrimaryLsnHistory } from "../cluster/monitoring/wal-times.ts";
 import { DRAIN_MS_MIN } from "../cluster/pooler/pooler.ts";
 import type { UnblockedReplay } from "../cluster/replication/unblocked-replay.ts";
 import { memberById, memberName } from "../cluster/state.ts";
 import type { MemberConfig } from "../config/config.ts";
 import { formatHostPort } from "../config/host-port.ts";
-import { keysInData } from "../config/paths-in-data.ts";
+import { keysWithPathsInPgdata } from "../config/paths-in-data.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
 import { gatherImpactFacts } from "../decision/failover/impact.ts";
 import { customTlsReadersOf } from "../host/custom-tls/files.ts";
@@ -45,13 +45,17 @@ import { apiTls } from "../host/identity/api-certificate.ts";
 import { CertificateManager } from "../host/identity/certificate-manager.ts";
 import type { ClientCertificateListener } from "../host/identity/client-certificate-listener.ts";
 import type { CustomCertificateFiles } from "../host/identity/custom-certificate.ts";
-import { createMemberPostgres, createSupervision, type Supervision } from "../host/local-postgres.ts";
+import {
+  createMemberPostgres,
+  createSupervisorAccess,
+  type SupervisorAccess,
+} from "../host/local-postgres.ts";
 import { CannotStart, type MemberProcessOptions } from "../host/member-options.ts";
 import { readAddresses, writeAddresses } from "../host/members/address-file.ts";
-import { addressesToRecord, hostsOf } from "../host/members/membership.ts";
+import { addressesToRecord, certificateHostsOf } from "../host/members/membership.ts";
 import { handleAddressReport } from "../host/members/report-addresses.ts";
 import { hostGauges } from "../host/monitoring/host-gauges.ts";
-import { memberFile } from "../host/monitoring/member-sources.ts";
+import { createMemberBundleFile } from "../host/monitoring/member-sources.ts";
 import type { SupervisorLink } from "../host/supervisor-link.ts";
 import { setKnownAddresses } from "../peer/known-addresses.ts";
 import { isPortRefusing } from "../peer/port-refusal.ts";
@@ -64,8 +68,8 @@ import { recordUpgradeTime } from "../store/upgraded-at.ts";
 import { hostTime } from "../supervisor/process/host-time.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
 import { newId, systemRandom } from "../system/system-random.ts";
-import { type DeclaredLoops, declareLoops, type LoopParts } from "./loops.ts";
-import { answerMember, askFrom, type CallContext } from "./member-calls.ts";
+import { createSideLoops, type MemberSideLoops, type SideLoopDependencies } from "./loops.ts";
+import { answerHostCall, type CallContext, createHostCaller } from "./member-calls.ts";
 
 /**
  * How long the certificate manager waits to confirm that its cluster state is up to date. The limit can be
@@ -74,19 +78,19 @@ import { answerMember, askFrom, type CallContext } from "./member-calls.ts";
 const UP_TO_DATE_DEADLINE_MS = 2_000;
 const PASSWORD_DEADLINE_MS = 5_000;
 
-export interface ControlPlane extends CallContext, DeclaredLoops {
+export interface ControlPlane extends CallContext, MemberSideLoops {
   readonly certificates: CertificateManager;
   readonly consensus: MemberConsensus;
   readonly memberLoop: MemberLoop;
   readonly leaderLoop: LeaderLoop;
-  readonly ask: CallHost;
+  readonly callHost: CallHost;
   /**
    * Makes the poolers move their readers from this standby to another server. Called before this process
    * exits, since its host may be going down.
    */
-  readonly sendReadersAway: () => Promise<void>;
+  readonly redirectPooledReaders: () => Promise<void>;
   readonly measureHost: () => Promise<HostMeasures>;
-  readonly walTimes: WalTimes;
+  readonly walTimes: PrimaryLsnHistory;
 }
 
 /** What the member process has set up before it starts the control plane. */
@@ -97,7 +101,7 @@ export interface ControlPlaneDependencies {
   readonly sideLoops: SideLoops;
   /** Reads a document from this member's own API, as `Api.view` does. */
   readonly readApi: (path: string) => Promise<Response>;
-  readonly asOwner: LoopParts["asOwner"];
+  readonly asOwner: SideLoopDependencies["asOwner"];
   /**
    * The API listener that accepts client certificates. Null if the host's configuration file sets no port for
    * it.
@@ -121,7 +125,7 @@ export async function startControlPlane(
   dependencies: ControlPlaneDependencies,
 ): Promise<ControlPlane> {
   const { postgres } = options.config;
-  const host = postgres && createSupervision(options, postgres);
+  const host = postgres && createSupervisorAccess(options, postgres);
   setKnownAddresses(readAddresses(options.config.dataDir, options.log));
   const consensus = await openConsensus(options, dependencies);
   try {
@@ -148,11 +152,11 @@ async function startLoops(
   options: MemberProcessOptions,
   dependencies: ControlPlaneDependencies,
   consensus: MemberConsensus,
-  host: Supervision | null,
+  host: SupervisorAccess | null,
 ): Promise<ControlPlane> {
   const supervisor = host?.supervisor ?? null;
   const { config, clock, log, version } = options;
-  const keysInsideData = keysInData(config);
+  const keysInsideData = keysWithPathsInPgdata(config);
   const stateDirectory = config.postgres && statePaths(config.postgres.dataDir).stateDirectory;
   const {
     memberId,
@@ -201,8 +205,9 @@ async function startLoops(
           tellReplayFreed: reportReplayUnblocked,
           tellCloning: (message: string) => logCloneSource(self, message),
           closePrimaryWal,
-          toolInUse: () => toolInUse(server.backupTool, consensus.state.spec),
-          feedUpgrade: (feed: Parameters<typeof feedUpgrade>[2]) => feedUpgrade(server.supervisor, ask, feed),
+          toolInUse: () => backupToolInUse(server.backupTool, consensus.state.spec),
+          feedUpgrade: (feed: Parameters<typeof relayUpgradedData>[2]) =>
+            relayUpgradedData(server.supervisor, ask, feed),
           drainPoolers: (drain: DrainAction) =>
             drainPoolers({ ...self, ask, idleAmong: server.idleAmong }, drain),
         };
@@ -216,9 +221,9 @@ async function startLoops(
   const freeSpaceWatch = watchFreeSpace(config, self);
   const leaderLoop = new LeaderLoop({
     ...self,
-    grantLocally: (grant) => takeLease(memberLoop, grant, log),
+    grantLocally: (grant) => grantLeaseToSelf(memberLoop, grant, log),
     isRefusing: isPortRefusing,
-    gatherFacts: (view) => gatherImpactFacts(ask, view, { kind: "switchover" }),
+    gatherImpactFacts: (view) => gatherImpactFacts(ask, view, { kind: "switchover" }),
     runBeforeSwitchoverHook: async (primaryId, targetId) => {
       const refusal = await ask(primaryId, BEFORE_SWITCHOVER, { to: memberName(consensus.state, targetId) });
       if (!refusal.ok) return refusal;
@@ -230,7 +235,7 @@ async function startLoops(
     bootId: newId(),
     ...recordProcessStart(options),
     version,
-    leading: () => leaderLoop.decision,
+    leaderDecision: () => leaderLoop.decision,
     local,
     hooks,
     release: options.release,
@@ -239,7 +244,7 @@ async function startLoops(
       {
         formerMembers: consensus.formerMembers.length === 0 ? null : consensus.formerMembers,
         supervisor: supervisor?.status,
-        notInForce: notInForceOn(config, host),
+        notInForce: unappliedHostSettings(config, host),
         stateDirectory,
         keysInData: keysInsideData.length === 0 ? null : keysInsideData,
         isNoLoadBalance: config.balancing.isExcluded || isShuttingDown || undefined,
@@ -255,10 +260,10 @@ async function startLoops(
           supervisor: local.supervisor,
           ensurePassword: (verifier) => local.probe.ensureMemberPassword(verifier, PASSWORD_DEADLINE_MS),
           storedVerifier: () => local.probe.storedVerifier(PASSWORD_DEADLINE_MS),
-          endLinkSessions: () => local.linkRole.terminateSessions(),
+          terminateOtherSiteSessions: () => local.linkRole.terminateSessions(),
         });
   await ownTls?.prepare();
-  const declaredLoops = declareLoops(config, {
+  const declaredLoops = createSideLoops(config, {
     self,
     wakeMember: () => memberLoop.wake(),
     asOwner: dependencies.asOwner,
@@ -271,7 +276,12 @@ async function startLoops(
   });
   const probe = local?.probe ?? null;
   const supportFile: CallContext["supportFile"] = (name) =>
-    memberFile(name, options, { consensus, supervisor, probe, view: dependencies.readApi });
+    createMemberBundleFile(name, options, {
+      consensus,
+      supervisor,
+      probe,
+      getFromOwnApi: dependencies.readApi,
+    });
   const callContext = {
     ...self,
     ...declaredLoops,
@@ -282,12 +292,12 @@ async function startLoops(
     roomWatch: freeSpaceWatch,
     supportFile,
   };
-  const ask: CallHost = askFrom(callContext);
+  const ask: CallHost = createHostCaller(callContext);
   const gauges = hostGauges({ ...self, roomWatch: freeSpaceWatch, probe, ask });
   consensus.onCall(async (from, method, payload) => {
     if (method === REPORT_ADDRESSES_METHOD) return handleAddressReport(self, from, payload);
     if (method === ERASED_METHOD) return recordErasure(self, from);
-    if (method !== LEASE_METHOD) return answerMember(callContext, method, payload);
+    if (method !== LEASE_METHOD) return answerHostCall(callContext, method, payload);
     await memberLoop.takeLease(parseLeaseGrant(payload));
     return {};
   });
@@ -321,8 +331,8 @@ async function startLoops(
   leaderLoop.start();
   return {
     ...callContext,
-    ask,
-    sendReadersAway: async () => {
+    callHost: ask,
+    redirectPooledReaders: async () => {
       isShuttingDown = true;
       if (memberLoop.status?.postgres.kind !== "standby") return;
       await local?.drainPoolers({
@@ -342,9 +352,9 @@ async function startLoops(
   };
 }
 
-function notInForceOn(
+function unappliedHostSettings(
   { notInForce }: MemberProcessOptions["config"],
-  host: Supervision | null,
+  host: SupervisorAccess | null,
 ): readonly string[] | null {
   const clauses = [notInForce, host?.places.notInForce, host?.supervisor.notInForce].flatMap(
     (each) => each ?? [],
@@ -413,7 +423,7 @@ function createCertificateManager(
 ): CertificateManager {
   return new CertificateManager({
     dataDirectory: config.dataDir,
-    subject: { memberId, name: config.name, hosts: hostsOf(config) },
+    subject: { memberId, name: config.name, hosts: certificateHostsOf(config) },
     cluster: () => consensus.state,
     isUpToDate: async () =>
       consensus.raft.leaderId !== null &&
@@ -421,14 +431,14 @@ function createCertificateManager(
     own: ownerCertificate,
     // While the CA file is unusable, PostgreSQL keeps using revocation lists that the configuration no longer
     // names.
-    needsLists: () =>
+    needsRevocationLists: () =>
       config.postgres?.ownTls?.clients?.crlFile != null || supervisor?.ownTls?.hasClientRevocations === true,
     takers: [
       {
         name: "the peer transport",
         showsOwn: false,
         take: async ({ certificatePem, privateKeyPem, caPem }) =>
-          ok(consensus.renew({ certificatePem, privateKeyPem, authorityPem: caPem })),
+          ok(consensus.renewCredentials({ certificatePem, privateKeyPem, authorityPem: caPem })),
       },
       {
         name: "the API",
@@ -446,8 +456,8 @@ function createCertificateManager(
         take: async () => supervisor?.renewCertificates() ?? ok(undefined),
       },
     ],
-    installed: supervisor === null ? null : () => supervisor.installed,
-    earliness: systemRandom.integer(0, 1000) / 1000,
+    postgresCertificates: supervisor === null ? null : () => supervisor.installedTls,
+    renewalJitter: systemRandom.integer(0, 1000) / 1000,
     clock,
     log,
   });
@@ -497,7 +507,7 @@ function recordProcessStart({
 }
 
 /** Grants a lease to this member itself. Any other member would receive the grant through a call. */
-function takeLease(memberLoop: MemberLoop, grant: LeaseGrant, log: Log): void {
+function grantLeaseToSelf(memberLoop: MemberLoop, grant: LeaseGrant, log: Log): void {
   memberLoop.takeLease(grant).catch((error: unknown) => {
     log.warn("member.lease-lost", { epoch: grant.epoch, error: String(error) });
   });

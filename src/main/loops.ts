@@ -1,6 +1,6 @@
 /**
  * Lists the side loops, which run beside the member's loop and the leader's loop. A new side loop needs one
- * entry in `declareLoops`, and reaches PostgreSQL through `local`.
+ * entry in `createSideLoops`, and reaches PostgreSQL through `local`.
  */
 
 import { ArchiveLoop } from "../agent/backup/archive-loop.ts";
@@ -10,7 +10,7 @@ import { JobLoop } from "../agent/backup/job-loop.ts";
 import { RetentionHost } from "../agent/backup/retention-host.ts";
 import { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import { StanzaLoop } from "../agent/backup/stanza-loop.ts";
-import { FormerMembers } from "../agent/former-members.ts";
+import { RemovedMemberSessionsLoop } from "../agent/former-members.ts";
 import { ShutdownLoop } from "../agent/members/shutdown-loop.ts";
 import { ScrapeWatch } from "../agent/monitoring/scrape-watch.ts";
 import { WarningWatch } from "../agent/monitoring/warning-watch.ts";
@@ -19,7 +19,7 @@ import { removeLeftoverPooler } from "../agent/pooler/leftover-pooler.ts";
 import { LogFollower } from "../agent/pooler/log-follower.ts";
 import { PoolerLoop, type Route } from "../agent/pooler/pooler-loop.ts";
 import { PoolerRoleLoop } from "../agent/pooler/pooler-role-loop.ts";
-import { HotListLoop } from "../agent/replication/hot-list-loop.ts";
+import { HotBlocksLoop } from "../agent/replication/hot-list-loop.ts";
 import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../agent/replication/slot-loop.ts";
 import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";
@@ -34,17 +34,17 @@ import { LinkLoop } from "../agent/site/link-loop.ts";
 import { LinkRoleLoop } from "../agent/site/link-role-loop.ts";
 import { ReadinessTestLoop } from "../agent/site/readiness-test-loop.ts";
 import { SourceWatch } from "../agent/site/source-watch.ts";
-import { UnlinkedLoop } from "../agent/site/unlinked-loop.ts";
-import { CapacityWatch } from "../agent/status/capacity-watch.ts";
+import { UnlinkedSitesLoop } from "../agent/site/unlinked-loop.ts";
+import { ConnectionShortageWatch } from "../agent/status/capacity-watch.ts";
 import { DatabaseWatch } from "../agent/status/database-watch.ts";
-import { NameWatch } from "../agent/status/name-watch.ts";
+import { HostNameWatch } from "../agent/status/name-watch.ts";
 import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
 import { snapshotOf, type ThisMember } from "../agent/this-member.ts";
 import { exchangeWith } from "../api/site/link-client.ts";
 import { findWarnings } from "../api/status/warnings.ts";
 import type { BootstrapperOptions } from "../bootstrap/bootstrapper-options.ts";
 import type { CallHost } from "../cluster/host-calls.ts";
-import { poolersNeedNames } from "../cluster/pooler/server-trust.ts";
+import { poolersNeedHostNames } from "../cluster/pooler/server-trust.ts";
 import type { MemberConfig } from "../config/config.ts";
 import type { MemberPostgres } from "../host/local-postgres.ts";
 import { Notifier } from "../host/monitoring/notifier.ts";
@@ -60,7 +60,7 @@ import type { CallContext } from "./member-calls.ts";
 
 const terminateMember = () => void process.kill(process.pid, "SIGTERM");
 
-export interface LoopParts {
+export interface SideLoopDependencies {
   readonly self: ThisMember;
   readonly wakeMember: () => void;
   /** The local PostgreSQL. Null on a witness. */
@@ -74,7 +74,7 @@ export interface LoopParts {
 /**
  * The list of side loops, plus direct references to those that the API and the calls from other members use.
  */
-export interface DeclaredLoops
+export interface MemberSideLoops
   extends Pick<CallContext, "catalogLoop" | "hotList" | "notifier" | "pooler" | "retention" | "trials"> {
   readonly loops: readonly SideLoop[];
   readonly outageWatch: OutageWatch;
@@ -82,10 +82,10 @@ export interface DeclaredLoops
 }
 
 /** Creates the side loops of a witness, or of a member with PostgreSQL. `SideLoops` runs them. */
-export function declareLoops(
+export function createSideLoops(
   config: MemberConfig,
-  { self, wakeMember, local, ask, storeAddresses: keepAddresses, asOwner }: LoopParts,
-): DeclaredLoops {
+  { self, wakeMember, local, ask, storeAddresses: keepAddresses, asOwner }: SideLoopDependencies,
+): MemberSideLoops {
   const notifier = config.notify === null ? null : new Notifier(self, config.notify, config);
   const retention = {
     loop: new RetentionLoop({ ...self, ask }),
@@ -108,19 +108,19 @@ export function declareLoops(
     new LinkLoop({ ...self, exchange }),
     siteTestLoop,
     new LimitsLoop({ ...self, asOwner }),
-    new UnlinkedLoop({ ...self, exchange }),
+    new UnlinkedSitesLoop({ ...self, exchange }),
     ...(notifier?.loops ?? []),
     ...(config.kubernetes === null ? [] : kubernetesLoops(self, config.kubernetes, asOwner)),
   ];
   const exposedLoops = { notifier, retention, outageWatch, scrapes, trials: siteTestLoop };
   const canUseAddresses = () =>
     local?.supervisor.supportsAddresses !== false &&
-    (config.pooler === null || !poolersNeedNames(self.consensus.state, self.clock.wallMs()));
-  const nameWatch = new NameWatch({
+    (config.pooler === null || !poolersNeedHostNames(self.consensus.state, self.clock.wallMs()));
+  const nameWatch = new HostNameWatch({
     ...self,
     resolveName,
     known: knownAddresses,
-    keep: keepAddresses,
+    rememberAddresses: keepAddresses,
     canUseAddresses,
   });
   const obstacleLoops = new ObstacleWatch({ ...self, names: nameWatch, local }).loops;
@@ -130,7 +130,7 @@ export function declareLoops(
   const { supervisor, probe, backupTool, newCatalog } = local;
   const subscriptionWatch = new SubscriptionWatch({ ...self, catalog: newCatalog() });
   const catalogLoop = new CatalogLoop({ ...self, catalog: newCatalog(), watch: subscriptionWatch });
-  const hotList = new HotListLoop({ ...self, ...local });
+  const hotList = new HotBlocksLoop({ ...self, ...local });
   const poolerConfig = config.pooler;
   const access = new PoolerAccessBuilder({ ...self, supervisor, dataDirectory: config.dataDir });
   const accessFor = (route: Route) => access.accessFor(route);
@@ -192,8 +192,8 @@ export function declareLoops(
     catalogLoop,
     new PowerfulRolesLoop({ ...self, catalog: newCatalog() }),
     subscriptionWatch,
-    new FormerMembers({ ...self, server: probe }),
-    new CapacityWatch({ ...self, supervisor, server: probe }),
+    new RemovedMemberSessionsLoop({ ...self, server: probe }),
+    new ConnectionShortageWatch({ ...self, supervisor, server: probe }),
     new DatabaseWatch({ ...self, server: probe }),
   ];
   return { ...exposedLoops, loops, catalogLoop, hotList, pooler };

@@ -6,7 +6,7 @@
 import type { RetentionHost } from "../agent/backup/retention-host.ts";
 import type { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import type { PoolerLoop } from "../agent/pooler/pooler-loop.ts";
-import type { HotListLoop } from "../agent/replication/hot-list-loop.ts";
+import type { HotBlocksLoop } from "../agent/replication/hot-list-loop.ts";
 import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import type { ReadinessTestLoop } from "../agent/site/readiness-test-loop.ts";
 import { sourceProbeRequest } from "../agent/site/source-watch.ts";
@@ -14,9 +14,9 @@ import type { ThisMember } from "../agent/this-member.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok } from "../base/result.ts";
 import { within } from "../base/within.ts";
-import { isArchiveModeOn, toolFor, toolInUse } from "../cluster/backup/archive-setting.ts";
-import { toolFields } from "../cluster/backup/backup-tool.ts";
-import { trusted } from "../cluster/host-call.ts";
+import { backupToolForCommand, backupToolInUse, isArchiveModeOn } from "../cluster/backup/archive-setting.ts";
+import { backupToolFieldsOf } from "../cluster/backup/backup-tool.ts";
+import { parseUnchecked } from "../cluster/host-call.ts";
 import {
   type AnswerOf,
   type CallHost,
@@ -32,7 +32,7 @@ import { ARCHIVE_LIBRARY_PLACEHOLDER } from "../cluster/site/archive-location.ts
 import { judgeSource } from "../cluster/site/judge-source.ts";
 import { memberName } from "../cluster/state.ts";
 import type { MemberConfig } from "../config/config.ts";
-import { sealForBackup } from "../host/backup/seal-for-backup.ts";
+import { encryptStateForBackup } from "../host/backup/seal-for-backup.ts";
 import { testArchiveSetting } from "../host/backup/try-archive.ts";
 import type { Hooks } from "../host/failover/hooks.ts";
 import { type MemberPostgres, managedSettingsOnHost } from "../host/local-postgres.ts";
@@ -51,7 +51,7 @@ export interface CallContext extends ThisMember {
   readonly supervisor: SupervisorLink | null;
   readonly local: MemberPostgres | null;
   readonly catalogLoop: CatalogLoop | null;
-  readonly hotList: HotListLoop | null;
+  readonly hotList: HotBlocksLoop | null;
   readonly hooks: Hooks | null;
   readonly notifier: Notifier | null;
   readonly pooler: PoolerLoop | null;
@@ -81,7 +81,7 @@ const ARCHIVER_QUERY_DEADLINE_MS = 5_000;
 const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, AnswerOf<Method>> } = {
   backups: async (context, { isNew, ...operation }, deadlineMs) => {
     const { config, local, consensus, clock, log } = context;
-    const tool = local && toolInUse(local.backupTool, consensus.state.spec);
+    const tool = local && backupToolInUse(local.backupTool, consensus.state.spec);
     if (tool === null) {
       if (isNew)
         throw new Error(
@@ -93,18 +93,18 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
       isNew === true
         ? {
             ...operation,
-            ...(await sealForBackup(consensus, clock, log)),
+            ...(await encryptStateForBackup(consensus, clock, log)),
             kind: "make-backup",
-            ...toolFields(tool),
+            ...backupToolFieldsOf(tool),
             member: config.name,
           }
-        : { kind: "list-backups", ...toolFields(tool) };
+        : { kind: "list-backups", ...backupToolFieldsOf(tool) };
     return (await withDeadline(askSupervisor(context, question), deadlineMs)).backups;
   },
   "try-archive": ({ local }, setting, deadlineMs) =>
     withDeadline(testArchiveSetting(requirePostgres(local), setting), deadlineMs),
   "try-backup-tool": async (context) => {
-    const tool = context.local && toolInUse(context.local.backupTool, context.consensus.state.spec);
+    const tool = context.local && backupToolInUse(context.local.backupTool, context.consensus.state.spec);
     return tool === null
       ? null
       : (await askSupervisor(context, { kind: "try-backup-tool", tool })).toolProblem;
@@ -184,7 +184,7 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     const { consensus, local } = context;
     const { systemIdentifier: system } = consensus.state;
     const archiveCommand = request.step === "remove" ? "" : await localArchiveCommand(context);
-    const tool = toolFor(requirePostgres(local).backupTool, archiveCommand);
+    const tool = backupToolForCommand(requirePostgres(local).backupTool, archiveCommand);
     if (tool === null && archiveCommand === "" && request.step !== "remove") return {};
     const question = {
       ...request,
@@ -255,7 +255,7 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     return null;
   },
 
-  "hot-blocks": async ({ hotList }, { from }) => requirePostgres(hotList).partsFrom(from),
+  "hot-blocks": async ({ hotList }, { from }) => requirePostgres(hotList).fileRangesFrom(from),
   "replication-report": ({ catalogLoop }) => requirePostgres(catalogLoop).replication(),
   "foresee-publications": ({ catalogLoop }, changes) =>
     requirePostgres(catalogLoop).predictPublicationEffects(changes),
@@ -286,14 +286,16 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
  * Returns the function with which this member calls other members. A call to this member itself takes the
  * same steps, without the network.
  */
-export function askFrom(self: CallContext): CallHost {
+export function createHostCaller(self: CallContext): CallHost {
   return async (memberId, { method, deadlineMs, answer, answerField }, request) => {
     try {
       const payload = await (memberId === self.selfId
-        ? answerMember(self, method, request)
+        ? answerHostCall(self, method, request)
         : self.consensus.call(memberId, method, request, deadlineMs));
       return ok(
-        answer(answerField === undefined ? payload : trusted<Record<string, unknown>>(payload)[answerField]),
+        answer(
+          answerField === undefined ? payload : parseUnchecked<Record<string, unknown>>(payload)[answerField],
+        ),
       );
     } catch (error) {
       return err(messageOf(error).replaceAll(memberId, memberName(self.consensus.state, memberId)));
@@ -305,7 +307,7 @@ export function askFrom(self: CallContext): CallHost {
  * Handles a call, and returns the answer in its wire format.
  * @throws {Error} if the handler fails, or the method is unknown.
  */
-export async function answerMember(self: CallContext, method: string, payload: unknown): Promise<unknown> {
+export async function answerHostCall(self: CallContext, method: string, payload: unknown): Promise<unknown> {
   const call = HOST_CALLS.find((each) => each.method === method);
   if (call === undefined) throw new Error(`no member answers '${method}'`);
   // The cast is needed because the compiler cannot see that the request and the handler belong to the same

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
 import { SideLoops } from "../agent/side-loops.ts";
 import { HealthRelay } from "../agent/status/health-relay.ts";
-import { StrandedWatch } from "../agent/status/stranded-watch.ts";
+import { HungVolumeWatch } from "../agent/status/stranded-watch.ts";
 import type { FormedCluster, FormRequest, JoinedCluster, JoinRequest, Refusal } from "../api/http/ports.ts";
 import { type Api, createApi } from "../api/server/create-api.ts";
 import { type ApiListener, listenApi } from "../api/server/listen-api.ts";
@@ -40,8 +40,8 @@ import { RecoveryFromBackup } from "../recovery/from-backup.ts";
 import { loadIdentity } from "../store/identity.ts";
 import { storePaths } from "../store/marker.ts";
 import { revokeGroupAccessToKey, storeKeyPathOf } from "../store/store-key.ts";
-import { STAND_IN_VARIABLE } from "../supervisor/process/member-guard.ts";
-import { NextRelease } from "../supervisor/process/next-release.ts";
+import { STARTED_BY_SUPERVISOR_VARIABLE } from "../supervisor/process/member-guard.ts";
+import { PortSharingCheck } from "../supervisor/process/next-release.ts";
 import { ConnectionLimit } from "../supervisor/status/connection-limit.ts";
 import { portOpenerFor } from "../supervisor/status/port-opener.ts";
 import { apiPorts } from "./api-ports.ts";
@@ -69,7 +69,7 @@ export class MemberProcess {
   #api: Api | null = null;
   #listener: ApiListener | null = null;
   #connectionLimit: ConnectionLimit | null = null;
-  #strandedWatch: StrandedWatch | null = null;
+  #strandedWatch: HungVolumeWatch | null = null;
   #healthRelay: HealthRelay | null = null;
   /**
    * The API listener that accepts client certificates. Null if the host's configuration file sets no port for
@@ -154,7 +154,7 @@ export class MemberProcess {
       socket: apiSocketPath(config.dataDir),
       isMember: identity !== null,
     });
-    this.#options.onUp?.();
+    this.#options.onApiReady?.();
     if (identity !== null) await this.#startControlPlane(identity.memberId, identity.promotableFrom);
     else if (this.#bootstrapper === null)
       log.info("member.waiting", {
@@ -178,9 +178,9 @@ export class MemberProcess {
     const controlPlane = this.#controlPlane;
     // The installed binary is asked for its version while the loops still run. On a busy host the answer
     // takes seconds, and a lease must be renewed meanwhile.
-    const nextRelease = new NextRelease();
+    const nextRelease = new PortSharingCheck();
     if (this.#healthRelay !== null) await nextRelease.check(process.execPath);
-    await controlPlane?.sendReadersAway();
+    await controlPlane?.redirectPooledReaders();
     // The certificate manager stops before the listener, because a renewal would make the API listen again.
     await this.#sideLoops.stop(controlPlane?.certificates);
     this.#certificateListener?.stop();
@@ -218,7 +218,7 @@ export class MemberProcess {
     const { config, environment, clock, log } = this.#options;
     const locked = await lockDataDirectory({
       dataDir: config.dataDir,
-      isStandIn: environment[STAND_IN_VARIABLE] !== undefined,
+      isStandIn: environment[STARTED_BY_SUPERVISOR_VARIABLE] !== undefined,
       clock,
       onReplaceStandIn: (pid) => log.info("member.takes-over", { from: pid }),
     });
@@ -244,7 +244,7 @@ export class MemberProcess {
       fromBackup: new RecoveryFromBackup(this.#options, {
         enrolment: this.#enrolment,
         isMember: () => this.#memberId !== null,
-        plane: () => this.#controlPlane,
+        controlPlane: () => this.#controlPlane,
         asOwner: (...request) => localApiClientOf(api, "a new cluster from a backup")(...request),
       }),
       startFailure: () => this.#enrolment.failure,
@@ -349,7 +349,7 @@ export class MemberProcess {
     this.#controlPlane = await this.#controlPlaneStart;
     const { supervisor, consensus, memberLoop, clock } = this.#controlPlane;
     if (supervisor === null || this.#controlPlaneStartAbort.signal.aborted) return;
-    this.#strandedWatch = new StrandedWatch({ ...this.#controlPlane, supervisor });
+    this.#strandedWatch = new HungVolumeWatch({ ...this.#controlPlane, supervisor });
     this.#healthRelay = new HealthRelay({
       supervisor,
       listener: defined(this.#listener, "the API listens before the control plane starts"),

@@ -9,7 +9,14 @@ import { loadMemberConfig } from "../config/config-file.ts";
 import { ConsensusStartError } from "../consensus/consensus-client.ts";
 import { CannotStart } from "../host/member-options.ts";
 import { configForRunningServer } from "../host/members/former-supervisor.ts";
-import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, interrupted, selfCommand } from "../host/this-process.ts";
+import {
+  EXIT_FAILED,
+  EXIT_OK,
+  EXIT_USAGE,
+  fail,
+  selfCommand,
+  waitForShutdownSignal,
+} from "../host/this-process.ts";
 import { openLog } from "../logging/open-log.ts";
 import { readableLog } from "../logging/readable-log.ts";
 import { rememberingLog } from "../logging/recent-log.ts";
@@ -44,12 +51,12 @@ export async function run({ configPath }: RunOptions): Promise<number> {
       log.error("member.fatal", { exitCode, message });
       process.exit(exitCode);
     },
-    onUp: () => serviceManager.notifyReady(() => member.stalledReason() === null),
+    onApiReady: () => serviceManager.notifyReady(() => member.stalledReason() === null),
   });
   try {
     // A signal must be able to abort the start, because a member that has just joined waits for a leader that
     // may never appear.
-    void interrupted().then(() => member.abortStart());
+    void waitForShutdownSignal().then(() => member.abortStart());
     await member.start();
   } catch (error) {
     const isExpected = [CannotStart, StoreError, ConsensusStartError].some((kind) => error instanceof kind);
@@ -59,7 +66,7 @@ export async function run({ configPath }: RunOptions): Promise<number> {
     return exitCode === EXIT_OK ? EXIT_OK : fail(messageOf(error), exitCode ?? EXIT_FAILED);
   }
   void releaseMemoryWhenIdle(systemClock);
-  await interrupted();
+  await waitForShutdownSignal();
   log.info("member.stopping", {});
   serviceManager.notifyStopping();
   await member.stop();

@@ -39,7 +39,7 @@ export async function supervise({
       binDirectory: installation.value.binDirectory,
       socketPath,
       clock: systemClock,
-      diskThread: new URL("./disk-worker.ts", import.meta.url).href,
+      diskThreadUrl: new URL("./disk-worker.ts", import.meta.url).href,
       shutdown: shutdownSignal,
       isContainer: isContainer || process.pid === 1,
       stopMs: stopSeconds * 1_000,

@@ -27,7 +27,9 @@ export interface PackageContents {
  * Generates the contents that all packages share.
  * @param runGuacamole runs the guacamole executable with the given arguments, and returns its output.
  */
-export function contentsOf(runGuacamole: (...args: readonly string[]) => string): PackageContents {
+export function generatePackageContents(
+  runGuacamole: (...args: readonly string[]) => string,
+): PackageContents {
   const readSystemdFile = (name: string) => readFileSync(join(import.meta.dir, "systemd", name), "utf8");
   const gzip = (text: string) => gzipSync(text, { level: 9 });
   const files: Files = [

@@ -8,7 +8,7 @@
 import { createHash } from "node:crypto";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { contentsOf } from "./contents.ts";
+import { generatePackageContents } from "./contents.ts";
 import { licences } from "./licences.ts";
 import { buildDebianPackage } from "./make-debian.ts";
 import { buildRpmPackage } from "./make-rpm.ts";
@@ -21,7 +21,7 @@ function main([version = "", output = "", ...executables]: readonly string[]): v
   mkdirSync(output, { recursive: true });
   const [first = ""] = executables;
   const nativeExecutable = first.slice(first.indexOf("=") + 1);
-  const contents = contentsOf((...args) => run([nativeExecutable, ...args]));
+  const contents = generatePackageContents((...args) => run([nativeExecutable, ...args]));
   for (const each of executables) {
     const [architecture = "", executable = ""] = each.split("=");
     for (const build of [buildDebianPackage, buildRpmPackage])

@@ -71,7 +71,7 @@ export async function createAuthority(
   formerPem: string | null = null,
 ): Promise<CertificateAuthority> {
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
-  const serial = serialNumber();
+  const serial = randomSerialNumber();
   const formerCertificate = formerPem === null ? null : readCertificate(formerPem);
   const name = formerCertificate === null ? AUTHORITY_NAME : `${AUTHORITY_NAME}-${serial.slice(0, 16)}`;
   const subject = subjectName(name, clusterId);
@@ -130,7 +130,7 @@ async function createRequestWithKeys(keys: CryptoKeyPair, commonName: string): P
  *
  * Returns an error if the request cannot be read, or is not signed with the key that it contains.
  */
-export async function signMember(
+export async function signMemberRequest(
   authority: CertificateAuthority,
   csrPem: string,
   subject: MemberSubject,
@@ -162,7 +162,7 @@ export async function keyOfRequest(csrPem: string): Promise<Result<PublicKey, st
  *
  * @throws if the member's key or the CA's key cannot be read.
  */
-export async function renewMember(
+export async function renewMemberCertificate(
   authority: CertificateAuthority,
   current: KeyedCertificate,
   subject: MemberSubject,
@@ -185,7 +185,7 @@ async function signMemberCertificate(
 ): Promise<string> {
   const issuer = new X509Certificate(authority.certificatePem);
   const certificate = await X509CertificateGenerator.create({
-    serialNumber: serialNumber(),
+    serialNumber: randomSerialNumber(),
     subject: subjectName(
       commonNameOf(subject.memberId),
       subject.clusterId ?? organizationOf(authority.certificatePem),
@@ -201,7 +201,7 @@ async function signMemberCertificate(
       await AuthorityKeyIdentifierExtension.create(issuer, false),
     ],
   });
-  return pem(certificate);
+  return formatCertificatePem(certificate);
 }
 
 /** Returns the subject alternative names of a member's certificate. */
@@ -213,7 +213,7 @@ export function alternativeNamesOf({ hosts, name }: MemberSubject): readonly str
  * Creates a self-signed certificate for the API of a member that has no cluster yet. Clients check its
  * fingerprint.
  */
-export async function selfSigned(
+export async function createSelfSignedCertificate(
   name: string,
   hosts: readonly string[],
   wallMs: number,
@@ -221,7 +221,7 @@ export async function selfSigned(
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
   const subject = subjectName(name, "guacamole");
   const certificate = await X509CertificateGenerator.create({
-    serialNumber: serialNumber(),
+    serialNumber: randomSerialNumber(),
     subject,
     issuer: subject,
     notBefore: new Date(wallMs - HOUR_MS),
@@ -302,7 +302,7 @@ function organizationOf(certificatePem: string): string {
  * Returns a unique serial number in hexadecimal. It has 127 bits, of which 126 are random, so that it is a
  * positive number in DER.
  */
-export function serialNumber(): string {
+export function randomSerialNumber(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40;
   return Buffer.from(bytes).toString("hex");
@@ -312,11 +312,14 @@ async function toKeyedCertificate(
   certificate: X509Certificate,
   privateKey: CryptoKey,
 ): Promise<KeyedCertificate> {
-  return { certificatePem: pem(certificate), privateKeyPem: await privateKeyPem(privateKey) };
+  return {
+    certificatePem: formatCertificatePem(certificate),
+    privateKeyPem: await privateKeyPem(privateKey),
+  };
 }
 
 /** Formats a certificate as PEM, with a line break at the end. */
-export function pem(certificate: X509Certificate): string {
+export function formatCertificatePem(certificate: X509Certificate): string {
   return `${certificate.toString("pem")}\n`;
 }
 

@@ -7,7 +7,7 @@ import { CONNECTION_CHECK_INTERVAL_MS } from "./connection.ts";
  */
 const LEEWAY_MS = 40;
 
-export class CheckTimer {
+export class ConnectionCheckTimer {
   readonly #check: () => void;
   readonly #timer: ReturnType<typeof setInterval>;
   #checkedAtMs = performance.now();

@@ -10,7 +10,7 @@ import { parseJson, TOO_DEEP_MESSAGE, TooDeepError } from "../base/nesting.ts";
 import { encodeFrame, type Frame, type FrameKind, FrameReader } from "./frame.ts";
 import { type Hello, parseHello, whyHelloRefused } from "./hello.ts";
 import { MalformedError } from "./malformed.ts";
-import { type Delivery, Outbox } from "./outbox.ts";
+import { type DeliveryPolicy, Outbox } from "./outbox.ts";
 import { PeerError } from "./peer-error.ts";
 import { PendingCalls } from "./pending-calls.ts";
 import type { SecureSocket } from "./secure-socket.ts";
@@ -49,7 +49,7 @@ const CHECKS_BEFORE_CLOSE_MIN = 5;
  * Returns the number of silent checks after which a connection is closed. It exceeds the heartbeat timeout,
  * because an unused connection has already been silent for some checks when an outage starts.
  */
-export function checksBeforeClose(heartbeatTimeoutMs: number): number {
+export function silentChecksBeforeClose(heartbeatTimeoutMs: number): number {
   return Math.max(
     CHECKS_BEFORE_CLOSE_MIN,
     CHECKS_BEFORE_PING + Math.ceil(heartbeatTimeoutMs / CONNECTION_CHECK_INTERVAL_MS) + 1,
@@ -99,7 +99,7 @@ export class Connection {
   #isOpen = false;
   #isClosed = false;
   /** True while the socket has unsent bytes. New frames go to the outbox until the socket has drained. */
-  #isBlocked = false;
+  #isAwaitingDrain = false;
   #silentChecks = 0;
   #isAwaitingPong = false;
 
@@ -147,9 +147,9 @@ export class Connection {
   sendRaft(payload: Uint8Array, isUrgent: boolean, ages: StatusAges | null = null): void {
     // Both frames go in one write, so that the peer wakes only once. Status ages are never queued, because
     // they would be wrong when they arrived.
-    if (ages !== null && !this.#isBlocked && !this.#isClosed) {
+    if (ages !== null && !this.#isAwaitingDrain && !this.#isClosed) {
       const frames = [encodeFrame("raft", payload), encodeFrame("ages", jsonBytes(ages))];
-      this.#isBlocked = !this.#socket.write(Buffer.concat(frames));
+      this.#isAwaitingDrain = !this.#socket.write(Buffer.concat(frames));
     } else this.#send("raft", payload, { kind: isUrgent ? "urgent" : "repeated" });
   }
 
@@ -178,7 +178,7 @@ export class Connection {
    */
   checkLiveness(heartbeatTimeoutMs: number, isGroupIdle = false): void {
     this.#silentChecks += 1;
-    if (this.#silentChecks >= checksBeforeClose(heartbeatTimeoutMs) && this.#isAwaitingPong)
+    if (this.#silentChecks >= silentChecksBeforeClose(heartbeatTimeoutMs) && this.#isAwaitingPong)
       this.close("no response for several seconds");
     else if (
       this.#silentChecks >=
@@ -239,7 +239,7 @@ export class Connection {
         this.#onAnswer(frame.kind, parsePayload(frame.payload));
         return;
       case "bytes":
-        this.#onBytes(frame.payload);
+        this.#onBytesAnswer(frame.payload);
         return;
       default:
         this.#events.onFrame(this, frame);
@@ -299,7 +299,7 @@ export class Connection {
       );
   }
 
-  #onBytes(payload: Uint8Array): void {
+  #onBytesAnswer(payload: Uint8Array): void {
     if (payload.byteLength < CALL_ID_BYTES)
       throw new MalformedError("bytes without the call that they answer");
     const id = new DataView(payload.buffer, payload.byteOffset, CALL_ID_BYTES).getFloat64(0);
@@ -327,22 +327,22 @@ export class Connection {
     this.#send("bytes", payload, { kind: "once" });
   }
 
-  #send(kind: FrameKind, payload: Uint8Array, delivery: Delivery): void {
+  #send(kind: FrameKind, payload: Uint8Array, delivery: DeliveryPolicy): void {
     if (this.#isClosed) return;
     const frame = encodeFrame(kind, payload);
-    if (!this.#isBlocked) {
-      this.#isBlocked = !this.#socket.write(frame);
+    if (!this.#isAwaitingDrain) {
+      this.#isAwaitingDrain = !this.#socket.write(frame);
     } else if (!this.#outbox.push(delivery, frame)) {
       this.#tearDown(`it reads nothing, and ${this.#outbox.bytes} bytes are queued for it`);
     }
   }
 
   #onDrain(): void {
-    this.#isBlocked = false;
-    while (!this.#isBlocked && !this.#isClosed) {
+    this.#isAwaitingDrain = false;
+    while (!this.#isAwaitingDrain && !this.#isClosed) {
       const frame = this.#outbox.shift();
       if (frame === null) return;
-      this.#isBlocked = !this.#socket.write(frame);
+      this.#isAwaitingDrain = !this.#socket.write(frame);
     }
   }
 

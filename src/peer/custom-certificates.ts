@@ -6,7 +6,7 @@ import type { RevocationListCoverage } from "../cluster/identity/custom-tls-file
 import "reflect-metadata";
 import { constants, type KeyObject, X509Certificate as NodeCertificate, verify } from "node:crypto";
 import { X509Certificate, X509Crl } from "@peculiar/x509";
-import { parseDerElements, subjectBytesOf } from "../base/der.ts";
+import { parseDerElements, subjectLengthBytesOf } from "../base/der.ts";
 
 const RSA_BITS_MIN = 2048;
 /** OpenSSL does not verify signatures of larger RSA keys. */
@@ -28,7 +28,7 @@ const CA_NAMES_BYTES_MAX = 60 * 1024;
  *
  * @param chain the certificates, starting with the server's.
  */
-export function whyNotPresentable(chain: readonly string[]): string | null {
+export function whyChainIsUnusable(chain: readonly string[]): string | null {
   const bytes = chain.reduce((sum, pem) => sum + new NodeCertificate(pem).raw.length, 0);
   if (bytes > CHAIN_BYTES_MAX)
     return `has ${chain.length} certificates of more than 64 KiB together, which is too much for a handshake: leave only the server's and its intermediate CAs`;
@@ -57,14 +57,14 @@ function canSignHandshakes({ asymmetricKeyType: type, asymmetricKeyDetails: deta
   return type === "ed25519" || (type === "ec" && SUPPORTED_CURVES.includes(details?.namedCurve ?? ""));
 }
 
-export function namesFitHandshake(authorities: readonly string[]): boolean {
+export function doCaNamesFitHandshake(authorities: readonly string[]): boolean {
   const lengthBytes = 2;
-  const sizes = authorities.map((pem) => lengthBytes + subjectBytesOf(new NodeCertificate(pem).raw));
+  const sizes = authorities.map((pem) => lengthBytes + subjectLengthBytesOf(new NodeCertificate(pem).raw));
   return sizes.reduce((sum, size) => sum + size, 0) <= CA_NAMES_BYTES_MAX;
 }
 
 /** Checks whether one of the CAs is self-signed. OpenSSL trusts a chain only if it ends at such a root. */
-export function hasRoot(authorities: readonly string[]): boolean {
+export function hasRootCa(authorities: readonly string[]): boolean {
   return authorities.map((pem) => new NodeCertificate(pem)).some(({ subject, issuer }) => subject === issuer);
 }
 
@@ -76,7 +76,7 @@ export function revocationCoverageOf(
   lists: readonly string[],
   authorities: readonly string[],
 ): RevocationListCoverage {
-  const parsedLists = lists.map(readList);
+  const parsedLists = lists.map(parseRevocationList);
   const listsByAuthority = authorities.map((pem) => {
     const { subject } = new X509Certificate(pem);
     const named = parsedLists.filter(({ head: header }) => header.issuer === subject);
@@ -113,14 +113,17 @@ interface ParsedRevocationList {
   /** The parsed revocation list, without its entries. */
   readonly head: X509Crl;
   /** The DER bytes that the list's signature covers. */
-  readonly signed: Buffer;
+  readonly signedBytes: Buffer;
 }
 
 /**
  * Checks the list's signature, because the issuer's name is not enough: a renewed CA has the old name and a
  * new key. Also returns true for kinds of signature that this function cannot verify.
  */
-function mayBeSignedBy({ head: header, signed }: ParsedRevocationList, authorityPem: string): boolean {
+function mayBeSignedBy(
+  { head: header, signedBytes: signed }: ParsedRevocationList,
+  authorityPem: string,
+): boolean {
   const { name, hash }: { name?: string; hash?: { name: string } } = header.signatureAlgorithm;
   const isRsa = name === "RSASSA-PKCS1-v1_5" || name === "RSA-PSS";
   if (hash === undefined || !(isRsa || name === "ECDSA")) return true;
@@ -144,19 +147,19 @@ const DER_TIME_TAGS = [0x17, 0x18];
  *
  * @see RFC 5280, 5.1: the entries are the sequence after the times.
  */
-function readList(pem: string): ParsedRevocationList {
+function parseRevocationList(pem: string): ParsedRevocationList {
   const [list] = parseDerElements(Buffer.from(pem.replace(/-----[A-Z0-9 ]+-----/g, ""), "base64"));
   const [signed, ...signature] = parseDerElements(list?.contents ?? Buffer.of());
   const fields = parseDerElements(signed?.contents ?? Buffer.of());
   const header = fields.slice(0, fields.findLastIndex(({ tag }) => DER_TIME_TAGS.includes(tag)) + 1);
-  const listWithoutEntries = sequenceOf([
-    sequenceOf(header.map(({ whole }) => whole)),
+  const listWithoutEntries = encodeDerSequence([
+    encodeDerSequence(header.map(({ whole }) => whole)),
     ...signature.map(({ whole }) => whole),
   ]);
-  return { head: new X509Crl(listWithoutEntries), signed: signed?.whole ?? Buffer.of() };
+  return { head: new X509Crl(listWithoutEntries), signedBytes: signed?.whole ?? Buffer.of() };
 }
 
-function sequenceOf(elements: readonly Buffer[]): Buffer<ArrayBuffer> {
+function encodeDerSequence(elements: readonly Buffer[]): Buffer<ArrayBuffer> {
   const contents = Buffer.concat(elements);
   return Buffer.concat([
     Buffer.of(DER_SEQUENCE_TAG, 0x82, contents.length >> 8, contents.length & 0xff),

@@ -4,7 +4,7 @@ import { parsePayload } from "./connection.ts";
 import type { Frame } from "./frame.ts";
 import { MalformedError } from "./malformed.ts";
 import { decodeMessage } from "./message-codec.ts";
-import { parseAgedStatus, parseAges, parseDigest } from "./status-codec.ts";
+import { parseAgedStatus, parseDigest, parseStatusAges } from "./status-codec.ts";
 import type { TransportEvents } from "./transport-options.ts";
 
 /** @throws {MalformedError} if the payload does not match the frame's kind, or the kind has no callback. */
@@ -25,7 +25,7 @@ export function deliverFrame(
       events.onDigest(from, parseDigest(parsePayload(payload)));
       return;
     case "ages":
-      events.onAges?.(from, parseAges(parsePayload(payload)));
+      events.onStatusAges?.(from, parseStatusAges(parsePayload(payload)));
       return;
     default:
       throw new MalformedError(`a ${kind} where none can be`);

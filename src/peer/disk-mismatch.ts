@@ -12,7 +12,7 @@ import type { Connection } from "./connection.ts";
 import { PeerError } from "./peer-error.ts";
 
 /** What a member knows about its own process and disk, and about the disks of the other members. */
-export interface DiskFacts {
+export interface DiskMismatchEvidence {
   /** A random id of this process, which is new at each start. */
   readonly life: string;
   /** Returns the last index of the Raft log on this member's disk. */
@@ -30,7 +30,7 @@ export interface DiskMismatch {
 }
 
 /** The call that notifies a host that it is a copy, or that its disk was restored from a snapshot. */
-export const OTHER_DISK_METHOD = "peer.other-disk";
+export const DISK_MISMATCH_METHOD = "peer.other-disk";
 /**
  * The call that tests whether the process behind a connection is still running. Any answer proves that it is.
  */
@@ -42,7 +42,7 @@ const ALIVE_TIMEOUT_MS = 2_000;
 /** Returns a mismatch if the peer's Raft log is shorter than it is known to have been, and otherwise null. */
 export function detectRestoredDisk(
   { hello, peerId }: Connection,
-  diskFacts: DiskFacts | undefined,
+  diskFacts: DiskMismatchEvidence | undefined,
 ): DiskMismatch | null {
   if (diskFacts === undefined || hello?.logIndex === undefined) return null;
   const hadIndex = diskFacts.recordedLogIndexOf(peerId);
@@ -65,7 +65,7 @@ export async function isAlive(olderConnection: Connection): Promise<boolean> {
 /** Notifies the peer of the mismatch, and then closes the connection. */
 export function notifyOfDiskMismatch(connection: Connection, mismatch: DiskMismatch): void {
   const close = () => connection.close(`refused: ${describeMismatch(mismatch)}`);
-  connection.call(OTHER_DISK_METHOD, mismatch, NOTIFY_TIMEOUT_MS).then(close, close);
+  connection.call(DISK_MISMATCH_METHOD, mismatch, NOTIFY_TIMEOUT_MS).then(close, close);
 }
 
 export function parseDiskMismatch(payload: unknown): DiskMismatch {

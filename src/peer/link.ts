@@ -63,7 +63,7 @@ export function needsDial({ outgoing }: PeerLink): boolean {
 }
 
 /** Checks whether `candidateAddress` is the current or the former address of one of `peers`. */
-export function isExpectedAt(candidateAddress: string, peers: readonly PeerAddress[]): boolean {
+export function isAddressOfAnyPeer(candidateAddress: string, peers: readonly PeerAddress[]): boolean {
   return peers.some(
     ({ address, formerAddress }) => candidateAddress === address || candidateAddress === formerAddress,
   );

@@ -20,12 +20,12 @@ export interface OutboxLimits {
  * - `latest`: a newer frame with the same `topic` replaces the frame (a status).
  * - `once`: the frame must not be dropped, because it is never sent again (a call or an answer).
  */
-export type Delivery =
+export type DeliveryPolicy =
   | { readonly kind: "urgent" | "repeated" | "once" }
   | { readonly kind: "latest"; readonly topic: string };
 
 interface QueuedFrame {
-  readonly delivery: Delivery;
+  readonly delivery: DeliveryPolicy;
   readonly bytes: Uint8Array;
 }
 
@@ -50,7 +50,7 @@ export class Outbox {
    * @returns false if the queue is over its limit even after all droppable frames were dropped. The caller
    * must then close the connection.
    */
-  push(delivery: Delivery, bytes: Uint8Array): boolean {
+  push(delivery: DeliveryPolicy, bytes: Uint8Array): boolean {
     if (delivery.kind === "urgent") {
       this.#urgentFrames.push(bytes);
       if (this.#urgentFrames.length > this.#limits.urgentMax) this.#urgentFrames.shift();

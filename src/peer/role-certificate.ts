@@ -17,7 +17,14 @@ import {
   X509CertificateGenerator,
 } from "@peculiar/x509";
 import { err, ok, type Result } from "../base/result.ts";
-import { ALGORITHM, fingerprint, importPrivateKey, keyOfRequest, pem, serialNumber } from "./certificates.ts";
+import {
+  ALGORITHM,
+  fingerprint,
+  formatCertificatePem,
+  importPrivateKey,
+  keyOfRequest,
+  randomSerialNumber,
+} from "./certificates.ts";
 
 /**
  * The organization (O) in a role's certificate. A member's certificate has the cluster's id in that field,
@@ -44,7 +51,7 @@ export interface SignedRoleCertificate {
  * Returns an error if the request cannot be read, is not signed with the key that it contains, or has a weak
  * key.
  */
-export async function signRole(
+export async function signRoleCertificate(
   authority: CertificateAuthority,
   csrPem: string,
   role: string,
@@ -55,7 +62,7 @@ export async function signRole(
   const keyProblem = validateKey(publicKey.value.rawData);
   if (keyProblem !== null) return err(keyProblem);
   const issuer = new X509Certificate(authority.certificatePem);
-  const serial = serialNumber();
+  const serial = randomSerialNumber();
   const expiresAtMs = Math.min(untilMs, issuer.notAfter.getTime());
   const certificate = await X509CertificateGenerator.create({
     serialNumber: serial,
@@ -77,7 +84,7 @@ export async function signRole(
     ],
   });
   return ok({
-    certificatePem: pem(certificate),
+    certificatePem: formatCertificatePem(certificate),
     serial,
     authority: fingerprint(authority.certificatePem),
     expiresAtMs,

@@ -117,18 +117,18 @@ export class SecureSocket {
 
 /** The socket handlers that every `SecureSocket` uses, whichever side opened the connection. */
 const SOCKET_HANDLERS = {
-  data: (raw: RawSocket, chunk: Uint8Array) => withUncaughtErrors(() => raw.data.handleData(chunk)),
-  drain: (raw: RawSocket) => withUncaughtErrors(() => raw.data.handleDrain()),
-  end: (raw: RawSocket) => withUncaughtErrors(() => raw.data.handleClose(undefined)),
-  error: (raw: RawSocket, error: Error) => withUncaughtErrors(() => raw.data.handleClose(error)),
-  close: (raw: RawSocket, error?: Error) => withUncaughtErrors(() => raw.data.handleClose(error)),
+  data: (raw: RawSocket, chunk: Uint8Array) => rethrowOutsideHandler(() => raw.data.handleData(chunk)),
+  drain: (raw: RawSocket) => rethrowOutsideHandler(() => raw.data.handleDrain()),
+  end: (raw: RawSocket) => rethrowOutsideHandler(() => raw.data.handleClose(undefined)),
+  error: (raw: RawSocket, error: Error) => rethrowOutsideHandler(() => raw.data.handleClose(error)),
+  close: (raw: RawSocket, error?: Error) => rethrowOutsideHandler(() => raw.data.handleClose(error)),
 };
 
 /**
  * Runs `step`, and rethrows its exception outside the socket handler. Bun would pass the exception to the
  * socket's error handler, but it is a bug in guacamole, not an error of the socket.
  */
-function withUncaughtErrors(step: () => void): void {
+function rethrowOutsideHandler(step: () => void): void {
   try {
     step();
   } catch (error) {
@@ -208,7 +208,7 @@ export function listenSecurely(
       handshake(raw, isCompleted, error) {
         clearHandshakeTimer(raw.data);
         if (raw.data.isClosed) return;
-        withUncaughtErrors(() => {
+        rethrowOutsideHandler(() => {
           if (error === null && raw.authorized) {
             events.onSecure(raw.data);
             return;
@@ -285,7 +285,7 @@ export function dialSecurely(
   const fail = (reason: string): void => {
     if (isSettled) return;
     cancel();
-    withUncaughtErrors(() => events.onFailed(reason));
+    rethrowOutsideHandler(() => events.onFailed(reason));
   };
   const cancel = (): void => {
     if (isSettled) return;
@@ -321,7 +321,7 @@ export function dialSecurely(
           return;
         }
         isSettled = true;
-        withUncaughtErrors(() => events.onSecure(opened.data));
+        rethrowOutsideHandler(() => events.onSecure(opened.data));
       },
       error(opened, error) {
         if (opened === raw) fail(error.message);

@@ -87,12 +87,12 @@ export function parseAgedStatus(value: unknown, from: MemberId): AgedStatus {
   return {
     status: parsed,
     ageMs: requireDuration(ageMs),
-    host: (host ?? null) === null ? null : parseHost(host),
+    host: (host ?? null) === null ? null : parseHostReport(host),
   };
 }
 
 /** @throws {MalformedError} if `value` is not a valid `StatusAges`. */
-export function parseAges(value: unknown): StatusAges {
+export function parseStatusAges(value: unknown): StatusAges {
   const { repeats, host, isLacking } = requireObject(value, "a list of ages");
   if (!Array.isArray(repeats)) throw new MalformedError("ages that are not a list");
   for (const item of repeats) {
@@ -103,10 +103,14 @@ export function parseAges(value: unknown): StatusAges {
     requireDuration(repeat["statusAgeMs"]);
     requireDuration(repeat["heardAgeMs"]);
   }
-  return { repeats, host: (host ?? null) === null ? null : parseHost(host), isLacking: isLacking === true };
+  return {
+    repeats,
+    host: (host ?? null) === null ? null : parseHostReport(host),
+    isLacking: isLacking === true,
+  };
 }
 
-function parseHost(value: unknown): HostReport {
+function parseHostReport(value: unknown): HostReport {
   const { commitWorstMs, latenessMs, isDiskFull, stateHash } = requireObject(value, "a status' host");
   if (typeof isDiskFull !== "boolean") throw new MalformedError("a host without isDiskFull");
   return {

@@ -3,7 +3,7 @@ import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Message } from "../raft/engine/message.ts";
 import type { ConnectionLimits } from "./connection.ts";
-import type { DiskFacts, DiskMismatch } from "./disk-mismatch.ts";
+import type { DiskMismatch, DiskMismatchEvidence } from "./disk-mismatch.ts";
 import type { ForeignMember } from "./foreign-member.ts";
 import type { SecureSocket } from "./secure-socket.ts";
 import type { AgedStatus, DigestEntry, StatusAges } from "./status-codec.ts";
@@ -28,7 +28,7 @@ export interface TransportEvents {
   onMessage(message: Message): void;
   onStatus(from: MemberId, status: AgedStatus): void;
   onDigest(from: MemberId, digest: readonly DigestEntry[]): void;
-  onAges?(from: MemberId, ages: StatusAges): void;
+  onStatusAges?(from: MemberId, ages: StatusAges): void;
   /**
    * Called when the outgoing connection to the member has closed, or an attempt to connect to `address` has
    * failed.
@@ -75,7 +75,7 @@ export interface TransportOptions {
   readonly events: TransportEvents;
   readonly limits?: Partial<ConnectionLimits>;
   /** If absent, copied hosts and restored disks are not detected. */
-  readonly disk?: DiskFacts;
+  readonly disk?: DiskMismatchEvidence;
   /** Receives each socket whose peer is a member of another cluster. If absent, such sockets are closed. */
   readonly onStranger?: (socket: SecureSocket, foreignMember: ForeignMember) => void;
   /**
@@ -89,5 +89,5 @@ export interface TransportOptions {
    */
   readonly isAtRest?: () => boolean;
   /** Called at each check of the connections, about once a second. */
-  readonly onLook?: () => void;
+  readonly onConnectionCheck?: () => void;
 }

@@ -12,7 +12,7 @@ import { messageOf } from "../base/message-of.ts";
 import type { Message } from "../raft/engine/message.ts";
 import type { Transport } from "../raft/ports.ts";
 import { type Address, parseAddress } from "./address.ts";
-import { CheckTimer } from "./check-timer.ts";
+import { ConnectionCheckTimer } from "./check-timer.ts";
 import {
   CONNECTION_CHECK_INTERVAL_MS,
   Connection,
@@ -24,17 +24,17 @@ import { deliverFrame } from "./deliver.ts";
 import { dialMember, memberIdOfSocket } from "./dial-member.ts";
 import {
   ALIVE_METHOD,
+  DISK_MISMATCH_METHOD,
   detectRestoredDisk,
   isAlive,
   notifyOfDiskMismatch,
-  OTHER_DISK_METHOD,
   parseDiskMismatch,
 } from "./disk-mismatch.ts";
 import { foreignMemberOf } from "./foreign-member.ts";
 import type { Frame } from "./frame.ts";
 import { type ConnectionPurpose, type Hello, PROTOCOL_VERSION } from "./hello.ts";
 import {
-  isExpectedAt,
+  isAddressOfAnyPeer,
   needsDial,
   newPeerLink,
   type PeerAddress,
@@ -119,7 +119,7 @@ export class PeerTransport implements Transport {
   #server: SecureListener | null = null;
   /** The port on which the transport listens. Null before `listen()`. */
   #port: number | null = null;
-  #checkTimer: CheckTimer | null = null;
+  #checkTimer: ConnectionCheckTimer | null = null;
   #checkCount = 0;
   #isClosed = false;
 
@@ -152,7 +152,7 @@ export class PeerTransport implements Transport {
       );
     }
     this.#port = this.#server.port;
-    this.#checkTimer = new CheckTimer(() => this.#checkConnections());
+    this.#checkTimer = new ConnectionCheckTimer(() => this.#checkConnections());
     return Promise.resolve(this.#port);
   }
 
@@ -160,7 +160,7 @@ export class PeerTransport implements Transport {
    * Uses another certificate for all new connections, in both directions. Established connections continue,
    * because a certificate is checked only in the handshake.
    */
-  renew(newCredentials: PeerCredentials): void {
+  renewCredentials(newCredentials: PeerCredentials): void {
     this.#credentials = newCredentials;
     if (this.#port === null || this.#isClosed) return;
     // A listener's certificate cannot be changed, so the listener is replaced. Stopping it frees the port
@@ -201,7 +201,9 @@ export class PeerTransport implements Transport {
     peersById.delete(this.#baseHello.memberId);
     for (const link of this.#links.values()) {
       const isStillDiscovered =
-        link.isDiscovered && !this.#removedMembers.has(link.id) && isExpectedAt(link.peer.address, peers);
+        link.isDiscovered &&
+        !this.#removedMembers.has(link.id) &&
+        isAddressOfAnyPeer(link.peer.address, peers);
       if (!peersById.has(link.id) && !isStillDiscovered) this.#removeLink(link);
     }
     for (const [id, peer] of peersById) {
@@ -267,7 +269,7 @@ export class PeerTransport implements Transport {
   /**
    * Calls all connected members, and resolves with the first successful answer. Rejects if no call succeeds.
    */
-  callAll(method: string, payload: unknown, deadlineMs: number): Promise<unknown> {
+  callAllForFirstAnswer(method: string, payload: unknown, deadlineMs: number): Promise<unknown> {
     const connectedLinks = [...this.#links.values()].filter(({ isConnected }) => isConnected);
     return Promise.any(connectedLinks.map(({ id }) => this.call(id, method, payload, deadlineMs)));
   }
@@ -309,7 +311,7 @@ export class PeerTransport implements Transport {
    * Sets the removed members, each with the Raft log index that is reported to it for its removal. A removed
    * member is notified immediately if it is connected, and otherwise when it next connects.
    */
-  setRemoved(removed: ReadonlyMap<MemberId, LogIndex>): void {
+  setRemovedMembers(removed: ReadonlyMap<MemberId, LogIndex>): void {
     const previouslyRemoved = this.#removedMembers;
     this.#removedMembers = removed;
     for (const [id, index] of removed) {
@@ -402,7 +404,7 @@ export class PeerTransport implements Transport {
       notifyRemoved(connection, removedAt);
       return;
     }
-    if (purpose === "raft" && this.#screenConnection(connection)) return;
+    if (purpose === "raft" && this.#blockIfDiskMismatch(connection)) return;
     const connectionsByMember = purpose === "bulk" ? this.#incomingBulk : this.#incoming;
     const olderConnection = connectionsByMember.get(peerId);
     connectionsByMember.set(peerId, connection);
@@ -425,7 +427,7 @@ export class PeerTransport implements Transport {
    *
    * @returns true if the connection must not be admitted, or not yet.
    */
-  #screenConnection(newConnection: Connection): boolean {
+  #blockIfDiskMismatch(newConnection: Connection): boolean {
     const { peerId, hello } = newConnection;
     const restoredDisk = detectRestoredDisk(newConnection, this.#options.disk);
     const olderConnection = [this.#incoming.get(peerId), this.#links.get(peerId)?.outgoing].find(
@@ -662,7 +664,7 @@ export class PeerTransport implements Transport {
   #onCall(connection: Connection, method: string, payload: unknown): Promise<unknown> {
     const { peerId } = connection;
     if (method === ALIVE_METHOD) return Promise.resolve(null);
-    if (method === OTHER_DISK_METHOD) {
+    if (method === DISK_MISMATCH_METHOD) {
       this.#options.events.onDiskMismatch(parseDiskMismatch(payload));
       return Promise.resolve(null);
     }
@@ -693,7 +695,7 @@ export class PeerTransport implements Transport {
 
   #checkConnections(): void {
     this.#checkCount += 1;
-    this.#options.onLook?.();
+    this.#options.onConnectionCheck?.();
     if (this.#server === null) this.#reopenListener();
     const heartbeatTimeoutMs = this.#options.patienceMs?.() ?? 0;
     const isGroupIdle = this.#options.isAtRest?.() ?? false;

@@ -41,9 +41,9 @@ export function certificatePathOf([first = "", ...others]: readonly string[]): C
  * The most host names that are reported for a certificate. They are limited because each member's status
  * contains them.
  */
-const NAMES_MAX = 50;
+const HOST_NAMES_REPORTED_MAX = 50;
 
 function namesIn(subjectAltName: string): readonly string[] {
   const found = subjectAltName.matchAll(/(?:^|, )(?:DNS|IP Address):([\w*.:-]{1,253})(?=,|$)/g);
-  return [...found].map(([, name = ""]) => name.toLowerCase()).slice(0, NAMES_MAX);
+  return [...found].map(([, name = ""]) => name.toLowerCase()).slice(0, HOST_NAMES_REPORTED_MAX);
 }

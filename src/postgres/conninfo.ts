@@ -8,7 +8,7 @@ import type { Upstream } from "../cluster/managed-settings.ts";
 import type { SourceLogin } from "../cluster/site/standby-cluster.ts";
 
 /** The TLS files and the password file with which a member connects to other servers. */
-export interface MemberFiles {
+export interface CredentialFiles {
   /** The file with the trusted CAs. For a connection to another member it has only the cluster's CAs. */
   readonly caFile: string;
   readonly certificateFile: string;
@@ -20,12 +20,12 @@ export interface MemberFiles {
  * Returns the files for a connection to a server outside the cluster: that server's CAs and the password for
  * it. No client certificate is presented.
  */
-export function externalServerFiles(caFile: string, passwordFile: string): MemberFiles {
+export function externalServerFiles(caFile: string, passwordFile: string): CredentialFiles {
   return { caFile, passwordFile, certificateFile: NONEXISTENT_FILE, keyFile: NONEXISTENT_FILE };
 }
 
 /** How PostgreSQL's programs connect to another server. */
-export interface ReplicationConnection extends Upstream, MemberFiles {
+export interface ReplicationConnection extends Upstream, CredentialFiles {
   readonly applicationName: string;
   /**
    * The database for an SQL connection, as `pg_rewind` needs. Null for a connection that uses the replication
@@ -196,7 +196,7 @@ function memberAuthFields(connection: ReplicationConnection): readonly (readonly
 /** Returns the fields with which libpq authenticates a server outside the cluster, and logs in to it. */
 function externalAuthFields(
   { tls, caPem, password }: SourceLogin,
-  { caFile, passwordFile }: MemberFiles,
+  { caFile, passwordFile }: CredentialFiles,
 ): readonly (readonly [string, string])[] {
   return [
     ["sslmode", tls === "bound" ? "require" : tls],

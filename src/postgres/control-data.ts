@@ -8,7 +8,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import { LSN_ZERO, type Lsn, type Position, parseLsn } from "../base/lsn.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { askProgram } from "../system/program.ts";
+import { runShortProgram } from "../system/program.ts";
 import type { StandbyLimits } from "./parameters/standby-limits.ts";
 import type { WalSizes } from "./wal/wal-segments.ts";
 
@@ -61,7 +61,7 @@ export function walSizesOf({ walSegmentBytes, walPageBytes }: ControlData): WalS
 
 /**
  * Runs `pg_controldata` and parses its output. The error is a message for users.
- * @throws {Error} if the program times out (see `askProgram`). Nothing is known about the data then.
+ * @throws {Error} if the program times out (see `runShortProgram`). Nothing is known about the data then.
  */
 export async function readControlData(
   binDirectory: string,
@@ -76,7 +76,7 @@ export async function runPgControldata(
   binDirectory: string,
   dataDirectory: string,
 ): Promise<Result<string, string>> {
-  const run = await askProgram([join(binDirectory, "pg_controldata"), "-D", dataDirectory]);
+  const run = await runShortProgram([join(binDirectory, "pg_controldata"), "-D", dataDirectory]);
   return run.ok ? ok(run.value.stdout) : err(`pg_controldata failed: ${run.error.message}`);
 }
 
@@ -99,7 +99,7 @@ export async function requireControlData(
  */
 export async function readCheckpointTime(binDirectory: string, dataDirectory: string): Promise<number> {
   const command = [join(binDirectory, "pg_controldata"), "-D", dataDirectory];
-  const run = await askProgram(command, { TZ: "UTC" });
+  const run = await runShortProgram(command, { TZ: "UTC" });
   if (!run.ok) throw new Error(run.error.message);
   const atMs = Date.parse(`${/^Time of latest checkpoint: +(.*)$/m.exec(run.value.stdout)?.[1]} UTC`);
   if (Number.isNaN(atMs)) throw new Error("pg_controldata does not say when the latest checkpoint was");
@@ -133,7 +133,7 @@ export function hasShutDown(dataDirectory: string): boolean {
 const CHECKPOINT_LSN_OFFSET = 32;
 
 /** Reads the current `checkpointLsn` directly from the control file, without running `pg_controldata`. */
-export function latestCheckpoint(dataDirectory: string): Lsn {
+export function readCheckpointLsn(dataDirectory: string): Lsn {
   const file = readFileSync(join(dataDirectory, "global", "pg_control"));
   const lsn =
     endianness() === "LE"
@@ -153,7 +153,7 @@ const REDO_TIMELINE_OFFSET = 48;
  * Returns the position at which a crash recovery would start at this moment. It reads the control file
  * directly, without running `pg_controldata`.
  */
-export function latestRedo(dataDirectory: string): Position {
+export function readRedoPosition(dataDirectory: string): Position {
   const file = readFileSync(join(dataDirectory, "global", "pg_control"));
   const [view, isLittleEndian] = [
     new DataView(file.buffer, file.byteOffset, file.length),

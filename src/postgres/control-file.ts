@@ -26,7 +26,7 @@ const CHANGING_BYTE_RANGE = { from: 16, to: 204 } as const;
  */
 const EXTRA_BYTES_BY_CHECKSUM_OFFSET: Readonly<Record<number, number>> = { 288: 0, 292: 0, 308: 8 };
 /** The values of PostgreSQL's `DBState`, as `pg_controldata` prints them. */
-const STATES = [
+const DB_STATE_NAMES = [
   "starting up",
   "shut down",
   "shut down in recovery",
@@ -52,7 +52,7 @@ export async function readControlDataCached(
 ): Promise<Result<ControlData, string>> {
   const cacheKey = `${binDirectory}\n${dataDirectory}`;
   const bytes = readChecksummedBytes(dataDirectory);
-  if (bytes !== null && verifiedOutput?.of === cacheKey && isOfSameData(bytes, verifiedOutput.bytes))
+  if (bytes !== null && verifiedOutput?.of === cacheKey && haveSameFixedBytes(bytes, verifiedOutput.bytes))
     return parseWithCurrentFields(verifiedOutput.text, bytes);
   const text = await runPgControldata(binDirectory, dataDirectory);
   if (!text.ok) return text;
@@ -84,7 +84,7 @@ function readChecksummedBytes(dataDirectory: string): Buffer | null {
 }
 
 /** Checks whether two control files differ only in the bytes that a running server changes. */
-function isOfSameData(one: Buffer, other: Buffer): boolean {
+function haveSameFixedBytes(one: Buffer, other: Buffer): boolean {
   const isSame = (from: number, to?: number) => one.subarray(from, to).equals(other.subarray(from, to));
   return (
     isSame(0, CHANGING_BYTE_RANGE.from) &&
@@ -102,7 +102,7 @@ function parseWithCurrentFields(text: string, bytes: Buffer): Result<ControlData
   const uint32At = (offset: number) => view.getUint32(offset, IS_LITTLE_ENDIAN);
   const lsnAt = (offset: number) => formatLsn(Number(view.getBigUint64(offset, IS_LITTLE_ENDIAN)) as Lsn);
   return parseControlData(`${text}
-Database cluster state: ${STATES[uint32At(16)] ?? ""}
+Database cluster state: ${DB_STATE_NAMES[uint32At(16)] ?? ""}
 Latest checkpoint location: ${lsnAt(32)}
 Latest checkpoint's REDO location: ${lsnAt(40)}
 Latest checkpoint's TimeLineID: ${uint32At(48)}

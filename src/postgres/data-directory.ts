@@ -13,7 +13,7 @@ import { isMountPoint } from "../disk/mount-point.ts";
 import { type DirectoryId, directoryId } from "../system/own-processes.ts";
 import { DATA_MARKER_FILE } from "./data-conventions.ts";
 import { writeDataFile } from "./data-files.ts";
-import { remedyInImage } from "./stock-image.ts";
+import { containerInstallAdvice } from "./stock-image.ts";
 
 /**
  * What a data directory contains, judged only by its files: nothing, guacamole's data (which has the marker
@@ -51,7 +51,8 @@ export function inspectDataDirectory(dataDirectory: string, major: number): Dire
     return { kind: "foreign", detail: `${dataDirectory} cannot be read: ${String(error)}` };
   }
   if (!names.includes("PG_VERSION")) {
-    if (isMountPoint(dataDirectory)) return { kind: "foreign", detail: whyNoMountPoint(dataDirectory) };
+    if (isMountPoint(dataDirectory))
+      return { kind: "foreign", detail: describeMountPointProblem(dataDirectory) };
     if (names.length === 0) return { kind: "absent" };
     return {
       kind: "foreign",
@@ -74,7 +75,7 @@ export function inspectDataDirectory(dataDirectory: string, major: number): Dire
   if (version !== major) {
     const detail =
       `${dataDirectory} holds data of PostgreSQL ${version}, but the binaries are PostgreSQL ${major}; ` +
-      (remedyInImage(version) ??
+      (containerInstallAdvice(version) ??
         `install PostgreSQL ${version} as well, or set postgres.bin-dir to where it is`);
     return { kind: "foreign", detail, isOfOtherMajor: true };
   }
@@ -85,7 +86,7 @@ export function inspectDataDirectory(dataDirectory: string, major: number): Dire
  * Explains why the data directory must not be a mount point. A new data directory is renamed to that path,
  * which is impossible for a mount point.
  */
-export function whyNoMountPoint(dataDirectory: string): string {
+export function describeMountPointProblem(dataDirectory: string): string {
   return `${dataDirectory} is a mount point, which cannot be replaced as a whole; set postgres.data-dir to a directory inside it, such as ${join(dataDirectory, "data")}`;
 }
 

@@ -11,7 +11,7 @@ import { readdir, realpath, statfs } from "node:fs/promises";
 import { release } from "node:os";
 import { join } from "node:path";
 import { mountPointsUnder } from "../disk/mount-point.ts";
-import { type JobProgram, type ProgramResult, runProgram } from "../system/program.ts";
+import { type JobProgramOptions, type ProgramResult, runProgram } from "../system/program.ts";
 import { tablespaceLinksOf } from "./tablespaces.ts";
 
 /**
@@ -24,7 +24,7 @@ export const SYNCFS_FILES_MIN = 5_000;
  * The magic numbers of ext4 and XFS. On some other file systems, such as those behind FUSE, `syncfs` returns
  * before the data is durable.
  */
-const TRUSTED_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x58465342]);
+const SYNCFS_SAFE_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x58465342]);
 
 /** Returns the directories for which PostgreSQL calls `syncfs`. */
 function syncfsDirectories(dataDirectory: string): readonly string[] {
@@ -45,7 +45,7 @@ export async function shouldUseSyncfs(dataDirectory: string, kernel = release())
     // PostgreSQL expects another file system only behind a symbolic link, so it would not sync one that is
     // mounted inside these directories.
     if (mountPointsUnder(directory).some((mountPoint) => mountPoint !== directory)) return false;
-    if (!TRUSTED_FILE_SYSTEMS.has((await statfs(directory)).type)) return false;
+    if (!SYNCFS_SAFE_FILE_SYSTEMS.has((await statfs(directory)).type)) return false;
   }
   return hasManyFiles(new Set(directories));
 }
@@ -57,7 +57,7 @@ export async function shouldUseSyncfs(dataDirectory: string, kernel = release())
 export function syncData(
   { binDirectory, dataDirectory }: { readonly binDirectory: string; readonly dataDirectory: string },
   canUseSyncfs: boolean,
-  program: JobProgram,
+  program: JobProgramOptions,
 ): Promise<ProgramResult> {
   const command =
     canUseSyncfs && Bun.which("sync") !== null

@@ -4,7 +4,7 @@ import type { ClusterId } from "../base/ids.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { InitdbOptions } from "../cluster/state.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
-import { type JobProgram, type ProgramFailure, runProgram } from "../system/program.ts";
+import { type JobProgramOptions, type ProgramFailure, runProgram } from "../system/program.ts";
 import { ensureStandbySignal, markDataDirectory } from "./data-directory.ts";
 import { withoutOwnedSettings } from "./parameters/auto-conf.ts";
 import { quoteSetting } from "./parameters/render-config.ts";
@@ -15,7 +15,7 @@ export interface InitdbRun {
   readonly dataDirectory: string;
   readonly clusterId: ClusterId;
   readonly options: InitdbOptions;
-  readonly program: JobProgram;
+  readonly program: JobProgramOptions;
 }
 
 /** Returns the temporary directory that holds the new data until initdb is complete. */
@@ -45,12 +45,12 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
     ],
     ...run.program,
   });
-  const result = initdbResult.ok ? await recordLowLimits(run, workDirectory) : initdbResult;
+  const result = initdbResult.ok ? await lowerControlFileLimits(run, workDirectory) : initdbResult;
   if (!result.ok) {
     rmSync(workDirectory, { recursive: true, force: true });
     return err(result.error);
   }
-  adjustBaseFile(workDirectory, run.options);
+  adjustPostgresqlConf(workDirectory, run.options);
   markDataDirectory(workDirectory, run.clusterId);
   ensureStandbySignal(workDirectory);
   renameDurably(workDirectory, run.dataDirectory);
@@ -62,7 +62,7 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
  * is as a standby, whose limits cannot be lower than those in the control file. Without this run, initdb's
  * own values would be there, and lower values in the spec could not take effect at the first start.
  */
-function recordLowLimits({ binDirectory, program }: InitdbRun, dataDirectory: string) {
+function lowerControlFileLimits({ binDirectory, program }: InitdbRun, dataDirectory: string) {
   const limits = [
     "max_connections=4",
     "max_locks_per_transaction=10",
@@ -82,24 +82,33 @@ function recordLowLimits({ binDirectory, program }: InitdbRun, dataDirectory: st
  * MB. Red Hat's packages turn the logging collector on, which diverts PostgreSQL's messages from
  * `postgresql.log`.
  */
-const DEFAULTS = { max_wal_size: "1GB", min_wal_size: "80MB", logging_collector: "off" } as const;
+const INITDB_CONF_OVERRIDES = {
+  max_wal_size: "1GB",
+  min_wal_size: "80MB",
+  logging_collector: "off",
+} as const;
 /**
- * The largest WAL segment size for which the WAL sizes in `DEFAULTS` are used. With larger segments initdb's
+ * The largest WAL segment size for which the WAL sizes in `INITDB_CONF_OVERRIDES` are used. With larger segments initdb's
  * sizes stay, because PostgreSQL does not start with a `min_wal_size` of less than two segments.
  */
-export const SEGMENT_MB_MAX = 32;
+export const WAL_SIZE_OVERRIDE_SEGMENT_MB_MAX = 32;
 
 const TUNED_PARAMETERS_HEADING =
   "# Suggested for the hardware at initialization. The spec overrides them: 'guacamole config show'.";
 
 /**
- * Edits the `postgresql.conf` that initdb has written: applies `DEFAULTS`, and appends the parameters that
+ * Edits the `postgresql.conf` that initdb has written: applies `INITDB_CONF_OVERRIDES`, and appends the parameters that
  * were suggested for the hardware.
  */
-function adjustBaseFile(dataDirectory: string, { walSegmentMb = 16, parameters = {} }: InitdbOptions): void {
-  const { logging_collector } = DEFAULTS;
+function adjustPostgresqlConf(
+  dataDirectory: string,
+  { walSegmentMb = 16, parameters = {} }: InitdbOptions,
+): void {
+  const { logging_collector } = INITDB_CONF_OVERRIDES;
   const file = join(dataDirectory, "postgresql.conf");
-  const text = Object.entries(walSegmentMb > SEGMENT_MB_MAX ? { logging_collector } : DEFAULTS).reduce(
+  const text = Object.entries(
+    walSegmentMb > WAL_SIZE_OVERRIDE_SEGMENT_MB_MAX ? { logging_collector } : INITDB_CONF_OVERRIDES,
+  ).reduce(
     (textSoFar, [name, value]) => textSoFar.replace(new RegExp(`^${name} = \\S+`, "m"), `${name} = ${value}`),
     readFileSync(file, "utf8"),
   );

@@ -12,7 +12,10 @@ const MESSAGES_WITHOUT_PID_MAX = 12;
  * Returns the last fatal error that may have made the server exit. That is an error of the postmaster, or of
  * a process that the log names as failed. `fatal` is absent if there is no such error.
  */
-export function fatalIn(log: readonly Message[], postmasterPid: number): { readonly fatal?: string } {
+export function lastFatalErrorIn(
+  log: readonly Message[],
+  postmasterPid: number,
+): { readonly fatal?: string } {
   const suspectPids = [
     String(postmasterPid),
     ...log.flatMap(({ text }) => /\(PID (\d+)\)/.exec(text)?.[1] ?? []),

@@ -51,7 +51,7 @@ export class LedgerWriter {
   readonly #acknowledged: AcknowledgedCommit[] = [];
   readonly #abort = new AbortController();
   #nextRow = 1;
-  #unknownCount = 0;
+  #unknownOutcomeCount = 0;
   #errorCount = 0;
   #longestInsertMs = 0;
   #writersDone: Promise<unknown> = Promise.resolve();
@@ -69,8 +69,8 @@ export class LedgerWriter {
   }
 
   /** The number of inserts whose outcome is unknown, as when the connection broke before the answer. */
-  get unknownCount(): number {
-    return this.#unknownCount;
+  get unknownOutcomeCount(): number {
+    return this.#unknownOutcomeCount;
   }
 
   /** The number of inserts that failed with an error of any kind. */
@@ -84,7 +84,7 @@ export class LedgerWriter {
   }
 
   /** Creates the table for the rows. */
-  async prepare(): Promise<void> {
+  async createTable(): Promise<void> {
     const { sql } = await this.#findPrimary();
     await sql`create table if not exists ledger (row bigint primary key, written_at timestamptz not null default now())`;
   }
@@ -139,7 +139,7 @@ export class LedgerWriter {
   }
 
   /** Returns the longest time within a period during which no writer had a commit acknowledged. */
-  longestSilenceMs(fromMs: number, toMs: number): number {
+  longestCommitGapMs(fromMs: number, toMs: number): number {
     const times = this.#acknowledged.map(({ atMs }) => atMs).filter((atMs) => atMs >= fromMs && atMs <= toMs);
     const edges = [...times, toMs];
     return edges.reduce((longest, atMs, index) => {
@@ -174,7 +174,7 @@ export class LedgerWriter {
       // After a read-only error the row was certainly not written. After any other error the outcome is
       // unknown.
       if (isReadOnly(error)) return false;
-      this.#unknownCount += 1;
+      this.#unknownOutcomeCount += 1;
       this.#reconnect(index, sql);
       return false;
     }

@@ -4,7 +4,7 @@ import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { within } from "../base/within.ts";
 import { SUPERUSER } from "../cluster/roles/check-role.ts";
-import { superuserSession } from "./session-settings.ts";
+import { superuserSessionSettings } from "./session-settings.ts";
 
 export interface SessionTarget {
   readonly socketDirectory: string;
@@ -22,7 +22,7 @@ export interface SuperuserLoginInfo {
   /** The server's major version, or null if it is not known. */
   readonly major: number | null;
   /** Set if logins are known to be blocked by a lock on a system catalog. */
-  readonly isLocked?: true;
+  readonly isBlockedByCatalogLock?: true;
 }
 
 /**
@@ -30,7 +30,7 @@ export interface SuperuserLoginInfo {
  * client has given up.
  * @throws {Error} while logins are blocked.
  */
-export function requireLoginsUnblocked({ isLocked }: SuperuserLoginInfo): void {
+export function requireLoginsUnblocked({ isBlockedByCatalogLock: isLocked }: SuperuserLoginInfo): void {
   if (isLocked === true) throw new Error("new connections are blocked by a lock on a system catalog");
 }
 
@@ -54,7 +54,7 @@ export interface SessionOptions {
    * Called with the major version when the server reports it, which is before anything that is specific to
    * the session runs.
    */
-  readonly onMajor?: (major: number) => void;
+  readonly onMajorVersion?: (major: number) => void;
 }
 
 /** The `application_name` of guacamole's sessions. */
@@ -77,7 +77,7 @@ export function openSession(target: SessionTarget, options: SessionOptions): pos
     fetch_types: false,
     onnotice: () => undefined,
     onparameter: (name: string, value: unknown) => {
-      if (name === "server_version") options.onMajor?.(Number.parseInt(String(value), 10));
+      if (name === "server_version") options.onMajorVersion?.(Number.parseInt(String(value), 10));
     },
     connection: { application_name: GUACAMOLE_APPLICATION_NAME, ...options.settings },
   });
@@ -96,7 +96,7 @@ export interface SuperuserAccess extends SuperuserServer {
 }
 
 /**
- * Opens a superuser session with the settings of `superuserSession`, overridden by `options.settings`.
+ * Opens a superuser session with the settings of `superuserSessionSettings`, overridden by `options.settings`.
  * @throws {Error} while logins are blocked (see `requireLoginsUnblocked`).
  */
 export function openAsSuperuser(
@@ -105,7 +105,7 @@ export function openAsSuperuser(
   options: SessionOptions,
 ): postgres.Sql {
   requireLoginsUnblocked(loginInfo);
-  const settings = { ...superuserSession(loginInfo.major), ...options.settings };
+  const settings = { ...superuserSessionSettings(loginInfo.major), ...options.settings };
   return openSession({ ...server, user: SUPERUSER, database: loginInfo.database }, { ...options, settings });
 }
 
@@ -113,7 +113,7 @@ export function openAsSuperuser(
  * Returns a function that runs one query as the superuser, each time in a new session. All its calls share
  * one deadline.
  */
-export function queriesWithin(
+export function superuserQueryRunner(
   server: SuperuserServer,
   loginInfo: SuperuserLoginInfo,
   deadlineMs: number,

@@ -2,7 +2,7 @@
 import { constants } from "node:fs";
 import { lstat, open, readdir } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
-import { type LogFormat, type Message, messagesIn } from "../cluster/monitoring/server-messages.ts";
+import { type LogFormat, type Message, parseServerLog } from "../cluster/monitoring/server-messages.ts";
 
 const CURRENT_LOGFILES_BYTES_MAX = 8_192;
 
@@ -92,7 +92,9 @@ export async function collectedMessages(
   bytesMax: number,
 ): Promise<readonly Message[]> {
   const [file] = await currentCollectorFiles(dataDirectory);
-  const log = file ? messagesIn((await readLogFileTail([file.path], bytesMax))?.text ?? "", file.format) : [];
+  const log = file
+    ? parseServerLog((await readLogFileTail([file.path], bytesMax))?.text ?? "", file.format)
+    : [];
   // The file may contain earlier runs of the server. Each run starts with the line that gives the server's
   // version, which is never translated.
   return log.slice(log.findLastIndex(({ text }) => text.includes(", compiled by ")) + 1);

@@ -7,7 +7,7 @@ import { DELAY_MS_MAX } from "../cluster/replication/delays.ts";
 import { APPLIED_PAUSE_ORIGIN_PREFIX } from "../cluster/replication/paused-subscriptions.ts";
 import { BREAK_GLASS_PREFIX } from "../cluster/roles/break-glass.ts";
 import { GUACAMOLE_APPLICATION_NAME } from "./local-session.ts";
-import { STOP_SETTING } from "./replication/stop-setting.ts";
+import { REPLAY_STOP_SETTING } from "./replication/stop-setting.ts";
 
 /**
  * The most roles and databases that are reported for lowering `synchronous_commit`. One is enough to make an
@@ -112,7 +112,7 @@ const probeQuery = (walNames: string): string => `
           OR current_setting('recovery_target_time') <> '' OR current_setting('recovery_target_lsn') <> '')
       THEN json_build_object(
         'until', current_setting('recovery_target_time'),
-        'stop', CASE WHEN current_setting('recovery_target_lsn') <> '' THEN current_setting('${STOP_SETTING}', true) END,
+        'stop', CASE WHEN current_setting('recovery_target_lsn') <> '' THEN current_setting('${REPLAY_STOP_SETTING}', true) END,
         'replayed', extract(epoch FROM pg_last_xact_replay_timestamp()),
         'waiting', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'RecoveryApplyDelay'),
         'halted', current_setting('recovery_min_apply_delay') = '${DELAY_MS_MAX}ms',
@@ -290,7 +290,7 @@ export function terminateSessionsQuery(selector: SessionSelector): string {
  * that the probe query reads, in case the superuser cannot log in. The commit is local: it must not wait for
  * standbys, which cannot log in until it is done.
  */
-export const PROVISION_STATEMENTS: readonly string[] = [
+export const REPLICATION_ROLE_STATEMENTS: readonly string[] = [
   "SET LOCAL synchronous_commit = local",
   `DO $$ BEGIN
     IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname = '${REPLICATION_ROLE}') THEN
@@ -322,14 +322,14 @@ export const TEST_WRITE_STATEMENTS = {
  * The first query of a connection check's session. Since PostgreSQL 18, `log_connections` is a list of the
  * connection steps to log, which is empty if none is logged.
  */
-export const CHECK_QUERY = `
+export const CONNECTION_CHECK_QUERY = `
   SELECT
     pg_has_role('pg_read_all_stats', 'usage') AS sees_all,
     CASE WHEN pg_is_in_recovery() THEN '' ELSE pg_current_wal_flush_lsn()::text END AS lsn,
     current_setting('log_connections') NOT IN ('', 'off') OR current_setting('log_disconnections')::boolean AS is_logged`;
 
-/** One row of `CHECK_QUERY`. */
-export interface CheckRow {
+/** One row of `CONNECTION_CHECK_QUERY`. */
+export interface ConnectionCheckRow {
   /** Whether the role has the privileges of `pg_read_all_stats`. */
   readonly sees_all: boolean;
   /** The primary's WAL flush LSN. Empty on a standby. */
@@ -404,7 +404,7 @@ export interface DelayedReplayRow {
   /** The value of `recovery_target_time`, which is empty if there is none. */
   readonly until: string;
   /**
-   * The value of the setting `STOP_SETTING`, which describes where replay stops. Null without a
+   * The value of the setting `REPLAY_STOP_SETTING`, which describes where replay stops. Null without a
    * `recovery_target_lsn`.
    */
   readonly stop: string | null;

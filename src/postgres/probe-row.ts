@@ -48,7 +48,7 @@ export function parseProbeRow(row: ProbeRow): ProbedServer {
 }
 
 /** The answer to `IDENTIFY_SYSTEM`. */
-export interface SystemRow {
+export interface IdentifySystemRow {
   readonly systemid: string;
   /** The timeline, which the driver returns as text since PostgreSQL 17. */
   readonly timeline: number | string;
@@ -60,7 +60,7 @@ export interface SystemRow {
  * @throws {Error} for an invalid LSN.
  */
 export function parseReplicationProbe(
-  { systemid, timeline, xlogpos }: SystemRow,
+  { systemid, timeline, xlogpos }: IdentifySystemRow,
   inHotStandby: string,
   synchronousStandbyNames: string,
 ): ReplicationProbeResult {

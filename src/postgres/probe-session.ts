@@ -2,7 +2,7 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
-import { withinOr } from "../base/within.ts";
+import { withDeadlineOr } from "../base/within.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
@@ -21,14 +21,14 @@ import {
   SUPERUSER,
 } from "./login-fallbacks.ts";
 import {
-  PENDING_QUERY,
-  type PendingRow,
+  SERVER_CHECK_QUERY,
   SETTINGS_QUERY,
+  type ServerCheckRow,
   type SettingsRow,
 } from "./parameters/settings-query.ts";
 import { MONITOR_PROBE_QUERY, PROBE_QUERY, type ProbeRow, TEST_WRITE_STATEMENTS } from "./probe-query.ts";
-import { parseProbeRow, parseReplicationProbe, type SystemRow } from "./probe-row.ts";
-import { superuserSession } from "./session-settings.ts";
+import { type IdentifySystemRow, parseProbeRow, parseReplicationProbe } from "./probe-row.ts";
+import { superuserSessionSettings } from "./session-settings.ts";
 import {
   CACHE_SUPERUSERS_QUERY,
   CATALOG_NAMES_QUERY,
@@ -124,7 +124,7 @@ export async function runTestWrite(sql: postgres.Sql): Promise<void> {
 }
 
 /** Returns the server status that follows from the error of a failed probe. */
-export function describeFailure(error: unknown, deadlineMs: number): ProbedStatus {
+export function statusOfFailedProbe(error: unknown, deadlineMs: number): ProbedStatus {
   if (error instanceof DeadlinePassed) {
     return { kind: "unresponsive", detail: `PostgreSQL answers no query within ${deadlineMs / 1_000} s` };
   }
@@ -169,7 +169,7 @@ export async function byDeadline<T>(
   extendDeadline?: DeadlineExtension,
 ): Promise<T> {
   for (let remainingMs = Math.max(0, untilMs - clock.nowMs()); ; ) {
-    const result = await withinOr(work, remainingMs, clock, (): typeof TIMED_OUT => TIMED_OUT);
+    const result = await withDeadlineOr(work, remainingMs, clock, (): typeof TIMED_OUT => TIMED_OUT);
     if (result !== TIMED_OUT) return result;
     remainingMs = (await extendDeadline?.()) ?? 0;
     if (remainingMs <= 0)
@@ -200,7 +200,7 @@ export async function probeOverReplication(
     try {
       const ask = <T>(command: string) =>
         byDeadline(options.clock, untilMs, sql.unsafe<T[]>(command).simple());
-      const [system] = await ask<SystemRow>("IDENTIFY_SYSTEM");
+      const [system] = await ask<IdentifySystemRow>("IDENTIFY_SYSTEM");
       const [recovery] = await ask<{ in_hot_standby: string }>("SHOW in_hot_standby");
       const [syncNames] = await ask<{ synchronous_standby_names: string }>("SHOW synchronous_standby_names");
       if (system !== undefined && recovery !== undefined && syncNames !== undefined)
@@ -300,7 +300,10 @@ export async function readSettings(
     if (error instanceof DeadlinePassed || NOT_ACCEPTING_CODES.has(errorCode(error))) throw error;
     // The server's own settings make an ordinary session fail. So they are read in a session that overrides
     // them from its login on.
-    const overridingSession = openSession(target, { idleTimeout: 5, settings: superuserSession(major) });
+    const overridingSession = openSession(target, {
+      idleTimeout: 5,
+      settings: superuserSessionSettings(major),
+    });
     return await readSettingsAndClose(options.clock, overridingSession, names, untilMs);
   }
 }
@@ -326,12 +329,16 @@ async function readSettingsAndClose(
 }
 
 /**
- * Runs `PENDING_QUERY`, which finds the parameters that wait for a restart. If the query fails the result is
+ * Runs `SERVER_CHECK_QUERY`, which finds the parameters that wait for a restart. If the query fails the result is
  * empty, because that is no failure of the server.
  */
-export async function pendingRestart(clock: Clock, sql: postgres.Sql, untilMs: number): Promise<PendingRow> {
+export async function readPendingRestart(
+  clock: Clock,
+  sql: postgres.Sql,
+  untilMs: number,
+): Promise<ServerCheckRow> {
   try {
-    const query = sql.unsafe<PendingRow[]>(PENDING_QUERY, [JSON.stringify(STANDBY_LIMITS)]);
+    const query = sql.unsafe<ServerCheckRow[]>(SERVER_CHECK_QUERY, [JSON.stringify(STANDBY_LIMITS)]);
     const [row] = await byDeadline(clock, untilMs, query);
     return row ?? {};
   } catch {

@@ -11,12 +11,12 @@ import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import type { Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { Preparation, WalEnd } from "../cluster/backup/backup.ts";
+import type { WalEnd, WalPreparation } from "../cluster/backup/backup.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
 import type {
   ChangeIndicators,
-  CheckRequest,
   CheckResult,
+  HealthCheckRequest,
   ProbedServer,
   ProbedStatus,
 } from "../cluster/probed-server.ts";
@@ -50,10 +50,10 @@ import { PASSWORD_MISMATCH_QUERY, passwordStatements, VERIFIER_QUERY } from "./m
 import { ARCHIVER_QUERY, type ArchiverRow } from "./parameters/settings-query.ts";
 import { WAL_KEEP_SIZE_QUERY } from "./parameters/wal-keep-size-query.ts";
 import {
-  CHECK_QUERY,
-  type CheckRow,
+  CONNECTION_CHECK_QUERY,
+  type ConnectionCheckRow,
   LEAVE_DATABASE_QUERY,
-  PROVISION_STATEMENTS,
+  REPLICATION_ROLE_STATEMENTS,
   type SessionSelector,
   TERMINATE_CLIENTS_QUERY,
   terminateSessionsQuery,
@@ -63,30 +63,30 @@ import {
   byDeadline,
   type DeadlineExtension,
   DeadlinePassed,
-  describeFailure,
   errorCode,
   ignoreClosed,
   inTransaction,
   NO_EVENT_TRIGGERS_BY_ROLE,
   type ProbeSession,
-  pendingRestart,
   prepareLockDiagnosis,
   probeOverReplication,
   probeOverSession,
+  readPendingRestart,
   readSettings,
   requireStatsPrivilege,
   runTestWrite,
   type Session,
+  statusOfFailedProbe,
   UNKNOWN_CHECK_RESULT,
   warmLockDiagnosis,
 } from "./probe-session.ts";
-import { freeReplay } from "./replication/free-replay.ts";
-import { TURNOVER_QUERY } from "./replication/list-buffers.ts";
+import { unblockWalReplay } from "./replication/free-replay.ts";
+import { BUFFER_ACTIVITY_QUERY } from "./replication/list-buffers.ts";
 import { LOG_SNAPSHOT_STATEMENT, LOGICAL_SLOTS_QUERY } from "./replication/logical-slots-query.ts";
 import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
-import { nonSuperuserSession, superuserSession } from "./session-settings.ts";
+import { nonSuperuserSessionSettings, superuserSessionSettings } from "./session-settings.ts";
 import { readClientSymptoms } from "./status/client-symptoms.ts";
-import { CONNECTION_USAGE_QUERY, EVICT_QUERY } from "./status/connection-usage-query.ts";
+import { CONNECTION_USAGE_QUERY, TERMINATE_CLIENT_QUERY } from "./status/connection-usage-query.ts";
 import { isLockTimeout, LOCK_QUERY, type LockRow, lockWaitOf } from "./status/lock-free-queries.ts";
 import { QuickProber } from "./status/quick-probe.ts";
 import { withoutReadOnlySetting } from "./status/read-only-query.ts";
@@ -95,13 +95,13 @@ import {
   CONNECTION_CLOSED_CODES,
   FORK_FAILED_REFUSAL,
   refusalOf,
-  whyFull,
+  whyNoConnectionIsFree,
 } from "./status/refusals.ts";
 import { ReusableSession, SESSION_REUSE_MS_MAX } from "./status/reusable-session.ts";
 import {
-  areAllFaulty,
   DATABASES_QUERY,
   type DatabasesRow,
+  doSampledDatabasesAllFailLogin,
   findDatabaseProblems,
   parseDatabases,
 } from "./status/test-databases.ts";
@@ -159,7 +159,7 @@ export class Probe {
   /** The server's major version. Null until the server has reported it. */
   #major: number | null = null;
   /** Identifies the server process that the last probe was meant for. */
-  #instance: string | null = null;
+  #serverInstance: string | null = null;
   /** The names of the databases, as they were last listed. */
   #databases: readonly string[] = [];
   /**
@@ -193,7 +193,7 @@ export class Probe {
     return {
       database: this.#logins.database,
       major: this.#major,
-      ...(this.#blockedLogin === null ? {} : { isLocked: true }),
+      ...(this.#blockedLogin === null ? {} : { isBlockedByCatalogLock: true }),
     };
   }
 
@@ -207,12 +207,16 @@ export class Probe {
    * @param instance identifies the running server process.
    * @param isIdle if true, the last result may be reused as long as a cheap query shows no change.
    */
-  async readStatus(deadlineMs: number, instance = this.#instance, isIdle = false): Promise<ProbedStatus> {
+  async readStatus(
+    deadlineMs: number,
+    instance = this.#serverInstance,
+    isIdle = false,
+  ): Promise<ProbedStatus> {
     this.#idleProbes.signs = null;
-    if (instance !== this.#instance) {
+    if (instance !== this.#serverInstance) {
       // The new server may have another major version, and would then refuse sessions with settings that it
       // does not know.
-      [this.#instance, this.#major, this.#lostMemoryRefusal, this.#serverFullRefusal] = [
+      [this.#serverInstance, this.#major, this.#lostMemoryRefusal, this.#serverFullRefusal] = [
         instance,
         null,
         null,
@@ -236,7 +240,7 @@ export class Probe {
       if (isLockTimeout(error)) return this.#probeWhileLocked(untilMs);
       // The probe session is retained, because no other session could replace it while logins are blocked.
       if (error instanceof DeadlinePassed && this.#blockedLogin !== null)
-        return describeFailure(error, deadlineMs);
+        return statusOfFailedProbe(error, deadlineMs);
       this.#closeProbeSession();
       if (error instanceof AllLoginsRefused) {
         const [outside, refusal] = [
@@ -245,13 +249,13 @@ export class Probe {
         ];
         return { kind: "closed", detail: error.message, outside, ...(refusal === null ? {} : { refusal }) };
       }
-      if (!CONNECTION_LOST_CODES.has(errorCode(error))) return describeFailure(error, deadlineMs);
+      if (!CONNECTION_LOST_CODES.has(errorCode(error))) return statusOfFailedProbe(error, deadlineMs);
     }
     try {
       return await this.#probeOnce(untilMs);
     } catch (error) {
       this.#closeProbeSession();
-      return describeFailure(error, deadlineMs);
+      return statusOfFailedProbe(error, deadlineMs);
     }
   }
 
@@ -262,7 +266,7 @@ export class Probe {
   async #leaveDatabase({ sql }: ProbeSession, untilMs: number): Promise<void> {
     this.#logins.skipFirstLogin();
     await this.#checkSession.drop();
-    await this.#within(untilMs, sql.unsafe(LEAVE_DATABASE_QUERY));
+    await this.#byDeadline(untilMs, sql.unsafe(LEAVE_DATABASE_QUERY));
     this.#closeProbeSession();
   }
 
@@ -288,7 +292,10 @@ export class Probe {
    */
   async provision(deadlineMs: number): Promise<void> {
     const verifier = this.#options.memberVerifier?.() ?? null;
-    const statements = [...PROVISION_STATEMENTS, ...(verifier === null ? [] : passwordStatements(verifier))];
+    const statements = [
+      ...REPLICATION_ROLE_STATEMENTS,
+      ...(verifier === null ? [] : passwordStatements(verifier)),
+    ];
     await this.#runLongWork(deadlineMs, true, (sql) => inTransaction(sql, statements));
     // Privileges on functions are granted in one database, so the next probe has to connect to that database.
     this.#closeProbeSession();
@@ -351,7 +358,9 @@ export class Probe {
    * the deadline passes.
    */
   async unblockReplay(deadlineMs: number, onTerminated: (session: string | null) => void): Promise<void> {
-    await this.#runLongWork(deadlineMs, true, (sql) => freeReplay(sql, this.#options.clock, onTerminated));
+    await this.#runLongWork(deadlineMs, true, (sql) =>
+      unblockWalReplay(sql, this.#options.clock, onTerminated),
+    );
   }
 
   /**
@@ -360,7 +369,7 @@ export class Probe {
    * @param waiting what happens to sessions whose commits wait for a standby.
    * @returns the process ids of the spared sessions.
    */
-  async endClients(waiting: "spared" | "ended", deadlineMs: number): Promise<readonly number[]> {
+  async terminateClients(waiting: "spared" | "ended", deadlineMs: number): Promise<readonly number[]> {
     const rows = await this.#query<{ pid: number }>(
       TERMINATE_CLIENTS_QUERY,
       [String(waiting === "ended")],
@@ -386,7 +395,7 @@ export class Probe {
    * @param restorePoint the name of a restore point to create first.
    * @returns null if there was nothing to do.
    */
-  prepare(preparation: Preparation, deadlineMs: number, restorePoint?: string): Promise<WalEnd | null> {
+  prepare(preparation: WalPreparation, deadlineMs: number, restorePoint?: string): Promise<WalEnd | null> {
     return this.#inNewSession(deadlineMs, (sql) => runPreparation(sql, preparation, restorePoint));
   }
 
@@ -396,7 +405,7 @@ export class Probe {
     return this.#logins.withFirstWorkingLogin(async (login) => {
       const sql = await this.#open(login, untilMs);
       try {
-        return await this.#within(untilMs, work(sql));
+        return await this.#byDeadline(untilMs, work(sql));
       } finally {
         sql.end({ timeout: 0 }).catch(ignoreClosed);
       }
@@ -416,21 +425,21 @@ export class Probe {
    * test shows nothing about the database, as when the server has no free connection.
    */
   async tryDatabase(database: string, deadlineMs: number): Promise<readonly DatabaseProblem[]> {
-    const [untilMs, instance] = [this.#options.clock.nowMs() + deadlineMs, this.#instance];
+    const [untilMs, instance] = [this.#options.clock.nowMs() + deadlineMs, this.#serverInstance];
     const sql = await this.#open({ user: SUPERUSER, database }, untilMs);
     let isLoggedIn = false;
     try {
       // The statement needs a timeout, because a catalog may be locked, and a backend that waits for a lock
       // does not notice that its client has gone.
-      await this.#within(untilMs, sql.unsafe(`SET statement_timeout = ${deadlineMs}`));
+      await this.#byDeadline(untilMs, sql.unsafe(`SET statement_timeout = ${deadlineMs}`));
       isLoggedIn = true;
-      return (await this.#within(untilMs, findDatabaseProblems(sql))).map((found) => ({
+      return (await this.#byDeadline(untilMs, findDatabaseProblems(sql))).map((found) => ({
         database,
         ...found,
       }));
     } catch (error) {
       const refusal = refusalOf(error);
-      if (refusal?.cause === "memory" && instance === this.#instance) this.#lostMemoryRefusal = refusal;
+      if (refusal?.cause === "memory" && instance === this.#serverInstance) this.#lostMemoryRefusal = refusal;
       if (refusal?.cause !== "fault" || isLoggedIn) throw error;
       return [{ database, kind: "login", name: "", why: refusal.why }];
     } finally {
@@ -447,7 +456,9 @@ export class Probe {
     if (loginRefusal?.cause === "memory") this.#lostMemoryRefusal = loginRefusal;
     if (this.#lostMemoryRefusal !== null || loginRefusal?.cause !== "fault")
       return this.#lostMemoryRefusal ?? loginRefusal ?? this.#serverFullRefusal;
-    return (await areAllFaulty(this.#options, this.#databases, untilMs)) ? loginRefusal : null;
+    return (await doSampledDatabasesAllFailLogin(this.#options, this.#databases, untilMs))
+      ? loginRefusal
+      : null;
   }
 
   /** Returns who occupies the server's WAL senders and connections. Rejects if the deadline passes. */
@@ -460,7 +471,7 @@ export class Probe {
    * passes.
    */
   async turnover(deadlineMs: number): Promise<number> {
-    return (await this.#queryRow<{ turnover: number }>(TURNOVER_QUERY, [], deadlineMs)).turnover;
+    return (await this.#queryRow<{ turnover: number }>(BUFFER_ACTIVITY_QUERY, [], deadlineMs)).turnover;
   }
 
   /** Reads what the server's configuration says about `wal_keep_size`. */
@@ -479,7 +490,7 @@ export class Probe {
    * deadline passes.
    */
   async evict(pid: number, deadlineMs: number): Promise<boolean> {
-    return (await this.#query(EVICT_QUERY, [String(pid)], deadlineMs)).length > 0;
+    return (await this.#query(TERMINATE_CLIENT_QUERY, [String(pid)], deadlineMs)).length > 0;
   }
 
   /**
@@ -541,7 +552,7 @@ export class Probe {
     const probeSession = this.#probeSession;
     if (probeSession?.login.user !== SUPERUSER || probeSession.login.isWalSender === true)
       return this.#inNewSession(deadlineMs, ask);
-    return this.#within(this.#options.clock.nowMs() + deadlineMs, ask(probeSession.sql));
+    return this.#byDeadline(this.#options.clock.nowMs() + deadlineMs, ask(probeSession.sql));
   }
 
   /**
@@ -551,7 +562,7 @@ export class Probe {
    * A server that answers with an error does not hang, so an error is no failure, although it may be reported
    * as a refusal. A wait for a lock is no failure either.
    */
-  async check(question: CheckRequest, deadlineMs: number): Promise<CheckResult> {
+  async check(question: HealthCheckRequest, deadlineMs: number): Promise<CheckResult> {
     const { clock } = this.#options;
     const untilMs = clock.nowMs() + deadlineMs;
     if (this.#blockedLogin !== null) {
@@ -569,13 +580,13 @@ export class Probe {
         await warmLockDiagnosis(this.#options.clock, this.#probeSession, untilMs).catch(ignoreClosed);
       return result;
     }
-    const instance = this.#instance;
+    const instance = this.#serverInstance;
     const excused = await this.#diagnoseLock(
       question,
       clock.nowMs() + LOCK_DIAGNOSIS_MS,
       result.write === "failed",
     );
-    if (excused !== null && instance === this.#instance) this.#startBlockedLogin();
+    if (excused !== null && instance === this.#serverInstance) this.#startBlockedLogin();
     return excused ?? result;
   }
 
@@ -588,7 +599,7 @@ export class Probe {
    * only blocked by a lock.
    */
   async #diagnoseLock(
-    { isPrimary, unblocksLogins: freesLogins }: CheckRequest,
+    { isPrimary, unblocksLogins: freesLogins }: HealthCheckRequest,
     untilMs: number,
     hasWriteFailed = false,
   ): Promise<CheckResult | null> {
@@ -604,7 +615,7 @@ export class Probe {
     }
     try {
       const queryLocks = (withTestWrite: boolean, mayTerminateHolder = false) =>
-        this.#within(
+        this.#byDeadline(
           untilMs,
           probeSession.sql.unsafe<LockRow[]>(
             LOCK_QUERY,
@@ -634,13 +645,13 @@ export class Probe {
     const sql = openSession(target, {
       idleTimeout: 5,
       isPatient: true,
-      settings: superuserSession(this.#major),
+      settings: superuserSessionSettings(this.#major),
     });
     this.#blockedLogin = sql;
     const onSettled = (): void => {
       if (this.#blockedLogin === sql) this.#closeBlockedLogin();
     };
-    sql.unsafe(CHECK_QUERY).then(onSettled, onSettled);
+    sql.unsafe(CONNECTION_CHECK_QUERY).then(onSettled, onSettled);
   }
 
   #closeBlockedLogin(): void {
@@ -648,7 +659,7 @@ export class Probe {
     this.#blockedLogin = null;
   }
 
-  async #checkWithFallbacks(question: CheckRequest, untilMs: number): Promise<CheckResult> {
+  async #checkWithFallbacks(question: HealthCheckRequest, untilMs: number): Promise<CheckResult> {
     try {
       const result = await this.#logins.withFirstWorkingLogin((login) =>
         this.#checkWithLogin(login, question, untilMs),
@@ -664,7 +675,7 @@ export class Probe {
       // A smart shutdown waits for all sessions, so guacamole's sessions exit once they are the last. If that
       // query fails, the next check tries again.
       if (refusalOf(error)?.cause === "stopping" && this.#probeSession !== null)
-        await this.#within(untilMs, this.#probeSession.sql.unsafe(CLOSE_LAST_SESSIONS_QUERY)).catch(
+        await this.#byDeadline(untilMs, this.#probeSession.sql.unsafe(CLOSE_LAST_SESSIONS_QUERY)).catch(
           ignoreClosed,
         );
       if (NOT_ACCEPTING_CODES.has(errorCode(error)) || error instanceof postgres.PostgresError)
@@ -679,13 +690,13 @@ export class Probe {
    * Runs the check with one login. Rejects if no connection can be made, or if the connection cannot show
    * anything about the server.
    */
-  async #checkWithLogin(login: Login, question: CheckRequest, untilMs: number): Promise<CheckResult> {
+  async #checkWithLogin(login: Login, question: HealthCheckRequest, untilMs: number): Promise<CheckResult> {
     const open = async () => {
       const lifetime = { idleTimeout: 2 * (SESSION_REUSE_MS_MAX / 1_000), isPatient: true } as const;
       return { login, sql: await this.#open(login, untilMs, lifetime, withoutReadOnlySetting), checks: 0 };
     };
     const { keepsSession } = question;
-    const session = await this.#checkSession.take(
+    const session = await this.#checkSession.reuseOrOpen(
       login,
       open,
       (retained) => !retained.isRetainedOnRequest || keepsSession === "any",
@@ -694,11 +705,11 @@ export class Probe {
     const isNew = session.checks === 0;
     let shouldRetain = false;
     try {
-      const [row] = await this.#within(untilMs, sql.unsafe<CheckRow[]>(CHECK_QUERY));
+      const [row] = await this.#byDeadline(untilMs, sql.unsafe<ConnectionCheckRow[]>(CONNECTION_CHECK_QUERY));
       session.checks += 1;
       requireStatsPrivilege(login, row);
       if (question.withParameters || this.#serverFullRefusal !== null)
-        this.#serverFullRefusal = await this.#within(untilMs, whyFull(sql));
+        this.#serverFullRefusal = await this.#byDeadline(untilMs, whyNoConnectionIsFree(sql));
       const result = await this.#checkAfterLogin(sql, row, login, question, untilMs);
       session.isRetainedOnRequest = !row.is_logged;
       shouldRetain =
@@ -711,7 +722,7 @@ export class Probe {
         error instanceof DeadlinePassed && session.checks === 0 && mayStayConnected(login.database);
       throw error;
     } finally {
-      if (shouldRetain) this.#checkSession.keep(session);
+      if (shouldRetain) this.#checkSession.retainForReuse(session);
       // The session is closed with a delay, so that a query that waits for a lock is still there when
       // `#diagnoseLock` searches for it.
       else sql.end({ timeout: LOCK_DIAGNOSIS_MS / 1_000 }).catch(ignoreClosed);
@@ -724,9 +735,9 @@ export class Probe {
    */
   async #checkAfterLogin(
     sql: postgres.Sql,
-    { lsn }: CheckRow,
+    { lsn }: ConnectionCheckRow,
     login: Login,
-    { isPrimary, withParameters, withClients, writes }: CheckRequest,
+    { isPrimary, withParameters, withClients, writes }: HealthCheckRequest,
     untilMs: number,
   ): Promise<CheckResult> {
     let clients: Pick<CheckResult, "clients"> = {};
@@ -734,8 +745,8 @@ export class Probe {
       if (isPrimary && lsn !== "") {
         const isIdle = lsn === this.#flushedLsn;
         this.#flushedLsn = lsn;
-        if (writes ?? isIdle) await this.#within(untilMs, runTestWrite(sql));
-        if (withClients) clients = { clients: await this.#within(untilMs, readClientSymptoms(sql)) };
+        if (writes ?? isIdle) await this.#byDeadline(untilMs, runTestWrite(sql));
+        if (withClients) clients = { clients: await this.#byDeadline(untilMs, readClientSymptoms(sql)) };
       }
     } catch (error) {
       if (error instanceof postgres.PostgresError) return { ...UNKNOWN_CHECK_RESULT, connection: "works" };
@@ -743,7 +754,7 @@ export class Probe {
     }
     const write = isPrimary ? "works" : "unknown";
     const shouldReadPending = withParameters && login.isWalSender !== true;
-    const pending = shouldReadPending ? await pendingRestart(this.#options.clock, sql, untilMs) : {};
+    const pending = shouldReadPending ? await readPendingRestart(this.#options.clock, sql, untilMs) : {};
     return { connection: "works", write, detail: null, ...pending, ...clients };
   }
 
@@ -785,7 +796,10 @@ export class Probe {
     }
     return this.#logins.withFirstWorkingLogin(async (login) => {
       const open = () => this.#open(login, untilMs, { idleTimeout: 0, isPatient: true });
-      const session = await this.#pendingProbeSession.take(login, async () => ({ login, sql: await open() }));
+      const session = await this.#pendingProbeSession.reuseOrOpen(login, async () => ({
+        login,
+        sql: await open(),
+      }));
       try {
         const canDiagnoseLocks =
           mayStayConnected(login.database) && login.user === SUPERUSER && login.isWalSender !== true;
@@ -797,7 +811,7 @@ export class Probe {
         return status;
       } catch (error) {
         if (error instanceof DeadlinePassed && mayStayConnected(login.database))
-          this.#pendingProbeSession.keep(session);
+          this.#pendingProbeSession.retainForReuse(session);
         else session.sql.end({ timeout: 0 }).catch(ignoreClosed);
         throw error;
       }
@@ -828,7 +842,7 @@ export class Probe {
     }, needsSuperuser);
   }
 
-  #within<T>(untilMs: number, work: Promise<T>): Promise<T> {
+  #byDeadline<T>(untilMs: number, work: Promise<T>): Promise<T> {
     return byDeadline(this.#options.clock, untilMs, work);
   }
 
@@ -852,7 +866,7 @@ export class Probe {
     const target = { ...this.#options, ...login };
     const protocol: Readonly<Record<string, string>> =
       login.isWalSender === true ? { replication: "database" } : {};
-    const settingsFor = login.user === SUPERUSER ? superuserSession : nonSuperuserSession;
+    const settingsFor = login.user === SUPERUSER ? superuserSessionSettings : nonSuperuserSessionSettings;
     const onMajor = (major: number): void => {
       this.#major = major;
     };
@@ -864,12 +878,12 @@ export class Probe {
           ...protocol,
         },
         ...lifetime,
-        onMajor,
+        onMajorVersion: onMajor,
       });
     if (this.#major !== null) return open();
     const firstSession = open();
     try {
-      await this.#within(untilMs, firstSession.unsafe("SELECT"));
+      await this.#byDeadline(untilMs, firstSession.unsafe("SELECT"));
     } catch (error) {
       // Once the version is known the error is ignored, because the settings for that version may turn off
       // whatever refused the login.

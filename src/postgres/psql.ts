@@ -7,7 +7,7 @@ import { err, ok, type Result } from "../base/result.ts";
 import { type ProgramFailure, type ProgramOptions, runProgram } from "../system/program.ts";
 import type { Limit } from "../system/program-limit.ts";
 import { type ReplicationConnection, renderConninfo } from "./conninfo.ts";
-import { programSession, renderOptions } from "./session-settings.ts";
+import { programSessionSettings, renderPgOptions } from "./session-settings.ts";
 
 /** A session over a Unix socket of this host. */
 export interface SuperuserSession {
@@ -17,7 +17,7 @@ export interface SuperuserSession {
   readonly user?: string;
   /** The database to connect to. The default is `postgres`. */
   readonly database?: string;
-  /** The session's settings. The default is the result of `programSession`. */
+  /** The session's settings. The default is the result of `programSessionSettings`. */
   readonly settings?: Readonly<Record<string, string>>;
 }
 
@@ -121,7 +121,7 @@ function loginOf(session: Session): { conninfo?: string; environment?: Readonly<
     case "guest":
       return {
         conninfo: renderConninfo(session.server),
-        environment: { PGOPTIONS: renderOptions(programSession(null)) },
+        environment: { PGOPTIONS: renderPgOptions(programSessionSettings(null)) },
       };
     case "replication":
       return { conninfo: `${renderConninfo(session.server)} replication=${session.mode ?? "true"}` };
@@ -141,6 +141,6 @@ export function superuserEnvironment(session: SuperuserSession): Readonly<Record
     PGPORT: String(socket.port),
     PGUSER: user,
     ...(database === undefined ? {} : { PGDATABASE: database }),
-    PGOPTIONS: renderOptions(settings ?? programSession(null)),
+    PGOPTIONS: renderPgOptions(settings ?? programSessionSettings(null)),
   };
 }

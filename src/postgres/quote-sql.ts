@@ -3,9 +3,9 @@
 import { sqlName } from "../base/sql-name.ts";
 
 /** Quotes an SQL identifier. */
-export const identifier = sqlName;
+export const quoteSqlIdentifier = sqlName;
 
 /** Quotes a string literal. The `E'…'` form works with every value of `standard_conforming_strings`. */
-export function literal(text: string): string {
+export function quoteSqlLiteral(text: string): string {
   return `E'${text.replaceAll("\\", "\\\\").replaceAll("'", "''")}'`;
 }

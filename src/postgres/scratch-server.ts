@@ -126,7 +126,7 @@ export class ScratchServer implements AsyncDisposable {
   /** Resolves when the server has exited, with true if it shut down cleanly. */
   readonly exited: Promise<boolean>;
   /** The server's options, with which a single-user server can be run on the same data afterwards. */
-  readonly scratch: ScratchOptions & Limit;
+  readonly singleUserOptions: ScratchOptions & Limit;
   readonly #files: readonly string[];
   readonly #killController = new AbortController();
   #process: StartedProcess | null = null;
@@ -140,7 +140,7 @@ export class ScratchServer implements AsyncDisposable {
     writeFileSync(configFile, configuration, { mode: 0o600 });
     writeFileSync(hbaFile, `${hba}\n`, { mode: 0o600 });
     const fileSettings = { config_file: configFile, hba_file: hbaFile, ident_file: "/dev/null" };
-    this.scratch = {
+    this.singleUserOptions = {
       ...scratch,
       settings: { ...fileSettings, unix_socket_directories: workDirectory, ...scratch.settings },
     };
@@ -149,7 +149,7 @@ export class ScratchServer implements AsyncDisposable {
     const stopImmediately = () => void this.stop("immediate");
     scratch.signal.addEventListener("abort", stopImmediately);
     this.exited = runScratch({
-      ...this.scratch,
+      ...this.singleUserOptions,
       ...(output === null ? {} : { output }),
       signal: this.#killController.signal,
       onStarted: (pid) => {
@@ -173,7 +173,7 @@ export class ScratchServer implements AsyncDisposable {
    * @returns false if the server has exited instead.
    */
   async untilReady(clock: Clock, extraCondition = () => true): Promise<boolean> {
-    const file = join(this.scratch.dataDirectory, "postmaster.pid");
+    const file = join(this.singleUserOptions.dataDirectory, "postmaster.pid");
     const isReady = () => existsSync(file) && readFileSync(file, "utf8").split("\n")[7]?.trim() === "ready";
     while (this.#isRunning && !(extraCondition() && isReady())) await clock.sleep(POLL_MS);
     return this.#isRunning;

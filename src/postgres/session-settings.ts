@@ -81,7 +81,7 @@ const SETTINGS_SINCE_17: Readonly<Record<string, string>> = {
  * @param major the server's major version, or null if it is not known. A server refuses a session that names
  * a setting that it does not have.
  */
-export function superuserSession(major: number | null): Readonly<Record<string, string>> {
+export function superuserSessionSettings(major: number | null): Readonly<Record<string, string>> {
   const newerSettings = major !== null && major >= MAJOR_17 ? SETTINGS_SINCE_17 : {};
   return {
     ...NO_STATEMENT_LOGGING,
@@ -101,8 +101,8 @@ export function enableEventTriggersStatement(major: number | null): string {
   return major !== null && major >= MAJOR_17 ? "SET event_triggers = on" : "SELECT";
 }
 
-/** Like `superuserSession`, for a role that may not change the settings that are reserved for superusers. */
-export function nonSuperuserSession(major: number | null): Readonly<Record<string, string>> {
+/** Like `superuserSessionSettings`, for a role that may not change the settings that are reserved for superusers. */
+export function nonSuperuserSessionSettings(major: number | null): Readonly<Record<string, string>> {
   return {
     ...SAFE_SESSION_SETTINGS,
     ...(major !== null && major >= MAJOR_17 ? { transaction_timeout: "0" } : {}),
@@ -113,7 +113,7 @@ export function nonSuperuserSession(major: number | null): Readonly<Record<strin
  * Returns the settings for the superuser sessions of `psql` and other programs. Event triggers are off if the
  * major version is known to be 17 or later.
  */
-export function programSession(major: number | null): Readonly<Record<string, string>> {
+export function programSessionSettings(major: number | null): Readonly<Record<string, string>> {
   return { ...SAFE_SESSION_SETTINGS, ...(major !== null && major >= MAJOR_17 ? SETTINGS_SINCE_17 : {}) };
 }
 
@@ -130,7 +130,7 @@ export const SETTINGS_READER_SESSION: Readonly<Record<string, string>> = {
 };
 
 /** Renders settings as the value of `PGOPTIONS`. */
-export function renderOptions(settings: Readonly<Record<string, string>>): string {
+export function renderPgOptions(settings: Readonly<Record<string, string>>): string {
   return Object.entries(settings)
     .map(([name, value]) => `-c ${name}=${value.replaceAll(" ", "\\ ")}`)
     .join(" ");

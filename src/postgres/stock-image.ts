@@ -19,7 +19,7 @@ export function majorOfImage(environment: Environment): number | null {
  * Returns the advice on how to get the programs of `major` in a container, where nothing can be installed.
  * Returns null outside a container image.
  */
-export function remedyInImage(major: number, environment: Environment = process.env): string | null {
+export function containerInstallAdvice(major: number, environment: Environment = process.env): string | null {
   return environment["PG_MAJOR"] === undefined
     ? null
     : `run an image that has PostgreSQL ${major}, such as one of 'make image SECOND_MAJOR=${major}'`;

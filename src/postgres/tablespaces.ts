@@ -46,7 +46,7 @@ export function chooseTablespaceCopyPaths(
   inUse: readonly string[],
   reservedPaths: readonly string[] = [],
 ): readonly (readonly [location: string, place: string])[] {
-  const isLinked = linkedBy(inUse);
+  const isLinked = tablespacePathMatcher(inUse);
   const takenPaths = new Set(reservedPaths);
   return locations.map((location) => {
     let number = 1;
@@ -62,13 +62,13 @@ export function chooseTablespaceCopyPaths(
  * links to.
  */
 export function removeTablespaceCopies(paths: readonly string[], inUse: readonly string[]): void {
-  const isLinked = linkedBy(inUse);
+  const isLinked = tablespacePathMatcher(inUse);
   for (const path of paths)
-    if (isCopy(path) && !isLinked(path)) rmSync(path, { recursive: true, force: true });
+    if (isTablespaceCopyDirectory(path) && !isLinked(path)) rmSync(path, { recursive: true, force: true });
 }
 
 /** Returns a function that checks whether any of the data directories has a tablespace at a path. */
-function linkedBy(dataDirectories: readonly string[]): (path: string) => boolean {
+function tablespacePathMatcher(dataDirectories: readonly string[]): (path: string) => boolean {
   const linkTargets = dataDirectories
     .flatMap(tablespaceLinksOf)
     .map((link) => resolve(dirname(link), readlinkSync(link)));
@@ -91,7 +91,8 @@ export async function removeTablespaces(dataDirectory: string, others: readonly 
     if (usedBySameMajor.has(location)) continue;
     for (const versionDirectory of versionDirectoriesOf(location, major))
       await rm(versionDirectory, { recursive: true, force: true });
-    if (!usedByOthers.has(location) && isCopy(location)) await rm(location, { recursive: true, force: true });
+    if (!usedByOthers.has(location) && isTablespaceCopyDirectory(location))
+      await rm(location, { recursive: true, force: true });
   }
 }
 
@@ -127,7 +128,7 @@ export function originalLocationOf(location: string): string {
  * Checks whether guacamole has created the directory for a copy, and nothing but PostgreSQL's subdirectories
  * was put there.
  */
-function isCopy(path: string): boolean {
+function isTablespaceCopyDirectory(path: string): boolean {
   return (
     COPY_DIRECTORY_NAME.test(basename(path)) &&
     existsSync(path) &&

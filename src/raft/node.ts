@@ -33,7 +33,7 @@ export interface NodeOptions {
    */
   readonly onReads: (reads: readonly ReadState[]) => void;
   /**
-   * Is called on the leader when the follower `to` needs a snapshot. Call `reportSnapshot` when the transfer
+   * Is called on the leader when the follower `to` needs a snapshot. Call `reportSnapshotEnded` when the transfer
    * has finished or failed.
    */
   readonly onSnapshotNeeded: (to: MemberId) => void;
@@ -150,8 +150,8 @@ export class RaftNode {
   }
 
   /** Reports that the transfer of a snapshot to the follower `id` has finished or failed. */
-  reportSnapshot(id: MemberId): void {
-    this.#engine.reportSnapshot(id);
+  reportSnapshotEnded(id: MemberId): void {
+    this.#engine.reportSnapshotEnded(id);
   }
 
   /** Reports that the connection to the member `id` broke. */
@@ -163,8 +163,8 @@ export class RaftNode {
    * Reports proof that the process of the member `id` has exited. If that member was the leader, an election
    * starts without waiting for the election timeout.
    */
-  reportGone(id: MemberId): void {
-    this.#engine.reportGone(id);
+  reportProcessExited(id: MemberId): void {
+    this.#engine.reportProcessExited(id);
   }
 
   /**

@@ -14,7 +14,7 @@ import { keyIdOf } from "../cluster/backup/state-keys.ts";
  * fall back to an older one: an older backup has an older cluster state, so only the operator may choose it.
  * The error consists of one or more sentences.
  */
-export function chooseLostBackup(
+export function chooseLostClusterBackup(
   { directory, backups, damaged = [] }: Pick<BackupReport, "directory" | "backups" | "damaged">,
   { keys, backup: name }: { readonly keys: readonly string[]; readonly backup?: string },
   target: ParsedTarget,

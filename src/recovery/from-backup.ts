@@ -49,7 +49,7 @@ export interface FromBackupHost {
   readonly enrolment: Enrolment;
   readonly isMember: () => boolean;
   /** Returns the running control plane, or null if the member is still starting or belongs to no cluster. */
-  readonly plane: () => RunningMember | null;
+  readonly controlPlane: () => RunningMember | null;
   readonly asOwner: BootstrapperOptions["asOwner"];
 }
 
@@ -61,7 +61,7 @@ function requestHashOf(body: FromBackupBody): string {
   return Bun.CryptoHasher.hash("sha256", JSON.stringify(body), "hex");
 }
 
-function questionHashOf({ drill: _drill, confirm: _confirm, ...body }: FromBackupBody): string {
+function requestHashIgnoringAnswer({ drill: _drill, confirm: _confirm, ...body }: FromBackupBody): string {
   return requestHashOf(body);
 }
 
@@ -95,7 +95,7 @@ export class RecoveryFromBackup {
    */
   begin(body: FromBackupBody, target: ParsedTarget, canAsk: boolean): Result<FromBackupDocument, Refusal> {
     const key = requestHashOf(body);
-    if (this.#question?.key === questionHashOf(body) && (body.drill === true || !canAsk)) {
+    if (this.#question?.key === requestHashIgnoringAnswer(body) && (body.drill === true || !canAsk)) {
       this.#question.answer(body);
       [this.#requestHash, this.#question] = [key, null];
       this.#reportProgress("creating the cluster");
@@ -135,7 +135,7 @@ export class RecoveryFromBackup {
 
   #ask(body: FromBackupBody, question: string): Promise<FromBackupBody> {
     const { promise, resolve } = Promise.withResolvers<FromBackupBody>();
-    this.#question = { key: questionHashOf(body), answer: resolve };
+    this.#question = { key: requestHashIgnoringAnswer(body), answer: resolve };
     this.#status = { progress: "waiting for an answer", failure: null, question, result: null };
     return promise;
   }
@@ -146,7 +146,7 @@ export class RecoveryFromBackup {
     key: string,
     canAsk: boolean,
   ): Promise<NewClusterDocument> {
-    const { enrolment, isMember, plane } = this.#host;
+    const { enrolment, isMember, controlPlane: plane } = this.#host;
     if (!isMember() || enrolment.isBegun) {
       const onProgress = (clause: string) => this.#reportProgress(clause);
       const ask = canAsk ? (question: string) => this.#ask(body, question) : null;
@@ -155,7 +155,7 @@ export class RecoveryFromBackup {
         key,
         remedyAfterRestart: "the cluster exists then, the command continues all the same",
         createMembership: async () =>
-          ok(await recoverLostCluster(this.#options, { body, aim: target, onProgress, ask })),
+          ok(await recoverLostCluster(this.#options, { body, target: target, onProgress, ask })),
       });
       if (!enrolled.ok) throw new RecoveryError(enrolled.error.message, enrolled.error.hint);
     }

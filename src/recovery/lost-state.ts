@@ -10,10 +10,15 @@ import { encodeCommand } from "../cluster/command-codec.ts";
 import { commonNameOf } from "../cluster/identity/common-name.ts";
 import { recoveryChanges } from "../cluster/members/recover-group.ts";
 import { countDeclared } from "../cluster/roles/declared.ts";
-import type { ClusterState, Lineage } from "../cluster/state.ts";
+import type { ClusterState, TimelineLineage } from "../cluster/state.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
-import { asMember, hostsOf, type Membership, storeOnce } from "../host/members/membership.ts";
-import { createKeyAndRequest, signMember } from "../peer/certificates.ts";
+import {
+  certificateHostsOf,
+  createStoreWithTlsFiles,
+  type Membership,
+  memberFromConfig,
+} from "../host/members/membership.ts";
+import { createKeyAndRequest, signMemberRequest } from "../peer/certificates.ts";
 import { restoreGroup } from "../store/recover.ts";
 import { newId } from "../system/system-random.ts";
 import { readBackup } from "./recover-command.ts";
@@ -40,14 +45,14 @@ function withSnapshotFile<T>(dataDir: string, snapshot: Uint8Array, read: (file:
   }
 }
 
-export interface LostState {
+export interface LostClusterState {
   readonly snapshot: Uint8Array;
   readonly state: ClusterState;
   /**
    * The timeline history of the recovered data according to the archive, including promotions after the
    * backup.
    */
-  readonly history: Lineage;
+  readonly history: TimelineLineage;
   /** The newest epoch that this host's supervisor knows of. */
   readonly promisedEpoch: number;
   /**
@@ -63,12 +68,12 @@ export interface LostState {
  * called.
  * @throws {Error} with the reason if the membership cannot be prepared.
  */
-export async function membershipFrom(
+export async function prepareRecoveredMembership(
   { config, clock, log }: MemberProcessOptions,
-  { snapshot, state: before, history, promisedEpoch, isConfirmed, isDrill }: LostState,
+  { snapshot, state: before, history, promisedEpoch, isConfirmed, isDrill }: LostClusterState,
 ): Promise<Membership<null>> {
   const [clusterId, memberId, wallMs] = [newId() as ClusterId, newId() as MemberId, clock.wallMs()];
-  const newcomer = { member: { ...asMember(config, memberId), data: "ready" as const }, history };
+  const newcomer = { member: { ...memberFromConfig(config, memberId), data: "ready" as const }, history };
   const former = isConfirmed ? { isConfirmed } : {};
   const request = { clusterId, memberId, makePrimary: true, wallMs, promisedEpoch, newcomer, former };
   const commands: Command[] = [];
@@ -84,13 +89,13 @@ export async function membershipFrom(
   recoveryChanges(before, isDrill ? { ...request, isDrill } : request).forEach(applyChange);
   reportOnlyDriftChanges(state).forEach(applyChange);
   const { csrPem, privateKeyPem } = await createKeyAndRequest(commonNameOf(memberId));
-  const subject = { memberId, name: config.name, hosts: hostsOf(config), clusterId };
-  const signed = await signMember(state.authority, csrPem, subject, wallMs);
+  const subject = { memberId, name: config.name, hosts: certificateHostsOf(config), clusterId };
+  const signed = await signMemberRequest(state.authority, csrPem, subject, wallMs);
   if (!signed.ok) throw new Error(signed.error);
   const tls = { caPem: state.authority.certificatePem, certificatePem: signed.value, privateKeyPem };
   const followUp = () => commands.map((command) => encodeCommand(command));
   const store = () =>
-    storeOnce(config, memberId, tls, (databasePath) => {
+    createStoreWithTlsFiles(config, memberId, tls, (databasePath) => {
       withSnapshotFile(config.dataDir, snapshot, (snapshotPath) =>
         restoreGroup({ snapshotPath, databasePath, clusterId, memberId, followUp, rules: { apply } }),
       );

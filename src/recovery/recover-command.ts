@@ -26,16 +26,16 @@ import { delayOf } from "../cluster/replication/delays.ts";
 import { type ClusterState, memberById, memberByName, memberName } from "../cluster/state.ts";
 import { deleteReplacementRecord } from "../consensus/removal-record.ts";
 import { catchStorageErrors, withDataLock } from "../host/data-lock.ts";
-import { createKeyAndRequest, signMember } from "../peer/certificates.ts";
+import { createKeyAndRequest, signMemberRequest } from "../peer/certificates.ts";
 import { storePaths } from "../store/marker.ts";
 import { writeMemberTls } from "../store/member-files.ts";
 import { inspectStore, recoverGroup, restoreGroup } from "../store/recover.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { newId } from "../system/system-random.ts";
-import { planOf } from "./recovery-plan.ts";
+import { newGroupPlanOf } from "./recovery-plan.ts";
 import { inspectSurvivingData, type SurvivingData, walOfSurvivor } from "./surviving-data.ts";
 
-const RULES = { apply };
+const STATE_MACHINE_RULES = { apply };
 
 /** Reads and checks the member's Raft store and PostgreSQL data, without changing anything. */
 export async function inspect(location: MemberPaths): Promise<Result<Inspection, string>> {
@@ -58,7 +58,7 @@ export async function inspect(location: MemberPaths): Promise<Result<Inspection,
       recoveryEpoch: identity.recoveryEpoch,
       memberId: identity.memberId,
       memberName: state === null ? identity.memberId : memberName(state, identity.memberId),
-      ...(latestState === null ? {} : commitsOf(location, latestState, identity.memberId)),
+      ...(latestState === null ? {} : describeSurvivingCommits(location, latestState, identity.memberId)),
       term: hard?.term ?? 0,
       lastTerm: last?.term ?? 0,
       lastIndex: last?.index ?? 0,
@@ -80,7 +80,7 @@ export async function inspect(location: MemberPaths): Promise<Result<Inspection,
  * Describes which commits the member's PostgreSQL has, so that the operator can compare this member with
  * other survivors.
  */
-function commitsOf(
+function describeSurvivingCommits(
   location: MemberPaths,
   state: ClusterState,
   id: MemberId,
@@ -138,7 +138,13 @@ export async function forceNewGroup(
     if (!certified.ok) return certified;
     onChange?.();
     const databasePath = storePaths(request.dataDir).database;
-    recoverGroup({ databasePath, clusterId, followUp: () => entries, rules: RULES, isDryRun: false });
+    recoverGroup({
+      databasePath,
+      clusterId,
+      followUp: () => entries,
+      rules: STATE_MACHINE_RULES,
+      isDryRun: false,
+    });
     deleteReplacementRecord(databasePath);
     return ok({ ...planned, newClusterId: clusterId });
   });
@@ -162,7 +168,7 @@ export async function restore(
       return err(`the backup has no member '${request.memberName}': its members are ${names}`);
     }
     const clusterId = newId() as ClusterId;
-    const dryRun = recoveryOf(backupState, request, member.id, clusterId);
+    const dryRun = applyRecoveryInMemory(backupState, request, member.id, clusterId);
     if (!dryRun.ok) return dryRun;
     const { state, entries, data } = dryRun.value;
     const certified = await issueMemberCertificate(request.dataDir, state, member.id, clusterId);
@@ -174,9 +180,9 @@ export async function restore(
       clusterId,
       memberId: member.id,
       followUp: () => entries,
-      rules: RULES,
+      rules: STATE_MACHINE_RULES,
     });
-    const planned = planOf({
+    const planned = newGroupPlanOf({
       before: backupState,
       after: state,
       data,
@@ -206,7 +212,13 @@ interface RecoveryDryRun extends RecoveryResult {
  * Applies all log entries on a copy of the store, including the entries that were not known to be committed.
  */
 function applyWholeLogOnCopy(databasePath: string, clusterId: ClusterId) {
-  return recoverGroup({ databasePath, clusterId, followUp: () => [], rules: RULES, isDryRun: true });
+  return recoverGroup({
+    databasePath,
+    clusterId,
+    followUp: () => [],
+    rules: STATE_MACHINE_RULES,
+    isDryRun: true,
+  });
 }
 
 function dryRunRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<RecoveryDryRun, string> {
@@ -216,13 +228,13 @@ function dryRunRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<
   const { memberId } = identity;
   const { state: before, lastBefore: last, adoptedCount } = applyWholeLogOnCopy(database, clusterId);
   if (before === null) return err(`${database} has no cluster state to continue with`);
-  const dryRun = recoveryOf(before, request, memberId, clusterId, { logIndex: last.index });
+  const dryRun = applyRecoveryInMemory(before, request, memberId, clusterId, { logIndex: last.index });
   if (!dryRun.ok) return dryRun;
   const { state: after, data } = dryRun.value;
   return ok({
     ...dryRun.value,
     memberId,
-    plan: planOf({ before, after, data, memberId, last, adoptedCount }),
+    plan: newGroupPlanOf({ before, after, data, memberId, last, adoptedCount }),
   });
 }
 
@@ -230,7 +242,7 @@ function dryRunRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<
  * Applies the recovery's commands to the state in memory, so that a refusal is detected before anything is
  * written.
  */
-function recoveryOf(
+function applyRecoveryInMemory(
   before: ClusterState,
   request: NewGroupRequest,
   memberId: MemberId,
@@ -283,7 +295,7 @@ export function readBackup(file: string): ClusterState | null {
       clusterId: newId() as ClusterId,
       memberId: newId() as MemberId,
       followUp: () => [],
-      rules: RULES,
+      rules: STATE_MACHINE_RULES,
     });
     return state;
   } finally {
@@ -305,7 +317,7 @@ async function issueMemberCertificate(
     address.slice(0, address.lastIndexOf(":")).replace(/^\[(.*)\]$/, "$1"),
   );
   const subject = { memberId, name: member.name, hosts: [...new Set(hosts)], clusterId };
-  const signed = await signMember(state.authority, key.csrPem, subject, systemClock.wallMs());
+  const signed = await signMemberRequest(state.authority, key.csrPem, subject, systemClock.wallMs());
   if (!signed.ok) return signed;
   writeMemberTls(dataDir, {
     caPem: state.authority.certificatePem,

@@ -11,14 +11,14 @@ import { defined } from "../base/assert.ts";
 import type { TimelineId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import {
-  directoryCommands,
+  backupToolForCommand,
+  directoryArchiveCommands,
   directoryInCommand,
-  toolFor,
-  withArchiveOf,
-  withoutMajor,
+  withoutMajorSubdirectory,
+  withWalDirectoryFromCommand,
 } from "../cluster/backup/archive-setting.ts";
 import { restoreSourceOf } from "../cluster/backup/backup.ts";
-import { toolFields } from "../cluster/backup/backup-tool.ts";
+import { backupToolFieldsOf } from "../cluster/backup/backup-tool.ts";
 import { highestTimeline } from "../cluster/backup/histories.ts";
 import type { RestoreReport } from "../cluster/backup/restore.ts";
 import type { ParsedTarget } from "../cluster/backup/restore-plan.ts";
@@ -34,9 +34,9 @@ import type { SupervisorLink } from "../host/supervisor-link.ts";
 import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type { RequestOfKind } from "../supervisor/socket/protocol.ts";
 import { http } from "../system/http.ts";
-import { chooseLostBackup } from "./choose-lost-backup.ts";
+import { chooseLostClusterBackup } from "./choose-lost-backup.ts";
 import { describeOldClusterArchiving } from "./describe-new-cluster.ts";
-import { membershipFrom, readStateSnapshot } from "./lost-state.ts";
+import { prepareRecoveredMembership, readStateSnapshot } from "./lost-state.ts";
 
 const POLL_MS = 200;
 
@@ -57,7 +57,7 @@ export class RecoveryError extends Error {
 
 export interface LostClusterRequest {
   readonly body: FromBackupBody;
-  readonly aim: ParsedTarget;
+  readonly target: ParsedTarget;
   readonly onProgress: (clause: string) => void;
   /**
    * Asks the operator a question, and resolves with the request that answers it. Null if nobody can be asked.
@@ -109,13 +109,13 @@ export async function recoverLostCluster(
       );
     const { backups: report } = await ask({
       kind: "list-backups",
-      ...toolFields(tool),
+      ...backupToolFieldsOf(tool),
       isPatient: true,
     });
-    const chosen = chooseLostBackup(report, request.body, request.aim);
+    const chosen = chooseLostClusterBackup(report, request.body, request.target);
     if (!chosen.ok) throw new RecoveryError(chosen.error);
     const { backup, key } = chosen.value;
-    const { kind, value, atMs } = request.aim;
+    const { kind, value, atMs } = request.target;
     // This removes whatever remains from an interrupted run.
     await ask({ kind: "forget-restore" });
     await ask({
@@ -138,7 +138,10 @@ export async function recoverLostCluster(
         throw error;
       },
     );
-    return await membershipFrom(options, { ...recovered, promisedEpoch: look.promises.newestEpoch });
+    return await prepareRecoveredMembership(options, {
+      ...recovered,
+      promisedEpoch: look.promises.newestEpoch,
+    });
   } finally {
     supervisor.close();
   }
@@ -149,7 +152,7 @@ export async function recoverLostCluster(
  * spec is itself inside the backups.
  */
 function configuredTool({ postgres }: MemberProcessOptions["config"]) {
-  return toolFor(postgres?.backupTool ?? null, "");
+  return backupToolForCommand(postgres?.backupTool ?? null, "");
 }
 
 /**
@@ -196,7 +199,7 @@ async function continueRecovery(
       "Name another backup with --backup.",
     );
   const { snapshot, sealedAtMs: stateAtMs } = decrypted.value;
-  const state = requireUsable(options, readStateSnapshot(config.dataDir, snapshot));
+  const state = requireRecoverableState(options, readStateSnapshot(config.dataDir, snapshot));
   const restoreCommand = restoreCommandFor(state.spec, body);
   if (restoreCommand === "")
     throw new RecoveryError(
@@ -206,7 +209,7 @@ async function continueRecovery(
   onProgress("checking whether any former member is still running");
   await requireClusterLost(state, body);
   const plan = {
-    tool: withArchiveOf(
+    tool: withWalDirectoryFromCommand(
       defined(configuredTool(config) ?? undefined, "the backup was listed with it"),
       restoreCommand,
     ),
@@ -237,12 +240,16 @@ export function restoreCommandFor(
   if (archiveDirectory === undefined) return restoreCommand ?? restoreCommandOf(spec);
   // After a major upgrade, the WAL is in a subdirectory of the configured archive directory.
   const specDirectory = directoryInCommand(restoreCommandOf(spec)) ?? "";
-  const majorSubdirectory = specDirectory.slice(withoutMajor(specDirectory).length);
-  return directoryCommands(`${withoutMajor(posix.resolve(archiveDirectory))}${majorSubdirectory}`)
-    .restore_command;
+  const majorSubdirectory = specDirectory.slice(withoutMajorSubdirectory(specDirectory).length);
+  return directoryArchiveCommands(
+    `${withoutMajorSubdirectory(posix.resolve(archiveDirectory))}${majorSubdirectory}`,
+  ).restore_command;
 }
 
-function requireUsable({ config, version }: MemberProcessOptions, state: ClusterState | null): ClusterState {
+function requireRecoverableState(
+  { config, version }: MemberProcessOptions,
+  state: ClusterState | null,
+): ClusterState {
   if (state?.reign == null)
     throw new RecoveryError(
       "The cluster state in the backup is from before PostgreSQL was initialized.",

@@ -22,7 +22,14 @@ export interface Recovery {
   readonly adoptedCount: number;
 }
 
-export function planOf({ before, after, data, memberId, last, adoptedCount }: Recovery): NewGroupPlan {
+export function newGroupPlanOf({
+  before,
+  after,
+  data,
+  memberId,
+  last,
+  adoptedCount,
+}: Recovery): NewGroupPlan {
   const name = memberName(before, memberId);
   const lostNames = before.members.filter(({ id }) => id !== memberId).map((each) => each.name);
   const uncommittedClause =

@@ -25,7 +25,7 @@ export async function setAddresses({
     const { database } = storePaths(dataDir);
     const { identity, state, flaws } = inspectStore(database);
     if (identity === null || state === null || flaws.length > 0) return err(whyUnreadable(database, flaws));
-    const moves = readMoves(state, identity.memberId, addresses);
+    const moves = parseAddressChanges(state, identity.memberId, addresses);
     if (!moves.ok) return moves;
     const { moved, unknown } = moves.value;
     recordPeerAddresses(
@@ -39,7 +39,7 @@ export async function setAddresses({
   });
 }
 
-interface Moves {
+interface AddressChanges {
   readonly moved: readonly (KnownPeer & { readonly name: string; readonly insteadOf: string })[];
   /**
    * The names that this member does not know. They are no error, because the same command is run on every
@@ -52,12 +52,12 @@ interface Moves {
  * Interprets the `NAME=ADDRESS` arguments as moves of the other members. The error is a message for the
  * operator.
  */
-export function readMoves(
+export function parseAddressChanges(
   state: ClusterState,
   selfId: MemberId,
   addresses: ReadonlyMap<string, string>,
-): Result<Moves, string> {
-  const moved: Moves["moved"][number][] = [];
+): Result<AddressChanges, string> {
+  const moved: AddressChanges["moved"][number][] = [];
   const unknown = [...addresses.keys()].filter((name) => memberByName(state, name) === undefined);
   if (unknown.length > 0 && unknown.length === addresses.size) {
     const names = state.members.map((each) => each.name).join(", ");

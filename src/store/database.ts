@@ -84,7 +84,7 @@ export function openDatabase(path: string, options: OpenOptions = {}): StoreData
     // file beside the WAL, which fails on a full disk.
     setPragma(raw, "locking_mode = EXCLUSIVE", "locking_mode", "exclusive");
     requireSafeSqlite(raw);
-    configure(raw);
+    configurePragmas(raw);
     isOpen = true;
     const cipher = new RowCipher(readStoreKey(keyPath) ?? createKeyIfNothingEncrypted(raw, path, keyPath));
     migrate(raw, path);
@@ -169,7 +169,7 @@ function createDirectoryDurably(path: string): void {
   syncDirectory(dirname(path));
 }
 
-function configure(raw: Database): void {
+function configurePragmas(raw: Database): void {
   setPragma(raw, "journal_mode = WAL", "journal_mode", "wal");
   setPragma(raw, "synchronous = FULL", "synchronous", 2);
   setPragma(raw, "mmap_size = 0", "mmap_size", 0);

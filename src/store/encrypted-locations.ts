@@ -13,7 +13,7 @@ export const STATE_LOCATION = "sm_state";
  * Returns the location of a long top-level field of the cluster state, which has a row of its own, for
  * `RowCipher`.
  */
-export function partLocation(name: string): string {
+export function stateFieldLocation(name: string): string {
   return `sm_part ${name}`;
 }
 

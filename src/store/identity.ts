@@ -15,7 +15,7 @@ import { type MemberMarker, markerPathOf, readMarker, writeMarker } from "./mark
 import { rowChecksum } from "./row-checksum.ts";
 import { raftIdentity } from "./schema.ts";
 import { SqliteLogStore } from "./sqlite-log-store.ts";
-import type { Rules } from "./state-machine.ts";
+import type { StateMachineRules } from "./state-machine.ts";
 import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
 /**
@@ -97,13 +97,13 @@ export function verifyIdentity(database: StoreDatabase): StoreIdentity | null {
   return identity;
 }
 
-export interface FormInput {
+export interface NewClusterStoreInput {
   readonly databasePath: string;
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   /** The first two log entries, both of term 1: the configuration with one voter, and the `form` command. */
   readonly entries: readonly Entry[];
-  readonly rules: Rules;
+  readonly rules: StateMachineRules;
 }
 
 /**
@@ -112,7 +112,7 @@ export interface FormInput {
  *
  * @throws {StoreError} if the data directory already belongs to a member.
  */
-export function formStore(input: FormInput): StoreIdentity {
+export function createStoreForNewCluster(input: NewClusterStoreInput): StoreIdentity {
   const identity: StoreIdentity = {
     clusterId: input.clusterId,
     memberId: input.memberId,
@@ -136,7 +136,7 @@ export function formStore(input: FormInput): StoreIdentity {
   return identity;
 }
 
-export interface JoinInput {
+export interface JoinStoreInput {
   readonly databasePath: string;
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
@@ -157,7 +157,7 @@ export interface JoinInput {
  *
  * @throws {StoreError} if the data directory already belongs to a member.
  */
-export function joinStore(input: JoinInput): StoreIdentity {
+export function joinStore(input: JoinStoreInput): StoreIdentity {
   const { databasePath, recoveryEpoch = 0, ...rest } = input;
   const identity: StoreIdentity = { ...rest, origin: "join", recoveryEpoch };
   initializeStore(databasePath, identity, null);

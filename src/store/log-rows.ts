@@ -55,11 +55,15 @@ export function writeHardState(statements: LogStatements, { term, vote, commit }
   statements.writeHard.run(0, term, vote, commit, rowChecksum("raft_hard", term, vote, commit));
 }
 
-export function writeApplied(statements: LogStatements, index: LogIndex, stateHash: Uint8Array | null): void {
+export function writeAppliedIndex(
+  statements: LogStatements,
+  index: LogIndex,
+  stateHash: Uint8Array | null,
+): void {
   statements.writeApplied.run(0, index, stateHash, rowChecksum("raft_applied", index, stateHash));
 }
 
-export function writeFloor(
+export function writeLogFloor(
   statements: LogStatements,
   { index, term }: EntryId,
   floorConfig: IndexedConfig | null,
@@ -74,8 +78,8 @@ export function writeFloor(
 /** Writes the rows of an empty log. Call it in the transaction that sets the database's identity. */
 export function initializeLog(database: StoreDatabase): void {
   const statements = prepareLogStatements(database);
-  writeFloor(statements, { index: 0 as LogIndex, term: 0 as Term }, null, CHAIN_START);
-  writeApplied(statements, 0 as LogIndex, null);
+  writeLogFloor(statements, { index: 0 as LogIndex, term: 0 as Term }, null, CHAIN_START);
+  writeAppliedIndex(statements, 0 as LogIndex, null);
   writeHardState(statements, { term: 0 as Term, vote: null, commit: 0 as LogIndex });
 }
 

@@ -48,7 +48,7 @@ export function readMarker(path: string): MemberMarker | null {
   try {
     text = readFileSync(path, "utf8");
   } catch (error) {
-    if (isMissing(error)) return null;
+    if (isFileNotFound(error)) return null;
     throw new StoreError(`cannot read ${path}: ${messageOf(error)}`, {
       cause: error,
     });
@@ -86,6 +86,6 @@ function parseMarker(text: string): MemberMarker | null {
   return newClusterId?.ok ? { ...marker, recoveringTo: newClusterId.value } : null;
 }
 
-function isMissing(error: unknown): boolean {
+function isFileNotFound(error: unknown): boolean {
   return error instanceof Error && "code" in error && error.code === "ENOENT";
 }

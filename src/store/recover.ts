@@ -31,7 +31,7 @@ import { type MemberMarker, markerPathOf, readMarker, writeMarker } from "./mark
 import { verifyRows } from "./row-checksum.ts";
 import { verifySnapshot } from "./snapshot-file.ts";
 import { SqliteLogStore } from "./sqlite-log-store.ts";
-import type { Rules } from "./state-machine.ts";
+import type { StateMachineRules } from "./state-machine.ts";
 import { readState } from "./state-row.ts";
 import { StoreError } from "./store-error.ts";
 import { storeKeyPathOf } from "./store-key.ts";
@@ -70,7 +70,7 @@ export interface RecoverInput {
   /** The id of the new group. The id must never have been used before. */
   readonly clusterId: ClusterId;
   readonly followUp: FollowUpCommands;
-  readonly rules: Rules;
+  readonly rules: StateMachineRules;
   /** If true, the recovery runs on a copy of the database, and only reports what the result would be. */
   readonly isDryRun: boolean;
 }
@@ -96,7 +96,7 @@ export interface RestoreInput {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   readonly followUp: FollowUpCommands;
-  readonly rules: Rules;
+  readonly rules: StateMachineRules;
 }
 
 /**
@@ -178,7 +178,7 @@ function inspectCopy(databasePath: string, copy: string, keyPath: string): Store
     return {
       databasePath,
       marker,
-      ...(database === null ? UNREADABLE_CONTENTS : contentsOf(database, tryOrRecordFlaw)),
+      ...(database === null ? UNREADABLE_CONTENTS : readSalvageableContents(database, tryOrRecordFlaw)),
       flaws,
     };
   } finally {
@@ -203,7 +203,7 @@ const UNREADABLE_CONTENTS: DatabaseContents = {
  * Reads everything that is readable in the database. Each check and read runs through `tryOrRecordFlaw`,
  * which records any damage.
  */
-function contentsOf(
+function readSalvageableContents(
   database: StoreDatabase,
   tryOrRecordFlaw: <Result>(read: () => Result) => Result | null,
 ): DatabaseContents {

@@ -33,7 +33,7 @@ const SEPARATOR = "\u0000";
  */
 export function rowChecksum(table: ChecksummedTable, ...values: readonly ColumnValue[]): number {
   let text: string = table;
-  for (const value of values) text += SEPARATOR + asText(value);
+  for (const value of values) text += SEPARATOR + encodeForChecksum(value);
   return Bun.hash.crc32(text);
 }
 
@@ -41,7 +41,7 @@ export function rowChecksum(table: ChecksummedTable, ...values: readonly ColumnV
  * Encodes a value for the checksum. Different values never give the same text: null differs from the string
  * "null", and a number differs from a string of digits.
  */
-function asText(value: ColumnValue): string {
+function encodeForChecksum(value: ColumnValue): string {
   if (typeof value === "string") return `"${value}`;
   if (value instanceof Uint8Array) return `x${Buffer.from(value).toString("hex")}`;
   return String(value);

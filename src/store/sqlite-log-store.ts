@@ -23,16 +23,16 @@ import {
   entryOf,
   type LogStatements,
   prepareLogStatements,
-  writeApplied,
-  writeFloor,
+  writeAppliedIndex,
   writeHardState,
+  writeLogFloor,
 } from "./log-rows.ts";
 import { refillDiskReserve } from "./reserve.ts";
 import { verifyRows } from "./row-checksum.ts";
 import { readSnapshot, type SnapshotFile, writeSnapshotFile } from "./snapshot-file.ts";
 import { readRows, replaceRows } from "./snapshot-rows.ts";
 import type { StateHash } from "./state-hash.ts";
-import { type Rules, StateMachine } from "./state-machine.ts";
+import { StateMachine, type StateMachineRules } from "./state-machine.ts";
 import { DiskFullError, isDiskFull, REJOIN_REMEDY, StoreError } from "./store-error.ts";
 import { configOf } from "./stored-config.ts";
 import { UNSYNCED_COMMITS_MAX } from "./wal-check.ts";
@@ -64,7 +64,7 @@ export class SqliteLogStore implements LogStore {
   readonly #stateMachine: StateMachine;
   readonly #promotableFrom: LogIndex;
   #log: LogSummary;
-  #isSyncing = true;
+  #areCommitsSynced = true;
   /** The number of commits since the last synced commit. */
   #unsyncedCount = 0;
   #isBroken = false;
@@ -75,7 +75,11 @@ export class SqliteLogStore implements LogStore {
    * otherwise `history`.
    * @throws {StoreError} if the database has no identity, or is damaged.
    */
-  constructor(database: StoreDatabase, rules: Rules, expectedContents: "history" | "beginning" = "history") {
+  constructor(
+    database: StoreDatabase,
+    rules: StateMachineRules,
+    expectedContents: "history" | "beginning" = "history",
+  ) {
     requireMatchingKey(database);
     if (expectedContents === "history") verifyRows(database.raw, database.path);
     this.#database = database;
@@ -169,7 +173,7 @@ export class SqliteLogStore implements LogStore {
     if (index === floor.index) return floor.term;
     if (index === last.index) return last.term;
     if (index < floor.index || index > last.index) return null;
-    return this.#termAndChainAt(index).term as Term;
+    return this.#termAndChainHashAt(index).term as Term;
   }
 
   /**
@@ -205,10 +209,10 @@ export class SqliteLogStore implements LogStore {
     // A compaction is not synced, because a power failure may undo it without harm.
     return this.#transact(false, () => {
       const { configs, floorConfig } = this.#log;
-      const { term, chain } = this.#termAndChainAt(upTo);
+      const { term, chain } = this.#termAndChainHashAt(upTo);
       const floor: EntryId = { index: upTo, term: term as Term };
       const config = configs.findLast(({ index }) => index <= upTo) ?? floorConfig;
-      writeFloor(this.#statements, floor, config, chain);
+      writeLogFloor(this.#statements, floor, config, chain);
       this.#statements.forgetLog.run(upTo);
       this.#log.floor = floor;
       this.#log.floorConfig = config;
@@ -233,7 +237,7 @@ export class SqliteLogStore implements LogStore {
       index: applied,
       term: defined(this.termAt(applied), "the log holds what is applied last, or begins there"),
       config: defined(config, "who votes is known before anything is applied"),
-      chain: Buffer.from(this.#chainAt(applied)).toString("hex"),
+      chain: Buffer.from(this.#chainHashAt(applied)).toString("hex"),
       stateHash: this.#stateMachine.stateHash()?.hash ?? null,
     };
     try {
@@ -247,7 +251,7 @@ export class SqliteLogStore implements LogStore {
    * Runs a checkpoint on a full disk, so that the next commits reuse the space that SQLite's WAL file already
    * has.
    */
-  reuseSpace(): void {
+  checkpointToReuseWal(): void {
     assert(!this.#isBroken, "nothing is written after a failed commit");
     this.#setSyncMode(true);
     checkpointWal(this.#database.raw);
@@ -257,7 +261,7 @@ export class SqliteLogStore implements LogStore {
    * Refills the disk space that the store reserves for a full disk (see `reserve.ts`).
    * @returns whether the reserve is complete and the disk has free space besides.
    */
-  keepReserve(): boolean {
+  refillDiskReserve(): boolean {
     assert(!this.#isBroken, "nothing is written after a failed commit");
     this.#setSyncMode(true);
     this.#isBroken = true;
@@ -289,7 +293,7 @@ export class SqliteLogStore implements LogStore {
       this.#stateMachine.flush();
       if (!isInOuterTransaction) {
         this.#commitStatement.run();
-        this.#unsyncedCount = this.#isSyncing ? 0 : this.#unsyncedCount + 1;
+        this.#unsyncedCount = this.#areCommitsSynced ? 0 : this.#unsyncedCount + 1;
         checkpointIfDue(raw);
       }
       this.#isBroken = false;
@@ -312,11 +316,11 @@ export class SqliteLogStore implements LogStore {
    */
   #setSyncMode(isSyncRequested: boolean): void {
     const mustSync = isSyncRequested || this.#unsyncedCount >= UNSYNCED_COMMITS_MAX;
-    if (mustSync === this.#isSyncing) return;
+    if (mustSync === this.#areCommitsSynced) return;
     // This statement is not prepared once and reused, because SQLite executes the pragma only while it
     // prepares the statement.
     this.#database.raw.run(`PRAGMA synchronous = ${mustSync ? "FULL" : "NORMAL"}`);
-    this.#isSyncing = mustSync;
+    this.#areCommitsSynced = mustSync;
   }
 
   #installSnapshot({ meta, content }: StagedSnapshot): void {
@@ -333,8 +337,8 @@ export class SqliteLogStore implements LogStore {
     const stateHash = header.stateHash === null ? null : Buffer.from(header.stateHash, "hex");
     this.#statements.truncateLog.run(0);
     const floor: EntryId = { index: meta.index, term: meta.term };
-    writeFloor(this.#statements, floor, meta.config, chain);
-    writeApplied(this.#statements, meta.index, stateHash);
+    writeLogFloor(this.#statements, floor, meta.config, chain);
+    writeAppliedIndex(this.#statements, meta.index, stateHash);
     this.#log = {
       floor,
       floorConfig: meta.config,
@@ -363,7 +367,7 @@ export class SqliteLogStore implements LogStore {
       if (reply !== null) replies.push({ index: entry.index, term: entry.term, reply });
       this.#log.applied = entry.index;
     }
-    writeApplied(this.#statements, this.#log.applied, this.#stateMachine.hashBytes);
+    writeAppliedIndex(this.#statements, this.#log.applied, this.#stateMachine.hashBytes);
     return replies;
   }
 
@@ -382,7 +386,7 @@ export class SqliteLogStore implements LogStore {
     const firstNewEntry = entries[firstNewOffset];
     if (firstNewEntry === undefined) return;
     assert(firstNewEntry.index > this.#log.applied, "what was applied is never replaced");
-    let chain = this.#chainAt((firstNewEntry.index - 1) as LogIndex);
+    let chain = this.#chainHashAt((firstNewEntry.index - 1) as LogIndex);
     const configs = this.#log.configs.filter(({ index }) => index < firstNewEntry.index);
     if (firstNewEntry.index <= last.index) this.#statements.truncateLog.run(firstNewEntry.index);
     let lastAppended: EntryId = { index: (firstNewEntry.index - 1) as LogIndex, term: firstNewEntry.term };
@@ -400,13 +404,13 @@ export class SqliteLogStore implements LogStore {
     this.#log.configs = configs;
   }
 
-  #chainAt(index: LogIndex): Uint8Array {
+  #chainHashAt(index: LogIndex): Uint8Array {
     if (index === this.#log.last.index) return this.#log.lastChain;
     if (index === this.#log.floor.index) return this.#log.floorChain;
-    return this.#termAndChainAt(index).chain;
+    return this.#termAndChainHashAt(index).chain;
   }
 
-  #termAndChainAt(index: LogIndex): { readonly term: number; readonly chain: Uint8Array } {
+  #termAndChainHashAt(index: LogIndex): { readonly term: number; readonly chain: Uint8Array } {
     return defined(this.#statements.placeAt.get(index), "the log has no gap");
   }
 }

@@ -14,7 +14,7 @@ import type { Entry } from "../raft/engine/message.ts";
  * A top-level field of the cluster state: the field's name, and its value as JSON. The JSON is null if an
  * entry has removed the field.
  */
-export type ChangedPart = readonly [name: string, json: string | null];
+export type StateFieldJson = readonly [name: string, json: string | null];
 
 export interface StateHash {
   readonly index: LogIndex;
@@ -69,10 +69,10 @@ export class StateHashChain {
    * Starts the chain with a hash of `parts`, which are all top-level fields of the cluster state after
    * `entry`. While there is no cluster state, only the index advances.
    */
-  start(entry: Entry, state: ClusterState | null, parts: () => readonly ChangedPart[]): void {
+  start(entry: Entry, state: ClusterState | null, parts: () => readonly StateFieldJson[]): void {
     this.#index = entry.index;
     if (state === null) return;
-    this.#hash = this.#hasher.update(joinLines(["begin", ...formatParts(parts())])).digest();
+    this.#hash = this.#hasher.update(joinLines(["begin", ...formatFieldsForHash(parts())])).digest();
     this.#recordRecentHash();
   }
 
@@ -81,12 +81,16 @@ export class StateHashChain {
    *
    * @param texts the entry's reply and its events, each as JSON.
    */
-  advance(entry: Entry, texts: readonly string[], changedParts: readonly ChangedPart[]): void {
+  advance(entry: Entry, texts: readonly string[], changedParts: readonly StateFieldJson[]): void {
     if (this.#hash === null) return;
     this.#hash = this.#hasher
       .update(this.#hash)
       .update(
-        joinLines([`${entry.index} ${entry.term} ${entry.kind}`, ...texts, ...formatParts(changedParts)]),
+        joinLines([
+          `${entry.index} ${entry.term} ${entry.kind}`,
+          ...texts,
+          ...formatFieldsForHash(changedParts),
+        ]),
       )
       .digest();
     this.#index = entry.index;
@@ -104,7 +108,7 @@ export class StateHashChain {
  */
 export class StateJsonCache {
   #state: ClusterState | null = null;
-  readonly #parts = new Map<string, string>();
+  readonly #jsonByField = new Map<string, string>();
 
   constructor(state: ClusterState | null) {
     this.replace(state);
@@ -113,22 +117,22 @@ export class StateJsonCache {
   /**
    * Updates the cache to a new cluster state. Returns the changed top-level fields as JSON, sorted by name.
    */
-  replace(state: ClusterState | null): readonly ChangedPart[] {
+  replace(state: ClusterState | null): readonly StateFieldJson[] {
     if (state === this.#state) return [];
     const before = (this.#state ?? {}) as Readonly<Record<string, unknown>>;
     const after = (state ?? {}) as Readonly<Record<string, unknown>>;
-    const changedParts: ChangedPart[] = [];
+    const changedParts: StateFieldJson[] = [];
     for (const [name, value] of Object.entries(after)) {
-      if (value === before[name] && this.#parts.has(name)) continue;
+      if (value === before[name] && this.#jsonByField.has(name)) continue;
       const json = JSON.stringify(value) as string | undefined;
-      if (json === this.#parts.get(name)) continue;
-      if (json === undefined) this.#parts.delete(name);
-      else this.#parts.set(name, json);
+      if (json === this.#jsonByField.get(name)) continue;
+      if (json === undefined) this.#jsonByField.delete(name);
+      else this.#jsonByField.set(name, json);
       changedParts.push([name, json ?? null]);
     }
-    for (const name of this.#parts.keys()) {
+    for (const name of this.#jsonByField.keys()) {
       if (name in after) continue;
-      this.#parts.delete(name);
+      this.#jsonByField.delete(name);
       changedParts.push([name, null]);
     }
     this.#state = state;
@@ -136,17 +140,17 @@ export class StateJsonCache {
   }
 
   /** All top-level fields of the cluster state, sorted by name. */
-  get parts(): readonly ChangedPart[] {
-    return [...this.#parts].sort(byName);
+  get fields(): readonly StateFieldJson[] {
+    return [...this.#jsonByField].sort(byName);
   }
 }
 
 /** Joins the fields into the text of one JSON object, in the given order. */
-export function joinPartsAsJson(parts: readonly ChangedPart[]): string {
+export function joinFieldsAsJson(parts: readonly StateFieldJson[]): string {
   return `{${parts.map(([name, json]) => `${JSON.stringify(name)}:${json}`).join(",")}}`;
 }
 
-function formatParts(parts: readonly ChangedPart[]): readonly string[] {
+function formatFieldsForHash(parts: readonly StateFieldJson[]): readonly string[] {
   return parts.map(([name, json]) => `${name} ${json ?? "is gone"}`);
 }
 
@@ -158,7 +162,7 @@ function joinLines(texts: readonly string[]): string {
   return `${texts.join("\n")}\n`;
 }
 
-function byName(a: ChangedPart, b: ChangedPart): number {
+function byName(a: StateFieldJson, b: StateFieldJson): number {
   return a[0] < b[0] ? -1 : 1;
 }
 

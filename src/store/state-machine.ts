@@ -21,12 +21,12 @@ import type { StoreDatabase } from "./database.ts";
 import { rowChecksum } from "./row-checksum.ts";
 import { smEvent, smReply } from "./schema.ts";
 import { Sessions } from "./sessions.ts";
-import { type ChangedPart, type StateHash, StateHashChain, StateJsonCache } from "./state-hash.ts";
+import { type StateFieldJson, type StateHash, StateHashChain, StateJsonCache } from "./state-hash.ts";
 import { readState, StateRows } from "./state-row.ts";
 import { prepareRawStatement } from "./statement.ts";
 
 /** The pure function that applies a command to the cluster state. */
-export interface Rules {
+export interface StateMachineRules {
   apply(
     state: ClusterState | null,
     command: Command,
@@ -54,13 +54,13 @@ interface EntryEffect {
   readonly texts: readonly string[];
 }
 
-interface NewRow {
+interface UnflushedRow {
   readonly id: number;
   readonly text: string;
 }
 
 export class StateMachine {
-  readonly #rules: Rules;
+  readonly #rules: StateMachineRules;
   readonly #database: StoreDatabase;
   readonly #statements: ReturnType<typeof prepareStatements>;
   readonly #sessions: Sessions;
@@ -73,10 +73,15 @@ export class StateMachine {
   readonly #replies = new Map<string, string>();
   #lastReplySequence = 0;
   #lastEventId = 0;
-  #newReplies: (NewRow & { readonly commandId: string })[] = [];
-  #newEvents: NewRow[] = [];
+  #newReplies: (UnflushedRow & { readonly commandId: string })[] = [];
+  #newEvents: UnflushedRow[] = [];
 
-  constructor(database: StoreDatabase, rules: Rules, applied: LogIndex, stateHash: Uint8Array | null) {
+  constructor(
+    database: StoreDatabase,
+    rules: StateMachineRules,
+    applied: LogIndex,
+    stateHash: Uint8Array | null,
+  ) {
     this.#rules = rules;
     this.#database = database;
     this.#statements = prepareStatements(database);
@@ -144,7 +149,7 @@ export class StateMachine {
     if (this.#hashChain.isRunning) {
       this.#hashChain.advance(entry, effect?.texts ?? [], this.#stateJson.replace(this.#state));
     } else {
-      this.#hashChain.start(entry, this.#state, () => this.#allParts());
+      this.#hashChain.start(entry, this.#state, () => this.#allStateFields());
     }
     return effect?.reply ?? null;
   }
@@ -171,7 +176,7 @@ export class StateMachine {
     this.#sessions.flush();
     if (this.#state !== this.#storedState && this.#state !== null) {
       this.#stateJson.replace(this.#state);
-      this.#stateRows.write(this.#stateJson.parts);
+      this.#stateRows.write(this.#stateJson.fields);
       this.#storedState = this.#state;
     }
   }
@@ -202,7 +207,7 @@ export class StateMachine {
       }
       case "command":
         return data.session === null
-          ? this.#applyOnce(data.command, null)
+          ? this.#applyUnlessRepeated(data.command, null)
           : this.#applyInSession(entry, data.command, data.session);
       default:
         return unreachable(data);
@@ -214,7 +219,7 @@ export class StateMachine {
     const verdict = this.#sessions.checkCommand(session, entry.index);
     switch (verdict.kind) {
       case "new": {
-        const effect = this.#applyOnce(command, session);
+        const effect = this.#applyUnlessRepeated(command, session);
         this.#sessions.recordOutcome(session, effect.texts[0] as string);
         return effect;
       }
@@ -235,7 +240,7 @@ export class StateMachine {
    * Applies a command with the rules, unless a command with the same id is among the latest commands. A
    * repeated command gets its earlier outcome.
    */
-  #applyOnce(command: Command, session: ClientSession | null): EntryEffect {
+  #applyUnlessRepeated(command: Command, session: ClientSession | null): EntryEffect {
     const earlierOutcomeText = this.#replies.get(command.id);
     if (earlierOutcomeText !== undefined) return effectOfRepetition(command, earlierOutcomeText, session);
     const { state, outcome, events } = this.#rules.apply(this.#state, command);
@@ -265,9 +270,9 @@ export class StateMachine {
     }
   }
 
-  #allParts(): readonly ChangedPart[] {
+  #allStateFields(): readonly StateFieldJson[] {
     this.#stateJson.replace(this.#state);
-    return this.#stateJson.parts;
+    return this.#stateJson.fields;
   }
 }
 

@@ -6,10 +6,10 @@
 import { eq, sql } from "drizzle-orm";
 import type { ClusterState } from "../cluster/state.ts";
 import type { StoreDatabase } from "./database.ts";
-import { partLocation, STATE_LOCATION } from "./encrypted-locations.ts";
+import { STATE_LOCATION, stateFieldLocation } from "./encrypted-locations.ts";
 import { rowChecksum } from "./row-checksum.ts";
 import { smPart, smState } from "./schema.ts";
-import { type ChangedPart, joinPartsAsJson, StateJsonCache } from "./state-hash.ts";
+import { joinFieldsAsJson, type StateFieldJson, StateJsonCache } from "./state-hash.ts";
 import { prepareRawStatement } from "./statement.ts";
 import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
@@ -17,18 +17,18 @@ import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
  * The length of JSON from which a top-level field gets a row of its own. A shorter field is cheaper to write
  * within the main row.
  */
-const LONG_PART_CHARACTERS_MIN = 4_096;
+const LONG_FIELD_CHARACTERS_MIN = 4_096;
 
 export class StateRows {
   readonly #database: StoreDatabase;
   readonly #statements: ReturnType<typeof prepareStatements>;
   /** The JSON of the long fields as they are stored in the database, by name. */
-  #longParts: ReadonlyMap<string, string>;
+  #longFields: ReadonlyMap<string, string>;
 
   constructor(database: StoreDatabase) {
     this.#database = database;
     this.#statements = prepareStatements(database);
-    this.#longParts = readLongParts(database);
+    this.#longFields = readLongFields(database);
   }
 
   /**
@@ -36,30 +36,30 @@ export class StateRows {
    * installed.
    */
   reload(): void {
-    this.#longParts = readLongParts(this.#database);
+    this.#longFields = readLongFields(this.#database);
   }
 
   /**
    * Writes the main row and the long fields that have changed.
    * @param parts all top-level fields of the cluster state, not only the changed ones.
    */
-  write(parts: readonly ChangedPart[]): void {
+  write(parts: readonly StateFieldJson[]): void {
     const { writeState, writePart, forgetPart } = this.#statements;
     const longParts = new Map(
       parts.flatMap(([name, json]) =>
-        json !== null && json.length >= LONG_PART_CHARACTERS_MIN ? [[name, json]] : [],
+        json !== null && json.length >= LONG_FIELD_CHARACTERS_MIN ? [[name, json]] : [],
       ),
     );
     for (const [name, json] of longParts) {
-      if (this.#longParts.get(name) === json) continue;
-      const part = this.#encrypt(partLocation(name), json);
+      if (this.#longFields.get(name) === json) continue;
+      const part = this.#encrypt(stateFieldLocation(name), json);
       writePart.run(name, part, rowChecksum("sm_part", name, part));
     }
-    for (const name of this.#longParts.keys()) if (!longParts.has(name)) forgetPart.run(name);
-    this.#longParts = longParts;
+    for (const name of this.#longFields.keys()) if (!longParts.has(name)) forgetPart.run(name);
+    this.#longFields = longParts;
     const state = this.#encrypt(
       STATE_LOCATION,
-      joinPartsAsJson(parts.filter(([name]) => !longParts.has(name))),
+      joinFieldsAsJson(parts.filter(([name]) => !longParts.has(name))),
     );
     writeState.run(0, state, rowChecksum("sm_state", state));
   }
@@ -77,7 +77,7 @@ export function readState(database: StoreDatabase): ClusterState | null {
   const row = database.drizzle.select({ state: smState.state }).from(smState).get();
   if (row === undefined) return null;
   const shortParts = JSON.parse(decrypt(database, STATE_LOCATION, row.state)) as ClusterState;
-  const longParts = [...readLongParts(database)].map(([name, json]) => [name, JSON.parse(json)] as const);
+  const longParts = [...readLongFields(database)].map(([name, json]) => [name, JSON.parse(json)] as const);
   return { ...shortParts, ...Object.fromEntries(longParts) };
 }
 
@@ -87,17 +87,17 @@ export function readState(database: StoreDatabase): ClusterState | null {
  */
 export function readStateText(database: StoreDatabase): string | null {
   const state = readState(database);
-  return state === null ? null : joinPartsAsJson(new StateJsonCache(state).parts);
+  return state === null ? null : joinFieldsAsJson(new StateJsonCache(state).fields);
 }
 
 /** Replaces the stored cluster state with the state in this JSON text. */
 export function replaceState(database: StoreDatabase, text: string): void {
-  new StateRows(database).write(new StateJsonCache(JSON.parse(text) as ClusterState).parts);
+  new StateRows(database).write(new StateJsonCache(JSON.parse(text) as ClusterState).fields);
 }
 
-function readLongParts(database: StoreDatabase): ReadonlyMap<string, string> {
+function readLongFields(database: StoreDatabase): ReadonlyMap<string, string> {
   const rows = database.drizzle.select({ name: smPart.name, part: smPart.part }).from(smPart).all();
-  return new Map(rows.map(({ name, part }) => [name, decrypt(database, partLocation(name), part)]));
+  return new Map(rows.map(({ name, part }) => [name, decrypt(database, stateFieldLocation(name), part)]));
 }
 
 function decrypt({ cipher, path }: StoreDatabase, location: string, value: Uint8Array): string {

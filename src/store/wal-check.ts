@@ -71,11 +71,13 @@ class WalFrames {
     );
     this.#isHeaderIntact =
       this.#bytes.getUint32(0) === MAGIC &&
-      isSamePair(this.#checksum([0, 0], 0, HEADER_BYTES - 8), this.#pairAt(HEADER_BYTES - 8));
+      isSamePair(this.#checksum([0, 0], 0, HEADER_BYTES - 8), this.#wordPairAt(HEADER_BYTES - 8));
     // SQLite overwrites the file from its start, and each pass has a new salt. If the header is damaged, the
     // first frame supplies the salt.
     this.#salt =
-      this.#isHeaderIntact || this.#frameCount === 0 ? this.#pairAt(16) : this.#pairAt(this.#offsetOf(0) + 8);
+      this.#isHeaderIntact || this.#frameCount === 0
+        ? this.#wordPairAt(16)
+        : this.#wordPairAt(this.#offsetOf(0) + 8);
   }
 
   /** Returns the number of intact frames at the start of the file. SQLite will read only these frames. */
@@ -103,13 +105,15 @@ class WalFrames {
    */
   #isIntact(frameIndex: number): boolean {
     const start = this.#offsetOf(frameIndex);
-    if (!isSamePair(this.#pairAt(start + 8), this.#salt)) return false;
+    if (!isSamePair(this.#wordPairAt(start + 8), this.#salt)) return false;
     const previousChecksum =
-      frameIndex === 0 ? this.#pairAt(HEADER_BYTES - 8) : this.#pairAt(this.#offsetOf(frameIndex - 1) + 16);
+      frameIndex === 0
+        ? this.#wordPairAt(HEADER_BYTES - 8)
+        : this.#wordPairAt(this.#offsetOf(frameIndex - 1) + 16);
     const headerChecksum = this.#checksum(previousChecksum, start, 8);
     return isSamePair(
       this.#checksum(headerChecksum, start + FRAME_HEADER_BYTES, PAGE_BYTES),
-      this.#pairAt(start + 16),
+      this.#wordPairAt(start + 16),
     );
   }
 
@@ -117,7 +121,7 @@ class WalFrames {
     return HEADER_BYTES + frameIndex * (FRAME_HEADER_BYTES + PAGE_BYTES);
   }
 
-  #pairAt(offset: number): WordPair {
+  #wordPairAt(offset: number): WordPair {
     return [this.#bytes.getUint32(offset), this.#bytes.getUint32(offset + 4)];
   }
 

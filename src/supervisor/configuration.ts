@@ -33,7 +33,7 @@ import { isOn } from "../cluster/parameters/check-parameters.ts";
 import type { Parameters } from "../cluster/parameters/parameters.ts";
 import type { LibraryAnswer } from "../cluster/parameters/server-settings.ts";
 import { defaultHidingRule } from "../cluster/spec/secrets.ts";
-import { CUT_OFF_PARAMETER, READ_ONLY } from "../cluster/status/read-only.ts";
+import { CUT_OFF_PARAMETER, READ_ONLY_PARAMETER } from "../cluster/status/read-only.ts";
 import { writeDurably, writeThenSync } from "../disk/durable-file.ts";
 import { UNCONFIGURED_SETTINGS } from "../postgres/adopt/planned-settings.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
@@ -48,7 +48,7 @@ import { testMajorVersion } from "../postgres/major-upgrade/try-major.ts";
 import { askLibraries, LIBRARIES_DEADLINE_MS } from "../postgres/parameters/ask-libraries.ts";
 import {
   AutoConfWatch,
-  cleanAutoConf,
+  removeFromAutoConf,
   valueInAutoConf,
   valueInFile,
 } from "../postgres/parameters/auto-conf.ts";
@@ -64,7 +64,7 @@ import { createDecoyLibrary, LIBRARY_PATH } from "../postgres/replication/hold-w
 import type { Installation } from "../postgres/versions.ts";
 import {
   type FencingStore,
-  maySyncLater,
+  mayUseSettingsBeforeFsync,
   refusePledged,
   refuseStale,
   withSettings,
@@ -120,8 +120,8 @@ export interface ConfigurationOptions {
  * pledges.
  */
 export class Configuration {
-  readonly guard: StartGuardManager;
-  readonly base: BaseFile;
+  readonly startGuard: StartGuardManager;
+  readonly baseFile: BaseFile;
   readonly logins: SourceLogins;
   readonly #options: ConfigurationOptions;
   readonly #paths: StatePaths;
@@ -132,7 +132,7 @@ export class Configuration {
   readonly #files = new ManagedFiles();
   readonly #tls: TlsFiles;
   readonly #rewrittenFiles = new Set<string>();
-  #stored: StoredSettings | null;
+  #storedSettings: StoredSettings | null;
   /** True if the files contain all of the latest settings. A full disk may have prevented that. */
   #isWritten = false;
   /**
@@ -148,14 +148,14 @@ export class Configuration {
     this.#options = options;
     this.#paths = options.paths;
     this.#fencing = options.fencing;
-    this.base = new BaseFile({ ...options, onChange: () => this.#onBaseFileChanged() });
-    this.guard = new StartGuardManager(options.paths, options.log, () => void this.base.check());
+    this.baseFile = new BaseFile({ ...options, onChange: () => this.#onBaseFileChanged() });
+    this.startGuard = new StartGuardManager(options.paths, options.log, () => void this.baseFile.check());
     this.logins = new SourceLogins(options.paths.stateDirectory);
     this.#tls = new TlsFiles(options.paths, options.log);
     const consequence = "PostgreSQL has to be configured again";
     // guacamole writes this file atomically. If another release wrote it, the next `configure` replaces it.
     const read = readJsonOrWarn<StoredSettings>(options.paths.settingsFile, options.log, consequence);
-    this.#stored =
+    this.#storedSettings =
       read === null ? null : { ...read, settings: this.logins.withPassword(read.settings, read.epoch) };
   }
 
@@ -207,21 +207,25 @@ export class Configuration {
     for (const path of [this.#paths.startedFile, this.#paths.trialDirectory])
       rmSync(path, { recursive: true, force: true });
     this.#fallback = null;
-    if (this.#stored === null) return;
-    const { access: _, parameters = {}, ...settings } = withoutWalSources(this.#stored.settings);
+    if (this.#storedSettings === null) return;
+    const { access: _, parameters = {}, ...settings } = withoutWalSources(this.#storedSettings.settings);
     const nonSecretParameters = Object.entries(parameters).filter(
       ([name]) => !defaultHidingRule({ fromFiles })(name),
     );
     this.#storeAndApply(
       { ...settings, parameters: { ...Object.fromEntries(nonSecretParameters), archive_mode: "off" } },
-      this.#stored.epoch,
+      this.#storedSettings.epoch,
     );
   }
 
   #storeAndApply(settings: ManagedSettings, epoch: Epoch): void {
     this.#isWritten = false;
-    const isSyncedLater = maySyncLater(this.#fencing.current, this.#stored?.epoch, epoch);
-    this.#stored = { settings, epoch };
+    const isSyncedLater = mayUseSettingsBeforeFsync(
+      this.#fencing.current,
+      this.#storedSettings?.epoch,
+      epoch,
+    );
+    this.#storedSettings = { settings, epoch };
     const stored: StoredSettings = { settings: withoutPassword(settings), epoch };
     const [file, text] = [this.#paths.settingsFile, `${JSON.stringify(stored)}\n`];
     if (!isSyncedLater) writeDurably(file, text);
@@ -237,8 +241,8 @@ export class Configuration {
    * epoch. Null if there are no settings yet.
    */
   get effective(): ManagedSettings | null {
-    if (this.#stored === null) return null;
-    const { settings, epoch } = this.#stored;
+    if (this.#storedSettings === null) return null;
+    const { settings, epoch } = this.#storedSettings;
     return epoch > this.#fencing.current.pledgedEpoch ? settings : withoutWalSources(settings);
   }
 
@@ -271,7 +275,7 @@ export class Configuration {
    * Writes the parameters of the last successful start into the files. Returns false if there was no such
    * start, or if its parameters are the desired ones.
    */
-  fallBack(): boolean {
+  useLastStartedParameters(): boolean {
     const parameters = this.#readLastStartedParameters();
     if (parameters === null || JSON.stringify(parameters) === this.desiredParametersJson) return false;
     // If archiving is to be off, it stays off. No start fails because archiving is off, and a disaster
@@ -291,7 +295,7 @@ export class Configuration {
     return read.ok ? (read.value as Parameters | null) : null;
   }
 
-  endFallBack(): void {
+  restoreDesiredParameters(): void {
     this.#fallback = null;
     this.apply();
   }
@@ -300,7 +304,7 @@ export class Configuration {
    * The settings that belong in the files at the moment: the effective settings, with the fallback parameters
    * during a fallback.
    */
-  get written(): ManagedSettings | null {
+  get settingsForFiles(): ManagedSettings | null {
     const settings = this.effective;
     return settings === null ? null : { ...settings, ...this.#fallback };
   }
@@ -320,7 +324,7 @@ export class Configuration {
 
   /** Writes the files again, if there are settings. PostgreSQL reads them at the next reload or start. */
   apply(): void {
-    const settings = this.written;
+    const settings = this.settingsForFiles;
     if (settings === null) return;
     this.#isWritten = false;
     // PostgreSQL refuses a key file that others may read, and volumes are mounted with such modes.
@@ -347,8 +351,8 @@ export class Configuration {
     // `postgresql.auto.conf` is not cleaned in a restored backup that is yet to be recovered, because it
     // contains the recovery target.
     if (!existsSync(this.#paths.dataDirectory) || hasRecoverySignal(this.#paths.dataDirectory)) return;
-    this.guard.ensure();
-    const overriddenNames = cleanAutoConf(this.#paths.dataDirectory, this.#enforcedParameters(settings));
+    this.startGuard.ensure();
+    const overriddenNames = removeFromAutoConf(this.#paths.dataDirectory, this.#enforcedParameters(settings));
     for (const name of overriddenNames) this.#revertedParameters.add(name);
     if (overriddenNames.length === 0) return;
     this.#options.log.warn("supervisor.alter-system.undone", { names: overriddenNames.join(", ") });
@@ -360,7 +364,7 @@ export class Configuration {
    * the data directory, which a job may be replacing.
    */
   #onBaseFileChanged(): void {
-    const settings = this.written;
+    const settings = this.settingsForFiles;
     if (settings === null) return;
     this.#write(this.#paths.configFile, renderPostgresqlConf(settings, this.#configPaths()));
     this.#options.reload();
@@ -395,7 +399,7 @@ export class Configuration {
    * Writes only `pg_hba.conf`, and does so asynchronously, because the disk may hang. It does nothing if
    * there are no settings yet.
    */
-  async applyRules(): Promise<void> {
+  async writeHbaFile(): Promise<void> {
     if (this.effective === null) return;
     const { hbaFile } = this.#paths;
     let written: string | null = null;
@@ -426,8 +430,8 @@ export class Configuration {
     "takenOut" | "rewritten" | "configProblem" | "debiansReach" | "altered"
   > {
     const { takenOut, rewritten } = this;
-    const { problem } = this.base;
-    const { debiansReach } = this.guard;
+    const { problem } = this.baseFile;
+    const { debiansReach } = this.startGuard;
     return {
       altered: this.#autoConf.values,
       ...(debiansReach === undefined ? {} : { debiansReach }),
@@ -477,8 +481,8 @@ export class Configuration {
   #enforcedParameters(settings: ManagedSettings): ReadonlySet<string> {
     const enforced = forbiddenInAutoConf(settings, this.#configPaths());
     if (settings.parameters?.[CUT_OFF_PARAMETER] === undefined) return enforced;
-    const isReadOnlyByUser = isOn(valueInAutoConf(this.#paths.dataDirectory, READ_ONLY) ?? "off");
-    return isReadOnlyByUser ? enforced.difference(new Set([READ_ONLY])) : enforced;
+    const isReadOnlyByUser = isOn(valueInAutoConf(this.#paths.dataDirectory, READ_ONLY_PARAMETER) ?? "off");
+    return isReadOnlyByUser ? enforced.difference(new Set([READ_ONLY_PARAMETER])) : enforced;
   }
 
   /**
@@ -510,7 +514,7 @@ export class Configuration {
       ...this.#configPaths(),
       major,
       dataDirectory,
-      baseStandIn: null,
+      baseFallbackFile: null,
     });
   }
 
@@ -595,7 +599,7 @@ export class Configuration {
       const file = join(this.#paths.stateDirectory, name);
       if (/^upstream-\d+\.key$/.test(name) && file !== wantedLink) rmSync(file, { force: true });
     }
-    this.logins.updateReceiverFiles(outside, this.#stored?.epoch ?? EPOCH_ZERO);
+    this.logins.updateReceiverFiles(outside, this.#storedSettings?.epoch ?? EPOCH_ZERO);
     const key = basename(this.#tls.memberFiles.keyFile);
     if (wantedLink === null || linkTargetOf(wantedLink) === key) return;
     rmSync(wantedLink, { force: true });
@@ -603,22 +607,22 @@ export class Configuration {
   }
 
   #upstreamKeyFile(): string {
-    return join(this.#paths.stateDirectory, `upstream-${this.#stored?.epoch ?? 0}.key`);
+    return join(this.#paths.stateDirectory, `upstream-${this.#storedSettings?.epoch ?? 0}.key`);
   }
 
   #configPaths(): ConfigPaths {
     return {
       ...this.#paths,
-      baseStandIn: this.base.fallbackFile,
+      baseFallbackFile: this.baseFile.fallbackFile,
       baseLibraryPath:
-        this.#stored?.settings.holdsWorkers === true
+        this.#storedSettings?.settings.holdsWorkers === true
           ? valueInFile(this.#paths.acceptedBaseFile, LIBRARY_PATH)
           : null,
       revocationsFile: this.#tls.refusesRevoked ? this.#paths.revocationsFile : null,
       upstreamFiles:
-        this.#stored?.settings.upstream?.outside === undefined
+        this.#storedSettings?.settings.upstream?.outside === undefined
           ? { ...this.#tls.memberFiles, keyFile: this.#upstreamKeyFile() }
-          : this.logins.receiverFiles(this.#stored.epoch),
+          : this.logins.receiverFiles(this.#storedSettings.epoch),
       major: this.#options.major(),
       keepsOldWal: this.#options.keepsOldWal(),
       prefersSyncfs: this.#prefersSyncfs,

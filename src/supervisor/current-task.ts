@@ -6,7 +6,7 @@ import type { WorkProgress } from "../cluster/observation.ts";
 import type { CopyProgress } from "../postgres/replication/clone.ts";
 import { InactivityTimer } from "../system/inactivity-timer.ts";
 import { processStat } from "../system/own-processes.ts";
-import type { JobProgram, ProgramFailure } from "../system/program.ts";
+import type { JobProgramOptions, ProgramFailure } from "../system/program.ts";
 import { CANCELLED, type HostJob, type HostJobs } from "./host-jobs.ts";
 import { RequestRefused } from "./socket/refused.ts";
 
@@ -98,7 +98,7 @@ export class CurrentTask {
    */
   run(
     epoch: Epoch | null,
-    work: (program: JobProgram) => Promise<void>,
+    work: (program: JobProgramOptions) => Promise<void>,
     job: HostJob<unknown> = this.#preparationJob,
   ): Promise<void> {
     this.#running = { job, epoch };

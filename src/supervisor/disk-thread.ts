@@ -35,7 +35,7 @@ import type { LockHolder } from "./process/lock-holder.ts";
 import { MemberGuard } from "./process/member-guard.ts";
 import { killOldSupervisor, takeOverFromOldSupervisor } from "./process/replace-supervisor.ts";
 import { startMember } from "./process/start-member.ts";
-import { Programs } from "./programs.ts";
+import { SelectedInstallation } from "./programs.ts";
 import { MemberConnections } from "./socket/member-connections.ts";
 import { isForMainThread, type SupervisorResponse } from "./socket/protocol.ts";
 import { createStateDirectory, StateLock, type StatePaths, statePaths } from "./state-directory.ts";
@@ -63,12 +63,12 @@ type Handlers = {
 /** The supervisor's log. */
 export interface SupervisorLog extends Log {
   /** Starts to forward the log files of the supervisor's programs to this log. */
-  readonly forwardLogs?: (paths: StatePaths) => Promise<Forwarding>;
+  readonly forwardLogs?: (paths: StatePaths) => Promise<LogForwarding>;
   /** Called after the last line was logged. */
   readonly finish?: () => void;
 }
 
-interface Forwarding {
+interface LogForwarding {
   /** Forwards the remaining lines, within a short time, and stops. */
   end(): Promise<void>;
 }
@@ -122,10 +122,10 @@ interface SupervisorContext {
   /**
    * The forwarding of the programs' logs in a container. Null on a host, where the logs stay in their files.
    */
-  readonly forwarding: Forwarding | null;
+  readonly forwarding: LogForwarding | null;
   readonly paths: StatePaths;
   readonly socketPath: string;
-  readonly installation: Programs;
+  readonly installation: SelectedInstallation;
   readonly username: string;
   readonly lock: StateLock;
   /** The supervisor that this one replaces, if there is one. */
@@ -192,7 +192,7 @@ async function lockStateDirectory(
     // earlier link, or the rest of `PATH`, may be sufficient.
     log.warn("supervisor.program-not-linked", { message: messageOf(error) });
   }
-  const installation = new Programs(found.value);
+  const installation = new SelectedInstallation(found.value);
   const forwarding = settings.isContainer ? ((await log.forwardLogs?.(paths)) ?? null) : null;
   return {
     settings,
@@ -216,12 +216,12 @@ class DiskWork {
   readonly #handOver: SupervisorHandover;
   readonly #watchdog: Watchdog;
   /** True if the supervisor that has asked to replace this one would not feed this one's watchdog device. */
-  #dropsWatchdog = false;
+  #successorDropsWatchdog = false;
   readonly #memberConnections = new MemberConnections();
   #disks: readonly DiskStatus[] = [];
   #hasListened = false;
   /** True once a volume was found to be mounted over the state directory. */
-  #isMountedOver = false;
+  #isStateDirectoryMountedOver = false;
 
   constructor(context: SupervisorContext) {
     const { settings, paths, installation, clock, log } = context;
@@ -245,7 +245,7 @@ class DiskWork {
       clock,
       log,
       onEvent: (event) => sendToMainThread({ kind: "event", event }),
-      front: {
+      mainThread: {
         disks: () => this.#disks,
         onServer: (server) => sendToMainThread({ kind: "server", server }),
         onStopAdvances: () => sendToMainThread({ kind: "stop-advances" }),
@@ -297,7 +297,7 @@ class DiskWork {
     this.#disks = disks;
     if (line !== null && this.#exitIfMountedOver()) return null;
     if (request.kind === "install-certificates" && line !== null) this.#memberConnections.claim(line);
-    if (request.kind === "hand-over") this.#dropsWatchdog = request.dropsWatchdog === true;
+    if (request.kind === "hand-over") this.#successorDropsWatchdog = request.dropsWatchdog === true;
     const carryOut = async (): Promise<SupervisorResponse> => {
       if (isForMainThread(request)) return supervisor.handle({ kind: "look" });
       const response = await supervisor.handle(
@@ -333,8 +333,9 @@ class DiskWork {
     void this.#supervisor.pooler.suspendLoop();
     // PostgreSQL's lease is still enforced during the wait. The member cannot reach this process meanwhile,
     // so the member guard must not conclude that the member hangs.
-    const wait = () => this.#handOver.standByUntilNeeded(() => this.#memberGuard?.recordContact());
-    await (this.#dropsWatchdog ? this.#watchdog.disarmDuring(wait) : wait());
+    const wait = () =>
+      this.#handOver.releaseLockUntilReplacementFails(() => this.#memberGuard?.recordContact());
+    await (this.#successorDropsWatchdog ? this.#watchdog.disarmDuring(wait) : wait());
     this.#context.log.warn("supervisor.goes-on", {
       why: "the one that was to take its place did not come up",
     });
@@ -347,7 +348,7 @@ class DiskWork {
     const { pooler } = this.#supervisor;
     // If a volume was mounted over PgBouncer's directory, the next supervisor cannot find that PgBouncer, but
     // needs its port. So it is stopped in that case.
-    await (this.#isMountedOver ? pooler.stop() : pooler.suspendLoop());
+    await (this.#isStateDirectoryMountedOver ? pooler.stop() : pooler.suspendLoop());
     await this.#supervisor.enforceDeadlines(lock);
     // The main thread stops enforcing the lease, because the next supervisor may extend it.
     sendToMainThread({ kind: "lease", lease: null });
@@ -370,11 +371,11 @@ class DiskWork {
    */
   #exitIfMountedOver(): boolean {
     const { lock, paths, log } = this.#context;
-    if (!this.#isMountedOver && !this.#supervisor.hasServer && lock.isMountedOver()) {
+    if (!this.#isStateDirectoryMountedOver && !this.#supervisor.hasServer && lock.isMountedOver()) {
       log.warn("supervisor.directory-covered", { directory: paths.stateDirectory });
-      this.#isMountedOver = true;
+      this.#isStateDirectoryMountedOver = true;
       sendToMainThread({ kind: "covered" });
     }
-    return this.#isMountedOver;
+    return this.#isStateDirectoryMountedOver;
   }
 }

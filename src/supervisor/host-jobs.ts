@@ -12,10 +12,10 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { within } from "../base/within.ts";
 import { removeDurably, writeDurably } from "../disk/durable-file.ts";
-import type { JobProgram } from "../system/program.ts";
+import type { JobProgramOptions } from "../system/program.ts";
 import { type HostClaim, JOBS, type JobKind, type JobRules } from "./job-kinds.ts";
 import { readJson } from "./json-file.ts";
-import { jobProgram, killLeftoverProgram } from "./process/leftover-program.ts";
+import { jobProgramOptions, killLeftoverProgram } from "./process/leftover-program.ts";
 import { unavailable } from "./socket/refused.ts";
 
 /** The abort reason of a job whose operation was cancelled. */
@@ -32,13 +32,13 @@ const PREEMPTION_MS_MAX = 40_000;
 /** How long an exiting supervisor waits for a job whose `atExit` rule is `abort`. */
 const ABORT_AT_EXIT_MS_MAX = 2_000;
 
-interface Host {
+interface JobEnvironment {
   readonly stateDirectory: string;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-interface Run {
+interface JobRun {
   readonly operationId: string | undefined;
   readonly stop: AbortController;
   readonly ended: Promise<void>;
@@ -46,7 +46,7 @@ interface Run {
 
 /** All jobs of one supervisor. */
 export class HostJobs {
-  readonly host: Host;
+  readonly host: JobEnvironment;
   /**
    * The ids of cancelled operations. They are remembered because the request for an operation may arrive
    * after its cancellation.
@@ -56,7 +56,7 @@ export class HostJobs {
   readonly exit = new AbortController();
   readonly #jobs = new Map<JobKind, { readonly job: HostJob<unknown>; readonly recover: () => void }>();
 
-  constructor(host: Host) {
+  constructor(host: JobEnvironment) {
     this.host = host;
   }
 
@@ -154,7 +154,7 @@ export class HostJob<Stored> {
   readonly #jobs: HostJobs;
   readonly #file: string;
   readonly #programFile: string;
-  #run: Run | null = null;
+  #run: JobRun | null = null;
 
   /**
    * Reads the job's record file.
@@ -274,8 +274,8 @@ export class HostJob<Stored> {
    * Returns the options for `runProgram` that record the program as this job's.
    * @param signal the abort signal of the current run.
    */
-  program(signal: AbortSignal): JobProgram {
-    return jobProgram(this.#programFile, signal, this.#jobs.host.log);
+  program(signal: AbortSignal): JobProgramOptions {
+    return jobProgramOptions(this.#programFile, signal, this.#jobs.host.log);
   }
 
   /** Terminates this job's program, if an earlier supervisor has left it running. */

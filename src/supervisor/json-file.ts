@@ -3,7 +3,7 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { isMissing } from "../disk/missing.ts";
+import { isMissingFileError } from "../disk/missing.ts";
 
 /**
  * Reads one of guacamole's JSON files. The value is null if the file does not exist, and the error describes
@@ -14,7 +14,7 @@ export function readJson(file: string): Result<unknown, string> {
   try {
     return ok(parseJson(readFileSync(file, "utf8")));
   } catch (error) {
-    if (isMissing(error)) return ok(null);
+    if (isMissingFileError(error)) return ok(null);
     return err(`${file} cannot be read (${messageOf(error)})`);
   }
 }

@@ -30,13 +30,13 @@ import {
 } from "../postgres/data-directory.ts";
 import { archiveDivergedWal } from "../postgres/replication/rewind.ts";
 import { readTimelineFingerprint } from "../postgres/wal/timeline-fingerprint.ts";
-import { newestHistory, readAncestors } from "../postgres/wal/timeline-history.ts";
-import { oldestWal } from "../postgres/wal/wal-range.ts";
+import { newestTimelineWithHistory, readAncestors } from "../postgres/wal/timeline-history.ts";
+import { oldestSegmentStartLsn } from "../postgres/wal/wal-range.ts";
 import { inspectExistingData } from "./adopt/other-manager.ts";
-import { withPatroni } from "./adopt/patroni-files.ts";
+import { withPatroniFacts } from "./adopt/patroni-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
 import type { Postmaster } from "./postmaster.ts";
-import type { Programs } from "./programs.ts";
+import type { SelectedInstallation } from "./programs.ts";
 import type { DataDirectory, SupervisorReport } from "./socket/protocol.ts";
 import { RequestRefused, unavailable } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
@@ -63,7 +63,7 @@ const WAL_LISTING_INTERVAL_MS = 1_000;
 
 export interface LocalDataOptions {
   readonly paths: StatePaths;
-  readonly installation: Programs;
+  readonly installation: SelectedInstallation;
   readonly postmaster: Postmaster;
   readonly clock: Clock;
   readonly log: Log;
@@ -111,7 +111,7 @@ export class LocalData {
       "no WAL is known to be damaged",
     );
     const marker = this.#readDistrustMarker();
-    this.#needsClone = marker.ok ? (marker.value?.reason ?? null) : whyDistrusted(marker.error);
+    this.#needsClone = marker.ok ? (marker.value?.reason ?? null) : describeDamagedMarker(marker.error);
     if (!marker.ok)
       options.log.warn("supervisor.file.damaged", { message: marker.error, taken: this.#needsClone });
   }
@@ -208,7 +208,7 @@ export class LocalData {
    * How far this data had confirmed WAL when some of that WAL was last found to be damaged, or null. It is
    * reported as `confirmedWal`.
    */
-  get confirmed(): Position | null {
+  get confirmedWal(): Position | null {
     return this.other === null ? this.#confirmedWal : null;
   }
 
@@ -287,7 +287,7 @@ export class LocalData {
     if (this.other !== null) throw unavailable(`${what}: ${this.other.why}`);
   }
 
-  requireOurs(what: string): ClusterId {
+  requireManagedData(what: string): ClusterId {
     const contents = this.contents();
     if (contents.kind === "ours") return contents.clusterId;
     if (contents.kind === "foreign") throw new RequestRefused("foreign", contents.detail);
@@ -356,7 +356,7 @@ export class LocalData {
       const { detail, systemIdentifier } = contents;
       if (systemIdentifier === undefined) return { kind: "foreign", detail };
       const existing = inspectExistingData(this.#paths.dataDirectory, systemIdentifier);
-      return { kind: "foreign", detail, existing: withPatroni(existing, this.#paths) };
+      return { kind: "foreign", detail, existing: withPatroniFacts(existing, this.#paths) };
     }
     if (control === null) {
       return {
@@ -386,14 +386,17 @@ export class LocalData {
     const form = walSizesOf(await this.requireControl());
     const fromLsn = Math.max(lsn, readAncestors(dataDirectory, timeline).at(-1)?.endLsn ?? 0);
     // This server may have left that timeline at an earlier LSN than the server from which it diverges.
-    const localHistory = readAncestors(dataDirectory, newestHistory(dataDirectory) ?? timeline);
+    const localHistory = readAncestors(dataDirectory, newestTimelineWithHistory(dataDirectory) ?? timeline);
     const forkLsn = Math.min(
       fromLsn,
       localHistory.find((each) => each.timeline === timeline)?.endLsn ?? fromLsn,
     ) as Lsn;
     // The restartpoint of a shutdown may have removed the start of the diverged WAL since the member checked
     // for it.
-    if (care === "whole" && forkLsn < (oldestWal(join(dataDirectory, "pg_wal"), form.segmentBytes) ?? 0))
+    if (
+      care === "whole" &&
+      forkLsn < (oldestSegmentStartLsn(join(dataDirectory, "pg_wal"), form.segmentBytes) ?? 0)
+    )
       throw unavailable(
         `its diverged WAL from ${formatLsn(forkLsn)} on was already removed, and cannot be saved. 'guacamole site set --anew' discards the data of all members, and clones the source again`,
       );
@@ -407,7 +410,7 @@ export class LocalData {
    */
   history(timeline: TimelineId): Pick<SupervisorReport, "ancestors" | "ancestorsOf"> {
     const { dataDirectory } = this.#paths;
-    const ancestorsOf = this.#newestHistory() ?? timeline;
+    const ancestorsOf = this.#newestTimelineWithHistory() ?? timeline;
     return { ancestors: readAncestors(dataDirectory, ancestorsOf), ancestorsOf };
   }
 
@@ -416,7 +419,7 @@ export class LocalData {
    * this often, so the thousands of files in `pg_wal` are not listed each time. In between only the next
    * number is checked, because PostgreSQL numbers timelines consecutively.
    */
-  #newestHistory(): TimelineId | null {
+  #newestTimelineWithHistory(): TimelineId | null {
     const { postmaster, clock } = this.#options;
     const { dataDirectory } = this.#paths;
     const { running } = postmaster;
@@ -430,7 +433,11 @@ export class LocalData {
     const isCurrent =
       lastListing?.pid === running.pid && clock.nowMs() - lastListing.atMs < WAL_LISTING_INTERVAL_MS;
     if (isCurrent && !existsSync(nextHistoryFile)) return lastListing.newest;
-    this.#lastListing = { pid: running.pid, atMs: clock.nowMs(), newest: newestHistory(dataDirectory) };
+    this.#lastListing = {
+      pid: running.pid,
+      atMs: clock.nowMs(),
+      newest: newestTimelineWithHistory(dataDirectory),
+    };
     return this.#lastListing.newest;
   }
 
@@ -466,7 +473,7 @@ export class LocalData {
    *
    * @throws errors of the file system.
    */
-  async completeWal(): Promise<void> {
+  async completeFirstWalSegment(): Promise<void> {
     const control = await this.readControl();
     if (control === null) return;
     const isStopped = this.#options.postmaster.running === null;
@@ -487,7 +494,7 @@ export class LocalData {
     const { postmaster, installation, log } = this.#options;
     const cached = this.#cachedControl;
     const isCacheTrusted = cached !== null && postmaster.running !== null && !this.#mayControlHaveChanged;
-    const key = isCacheTrusted ? cached.key : this.#controlKey();
+    const key = isCacheTrusted ? cached.key : this.#controlCacheKey();
     const isCurrent = cached?.key === key;
     this.#mayControlHaveChanged = false;
     const control = isCurrent
@@ -499,7 +506,7 @@ export class LocalData {
       throw error;
     });
     // If the file has changed during the read, the result is not cached.
-    const isOutdated = !read.ok || (!isCurrent && this.#controlKey() !== key);
+    const isOutdated = !read.ok || (!isCurrent && this.#controlCacheKey() !== key);
     if (isOutdated && this.#cachedControl === control) this.#cachedControl = null;
     if (!read.ok) log.warn("supervisor.control-data.unreadable", { message: read.error });
     return read.ok ? read.value : null;
@@ -523,7 +530,7 @@ export class LocalData {
    * Returns the cache key for the control file, which is its whole content. The modification time is too
    * coarse to distinguish two changes.
    */
-  #controlKey(): string {
+  #controlCacheKey(): string {
     try {
       return readFileSync(this.#controlFile, "latin1");
     } catch (error) {
@@ -540,6 +547,6 @@ export class LocalData {
  * Returns the reason for a clone if the marker file is damaged. Even a damaged marker file means that the
  * directory is inconsistent.
  */
-function whyDistrusted(error: string): string {
+function describeDamagedMarker(error: string): string {
   return `${error}; that file marks the data directory as inconsistent`;
 }

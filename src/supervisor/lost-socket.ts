@@ -8,7 +8,7 @@ import type { ListenSettings } from "../cluster/managed-settings.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 
 /** Returns the refusal that describes the missing socket, or null if the server's socket exists. */
-export function lostSocket({
+export function detectLostSocket({
   socketDirectory: directory,
   port,
 }: Pick<ListenSettings, "socketDirectory" | "port">): Refusal | null {

@@ -6,13 +6,13 @@ import type { FencingStore } from "./failover/fencing-state.ts";
 import type { HostJobs } from "./host-jobs.ts";
 import type { LocalData } from "./local-data.ts";
 import type { Postmaster } from "./postmaster.ts";
-import type { Programs } from "./programs.ts";
+import type { SelectedInstallation } from "./programs.ts";
 import type { StatePaths } from "./state-directory.ts";
 
 /** The supervisor's components, which it passes to each job and to each message handler. */
-export interface Parts {
+export interface SupervisorComponents {
   readonly paths: StatePaths;
-  readonly installation: Programs;
+  readonly installation: SelectedInstallation;
   readonly fencing: FencingStore;
   readonly configuration: Configuration;
   readonly data: LocalData;
@@ -23,7 +23,7 @@ export interface Parts {
    * Stops the standby that runs on this host.
    * @throws {RequestRefused} if the server is a primary, whose data is never replaced.
    */
-  readonly endStandby: () => Promise<void>;
+  readonly stopStandby: () => Promise<void>;
   readonly clock: Clock;
   readonly log: Log;
 }

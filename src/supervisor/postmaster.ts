@@ -14,9 +14,9 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { withinOr } from "../base/within.ts";
+import { withDeadlineOr } from "../base/within.ts";
 import type { ListenSettings } from "../cluster/managed-settings.ts";
-import { type Message, messagesIn } from "../cluster/monitoring/server-messages.ts";
+import { type Message, parseServerLog } from "../cluster/monitoring/server-messages.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
 import type { ProgressReport, WatchedWork } from "../cluster/status/progress-report.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
@@ -27,9 +27,9 @@ import {
   managedDirectoryId,
   removeStandbySignal,
 } from "../postgres/data-directory.ts";
-import { fatalIn } from "../postgres/last-fatal.ts";
+import { lastFatalErrorIn } from "../postgres/last-fatal.ts";
 import { collectedMessages } from "../postgres/log-file-tails.ts";
-import { hasReachedData, resetReachedData } from "../postgres/parameters/dry-start.ts";
+import { hasStartReachedData, removePostmasterOpts } from "../postgres/parameters/dry-start.ts";
 import { failureMessagesOf } from "../postgres/parameters/validate-config.ts";
 import {
   allPostgresIn,
@@ -39,7 +39,7 @@ import {
   type OwnProcess,
   postgresIn,
   type StartedProcess,
-  signalOwn,
+  signalOwnProcess,
   startedProcessOf,
   workingDirectoryOf,
 } from "../system/own-processes.ts";
@@ -50,7 +50,7 @@ import { onProcessExit } from "./process/process-exit.ts";
 import { parentOf, processState, processTitle } from "./process/process-table.ts";
 import { ProgressWatch } from "./process/progress-watch.ts";
 import { terminateStalledLogins } from "./process/stalled-logins.ts";
-import { IMMEDIATE_DEADLINE_MS } from "./socket/protocol.ts";
+import { IMMEDIATE_SHUTDOWN_DEADLINE_MS } from "./socket/protocol.ts";
 
 export interface RunningPostmaster {
   readonly pid: number;
@@ -113,7 +113,7 @@ export interface PostmasterOptions {
 
 /** How often to check whether a foreign server has exited after it was asked to shut down. */
 const FOREIGN_SHUTDOWN_POLL_MS = 20;
-const POLL_MS = 3;
+const PROCESS_POLL_MS = 3;
 const FOREIGN_EXIT_POLL_MS = 250;
 const STOP_PROGRESS_CHECK_MS = 150;
 /** The time allowed from the spawn until the sockets are bound. PostgreSQL usually needs about 20 ms. */
@@ -210,8 +210,8 @@ export class Postmaster {
   /**
    * True once, during the shutdown of the host, every process that could commit has exited (see `FastStop`).
    */
-  get commitsNoMore(): boolean {
-    return this.#extendableStop?.commitsNoMore === true;
+  get hasStoppedCommitting(): boolean {
+    return this.#extendableStop?.hasStoppedCommitting === true;
   }
 
   /** Finds a postmaster that an earlier supervisor started, and watches it. */
@@ -262,7 +262,7 @@ export class Postmaster {
     if (clearForbiddenModeBits(dataDirectory, FORBIDDEN_MODE_BITS))
       this.#options.log.warn("supervisor.data-directory.closed", { to: "others" });
     removeStalePidFile(dataDirectory);
-    resetReachedData(dataDirectory);
+    removePostmasterOpts(dataDirectory);
     // PostgreSQL also removes `current_logfiles`, the list of its logging collector's files, but a start may
     // fail before that.
     for (const name of ["promote", "recovery.signal", "current_logfiles"])
@@ -288,7 +288,7 @@ export class Postmaster {
     const deadlineMs = clock.nowMs() + START_DEADLINE_MS;
     while (clock.nowMs() < deadlineMs) {
       if (this.running?.pid !== spawned.value) {
-        const isBeforeData = !hasReachedData(dataDirectory);
+        const isBeforeData = !hasStartReachedData(dataDirectory);
         const lines = (await this.#readLastMessages(true)).map(
           ({ severity, text }) => `${severity}:  ${text}`,
         );
@@ -305,11 +305,11 @@ export class Postmaster {
         this.#options.onListening?.();
         return ok(undefined);
       }
-      await clock.sleep(POLL_MS);
+      await clock.sleep(PROCESS_POLL_MS);
     }
     // The server is still starting. PostgreSQL removes leftover temporary files before it reports that it
     // listens, and after a crash there may be very many.
-    if (hasReachedData(dataDirectory)) return ok(undefined);
+    if (hasStartReachedData(dataDirectory)) return ok(undefined);
     return err({
       message: `PostgreSQL did not start listening within ${START_DEADLINE_MS / 1_000} s: ${failureMessagesOf(this.#logTail())}`,
       isBeforeData: false,
@@ -328,7 +328,7 @@ export class Postmaster {
   async stop(
     mode: "fast" | "immediate",
     limit: number | StopLimit,
-    immediateMs: number = IMMEDIATE_DEADLINE_MS,
+    immediateMs: number = IMMEDIATE_SHUTDOWN_DEADLINE_MS,
   ): Promise<boolean> {
     const stopLimit: StopLimit = typeof limit === "number" ? { deadlineMs: limit } : limit;
     const { deadlineMs, whileAdvancing } = stopLimit;
@@ -387,7 +387,7 @@ export class Postmaster {
     const directory = managedDirectoryId(dataDirectory) === null ? directoryId(dataDirectory) : null;
     const file = readPidFile(dataDirectory);
     const foreignPostmaster = directory === null || file === null ? null : postgresIn(directory, file.pid);
-    if (foreignPostmaster !== null) signalOwn(foreignPostmaster, "SIGINT");
+    if (foreignPostmaster !== null) signalOwnProcess(foreignPostmaster, "SIGINT");
     const untilMs = clock.nowMs() + deadlineMs;
     while (this.foreignServerPid !== null) {
       if (clock.nowMs() >= untilMs) return false;
@@ -419,7 +419,7 @@ export class Postmaster {
 
   #signal(signal: NodeJS.Signals): void {
     const serverProcess = this.#running?.own ?? null;
-    if (serverProcess !== null) signalOwn(serverProcess, signal);
+    if (serverProcess !== null) signalOwnProcess(serverProcess, signal);
   }
 
   #hasSignalHandlers(): boolean {
@@ -441,7 +441,7 @@ export class Postmaster {
       const serverProcess = processTitle(pid)?.startsWith(title)
         ? postgresIn(postmaster.directory, pid)
         : null;
-      if (serverProcess !== null) signalOwn(serverProcess, "SIGTERM");
+      if (serverProcess !== null) signalOwnProcess(serverProcess, "SIGTERM");
     }
   }
 
@@ -454,7 +454,7 @@ export class Postmaster {
     if (postmaster === null) return;
     for (const pid of pids) {
       const serverProcess = pid === postmaster.pid ? null : postgresIn(postmaster.directory, pid);
-      if (serverProcess !== null && !closeConnectionsOf(pid)) signalOwn(serverProcess, "SIGTERM");
+      if (serverProcess !== null && !closeConnectionsOf(pid)) signalOwnProcess(serverProcess, "SIGTERM");
     }
   }
 
@@ -496,12 +496,12 @@ export class Postmaster {
     if (running === null) return;
     this.release();
     this.#running = null;
-    const isBeforeData = !hasReachedData(this.#options.dataDirectory);
+    const isBeforeData = !hasStartReachedData(this.#options.dataDirectory);
     // The log is read only after a failure. A server that was shut down or killed did not exit because of an
     // error, and a failover must not wait for its log.
     const hasFailed = !this.#isStopping && code !== 0 && signal !== "SIGKILL";
     const log = hasFailed ? this.#readLastMessages(code !== null) : Promise.resolve([]);
-    const cause = log.then((messages) => fatalIn(messages, running.pid));
+    const cause = log.then((messages) => lastFatalErrorIn(messages, running.pid));
     this.#options.onServer?.(null);
     this.#options.onExited({ code, signal, cause, wasStopped: this.#isStopping, isBeforeData });
     running.exited.resolve();
@@ -523,7 +523,7 @@ export class Postmaster {
     this.#signal("SIGINT");
     try {
       for (let nowMs = clock.nowMs(), checkedAtMs = nowMs; nowMs < stop.untilMs; ) {
-        if (await this.#exitsWithin(exited.promise, POLL_MS)) return true;
+        if (await this.#exitsWithin(exited.promise, PROCESS_POLL_MS)) return true;
         nowMs = clock.nowMs();
         stop.pollCheckpoint(nowMs);
         if (nowMs < Math.min(stop.untilMs, checkedAtMs + STOP_PROGRESS_CHECK_MS)) continue;
@@ -538,7 +538,7 @@ export class Postmaster {
 
   #exitsWithin(exited: Promise<void>, durationMs: number): Promise<boolean> {
     const hasExited = exited.then(() => true);
-    return withinOr(hasExited, durationMs, this.#options.clock, () => false);
+    return withDeadlineOr(hasExited, durationMs, this.#options.clock, () => false);
   }
 
   /**
@@ -554,8 +554,8 @@ export class Postmaster {
       if (this.#running !== null) return true;
       const leftovers = directories.flatMap(allPostgresIn);
       if (leftovers.length === 0) return true;
-      for (const serverProcess of leftovers) signalOwn(serverProcess, "SIGKILL");
-      await clock.sleep(POLL_MS);
+      for (const serverProcess of leftovers) signalOwnProcess(serverProcess, "SIGKILL");
+      await clock.sleep(PROCESS_POLL_MS);
     }
     return false;
   }
@@ -585,17 +585,17 @@ export class Postmaster {
   async #readLastMessages(shouldAwaitCollector: boolean): Promise<readonly Message[]> {
     const { dataDirectory, clock, log } = this.#options;
     const [stderrMessages, directory] = [
-      messagesIn(this.#logTail(), "stderr"),
+      parseServerLog(this.#logTail(), "stderr"),
       managedDirectoryId(dataDirectory),
     ];
     const untilMs = clock.nowMs() + (shouldAwaitCollector ? COLLECTOR_TIMEOUT_MS : 0);
     while (clock.nowMs() < untilMs && directory !== null && allPostgresIn(directory).length > 0)
-      await clock.sleep(POLL_MS);
+      await clock.sleep(PROCESS_POLL_MS);
     const reading = collectedMessages(dataDirectory, LOG_TAIL_BYTES).catch((error: unknown) => {
       log.warn("supervisor.logs.not-read", { why: messageOf(error) });
       return [];
     });
-    const collected = await withinOr(reading, COLLECTOR_TIMEOUT_MS, clock, () => []);
+    const collected = await withDeadlineOr(reading, COLLECTOR_TIMEOUT_MS, clock, () => []);
     return collected.length > 0 ? collected : stderrMessages;
   }
 

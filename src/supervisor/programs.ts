@@ -1,13 +1,13 @@
 import { err, ok, type Result } from "../base/result.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
-import { remedyInImage } from "../postgres/stock-image.ts";
+import { containerInstallAdvice } from "../postgres/stock-image.ts";
 import { type Installation, installationOf } from "../postgres/versions.ts";
 
 /**
  * The installation of PostgreSQL whose major version matches the data. If several versions are installed, the
  * choice can change, as when a clone brings data of another version.
  */
-export class Programs implements Installation {
+export class SelectedInstallation implements Installation {
   #chosen: Installation;
   /**
    * The major version that the last search did not find. A search runs programs, so it is not repeated at
@@ -42,7 +42,8 @@ export class Programs implements Installation {
     if (isFound) return ok(found.value);
     return err(
       `the cluster runs PostgreSQL ${major}, but this host uses the binaries of ${this.major} (${this.binDirectory}): ` +
-        (remedyInImage(major) ?? `install PostgreSQL ${major}, or set postgres.bin-dir to where it is`),
+        (containerInstallAdvice(major) ??
+          `install PostgreSQL ${major}, or set postgres.bin-dir to where it is`),
     );
   }
 
@@ -57,7 +58,7 @@ export class Programs implements Installation {
     const major = majorOfData(directory) ?? this.major;
     const found = major === this.major ? ok(this.#chosen) : this.ofMajor(major);
     if (found.ok) return found.value;
-    const imageRemedy = remedyInImage(major);
+    const imageRemedy = containerInstallAdvice(major);
     if (imageRemedy !== null) throw new Error(`it was made with PostgreSQL ${major}: ${imageRemedy}`);
     throw new Error(
       `it was made with PostgreSQL ${major}, but this host has ${this.major}. Install PostgreSQL ${major} as well. If it is in a non-standard place, set [postgres] bin-dir, and restart guacamole`,

@@ -8,19 +8,19 @@ import { hasUnlogged } from "../postgres/failover/unlogged-files.ts";
 import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import { refusePledged, refuseStale } from "./failover/fencing-state.ts";
 import type { LeaseManager } from "./failover/lease-manager.ts";
-import type { Parts } from "./parts.ts";
+import type { SupervisorComponents } from "./parts.ts";
 import type { SupervisorReport } from "./socket/protocol.ts";
 import { notRunning, RequestRefused, refuseIf, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
-import type { StartCommands, Starting } from "./starting.ts";
+import type { PostgresStarter, StartCommands } from "./starting.ts";
 
 type RestartRequest = Extract<MachineRequest, { kind: "restart-in-place" }>;
 
-export interface RestartingParts extends Parts {
-  readonly starting: Starting;
+export interface RestarterDependencies extends SupervisorComponents {
+  readonly starting: PostgresStarter;
   readonly leases: LeaseManager;
   /** Rejects unless the data is fit to be started. */
-  readonly beforeStart: () => Promise<void>;
+  readonly requireStartableData: () => Promise<void>;
 }
 
 /**
@@ -33,13 +33,13 @@ export interface RestartingParts extends Parts {
  * acknowledged. The primary must never acknowledge commits with fewer standbys than before, so its
  * configuration must not change during the restart.
  */
-export class Restarting {
-  readonly #parts: RestartingParts;
+export class InPlaceRestarter {
+  readonly #components: RestarterDependencies;
   #isUnderWay = false;
   #lastRestart: { readonly epoch: Epoch; readonly lsn: Lsn } | null = null;
 
-  constructor(parts: RestartingParts) {
-    this.#parts = parts;
+  constructor(parts: RestarterDependencies) {
+    this.#components = parts;
   }
 
   /**
@@ -55,7 +55,7 @@ export class Restarting {
    */
   get report(): Pick<SupervisorReport, "restartedAtLsn"> {
     const lastRestart = this.#lastRestart;
-    return lastRestart?.epoch === this.#parts.fencing.current.walEpoch
+    return lastRestart?.epoch === this.#components.fencing.current.walEpoch
       ? { restartedAtLsn: lastRestart.lsn }
       : {};
   }
@@ -69,11 +69,11 @@ export class Restarting {
     stopCount: number,
     recheckAccess: () => Promise<void>,
   ): Promise<void> {
-    const { task, configuration } = this.#parts;
+    const { task, configuration } = this.#components;
     this.#requireCurrentPrimary(request);
-    const settings = this.#requireSettings();
+    const settings = this.#requirePrimarySettings();
     if (request.fromLsn !== undefined) await this.#requireCleanShutdown(request.fromLsn);
-    await Promise.all([recheckAccess(), configuration.base.check()]);
+    await Promise.all([recheckAccess(), configuration.baseFile.check()]);
     task.begin("start", "restarting in place");
     this.#isUnderWay = true;
     const restart = async () => {
@@ -83,10 +83,10 @@ export class Restarting {
       configuration.apply();
       // The limits that the data would need as a standby are not applied. A primary may start with lower
       // values, and that is how a limit gets lowered.
-      const commandOf = () => startCommand(this.#parts, neededLimits());
+      const commandOf = () => startCommand(this.#components, neededLimits());
       const command = await commandOf();
       this.#lastRestart = { epoch: request.epoch, lsn: request.fromLsn ?? (await this.#shutDown(request)) };
-      await this.#startAsPrimary(request, { command, commandOf }, isUnchanged);
+      await this.#startAsPrimary(request, { command, rebuildCommand: commandOf }, isUnchanged);
     };
     await task.run(null, restart).finally(() => {
       this.#isUnderWay = false;
@@ -94,7 +94,7 @@ export class Restarting {
   }
 
   #requireCurrentPrimary({ epoch, fromLsn }: RestartRequest): void {
-    const { fencing, postmaster, paths } = this.#parts;
+    const { fencing, postmaster, paths } = this.#components;
     const { current } = fencing;
     refuseIf(refusePledged(current, epoch));
     if (current.walEpoch !== epoch) throw new RequestRefused("stale-epoch", "it is not the current primary");
@@ -104,7 +104,7 @@ export class Restarting {
   }
 
   async #requireCleanShutdown(fromLsn: Lsn): Promise<void> {
-    const { data, beforeStart } = this.#parts;
+    const { data, requireStartableData: beforeStart } = this.#components;
     data.requireStopped();
     await beforeStart();
     data.refuseUnexpectedData("it does not start as primary");
@@ -114,8 +114,8 @@ export class Restarting {
       throw unavailable(`its data does not end with a shutdown checkpoint at ${formatLsn(fromLsn)}`);
   }
 
-  #requireSettings(): string {
-    const { configuration, installation } = this.#parts;
+  #requirePrimarySettings(): string {
+    const { configuration, installation } = this.#components;
     const settings = configuration.effective;
     if (settings === null || settings.upstream !== null)
       throw unavailable("it is not configured as a primary");
@@ -129,7 +129,7 @@ export class Restarting {
 
   /** Shuts the primary down cleanly. @returns the LSN at which its shutdown checkpoint starts. */
   async #shutDown({ withinMs, whileAdvancing }: RestartRequest): Promise<Lsn> {
-    const { postmaster, data, paths, log } = this.#parts;
+    const { postmaster, data, paths, log } = this.#components;
     // The shutdown does not wait for this search. Until the search has finished, the data is assumed to have
     // unlogged tables.
     let mayHaveUnlogged = true;
@@ -144,7 +144,7 @@ export class Restarting {
       deadlineMs: withinMs,
       whileAdvancing,
       awaitsSessions: true,
-      hasRowsAtStake: () => mayHaveUnlogged,
+      wouldLoseUnloggedRows: () => mayHaveUnlogged,
     });
     if (!hasExited) throw unavailable("PostgreSQL's processes do not exit, even after SIGKILL");
     data.invalidateControl();
@@ -158,10 +158,10 @@ export class Restarting {
 
   async #startAsPrimary(
     { epoch, needsLease }: RestartRequest,
-    { command, commandOf }: StartCommands,
+    { command, rebuildCommand: commandOf }: StartCommands,
     isUnchanged: () => boolean,
   ): Promise<void> {
-    const { starting, fencing, leases, log } = this.#parts;
+    const { starting, fencing, leases, log } = this.#components;
     if (needsLease) await leases.beginAsPrimary(epoch);
     else leases.endAsPrimary();
     const isWanted = () => {
@@ -170,7 +170,7 @@ export class Restarting {
       const isLeaseSatisfied = !needsLease || leases.validLease?.epoch === epoch;
       return isEpochCurrent && isLeaseSatisfied && isUnchanged();
     };
-    const started = await starting.start({ command, commandOf }, isWanted, "primary");
+    const started = await starting.start({ command, rebuildCommand: commandOf }, isWanted, "primary");
     if (started.ok) {
       log.info("supervisor.primary.restarted", { epoch });
       return;

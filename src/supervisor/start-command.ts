@@ -1,7 +1,7 @@
 import { join } from "node:path";
-import { renderRequiredCapacity } from "../postgres/parameters/required-capacity.ts";
+import { renderCapacityArguments } from "../postgres/parameters/required-capacity.ts";
 import { renderRaisedLimits, type StandbyLimits } from "../postgres/parameters/standby-limits.ts";
-import type { Parts } from "./parts.ts";
+import type { SupervisorComponents } from "./parts.ts";
 
 /**
  * Returns the command that starts PostgreSQL with the current configuration. If the files have lower limits
@@ -10,16 +10,21 @@ import type { Parts } from "./parts.ts";
  * @throws {RequestRefused} if nothing was configured yet.
  */
 export async function startCommand(
-  { installation: { binDirectory, major }, paths: { dataDirectory }, configuration, log }: Parts,
+  {
+    installation: { binDirectory, major },
+    paths: { dataDirectory },
+    configuration,
+    log,
+  }: SupervisorComponents,
   minimumLimits: StandbyLimits,
 ): Promise<readonly string[]> {
   const commandLine = configuration.commandLine();
   const program = join(binDirectory, "postgres");
-  const settings = configuration.written;
+  const settings = configuration.settingsForFiles;
   if (settings === null) return [program, ...commandLine];
   const raisingOptions = [
     // If both lists raise a parameter, the last option wins, and that one never has the smaller value.
-    ...(await renderRequiredCapacity({ binDirectory, dataDirectory, commandLine, major })),
+    ...(await renderCapacityArguments({ binDirectory, dataDirectory, commandLine, major })),
     ...(await renderRaisedLimits({
       binDirectory,
       dataDirectory,

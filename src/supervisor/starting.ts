@@ -2,9 +2,9 @@ import type { Result } from "../base/result.ts";
 import { OLD_PARAMETERS_SUFFIX } from "../cluster/status/start-failure.ts";
 import { ensureStandbySignal, removeStandbySignal } from "../postgres/data-directory.ts";
 import { runScratch } from "../postgres/scratch-server.ts";
-import type { JobProgram } from "../system/program.ts";
+import type { JobProgramOptions } from "../system/program.ts";
 import { sizeWalBuffers } from "./parameters/wal-buffers.ts";
-import type { Parts } from "./parts.ts";
+import type { SupervisorComponents } from "./parts.ts";
 import type { StartFailure } from "./postmaster.ts";
 import { RequestRefused } from "./socket/refused.ts";
 
@@ -14,7 +14,7 @@ export interface StartCommands {
    * Builds the command again for a start with other parameters, because the command depends on the
    * configuration files.
    */
-  readonly commandOf: () => Promise<readonly string[]>;
+  readonly rebuildCommand: () => Promise<readonly string[]>;
 }
 
 /**
@@ -23,12 +23,12 @@ export interface StartCommands {
  * start. The cluster then keeps all its servers, the desired values stay pending, and the problem is reported
  * until somebody corrects it.
  */
-export class Starting {
-  readonly #parts: Parts;
+export class PostgresStarter {
+  readonly #components: SupervisorComponents;
   #problem: { readonly why: string; readonly desiredParameters: string } | null = null;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(parts: SupervisorComponents) {
+    this.#components = parts;
   }
 
   /**
@@ -36,7 +36,7 @@ export class Starting {
    * have changed since.
    */
   get problem(): string | null {
-    return this.#problem?.desiredParameters === this.#parts.configuration.desiredParametersJson
+    return this.#problem?.desiredParameters === this.#components.configuration.desiredParametersJson
       ? this.#problem.why
       : null;
   }
@@ -55,8 +55,8 @@ export class Starting {
    *
    * @throws {RequestRefused} if the single-user server fails.
    */
-  async repairAfterResetwal(program: JobProgram): Promise<void> {
-    const { data, configuration, installation, paths } = this.#parts;
+  async repairAfterResetwal(program: JobProgramOptions): Promise<void> {
+    const { data, configuration, installation, paths } = this.#components;
     const control = await data.readControl();
     if (control?.isMinimal !== true || control.state !== "shut down" || data.isRunning) return;
     const { dataDirectory } = paths;
@@ -70,13 +70,13 @@ export class Starting {
   }
 
   async start(
-    { command, commandOf }: StartCommands,
+    { command, rebuildCommand: commandOf }: StartCommands,
     isWanted: () => boolean,
     role: "standby" | "primary",
   ): Promise<Result<void, "unwanted" | StartFailure>> {
-    const { configuration, postmaster, log } = this.#parts;
+    const { configuration, postmaster, log } = this.#components;
     if (postmaster.running !== null) return postmaster.start(command, isWanted, role);
-    await sizeWalBuffers(this.#parts, command);
+    await sizeWalBuffers(this.#components, command);
     const desiredParameters = configuration.desiredParametersJson;
     const firstAttempt = await postmaster.start(command, isWanted, role);
     if (firstAttempt.ok) {
@@ -89,7 +89,7 @@ export class Starting {
       return firstAttempt;
     const why = firstAttempt.error.message;
     this.#problem = { why, desiredParameters };
-    if (!configuration.fallBack()) return firstAttempt;
+    if (!configuration.useLastStartedParameters()) return firstAttempt;
     try {
       log.error("supervisor.start.falls-back", { why });
       const fallbackAttempt = await postmaster.start(await commandOf(), isWanted, role);
@@ -97,7 +97,7 @@ export class Starting {
       this.#problem = { why: `${why}; ${OLD_PARAMETERS_SUFFIX}`, desiredParameters };
       return fallbackAttempt;
     } finally {
-      configuration.endFallBack();
+      configuration.restoreDesiredParameters();
       // After the reload, the desired values that need no restart take effect, and the others are shown as
       // pending.
       postmaster.reload();
@@ -110,9 +110,9 @@ export class Starting {
    */
   #recordSuccessfulStart(): void {
     try {
-      this.#parts.configuration.recordSuccessfulStart();
+      this.#components.configuration.recordSuccessfulStart();
     } catch (error) {
-      this.#parts.log.warn("supervisor.start.not-noted", { error: String(error) });
+      this.#components.log.warn("supervisor.start.not-noted", { error: String(error) });
     }
   }
 }

@@ -17,7 +17,7 @@ import {
 } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { messageOf } from "../base/message-of.ts";
-import { KEPT_WAL_FILE } from "../postgres/parameters/wal-keep-size-query.ts";
+import { WAL_KEEP_SIZE_FILE } from "../postgres/parameters/wal-keep-size-query.ts";
 import { JOBS } from "./job-kinds.ts";
 import { tryLock } from "./process/libc.ts";
 
@@ -185,7 +185,7 @@ export function statePaths(configuredDirectory: string): StatePaths {
     settingsFile: inside("settings.json"),
     startedFile: inside("started.json"),
     acceptedBaseFile: inside("accepted.conf"),
-    keptWalFile: inside(KEPT_WAL_FILE),
+    keptWalFile: inside(WAL_KEEP_SIZE_FILE),
     walBuffersFile: inside("wal-buffers.conf"),
     accessFile: inside("access.json"),
     promisesFile: inside("promises.json"),

@@ -17,7 +17,7 @@ import { SocketWriter } from "./socket/socket-writer.ts";
 
 export interface RunSupervisorOptions extends SupervisorSettings {
   /** The URL of the disk thread's entry file, which must call `serveDiskThread`. */
-  readonly diskThread: string;
+  readonly diskThreadUrl: string;
   readonly clock: Clock;
   /**
    * Aborting this signal shuts the supervisor down. Except in a container, PostgreSQL keeps running, and the
@@ -42,7 +42,7 @@ interface Connection {
  * missing, the directory is not writable, or another supervisor controls the data directory.
  */
 export async function runSupervisor(options: RunSupervisorOptions): Promise<void> {
-  const { diskThread, clock, shutdown, stopMs, ...settings } = options;
+  const { diskThreadUrl: diskThread, clock, shutdown, stopMs, ...settings } = options;
   process.umask(0o077);
   const connections = new Set<Bun.Socket<Connection>>();
   /**
@@ -68,7 +68,7 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
       await link.call("listening", null);
       const isHandOverGranted = (await Promise.race([exitRequested, handOverGranted.promise])) === "granted";
       if (!isHandOverGranted && settings.isContainer) await shutDownContainer(mainThread, stopMs);
-      if (!isHandOverGranted) mainThread.refuseWork();
+      if (!isHandOverGranted) mainThread.refuseFurtherRequests();
       // The disk thread removes the socket file first. Otherwise the runtime would remove the file when the
       // listener stops, and would block the main thread if the disk hangs.
       await link.call("removeSocket", null);

@@ -8,17 +8,17 @@ import type { Lease } from "./failover/lease.ts";
 import type { Watchdog } from "./failover/watchdog.ts";
 import type { HostTime } from "./process/host-time.ts";
 import type { MemberGuard } from "./process/member-guard.ts";
-import type { StartedWith } from "./process/started-with.ts";
-import type { Programs } from "./programs.ts";
+import type { SupervisorStartSettings } from "./process/started-with.ts";
+import type { SelectedInstallation } from "./programs.ts";
 import type { SupervisorEvent } from "./socket/protocol.ts";
 import type { StatePaths } from "./state-directory.ts";
 
 export interface SupervisorOptions {
   readonly paths: StatePaths;
-  readonly installation: Programs;
+  readonly installation: SelectedInstallation;
   /** The version and commit of this binary. */
   readonly release: string;
-  readonly startedWith?: StartedWith;
+  readonly startedWith?: SupervisorStartSettings;
   /** The command that starts the process in which a restore test runs. */
   readonly rehearsalCommand: readonly string[];
   readonly superuserSystemUsers: readonly string[];
@@ -29,7 +29,7 @@ export interface SupervisorOptions {
    * Access to the supervisor's main thread, which never blocks on a disk. The main thread probes the disks,
    * and stops PostgreSQL if the disk thread is blocked. The callbacks keep it informed (`DiskThreadUpdate`).
    */
-  readonly front: {
+  readonly mainThread: {
     readonly disks: () => readonly DiskStatus[];
     readonly onServer: (server: StartedProcess | null) => void;
     readonly onStopAdvances?: () => void;

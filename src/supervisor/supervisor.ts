@@ -20,11 +20,11 @@ import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import { removeLogicalSlots } from "../postgres/replication/remove-logical-slots.ts";
 import { ExistingDataAdopter } from "./adopt/existing-data.ts";
 import { Backups } from "./backup/backups.ts";
-import { Expiring } from "./backup/expiring.ts";
-import { Fetching } from "./backup/fetching.ts";
+import { ExpiryRunner } from "./backup/expiring.ts";
+import { StandbyWalFetcher } from "./backup/fetching.ts";
 import { InheritedWal } from "./backup/inherited-wal.ts";
 import { RestoreTestManager } from "./backup/restore-test-manager.ts";
-import { Restoring } from "./backup/restoring.ts";
+import { RestoreManager } from "./backup/restoring.ts";
 import { Configuration } from "./configuration.ts";
 import { CurrentTask } from "./current-task.ts";
 import { DataWatch } from "./failover/data-watch.ts";
@@ -45,30 +45,35 @@ import { HostJobs } from "./host-jobs.ts";
 import { LocalData } from "./local-data.ts";
 import type { DiskFacts } from "./main-thread/thread-protocol.ts";
 import { HostUpgrade } from "./major-upgrade/host-upgrade.ts";
-import type { Parts } from "./parts.ts";
+import type { SupervisorComponents } from "./parts.ts";
 import { PoolerManager } from "./pooler/pooler-manager.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
 import type { StopLimit } from "./process/fast-stop.ts";
 import { LOG_BYTES_MAX, LogRotation } from "./process/log-rotation.ts";
-import type { Programs } from "./programs.ts";
+import type { SelectedInstallation } from "./programs.ts";
 import { Cloning } from "./replication/cloning.ts";
-import { ReplayStops } from "./replication/replay-stop.ts";
+import { ReplayStopFinder } from "./replication/replay-stop.ts";
 import { Rewinding } from "./replication/rewinding.ts";
 import { StandbyFiles } from "./replication/standby-files.ts";
 import { type ObservationRequest, WalExtent } from "./replication/wal-extent.ts";
-import { Restarting } from "./restarting.ts";
-import { BreakGlassAccess } from "./roles/break-glass-access.ts";
-import { type DiskThreadKind, HANDLERS, type HandlerParts, type Handlers } from "./socket/handlers.ts";
+import { InPlaceRestarter } from "./restarting.ts";
+import { BreakGlassEnforcer } from "./roles/break-glass-access.ts";
+import { type DiskThreadKind, HANDLERS, type HandlerComponents, type Handlers } from "./socket/handlers.ts";
 import { MESSAGES } from "./socket/messages.ts";
-import type { Answered, SupervisorReport, SupervisorRequest, SupervisorResponse } from "./socket/protocol.ts";
+import type {
+  SuccessResponse,
+  SupervisorReport,
+  SupervisorRequest,
+  SupervisorResponse,
+} from "./socket/protocol.ts";
 import { notRunning, RequestRefused, refuseIf, refuseSuperseded, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
-import { Starting } from "./starting.ts";
+import { PostgresStarter } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
 import { ReportCache } from "./status/report-cache.ts";
 import { reportData } from "./status/report-data.ts";
 import { reportPostmaster } from "./status/report-postmaster.ts";
-import { CACHE_PRESERVING_KINDS, reportSince } from "./status/report-since.ts";
+import { CACHE_PRESERVING_KINDS, reportChangesSince } from "./status/report-since.ts";
 import type { SupervisorOptions } from "./supervisor-options.ts";
 
 /** The interval at which `enforceDeadlines` checks the lease and the break-glass grants. */
@@ -101,7 +106,7 @@ const STOP_FAILED_MESSAGE = "PostgreSQL's processes do not exit, even after SIGK
 export class Supervisor {
   readonly pooler: PoolerManager;
   readonly #paths: StatePaths;
-  readonly #installation: Programs;
+  readonly #installation: SelectedInstallation;
   readonly #options: SupervisorOptions;
   readonly #fencing: FencingStore;
   readonly #configuration: Configuration;
@@ -111,13 +116,13 @@ export class Supervisor {
   readonly #dataWatch: DataWatch;
   readonly #jobs: HostJobs;
   readonly #task: CurrentTask;
-  readonly #handlerParts: HandlerParts;
+  readonly #handlerComponents: HandlerComponents;
   readonly #existingData: ExistingDataAdopter;
   readonly #inheritedWal: InheritedWal;
-  readonly #restoring: Restoring;
+  readonly #restoring: RestoreManager;
   readonly #backups: Backups;
-  readonly #upgrading: HostUpgrade;
-  readonly #walReach: WalExtent;
+  readonly #hostUpgrade: HostUpgrade;
+  readonly #walExtent: WalExtent;
   readonly #standbyFiles: StandbyFiles;
   readonly #spareWal: SpareWal;
   readonly #vanishedWal: VanishedWalWatch;
@@ -125,11 +130,11 @@ export class Supervisor {
   readonly #reportCache = new ReportCache();
   readonly #logRotation: LogRotation;
   readonly #leases: LeaseManager;
-  readonly #breakGlass: BreakGlassAccess;
-  readonly #restarting: Restarting;
+  readonly #breakGlass: BreakGlassEnforcer;
+  readonly #restarter: InPlaceRestarter;
   readonly #promotionRecord: PromotionRecord;
-  readonly #starting: Starting;
-  readonly #replayStops: ReplayStops;
+  readonly #starter: PostgresStarter;
+  readonly #replayStops: ReplayStopFinder;
   #configureQueue: Promise<unknown> = Promise.resolve();
   #lastExit: Promise<SupervisorReport["lastExit"]> | null = null;
   readonly #handlers: Handlers = {
@@ -154,7 +159,7 @@ export class Supervisor {
     const fencing = new FencingStore(paths.promisesFile);
     this.#fencing = fencing;
     this.#access = new AccessRules({ paths, installation, superuserSystemUsers, log });
-    this.#breakGlass = new BreakGlassAccess({
+    this.#breakGlass = new BreakGlassEnforcer({
       file: paths.breakGlassFile,
       binDirectory: () => installation.binDirectory,
       hostTime: options.hostTime,
@@ -164,7 +169,7 @@ export class Supervisor {
       processes: () => this.#postmaster.processes(),
       primarySocket: () => this.#primarySocket(),
       applyRules: async () => {
-        await this.#configuration.applyRules();
+        await this.#configuration.writeHbaFile();
         this.#postmaster.reload();
       },
     });
@@ -186,12 +191,12 @@ export class Supervisor {
       logFile: paths.postgresLogFile,
       clock,
       log,
-      disks: options.front.disks,
-      onServer: options.front.onServer,
-      onStopAdvances: options.front.onStopAdvances,
+      disks: options.mainThread.disks,
+      onServer: options.mainThread.onServer,
+      onStopAdvances: options.mainThread.onStopAdvances,
       onSentAll: () => options.onEvent({ kind: "sent-all" }),
       onStarted: ({ pid }) => options.onEvent({ kind: "postmaster-started", pid }),
-      onListening: () => void this.#configuration.guard.dropOptions(),
+      onListening: () => void this.#configuration.startGuard.cleanPostmasterOpts(),
       onExited: (exit) => this.#postmasterExited(exit),
     });
     this.#data = new LocalData({ paths, installation, postmaster: this.#postmaster, clock, log });
@@ -203,7 +208,7 @@ export class Supervisor {
       onProgress: (work) => options.onEvent({ kind: "progress", work }),
       onFinished: () => this.#data.invalidateControl(),
     });
-    const parts: Parts = {
+    const parts: SupervisorComponents = {
       paths,
       installation,
       fencing,
@@ -212,32 +217,35 @@ export class Supervisor {
       jobs: this.#jobs,
       task: this.#task,
       postmaster: this.#postmaster,
-      endStandby: () => this.#stopStandby(),
+      stopStandby: () => this.#stopStandby(),
       clock,
       log,
     };
-    this.#starting = new Starting(parts);
-    this.#replayStops = new ReplayStops(parts);
+    this.#starter = new PostgresStarter(parts);
+    this.#replayStops = new ReplayStopFinder(parts);
     this.#existingData = new ExistingDataAdopter(parts);
     const cloning = new Cloning(parts, () => this.#restoring.onReplacedByClone());
     this.#spareWal = new SpareWal({ ...parts, isCutOff: () => this.#isDisconnectedStandby });
     const rewinding = new Rewinding(parts, this.#spareWal);
     this.#inheritedWal = new InheritedWal(parts);
     this.#backups = new Backups(parts);
-    this.#restoring = new Restoring({ ...parts, pledge: (epoch) => this.#pledge(epoch) });
-    const expiring = new Expiring(parts);
+    this.#restoring = new RestoreManager({ ...parts, pledge: (epoch) => this.#pledge(epoch) });
+    const expiring = new ExpiryRunner(parts);
     const restoreTestParts = { ...parts, rehearsalCommand: options.rehearsalCommand };
-    const restoreTests: HandlerParts["rehearsing"] = new RestoreTestManager(restoreTestParts, "rehearsal");
+    const restoreTests: HandlerComponents["restoreTests"] = new RestoreTestManager(
+      restoreTestParts,
+      "rehearsal",
+    );
     const temporaryCopies = new RestoreTestManager(restoreTestParts, "copy");
-    this.#upgrading = new HostUpgrade({
+    this.#hostUpgrade = new HostUpgrade({
       ...parts,
       inherited: this.#inheritedWal,
       onStepFinished: () => options.onEvent({ kind: "upgrade-stepped" }),
     });
     this.#dataWatch = new DataWatch({
       ...parts,
-      isChanging: () => this.#task.work !== null || this.#upgrading.lent !== null,
-      isFollowing: () => this.#isFollowing,
+      isChanging: () => this.#task.work !== null || this.#hostUpgrade.lent !== null,
+      isFollowing: () => this.#isConfiguredToReceiveWal,
       isOnlyDataMember: () => this.#configuration.effective?.memberIds?.length === 1,
       hasUnmanagedServer: () => this.#postmaster.foreignServerPid !== null,
       isRunning: () => this.#postmaster.running !== null,
@@ -250,7 +258,7 @@ export class Supervisor {
     const logFiles = [paths.postgresLogFile, paths.supervisorLogFile, paths.poolerLogFile];
     this.#logRotation = new LogRotation(logFiles, LOG_BYTES_MAX, log);
     const { dataDirectory } = paths;
-    this.#walReach = new WalExtent({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
+    this.#walExtent = new WalExtent({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
     this.#standbyFiles = new StandbyFiles(parts);
     this.#vanishedWal = new VanishedWalWatch(parts);
     // This recovers only the jobs that are registered by now, so every part that has a job must be
@@ -272,21 +280,21 @@ export class Supervisor {
       log,
       isPrimary: () =>
         this.#postmaster.running !== null &&
-        !this.#postmaster.commitsNoMore &&
+        !this.#postmaster.hasStoppedCommitting &&
         !isStandby(paths.dataDirectory),
       isPledged: (epoch) => epoch <= fencing.current.pledgedEpoch,
       onPrimaryTick: ({ durationMs }, restedMs) => options.memberGuard?.check(durationMs, restedMs),
-      onLease: options.front.onLease,
+      onLease: options.mainThread.onLease,
       onExpired: (epoch) => options.onEvent({ kind: "lease-ended", epoch }),
     });
     this.#breakGlass.start();
-    this.#restarting = new Restarting({
+    this.#restarter = new InPlaceRestarter({
       ...parts,
-      starting: this.#starting,
+      starting: this.#starter,
       leases: this.#leases,
-      beforeStart: () => this.#beforeStart(),
+      requireStartableData: () => this.#beforeStart(),
     });
-    this.#handlerParts = {
+    this.#handlerComponents = {
       ...parts,
       pooler: this.pooler,
       watch: this.#dataWatch,
@@ -296,19 +304,19 @@ export class Supervisor {
       backups: this.#backups,
       expiring,
       restoring: this.#restoring,
-      rehearsing: restoreTests,
-      lookingBack: temporaryCopies,
-      upgrading: this.#upgrading,
+      restoreTests: restoreTests,
+      temporaryCopies: temporaryCopies,
+      upgrading: this.#hostUpgrade,
       leases: this.#leases,
       breakGlass: this.#breakGlass,
       memberGuard: options.memberGuard,
       cloning,
       rewinding,
-      fetching: new Fetching(parts),
-      restarting: this.#restarting,
+      fetching: new StandbyWalFetcher(parts),
+      restarting: this.#restarter,
     };
     this.#logRotation.start(clock);
-    this.#spareWal.removeAside();
+    this.#spareWal.deleteMovedSegments();
   }
 
   get hasServer(): boolean {
@@ -376,7 +384,7 @@ export class Supervisor {
       // The cast is needed because the compiler cannot see that the request and the handler belong to the
       // same message kind.
       const carryOut = async () =>
-        this.#handlers[request.kind](this.#handlerParts, request as never, arrival);
+        this.#handlers[request.kind](this.#handlerComponents, request as never, arrival);
       const runInLane = () => (lane === "queue" ? this.#task.enqueue(carryOut) : carryOut());
       const keepsCachedReport = CACHE_PRESERVING_KINDS.has(request.kind);
       const answer = await (keepsCachedReport || request.kind === "look"
@@ -398,7 +406,7 @@ export class Supervisor {
     if (!this.#postmaster.reload()) throw notRunning();
     // Files that `postgresql.conf` includes are not watched, and an error in one may have made PostgreSQL
     // ignore this reload. So the configuration is checked now.
-    void this.#configuration.base.check();
+    void this.#configuration.baseFile.check();
     const settings = this.#configuration.effective;
     // After its upstream is removed, PostgreSQL does not stop the WAL receiver while replay waits at a
     // commit, or while the receiver waits at the end of a timeline. So the supervisor terminates the
@@ -453,11 +461,11 @@ export class Supervisor {
    */
   get #isDisconnectedStandby(): boolean {
     const { running } = this.#postmaster;
-    const isIdle = this.#task.work === null && this.#upgrading.lent === null;
-    return isIdle && running !== null && !this.#mayBePrimary(running) && !this.#isFollowing;
+    const isIdle = this.#task.work === null && this.#hostUpgrade.lent === null;
+    return isIdle && running !== null && !this.#mayBePrimary(running) && !this.#isConfiguredToReceiveWal;
   }
 
-  get #isFollowing(): boolean {
+  get #isConfiguredToReceiveWal(): boolean {
     const { effective } = this.#configuration;
     return effective !== null && receivesWal(effective);
   }
@@ -500,7 +508,7 @@ export class Supervisor {
       if (request.fork !== undefined && this.#isDisconnectedStandby)
         await this.#standbyFiles.endTornRecord(request.fork);
     }
-    if (this.#restarting.isUnderWay) throw unavailable("PostgreSQL is being restarted in place right now");
+    if (this.#restarter.isUnderWay) throw unavailable("PostgreSQL is being restarted in place right now");
     const { running } = this.#postmaster;
     // A server that is or becomes the primary must not get an upstream: the WAL that it writes would be
     // attributed to the epoch that it was asked to follow (F2).
@@ -534,17 +542,17 @@ export class Supervisor {
       // A pledge may have arrived while the lease was being written.
       refuseIf(refusePledged(this.#fencing.current, epoch));
     }
-    await this.#data.completeWal();
+    await this.#data.completeFirstWalSegment();
     await this.#spareWal.putAside();
     if (isStandby(this.#paths.dataDirectory))
-      await this.#inheritedWal.clearDoneStatuses(this.#restoring.isRecovered);
+      await this.#inheritedWal.clearDoneStatuses(this.#restoring.isUnchangedSinceRecovery);
     // A pledge may have arrived during the steps above, too. No `await` follows, so this check and the
     // promotion are one step.
     refuseIf(refusePledged(this.#fencing.current, epoch));
     this.#postmaster.adopt();
     const { running } = this.#postmaster;
     if (running === null) throw notRunning();
-    this.#promotionRecord.set(running);
+    this.#promotionRecord.recordAskedToPromote(running);
     this.#restoring.beforePromotion(request.takenTimeline);
     this.#fencing.save(withWalEpoch(this.#fencing.current, request));
     if (!isStandby(this.#paths.dataDirectory)) return;
@@ -558,10 +566,10 @@ export class Supervisor {
   }
 
   async #beforeStart(): Promise<void> {
-    await this.#existingData.beforeStart();
+    await this.#existingData.completeAdoptionBeforeStart();
     await this.#dataWatch.checkFully();
-    this.#upgrading.requireDataUnlocked();
-    this.#data.requireOurs("start");
+    this.#hostUpgrade.requireDataUnlocked();
+    this.#data.requireManagedData("start");
     this.#data.requireTrusted("PostgreSQL is not started");
     this.#configuration.requireCertificates();
   }
@@ -571,7 +579,7 @@ export class Supervisor {
     await this.#beforeStart();
     refuseIf(refuseStale(this.#fencing.current, epoch));
     this.#restoring.recoverFoundData();
-    if (this.#isFollowing) this.#data.refuseUnexpectedData("it cannot replicate");
+    if (this.#isConfiguredToReceiveWal) this.#data.refuseUnexpectedData("it cannot replicate");
     this.#data.recordUnexpectedInMarker();
     this.#fencing.save(withNewestEpoch(this.#fencing.current, epoch));
     await this.#access.recheck();
@@ -581,10 +589,10 @@ export class Supervisor {
     await this.#configuration.chooseSyncMethod();
     this.#configuration.apply();
     const requiredLimits = neededLimits((await this.#data.readControl())?.limits);
-    await this.#data.completeWal();
+    await this.#data.completeFirstWalSegment();
     if (!this.#data.isRunning) await this.#standbyFiles.endTornRecord();
     const commandOf = async () => [
-      ...(await startCommand(this.#handlerParts, requiredLimits)),
+      ...(await startCommand(this.#handlerComponents, requiredLimits)),
       ...replayStopArguments,
     ];
     this.#task.begin("start", "starting");
@@ -593,17 +601,17 @@ export class Supervisor {
       // After `pg_resetwal`, data can start as a standby only once it was opened in single-user mode. That is
       // done only for restored data that is not adopted yet: reset data that took part in a failover would
       // seem to have the most WAL.
-      if (this.#restoring.isUnadopted) await this.#starting.repairAfterResetwal(program);
+      if (this.#restoring.isUnadopted) await this.#starter.repairAfterResetwal(program);
       this.#postmaster.adopt();
       const wasRunning = this.#postmaster.running !== null;
-      const started = await this.#starting.start(
-        { command: await commandOf(), commandOf },
+      const started = await this.#starter.start(
+        { command: await commandOf(), rebuildCommand: commandOf },
         isWanted,
         "standby",
       );
       if (started.ok) {
         if (!wasRunning) this.#leases.endAsPrimary();
-        this.#spareWal.removeAside();
+        this.#spareWal.deleteMovedSegments();
         return;
       }
       if (started.error === "unwanted") throw unavailable("the start was cancelled by a later stop request");
@@ -633,8 +641,8 @@ export class Supervisor {
     this.#reportCache.invalidate();
     this.#data.invalidateControl();
     const { code, signal, cause, wasStopped, isBeforeData } = exit;
-    if (isBeforeData) void this.#configuration.base.check();
-    else this.#starting.forgetProblem();
+    if (isBeforeData) void this.#configuration.baseFile.check();
+    else this.#starter.forgetProblem();
     this.#lastExit = wasStopped ? null : cause.then((fatal) => ({ code, signal, logTail: "", ...fatal }));
     const phase = isBeforeData ? ({ isBeforeData: true } as const) : {};
     this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase });
@@ -644,13 +652,13 @@ export class Supervisor {
     void Promise.allSettled([this.#data.readControl(), this.#dataWatch.checkAfterExit()]);
   }
 
-  #reportSince(since: number): Promise<Answered<"look">> {
-    const { hostTime, front } = this.#options;
+  #reportSince(since: number): Promise<SuccessResponse<"look">> {
+    const { hostTime, mainThread: front } = this.#options;
     this.#logRotation.runIfDue();
     const buildReport = (isIdle: boolean) => this.#buildReport({}, isIdle);
-    return reportSince(
-      this.#handlerParts,
-      { hostTime, front, cache: this.#reportCache, createReport: buildReport },
+    return reportChangesSince(
+      this.#handlerComponents,
+      { hostTime, mainThread: front, cache: this.#reportCache, createReport: buildReport },
       since,
     );
   }
@@ -660,10 +668,10 @@ export class Supervisor {
     // The timestamp is taken before the facts are read, so that everything in the report is at least as new
     // as the timestamp.
     const stampMs = this.#options.hostTime.nowMs();
-    const { lent, report: upgrade } = this.#upgrading;
-    const parts = { path: this.#paths.dataDirectory, data: this.#data, walReach: this.#walReach, lent };
+    const { lent, report: upgrade } = this.#hostUpgrade;
+    const parts = { path: this.#paths.dataDirectory, data: this.#data, walReach: this.#walExtent, lent };
     const isRunning = () => this.#postmaster.running !== null;
-    const data = await reportData({ ...parts, isRunning, disks: this.#options.front.disks() }, request);
+    const data = await reportData({ ...parts, isRunning, disks: this.#options.mainThread.disks() }, request);
     const isRecovering = lent === null && isStandby(this.#paths.dataDirectory);
     const roleReport = isRecovering
       ? await this.#standbyFiles.observe(request)
@@ -674,11 +682,11 @@ export class Supervisor {
       (isIdle ? START_GUARD_IDLE_INTERVAL_MS : START_GUARD_INTERVAL_MS)
     ) {
       this.#startGuardCheckedAtMs = stampMs;
-      void this.#configuration.guard.check(() => this.#task.work === null, isIdle);
-      if (this.#configuration.base.needsCheck) void this.#configuration.base.check();
+      void this.#configuration.startGuard.check(() => this.#task.work === null, isIdle);
+      if (this.#configuration.baseFile.needsCheck) void this.#configuration.baseFile.check();
     }
     const lastExit = await this.#lastExit;
-    const { problem } = this.#starting;
+    const { problem } = this.#starter;
     const { found: foundRestore } = this.#restoring;
     const presence = this.#dataWatch.presence.current;
     const headway = this.#postmaster.headway(request.watches ?? null);
@@ -686,7 +694,7 @@ export class Supervisor {
     return {
       ...data,
       ...roleReport,
-      ...this.#restarting.report,
+      ...this.#restarter.report,
       ...(this.#replayStops.isWaiting ? { awaitsMoment: true } : {}),
       supervisor: { pid: process.pid, release, binDirectory, ...(startedWith && { startedWith }) },
       clonesFromBackups: true,
@@ -704,7 +712,7 @@ export class Supervisor {
       hasStandbySignal: isStandby(this.#paths.dataDirectory),
       stampMs,
       lease: this.#leases.validLease,
-      disks: this.#options.front.disks(),
+      disks: this.#options.mainThread.disks(),
       promises: this.#fencing.current,
       work: this.#task.work,
       busy: this.#jobs.busyWith,

@@ -2,7 +2,7 @@
  * Measures how long a program has made no progress, from the kernel's CPU and I/O counters. These counters
  * also work while the program reports no progress itself, as during a recovery or a sync.
  */
-import { activityOf, activityOfGroup } from "./own-processes.ts";
+import { activityFingerprintOf, groupActivityFingerprintOf } from "./own-processes.ts";
 
 export class InactivityTimer {
   /** The program's pid, which is also the id of its process group. */
@@ -35,7 +35,8 @@ export class InactivityTimer {
    */
   stillMs(nowMs: number, children: "count" | "ignored"): number {
     if (nowMs - this.#checkedAtMs >= this.#checkIntervalMs) {
-      const activity = children === "count" ? activityOfGroup(this.pid) : activityOf(this.pid);
+      const activity =
+        children === "count" ? groupActivityFingerprintOf(this.pid) : activityFingerprintOf(this.pid);
       if (activity !== this.#activity) this.#activeAtMs = nowMs;
       this.#activity = activity;
       this.#checkedAtMs = nowMs;

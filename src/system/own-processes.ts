@@ -47,7 +47,7 @@ export function workingDirectoryOf(pid: number): DirectoryId | null {
 }
 
 /** Returns the process with the given pid if `directory` is its working directory, and null otherwise. */
-export function processIn(directory: DirectoryId, pid: number): OwnProcess | null {
+export function processWorkingIn(directory: DirectoryId, pid: number): OwnProcess | null {
   const stat = processStat(pid);
   if (stat === null || workingDirectoryOf(pid) !== directory) return null;
   return { pid, startTicks: startTicksIn(stat), directory };
@@ -60,7 +60,9 @@ export function processIn(directory: DirectoryId, pid: number): OwnProcess | nul
 export function postgresIn(directory: DirectoryId, pid: number): OwnProcess | null {
   // The name is checked first, because the working directory of an unrelated process may be on a disk that
   // hangs.
-  return processName(pid) === "postgres" && !isInRestoreTestDirectory(pid) ? processIn(directory, pid) : null;
+  return processName(pid) === "postgres" && !isInRestoreTestDirectory(pid)
+    ? processWorkingIn(directory, pid)
+    : null;
 }
 
 /**
@@ -90,7 +92,7 @@ function isInRestoreTestDirectory(pid: number): boolean {
  */
 export function restoreTestPostgresIn(directory: DirectoryId): readonly OwnProcess[] {
   return allProcesses().flatMap((pid) =>
-    processName(pid) === "postgres" ? (processIn(directory, pid) ?? []) : [],
+    processName(pid) === "postgres" ? (processWorkingIn(directory, pid) ?? []) : [],
   );
 }
 
@@ -140,14 +142,14 @@ export function childrenOf({ pid, startTicks }: StartedProcess): readonly Starte
 /**
  * Checks whether any process of a process group works in the directory. The group's leader may have exited.
  */
-export function hasGroupIn(directory: DirectoryId, group: number): boolean {
+export function isProcessGroupWorkingIn(directory: DirectoryId, group: number): boolean {
   return allProcesses().some(
     (pid) => Number(processStat(pid)?.[2]) === group && workingDirectoryOf(pid) === directory,
   );
 }
 
 /** Returns a value that changes whenever the process uses CPU time, reads or writes. No disk is accessed. */
-export function activityOf(pid: number): string {
+export function activityFingerprintOf(pid: number): string {
   const stat = processStat(pid);
   return [pid, stat?.[11], stat?.[12], readProcess(pid, "io")].join();
 }
@@ -156,10 +158,10 @@ export function activityOf(pid: number): string {
  * Returns a value that changes whenever any process of a process group uses CPU time, reads, writes, starts
  * or exits.
  */
-export function activityOfGroup(group: number): string {
+export function groupActivityFingerprintOf(group: number): string {
   return allProcesses()
     .filter((pid) => Number(processStat(pid)?.[2]) === group)
-    .map(activityOf)
+    .map(activityFingerprintOf)
     .join();
 }
 
@@ -176,7 +178,7 @@ export function startedProcessOf(pid: number): StartedProcess | null {
  * Sends a signal to one of guacamole's own processes. If the process has exited, nothing happens, even if its
  * pid has been reused.
  */
-export function signalOwn(target: OwnProcess, signal: NodeJS.Signals): void {
+export function signalOwnProcess(target: OwnProcess, signal: NodeJS.Signals): void {
   const stat = processStat(target.pid);
   if (stat === null || startTicksIn(stat) !== target.startTicks) return;
   const isChild = Number(stat[1]) === process.pid;

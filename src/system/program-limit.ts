@@ -23,7 +23,7 @@ export type Limit = Limits &
 
 export interface ReachedLimit {
   /** Whether the program was cancelled through its `signal`, as opposed to reaching a time limit. */
-  readonly isSignal: boolean;
+  readonly isCancellation: boolean;
   /** The text that follows the program's name in the error message, such as "was cancelled". */
   readonly description: string;
 }
@@ -37,7 +37,7 @@ const KILL_WAIT_MS_MAX = 1_000;
 const ACTIVITY_CHECK_COUNT = 4;
 
 export function exceededDeadline(deadlineMs: number): ReachedLimit {
-  return { isSignal: false, description: `took longer than ${deadlineMs / 1_000} s and was stopped` };
+  return { isCancellation: false, description: `took longer than ${deadlineMs / 1_000} s and was stopped` };
 }
 
 /**
@@ -56,12 +56,12 @@ export function watchLimit({ signal, deadlineMs, stillMs }: Limit, group: number
     },
   };
   const onLimitReached = (limit: ReachedLimit): void => {
-    if (!limit.isSignal) timers.push(setTimeout(giveUp, KILL_WAIT_MS_MAX));
+    if (!limit.isCancellation) timers.push(setTimeout(giveUp, KILL_WAIT_MS_MAX));
     if (watch.reached !== undefined) return;
     watch.reached = limit;
     kill();
   };
-  const cancel = () => onLimitReached({ isSignal: true, description: "was cancelled" });
+  const cancel = () => onLimitReached({ isCancellation: true, description: "was cancelled" });
   signal?.addEventListener("abort", cancel);
   if (deadlineMs !== undefined)
     timers.push(setTimeout(() => onLimitReached(exceededDeadline(deadlineMs)), deadlineMs));
@@ -75,7 +75,7 @@ export function watchLimit({ signal, deadlineMs, stillMs }: Limit, group: number
       watchedMs += checkIntervalMs;
       if (inactivity.stillMs(watchedMs, "count") >= stillMs)
         onLimitReached({
-          isSignal: false,
+          isCancellation: false,
           description: `stood still for ${stillMs / 1_000} s and was stopped`,
         });
     };

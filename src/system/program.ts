@@ -39,7 +39,7 @@ export interface ProgramOptions {
  * The options with which a job runs a program, so that a cancellation or the next supervisor can terminate
  * the program.
  */
-export interface JobProgram extends Required<Pick<ProgramOptions, "directory" | "onStarted">> {
+export interface JobProgramOptions extends Required<Pick<ProgramOptions, "directory" | "onStarted">> {
   readonly signal: AbortSignal;
 }
 
@@ -92,7 +92,12 @@ function nameOf(command: readonly string[]): string {
 }
 
 function failure(message: string, stderr = "", limit?: ReachedLimit): ProgramFailure {
-  return { message, stderr, wasCancelled: limit?.isSignal === true, hasTimedOut: limit?.isSignal === false };
+  return {
+    message,
+    stderr,
+    wasCancelled: limit?.isCancellation === true,
+    hasTimedOut: limit?.isCancellation === false,
+  };
 }
 
 function resultOf(
@@ -165,7 +170,7 @@ export async function runProgram(run: ProgramRun): Promise<ProgramResult> {
  *
  * @throws {Error} if the program times out, so that a hanging disk is not mistaken for that answer.
  */
-export async function askProgram(
+export async function runShortProgram(
   command: readonly string[],
   environment: Environment = {},
 ): Promise<ProgramResult> {
@@ -181,7 +186,9 @@ export async function askProgram(
  */
 export function runBlocking(
   command: readonly string[],
-  options: { readonly deadlineMs: number } & Partial<Pick<Daemon, "environment" | "directory" | "user">>,
+  options: { readonly deadlineMs: number } & Partial<
+    Pick<DaemonOptions, "environment" | "directory" | "user">
+  >,
 ): ProgramResult {
   const { deadlineMs: timeout, environment: env = process.env, directory: cwd = ".", user } = options;
   const result = Bun.spawnSync([...command], { ...user, cwd, env, timeout, killSignal: "SIGKILL" });
@@ -202,7 +209,7 @@ export function runAtTerminal(command: readonly string[], env: Environment = pro
   return Bun.spawn([...command], { stdio: ["inherit", "inherit", "inherit"], env }).exited;
 }
 
-export interface Daemon {
+export interface DaemonOptions {
   /** The daemon's complete environment. Nothing is inherited from this process. */
   readonly environment: Environment;
   readonly directory: string;
@@ -222,7 +229,14 @@ export interface Daemon {
  */
 export function startDaemon<Input extends "ignore" | "pipe" = "ignore">(
   command: readonly string[],
-  { environment: env, directory: cwd, output, user, isAttached, input }: Daemon & { readonly input?: Input },
+  {
+    environment: env,
+    directory: cwd,
+    output,
+    user,
+    isAttached,
+    input,
+  }: DaemonOptions & { readonly input?: Input },
 ) {
   const stdio = { stdin: (input ?? "ignore") as Input, stdout: output, stderr: output };
   const child = Bun.spawn([...command], { ...stdio, ...user, cwd, env, detached: isAttached !== true });
@@ -231,7 +245,7 @@ export function startDaemon<Input extends "ignore" | "pipe" = "ignore">(
 }
 
 /** Returns the environment variables that are set and whose names `shouldInclude` accepts. */
-export function variablesOf(
+export function filterEnvironment(
   environment: Environment,
   shouldInclude: (name: string) => boolean,
 ): Record<string, string> {
@@ -247,7 +261,7 @@ export function variablesOf(
  */
 export function programEnvironment(environment: Environment): Record<string, string> {
   return {
-    ...variablesOf(environment, (name) => /^(PATH|HOME|TZ|LD_LIBRARY_PATH|LOCPATH|TMPDIR)$/.test(name)),
+    ...filterEnvironment(environment, (name) => /^(PATH|HOME|TZ|LD_LIBRARY_PATH|LOCPATH|TMPDIR)$/.test(name)),
     LC_ALL: "C",
   };
 }
@@ -266,7 +280,7 @@ export function isLibpqVariable(name: string): boolean {
  * variables of libpq, guacamole and its runtime are removed.
  */
 export function serverEnvironment(environment: Environment, dataDirectory: string): Record<string, string> {
-  const inherited = variablesOf(
+  const inherited = filterEnvironment(
     environment,
     (name) => !isLibpqVariable(name) && !/^(GUACAMOLE_|UV_)/.test(name),
   );

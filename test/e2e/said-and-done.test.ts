@@ -45,7 +45,7 @@ async function expectPauseAsFelt(life: ClusterLife, change: () => Promise<void>)
   await change();
   const successor = await life.successorOf(former);
   await life.untilWritesGoOn();
-  const feltMs = life.ledger.longestSilenceMs(fromMs, realClock.nowMs());
+  const feltMs = life.ledger.longestCommitGapMs(fromMs, realClock.nowMs());
   const told = async () => (await successor.api.get<FailoverDocument[]>("/v1/history"))[0];
   await life.until("the history has the pause", async () => (await told())?.pauseMs != null);
   const pauseMs = (await told())?.pauseMs ?? 0;

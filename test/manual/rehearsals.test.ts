@@ -1,6 +1,6 @@
 /** docs/guide/backups.md and docs/rehearsals.md, from a cluster with its first backup. */
 import { expect } from "bun:test";
-import { doAllStream } from "../../src/demo/local-cluster.ts";
+import { isWritableAndAllStreaming } from "../../src/demo/local-cluster.ts";
 import { wording } from "../support/wording/wording.ts";
 import { setUpBackups } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
@@ -29,7 +29,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await page.inline("systemctl restart guacamole", m2);
     await story.until("m2 has heard the primary", async () => {
       const { stdout } = await m2.run("guacamole", "status", "--output", "json");
-      return stdout !== "" && doAllStream(JSON.parse(stdout));
+      return stdout !== "" && isWritableAndAllStreaming(JSON.parse(stdout));
     });
     const rehearse = () => m2.succeed("guacamole", "backup", "rehearse", "--member", "m2");
     await expect(rehearse()).rejects.toThrow(wording("rehearsal-dir-does-not-exist", "/srv/rehearsals"));

@@ -5,7 +5,7 @@
 import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { doAllStream } from "../../src/demo/local-cluster.ts";
+import { isWritableAndAllStreaming } from "../../src/demo/local-cluster.ts";
 import { describeStory, LOGIN } from "../support/cluster-story.ts";
 import {
   containersOf,
@@ -76,7 +76,9 @@ async function helm(story: KubeletCluster, values: object): Promise<string> {
 /** The primary and the others are in their Services, and nothing is wrong. Each writer goes on, and no acknowledged row is lost. @returns the primary. */
 async function settle(story: KubeletCluster): Promise<string> {
   await story.untilWorks(`kubectl wait --for=condition=Ready --timeout=1m pod ${PODS.join(" ")}`);
-  const { reign } = await story.untilSeen((seen) => doAllStream(seen) && seen.warnings.length === 0);
+  const { reign } = await story.untilSeen(
+    (seen) => isWritableAndAllStreaming(seen) && seen.warnings.length === 0,
+  );
   const primary = reign?.primary ?? "";
   const services = { primary: [primary], standbys: PODS.filter((pod) => pod !== primary), pooler: PODS };
   for (const [service, pods] of Object.entries(services))

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { contentsOf } from "../../src/packaging/contents.ts";
+import { generatePackageContents } from "../../src/packaging/contents.ts";
 import { buildRpmPackage } from "../../src/packaging/make-rpm.ts";
 import { run } from "../../src/packaging/package-tree.ts";
 import { makeTestedPackage } from "../support/hosts/debian-packages.ts";
@@ -39,7 +39,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
       version,
       architecture,
       executable,
-      contents: contentsOf(() => ""),
+      contents: generatePackageContents(() => ""),
       output: directory,
     });
   }

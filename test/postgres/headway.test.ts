@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { perform } from "../../src/agent/execute.ts";
+import { performAction } from "../../src/agent/execute.ts";
 import type { LocalPostgres } from "../../src/agent/ports.ts";
 import { defined } from "../../src/base/assert.ts";
 import type { WatchedWork } from "../../src/cluster/status/progress-report.ts";
@@ -12,7 +12,7 @@ import {
   allPostgresIn,
   directoryId,
   type OwnProcess,
-  signalOwn,
+  signalOwnProcess,
   signalProcess,
 } from "../../src/system/own-processes.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
@@ -39,7 +39,7 @@ function hold(server: TestServer, work: WatchedWork | RegExp) {
   );
   // A batch process that wakes does not take the processor from this one, so it cannot do all its work in one step. It keeps its fair share.
   expect(Bun.spawnSync(["chrt", "--batch", "--pid", "0", String(worker.pid)]).exitCode).toBe(0);
-  signalOwn(worker, "SIGSTOP");
+  signalOwnProcess(worker, "SIGSTOP");
   const step = (): Promise<void> => {
     signalProcess(worker, "SIGCONT");
     signalProcess(worker, "SIGSTOP");
@@ -53,9 +53,9 @@ function hold(server: TestServer, work: WatchedWork | RegExp) {
         await step();
         await Promise.all([look(), Bun.sleep(STEP_MS)]);
       }
-      signalOwn(worker, "SIGCONT");
+      signalOwnProcess(worker, "SIGCONT");
     },
-    [Symbol.dispose]: () => signalOwn(worker, "SIGCONT"),
+    [Symbol.dispose]: () => signalOwnProcess(worker, "SIGCONT"),
   };
 }
 
@@ -69,7 +69,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     const checkpoint = () => {
       const supervisor = { request: m1.respond.bind(m1) };
       const action = { kind: "checkpoint", attemptMs: STILL_MS, whileAdvancing: true } as const;
-      return perform(action, { probe: m1.probe, supervisor } as unknown as LocalPostgres);
+      return performAction(action, { probe: m1.probe, supervisor } as unknown as LocalPostgres);
     };
 
     beforeEach(async () => {

@@ -18,7 +18,7 @@ describePrimary((primary) => {
       ...{ writers: 2, pauseMs: 4, clock: realClock },
     });
     try {
-      await writer.prepare();
+      await writer.createTable();
       writer.start();
       await untilTrue("rows are acknowledged", () => writer.acknowledged.length >= 20);
       expect(await writer.findMissingRows()).toEqual([]);

@@ -4,7 +4,12 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:tes
 import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { processState } from "../../src/supervisor/process/process-table.ts";
-import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../src/system/own-processes.ts";
+import {
+  allPostgresIn,
+  directoryId,
+  type OwnProcess,
+  signalOwnProcess,
+} from "../../src/system/own-processes.ts";
 import { MountNamespace } from "../support/hosts/mount-namespace.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
@@ -63,7 +68,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     const lives = ({ pid }: OwnProcess) => processState(pid) !== null;
 
     async function end(stranger: OwnProcess): Promise<void> {
-      signalOwn(stranger, "SIGQUIT");
+      signalOwnProcess(stranger, "SIGQUIT");
       await until("the stranger has ended", async () => (lives(stranger) ? null : true));
     }
 

@@ -114,7 +114,7 @@ export class ClusterLife extends ClusterStory {
   }
 
   seenByAny(): Promise<ClusterDocument | null> {
-    return this.cluster.anyCluster();
+    return this.cluster.statusFromAnyMember();
   }
 
   protected override apiOf(name: string): ApiClient | undefined {

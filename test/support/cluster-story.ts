@@ -7,7 +7,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
 import type { ApiClient } from "../../src/cli/client/client.ts";
-import { doAllStream } from "../../src/demo/local-cluster.ts";
+import { isWritableAndAllStreaming } from "../../src/demo/local-cluster.ts";
 import { type LedgerOptions, type LedgerServer, LedgerWriter } from "../../src/postgres/ledger-writer.ts";
 import { currentStatus } from "./current-status.ts";
 import { WAIT_MS_MAX } from "./limits.ts";
@@ -78,7 +78,7 @@ export abstract class ClusterStory {
 
   /** @returns the cluster as it was then: a moment later a standby may be connecting again. */
   async untilWhole(): Promise<ClusterDocument> {
-    return this.seen("the primary takes writes and everybody else streams", doAllStream);
+    return this.seen("the primary takes writes and everybody else streams", isWritableAndAllStreaming);
   }
 
   /**
@@ -98,7 +98,7 @@ export abstract class ClusterStory {
   /** From now on rows are written, through everything that happens. The role and its database exist. */
   async writeTo(servers: readonly LedgerServer[], how: Partial<LedgerOptions> = {}): Promise<void> {
     this.#ledger = new LedgerWriter({ ...LOGIN, servers, writers: 2, pauseMs: 4, clock: realClock, ...how });
-    await this.#ledger.prepare();
+    await this.#ledger.createTable();
     this.#ledger.start();
     await this.untilWritesGoOn();
   }

@@ -1,7 +1,7 @@
 /** The tables of docs/api.md are generated from the code. `test/manual/api.test.ts` runs its recipes. */
 import { expect, test } from "bun:test";
 import type { Endpoint } from "../../src/api/http/endpoint.ts";
-import { GROUPS } from "../../src/api/http/groups.ts";
+import { ENDPOINT_GROUPS } from "../../src/api/http/groups.ts";
 import { PROBLEM_MEANINGS } from "../../src/api/http/problem-codes.ts";
 import { REFUSAL_SENTENCES } from "../../src/api/http/refusal-sentences.ts";
 import { endpointsOf, type Services } from "../../src/api/server/endpoints.ts";
@@ -30,7 +30,7 @@ test("each problem code is given somewhere", () => {
 
 test("the page has each route", () => {
   const endpoints: readonly Endpoint[] = endpointsOf({ auditor: {} } as Services);
-  const sections = Object.entries(GROUPS).flatMap(([name, about]) => [
+  const sections = Object.entries(ENDPOINT_GROUPS).flatMap(([name, about]) => [
     `### ${name}`,
     `${about}.`,
     markdownTable(

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import { ok } from "../../src/base/result.ts";
-import { namedCluster } from "../../src/cli/client/connection.ts";
+import { readNamedCluster } from "../../src/cli/client/connection.ts";
 import type { CliPorts } from "../../src/cli/client/ports.ts";
 import { parseMemberConfig, parseToml } from "../../src/config/config.ts";
 import { commandFlaw, examplesInHelp } from "../support/command-flaws.ts";
@@ -57,7 +57,7 @@ test("each example of a configuration file is valid", async () => {
     const clusters = parseToml(file);
     const read = clusters.ok ? ok({ path: "/x/clusters.toml", clusters: clusters.value }) : clusters;
     const ports = { readClusters: async () => read } as unknown as CliPorts;
-    expect(await namedCluster(ports, "orders")).toMatchObject({ ca: "/x/orders-ca.crt" });
+    expect(await readNamedCluster(ports, "orders")).toMatchObject({ ca: "/x/orders-ca.crt" });
   }
 });
 

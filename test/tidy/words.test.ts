@@ -118,7 +118,7 @@ const RENAMED: Readonly<Record<string, string>> = {
   "\\w*[Cc]ouriers?": "SyslogForwarder",
   "Certificate[Dd]oor": "ClientCertificateListener",
   "flawOf[A-Z]\\w*": "validate…",
-  GlassKeeper: "BreakGlassAccess",
+  GlassKeeper: "BreakGlassEnforcer",
   "[Hh]unger": "StreamingMonitor",
   "indexWhereMet|meetRule": "defaultPosition, matchRule",
   "lean(?:Postgres|Quorum)": "…WithoutDefaults",

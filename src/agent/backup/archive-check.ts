@@ -3,7 +3,7 @@
  * through `restore_command`, file by file and in the background. Only WAL that the command has returned is
  * reported as restorable.
  *
- * The checker publishes its progress as a `CheckedWal` record. The other members keep a copy of that record,
+ * The checker publishes its progress as a `ArchiveCheckProgress` record. The other members keep a copy of that record,
  * and continue from it if they become the checker. The decisions are in `decision/backup/check-archive.ts`.
  */
 
@@ -11,50 +11,54 @@ import { isSameJson } from "../../base/json-hash.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type ArchiveStatus, historyFileName } from "../../cluster/backup/archive.ts";
-import { toolInUse } from "../../cluster/backup/archive-setting.ts";
-import { type Backup, isBackupOf } from "../../cluster/backup/backup.ts";
-import { type BackupTool, type HostTool, toolFields } from "../../cluster/backup/backup-tool.ts";
+import { backupToolInUse } from "../../cluster/backup/archive-setting.ts";
+import { type Backup, isBackupOfCluster } from "../../cluster/backup/backup.ts";
 import {
-  type CheckedWal,
-  type CheckStatus,
+  type BackupTool,
+  backupToolFieldsOf,
+  type ConfiguredBackupTool,
+} from "../../cluster/backup/backup-tool.ts";
+import {
+  type ArchiveCheckProgress,
+  type ArchiveCheckStatus,
+  type ArchiveCheckVerdict,
   type NeededFile,
-  type RestoreVerdict,
   restoreCommandHashOf,
 } from "../../cluster/backup/checked-wal.ts";
 import { assessBackups } from "../../cluster/backup/faults.ts";
-import { backupsAfterTimeline, givenUpTimeline } from "../../cluster/backup/histories.ts";
+import { backupsAfterTimeline, highestAbandonedTimeline } from "../../cluster/backup/histories.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { memberName } from "../../cluster/state.ts";
 import {
-  afterCheck,
+  type ArchiveCheckStep,
+  type ArchiveCheckView,
   ageSegments,
-  type CheckStep,
-  type CheckView,
-  carryOverRecord,
   chooseChecker,
-  decideCheck,
+  decideNextFetch,
   type LastFetches,
   lackingFiles,
   oldestRestorable,
   positionOnHistory,
   progressOf,
   type SegmentAgeing,
+  stillValidCheckProgress,
   timelineOfSegment,
+  withFetchResult,
   withGoalAdvanced,
 } from "../../decision/backup/check-archive.ts";
-import { holdersOf, probesFor } from "../../decision/backup/decide-offer.ts";
+import { membersWithWalFile, segmentsToProbeArchive } from "../../decision/backup/decide-offer.ts";
 import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts";
 import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 import { WalRearchiver, type WalRearchiverOptions } from "./wal-rearchiver.ts";
 
-/** Stores the `CheckedWal` record, so that it survives a restart of all members. */
+/** Stores the `ArchiveCheckProgress` record, so that it survives a restart of all members. */
 export interface CheckedWalStore {
   /** Returns null if no record is stored. */
-  readonly read: () => CheckedWal | null;
-  readonly write: (checked: CheckedWal) => void;
+  readonly read: () => ArchiveCheckProgress | null;
+  readonly write: (checked: ArchiveCheckProgress) => void;
 }
 
 /** What the archive check needs from its member. */
@@ -65,7 +69,7 @@ export interface ArchiveCheckOptions extends WalRearchiverOptions {
   /** Returns a fingerprint of the tablespaces, which changes when one is created or dropped. */
   readonly tablespaceMark: () => string;
   /** Null if the host's configuration file names no backup tool. */
-  readonly backupTool: HostTool | null;
+  readonly backupTool: ConfiguredBackupTool | null;
   readonly checkedStore: CheckedWalStore;
 }
 
@@ -93,15 +97,15 @@ const NO_FETCHES: LastFetches = { first: null, other: null, failedAtMs: null };
  */
 export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideLoop {
   readonly name = "archive-check";
-  #checked = this.options.checkedStore.read();
-  #storedRecord = this.#checked;
+  #checkedWal = this.options.checkedStore.read();
+  #storedRecord = this.#checkedWal;
   #lastFetches = NO_FETCHES;
   /**
    * Tracks how long ago the newest segments were fetched. Null until this process has started to work on the
    * record as the checker.
    */
-  #ageing: SegmentAgeing | null = null;
-  readonly #offers = new WalRearchiver(this.options);
+  #segmentAges: SegmentAgeing | null = null;
+  readonly #rearchiver = new WalRearchiver(this.options);
   /** The listed backups, oldest first. Null if they are not known. */
   #backups: readonly Backup[] | null = null;
   /**
@@ -119,14 +123,14 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
   /** The fingerprint of the tablespaces with which the last listing compared the backups. */
   #listedTablespaces = "";
   #listedTool: BackupTool | null = null;
-  #status: CheckStatus | null = null;
+  #status: ArchiveCheckStatus | null = null;
 
   /** This member's part in the check, for its status. Null if the cluster has no archive. */
-  get status(): CheckStatus | null {
+  get status(): ArchiveCheckStatus | null {
     return this.#status;
   }
 
-  turn(): Pause {
+  turn(): IterationPause {
     const delayMs = this.runIteration();
     const hasArchive = () => this.options.segmentBytes() !== null;
     return hasArchive() ? delayMs : { until: hasArchive };
@@ -142,14 +146,14 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     const history = consensus.state.reign?.lineage ?? null;
     if (segmentBytes === null || ownStatus === null || history === null) return CHECK_INTERVAL_MS;
     const nowMs = clock.nowMs();
-    const backupTool = toolInUse(this.options.backupTool, consensus.state.spec);
+    const backupTool = backupToolInUse(this.options.backupTool, consensus.state.spec);
     if (backupTool === null) this.#backups = [];
     // The spec may have been changed to name another stanza.
     this.#isListStale ||= backupTool !== null && !isSameJson(backupTool, this.#listedTool);
     const lastBackupOperation = consensus.state.operations.findLast(
       ({ kind, status }) => kind === "backup" && status === "succeeded",
     );
-    // While an expiry runs, `isBackupOf` leaves out the backups that it removes. After it has ended, an older
+    // While an expiry runs, `isBackupOfCluster` leaves out the backups that it removes. After it has ended, an older
     // listing may still contain backups that are gone together with their WAL.
     const { expiry } = consensus.state;
     const isListedBeforeExpiry =
@@ -159,32 +163,33 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     this.#lastBackupOperationId = lastBackupOperation?.id;
     const isStale = this.#isListStale || this.options.tablespaceMark() !== this.#listedTablespaces;
     const isListDue = nowMs >= this.#listAtMs || (isStale && Number.isFinite(this.#listAtMs));
-    if (backupTool !== null && isListDue) void this.driver.guard(this.#list(backupTool));
+    if (backupTool !== null && isListDue) void this.driver.trackBackgroundWork(this.#listBackups(backupTool));
     const others = [...consensus.observations.values()].filter(
       ({ status }) => status.memberId !== ownStatus.memberId,
     );
     for (const { status } of others) {
       const checked = status.archive?.check?.checked ?? null;
-      if (checked === null || checked.count <= (this.#checked?.count ?? 0)) continue;
-      this.#checked = checked;
-      this.#ageing = null;
+      if (checked === null || checked.count <= (this.#checkedWal?.count ?? 0)) continue;
+      this.#checkedWal = checked;
+      this.#segmentAges = null;
     }
-    const clusterBackups = (this.#backups ?? []).filter((each) => isBackupOf(consensus.state, each));
+    const clusterBackups = (this.#backups ?? []).filter((each) => isBackupOfCluster(consensus.state, each));
     const restorableBackups = assessBackups(consensus.state, clusterBackups).flatMap((each) =>
       each.isRestorable ? [each.backup] : [],
     );
-    const backups = backupsAfterTimeline(givenUpTimeline(consensus.state), restorableBackups).flatMap(
-      (each) => positionOnHistory(each, history, segmentBytes),
-    );
+    const backups = backupsAfterTimeline(
+      highestAbandonedTimeline(consensus.state),
+      restorableBackups,
+    ).flatMap((each) => positionOnHistory(each, history, segmentBytes));
     const connectedOthers = others.filter(({ isConnected, isPast }) => isConnected && isPast !== true);
     const statuses = [ownStatus, ...connectedOthers.map(({ status }) => status)];
     const isUnable = nowMs < this.#backoffUntilMs;
     const checkerId = chooseChecker(statuses);
     const isChecker = checkerId === ownStatus.memberId && !isUnable && backups.length > 0;
     if (isChecker && isListedBeforeExpiry) return CHECK_INTERVAL_MS;
-    if (!isChecker) [this.#lastFetches, this.#ageing] = [NO_FETCHES, null];
+    if (!isChecker) [this.#lastFetches, this.#segmentAges] = [NO_FETCHES, null];
     const verdict = isChecker
-      ? this.#check(ownStatus, statuses, { history, segmentBytes, backups }, nowMs)
+      ? this.#advanceCheck(ownStatus, statuses, { history, segmentBytes, backups }, nowMs)
       : null;
     const { stateKeys } =
       clusterBackups.find(({ endedAtMs }) => endedAtMs === backups.at(-1)?.endedAtMs) ?? {};
@@ -198,10 +203,10 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
         : {}),
       ...(newest?.hasDamagedPages === true ? { withDamagedPages: newest.name } : {}),
       isUnable,
-      checked: this.#checked,
+      checked: this.#checkedWal,
       verdict,
     };
-    this.#store();
+    this.#storeRecord();
     return this.#fetchAtMs > nowMs ? Math.min(CHECK_INTERVAL_MS, this.#fetchAtMs - nowMs) : CHECK_INTERVAL_MS;
   }
 
@@ -210,12 +215,12 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
    * if there is no `restore_command`, or if the record comes from other processes and this process has not
    * had a response from the archive yet.
    */
-  #check(
+  #advanceCheck(
     ownStatus: MemberStatus,
     statuses: readonly MemberStatus[],
-    baseView: Omit<CheckView, "checked" | "end">,
+    baseView: Omit<ArchiveCheckView, "checked" | "end">,
     nowMs: number,
-  ): RestoreVerdict | null {
+  ): ArchiveCheckVerdict | null {
     const { state, observations } = this.options.consensus;
     const primaryId = state.reign?.primaryId ?? ownStatus.memberId;
     const archive = (primaryId === ownStatus.memberId ? ownStatus : observations.get(primaryId)?.status)
@@ -223,11 +228,11 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     const { end, latest } = endOfArchive(archive, baseView);
     const commandMark = restoreCommandHashOf(state);
     const { checked: carriedRecord, ageing } = ageSegments(
-      carryOverRecord(this.#checked, commandMark, baseView),
-      this.#ageing,
+      stillValidCheckProgress(this.#checkedWal, commandMark, baseView),
+      this.#segmentAges,
       nowMs,
     );
-    this.#ageing = ageing;
+    this.#segmentAges = ageing;
     const view = {
       ...baseView,
       end,
@@ -236,37 +241,51 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     this.#updateRecord(view.checked);
     const restoreCommand = restoreCommandOf(state.spec);
     if (restoreCommand === "") return null;
-    const step = decideCheck(view, this.#lastFetches, nowMs);
+    const step = decideNextFetch(view, this.#lastFetches, nowMs);
     if (step !== null && nowMs >= this.#fetchAtMs)
-      void this.driver.guard(this.#fetch(step, view, restoreCommand, memberName(state, ownStatus.memberId)));
+      void this.driver.trackBackgroundWork(
+        this.#fetch(step, view, restoreCommand, memberName(state, ownStatus.memberId)),
+      );
     if (step?.why === "first" && this.#lastFetches === NO_FETCHES) return null;
     const verdict = verdictOf(view, archive?.fromWal ?? null);
     if (verdict.missing === null) return verdict;
     // The file is not offered while a new listing is due or pending, because it may have expired together
     // with its backup.
     if (!this.#isListStale && Number.isFinite(this.#listAtMs))
-      void this.driver.guard(this.#offer(view, statuses));
-    return { ...verdict, missing: { ...verdict.missing, ...this.#offers.refusalOf(verdict.missing.wal) } };
+      void this.driver.trackBackgroundWork(this.#rearchiveMissingFile(view, statuses));
+    return {
+      ...verdict,
+      missing: { ...verdict.missing, ...this.#rearchiver.refusalOf(verdict.missing.wal) },
+    };
   }
 
   /**
    * Asks the members that have the missing file to archive it again. The file is recorded as present only
    * after this member has fetched it too.
    */
-  async #offer(view: CheckView, statuses: readonly MemberStatus[]): Promise<void> {
+  async #rearchiveMissingFile(view: ArchiveCheckView, statuses: readonly MemberStatus[]): Promise<void> {
     if (view.checked.missing === null) return;
     const { file, why } = view.checked.missing;
-    const probes = probesFor(file, view).map((lsn) => nameOf({ lsn }, view));
+    const probes = segmentsToProbeArchive(file, view).map((lsn) => nameOf({ lsn }, view));
     const request = { ancestors: view.history.ancestors, probes };
     if (
-      !(await this.#offers.offer({ wal: nameOf(file, view), why }, holdersOf(file, view, statuses), request))
+      !(await this.#rearchiver.offer(
+        { wal: nameOf(file, view), why },
+        membersWithWalFile(file, view, statuses),
+        request,
+      ))
     )
       return;
     this.#lastFetches = { ...this.#lastFetches, failedAtMs: null };
     this.driver.wake();
   }
 
-  async #fetch({ file, why }: CheckStep, view: CheckView, restoreCommand: string, member: string) {
+  async #fetch(
+    { file, why }: ArchiveCheckStep,
+    view: ArchiveCheckView,
+    restoreCommand: string,
+    member: string,
+  ) {
     const { supervisor, clock, log } = this.options;
     const wal = nameOf(file, view);
     const startedAtMs = clock.nowMs();
@@ -274,7 +293,7 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     try {
       const { ancestors } = view.history;
       const { walProblem } = await ask(supervisor, { kind: "check-wal", wal, restoreCommand, ancestors });
-      const checked = this.#checked;
+      const checked = this.#checkedWal;
       // The result applies only to the `restore_command` and the timeline history with which it was
       // requested.
       if (checked?.commandMark !== view.checked.commandMark || checked.timeline !== view.checked.timeline)
@@ -285,7 +304,7 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
         // The file may have expired together with its backup, so the backups are listed again.
         this.#isListStale = true;
       }
-      this.#updateRecord(afterCheck({ ...view, checked }, file, problem));
+      this.#updateRecord(withFetchResult({ ...view, checked }, file, problem));
       const atMs = clock.nowMs();
       this.#lastFetches = {
         first: why === "first" && "lsn" in file ? { lsn: file.lsn, atMs } : this.#lastFetches.first,
@@ -304,7 +323,7 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     }
   }
 
-  async #list(tool: BackupTool): Promise<void> {
+  async #listBackups(tool: BackupTool): Promise<void> {
     const { supervisor, clock, log } = this.options;
     this.#listAtMs = Number.POSITIVE_INFINITY;
     this.#isListStale = false;
@@ -312,7 +331,9 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     const { expiry } = this.options.consensus.state;
     const tablespaceFingerprint = this.options.tablespaceMark();
     try {
-      this.#backups = (await ask(supervisor, { kind: "list-backups", ...toolFields(tool) })).backups.backups;
+      this.#backups = (
+        await ask(supervisor, { kind: "list-backups", ...backupToolFieldsOf(tool) })
+      ).backups.backups;
     } catch (error) {
       this.#backups = null;
       log.info("archive.backups-unknown", { error: messageOf(error) });
@@ -320,15 +341,15 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     this.#listedTablespaces = tablespaceFingerprint;
     if (expiry?.backups === null) this.#listedAfterExpiryId = expiry.id;
     this.#listAtMs = clock.nowMs() + LIST_INTERVAL_MS[tool.kind][this.#backups?.length ? "some" : "none"];
-    if (this.#checked?.missing != null) this.driver.wake();
+    if (this.#checkedWal?.missing != null) this.driver.wake();
   }
 
-  #updateRecord(checked: CheckedWal): void {
-    if (!isSameJson(checked, this.#checked)) this.#checked = { ...checked, count: checked.count + 1 };
+  #updateRecord(checked: ArchiveCheckProgress): void {
+    if (!isSameJson(checked, this.#checkedWal)) this.#checkedWal = { ...checked, count: checked.count + 1 };
   }
 
-  #store(): void {
-    const checked = this.#checked;
+  #storeRecord(): void {
+    const checked = this.#checkedWal;
     if (checked === null || checked === this.#storedRecord) return;
     this.#storedRecord = checked;
     try {
@@ -341,7 +362,7 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
   }
 }
 
-type WalLayout = Pick<CheckView, "history" | "segmentBytes">;
+type WalLayout = Pick<ArchiveCheckView, "history" | "segmentBytes">;
 
 function nameOf(file: NeededFile, { history, segmentBytes }: WalLayout): string {
   if ("history" in file) return historyFileName(file.history);
@@ -369,7 +390,7 @@ function endOfArchive(archive: ArchiveStatus | undefined, layout: WalLayout) {
   };
 }
 
-function verdictOf(view: CheckView, fromWal: string | null): RestoreVerdict {
+function verdictOf(view: ArchiveCheckView, fromWal: string | null): ArchiveCheckVerdict {
   const { commandMark, reached, missing } = view.checked;
   const oldest = oldestRestorable(view);
   const restorable =

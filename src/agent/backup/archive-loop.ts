@@ -4,39 +4,39 @@
  * copies it from the primary's status.
  *
  * A promotion should leave no gap in the archive. So a new primary has PostgreSQL archive its inherited WAL:
- * the files of earlier timelines that its predecessors may not have archived. `decideArchive` chooses those
+ * the files of earlier timelines that its predecessors may not have archived. `decideInheritedWalSteps` chooses those
  * steps. The range advances only when no inherited file is pending. A former primary archives the files that
- * it still has and that the new primary had already removed (`decideUnarchived`).
+ * it still has and that the new primary had already removed (`decideUnarchivedWalSteps`).
  */
 
 import type { TimelineId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import {
-  type ArchiveAnswer,
+  type ArchiveComparison,
   type ArchiverReport,
   type ArchiveStatus,
-  type InheritedFile,
+  type InheritedWalFile,
   laterWal,
   type RecordedArchive,
   timelineOfWal,
 } from "../../cluster/backup/archive.ts";
-import type { HostTool } from "../../cluster/backup/backup-tool.ts";
+import type { ConfiguredBackupTool } from "../../cluster/backup/backup-tool.ts";
 import { recordedAncestors } from "../../cluster/backup/histories.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import {
-  type ArchiveView,
-  afterStep,
-  decideArchive,
+  decideInheritedWalSteps,
+  fileStateAfterStep,
   type InheritedFileState,
+  type InheritedWalView,
 } from "../../decision/backup/decide-archive.ts";
-import { decideUnarchived } from "../../decision/backup/decide-unarchived.ts";
+import { decideUnarchivedWalSteps } from "../../decision/backup/decide-unarchived.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { MessageKind } from "../../supervisor/socket/messages.ts";
 import type { RequestOfKind } from "../../supervisor/socket/protocol.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 import { ArchiveCheck, type CheckedWalStore } from "./archive-check.ts";
 import { ForeignTimelineWatch } from "./foreign-timeline-watch.ts";
 import { skippedHistories, TimelineGaps } from "./timeline-gaps.ts";
@@ -47,7 +47,7 @@ export interface ArchiveLoopOptions extends WalRearchiverOptions {
   /** Queries the state of PostgreSQL's archiver. Resolves to null if archiving is off. */
   readonly archiver: (deadlineMs: number) => Promise<ArchiverReport | null>;
   /** The backup tool in the host's configuration file. Null if the file names no tool. */
-  readonly backupTool: HostTool | null;
+  readonly backupTool: ConfiguredBackupTool | null;
   readonly checkedStore: CheckedWalStore;
 }
 
@@ -143,7 +143,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     return this.#status === null || check === null ? this.#status : { ...this.#status, check };
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { status } = this.options;
     const { postgres, instance } = status() ?? {};
     const hasServerChanged = () =>
@@ -192,7 +192,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
   #createForeignTimelineWatch(): ForeignTimelineWatch {
     return new ForeignTimelineWatch({
       ...this.options,
-      ask: (wal, restoreCommand) => this.#compareWithArchive(wal, restoreCommand),
+      compareWithArchive: (wal, restoreCommand) => this.#compareWithArchive(wal, restoreCommand),
       markAsArchived: (wal) => this.#askSupervisor({ kind: "mark-wal", wal, as: "archived" }),
     });
   }
@@ -201,7 +201,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
    * Compares a WAL file of the primary with the archive's copy. Most archive commands refuse a file while the
    * archive has a truncated copy of it, so this method tries to replace a truncated copy.
    */
-  async #compareWithArchive(wal: string, restoreCommand: string): Promise<ArchiveAnswer> {
+  async #compareWithArchive(wal: string, restoreCommand: string): Promise<ArchiveComparison> {
     const { archived, isCutShort } = await this.#askSupervisor({ kind: "ask-archive", wal, restoreCommand });
     const [archiveCommand, lineage] = [this.#archiveCommand, this.options.consensus.state.reign?.lineage];
     if (isCutShort !== true || archiveCommand === "" || lineage == null) return archived;
@@ -235,7 +235,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     const restoreCommand = this.#restoreCommand();
     if (lineage?.timeline !== timeline || restoreCommand === null) return [];
     const skippedHistoryFiles = skippedHistories(lineage, null);
-    await this.#timelineGaps.withdrawRefused(skippedHistoryFiles, archiver);
+    await this.#timelineGaps.skipRefusedPlaceholder(skippedHistoryFiles, archiver);
     void this.#timelineGaps.close(timeline, skippedHistories(lineage, this.#fromWal), restoreCommand);
     return skippedHistoryFiles;
   }
@@ -308,7 +308,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     this.#mayHaveUnarchivedWal = files.length > 0;
     const restoreCommand = this.#restoreCommand();
     const view = { files, lineage, archive, triedAtMs: this.#unarchivedAttemptedAtMs, nowMs: clock.nowMs() };
-    for (const { wal, what, why } of decideUnarchived(view)) {
+    for (const { wal, what, why } of decideUnarchivedWalSteps(view)) {
       log.info("archive.unarchived", { wal, what, why });
       if (what === "archive") {
         // Nothing in the archive may be overwritten, and without `restore_command` the archive cannot be
@@ -412,11 +412,11 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
   }
 
   /**
-   * Runs the steps that `decideArchive` chooses for the inherited files.
+   * Runs the steps that `decideInheritedWalSteps` chooses for the inherited files.
    * @returns the first few files for which the archive has different contents under the same name.
    */
   async #handleInheritedWal(
-    files: readonly InheritedFile[],
+    files: readonly InheritedWalFile[],
     archiver: ArchiverReport,
   ): Promise<readonly string[]> {
     const { clock, log } = this.options;
@@ -424,7 +424,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     for (const wal of this.#attemptsByWal.keys()) if (!pendingNames.has(wal)) this.#attemptsByWal.delete(wal);
     const restoreCommand = this.#restoreCommand();
     const canAsk = restoreCommand !== null;
-    const view: ArchiveView = {
+    const view: InheritedWalView = {
       files,
       archiver,
       trials: this.#attemptsByWal,
@@ -432,14 +432,14 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
       nowMs: clock.nowMs(),
       lastWal: this.#lastWal ?? null,
     };
-    for (const step of decideArchive(view)) {
+    for (const step of decideInheritedWalSteps(view)) {
       const { wal, what, why } = step;
       log.info("archive.inherited", { wal, what, why });
       this.#hasNewGap ||= step.leavesGap === true;
       if (what !== "ask")
         await this.#askSupervisor({ kind: "mark-wal", wal, as: ARCHIVE_STATUS_BY_STEP[what] });
       const answer = what === "ask" ? await this.#compareWithArchive(wal, restoreCommand ?? "") : undefined;
-      this.#attemptsByWal.set(wal, afterStep(step, view, answer));
+      this.#attemptsByWal.set(wal, fileStateAfterStep(step, view, answer));
     }
     const conflicting = [...this.#attemptsByWal].filter(([, { asked }]) => asked?.answer === "other");
     return conflicting.map(([wal]) => wal).slice(0, CONFLICTS_LISTED_MAX);

@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
-import type { CheckedWal } from "../../cluster/backup/checked-wal.ts";
+import type { ArchiveCheckProgress } from "../../cluster/backup/checked-wal.ts";
 import { writeAtomically } from "../../disk/durable-file.ts";
 import { readJson } from "../../supervisor/json-file.ts";
 import type { CheckedWalStore } from "./archive-check.ts";
@@ -15,7 +15,7 @@ export function checkedWalFile(dataDirectory: string, log: Log): CheckedWalStore
     read: () => {
       const read = readJson(file);
       if (!read.ok) log.warn("archive.check-not-kept", { error: read.error });
-      return read.ok ? (read.value as CheckedWal | null) : null;
+      return read.ok ? (read.value as ArchiveCheckProgress | null) : null;
     },
     write: (checked) => writeAtomically(file, `${JSON.stringify(checked)}\n`, 0o600),
   };

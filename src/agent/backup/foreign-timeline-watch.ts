@@ -7,12 +7,12 @@ import type { Clock } from "../../base/clock.ts";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { type ArchiveAnswer, type ArchiverReport, timelineOfWal } from "../../cluster/backup/archive.ts";
+import { type ArchiveComparison, type ArchiverReport, timelineOfWal } from "../../cluster/backup/archive.ts";
 import { type FetchedFile, fileToFetch } from "../../decision/backup/foreign-timeline.ts";
 
 export interface ForeignTimelineOptions {
   /** Fetches a WAL file from the archive, and compares it with the local file. */
-  readonly ask: (wal: string, restoreCommand: string) => Promise<ArchiveAnswer>;
+  readonly compareWithArchive: (wal: string, restoreCommand: string) => Promise<ArchiveComparison>;
   /** Creates the `.done` file of a WAL file, so that PostgreSQL's archiver skips it. */
   readonly markAsArchived: (wal: string) => Promise<unknown>;
   readonly clock: Pick<Clock, "nowMs">;
@@ -52,7 +52,7 @@ export class ForeignTimelineWatch {
   }
 
   async #lookUpInArchive(wal: string, timeline: TimelineId, restoreCommand: string): Promise<void> {
-    const { ask, markAsArchived, clock, log } = this.#options;
+    const { compareWithArchive: ask, markAsArchived, clock, log } = this.#options;
     this.#isLookupRunning = true;
     try {
       const answer = await ask(wal, restoreCommand);

@@ -4,11 +4,18 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { toolInUse } from "../../cluster/backup/archive-setting.ts";
-import { type BackupTool, type HostTool, toolFields } from "../../cluster/backup/backup-tool.ts";
+import { backupToolInUse } from "../../cluster/backup/archive-setting.ts";
+import {
+  type BackupTool,
+  backupToolFieldsOf,
+  type ConfiguredBackupTool,
+} from "../../cluster/backup/backup-tool.ts";
 import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import type { Operation } from "../../cluster/state.ts";
-import { followHostOperation, type HostOperationView } from "../../decision/backup/follow-host-operation.ts";
+import {
+  decideHostOperationUpdate,
+  type HostOperationView,
+} from "../../decision/backup/follow-host-operation.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
@@ -17,7 +24,7 @@ import { propose, type ThisMember } from "../this-member.ts";
 export interface HostOperationsLoopOptions extends ThisMember {
   readonly supervisor: SupervisorPort;
   /** The backup tool in the host's configuration file. Null if the file names no tool. */
-  readonly backupTool: HostTool | null;
+  readonly backupTool: ConfiguredBackupTool | null;
 }
 
 const POLL_INTERVAL_MS = 500;
@@ -38,12 +45,12 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
    */
   readonly #stoppedOperationIds = new Set<string>();
 
-  wakesOn(): string {
+  wakeKey(): string {
     return `${this.#runningOperations().at(-1)?.id} ${this.#cancelledOperations().at(-1)?.id}`;
   }
 
   #tool(): BackupTool | null {
-    return toolInUse(this.options.backupTool, this.options.consensus.state.spec);
+    return backupToolInUse(this.options.backupTool, this.options.consensus.state.spec);
   }
 
   #runningOperations(): readonly Operation[] {
@@ -76,11 +83,12 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
   }
 
   async turn(): Promise<number> {
-    for (const operation of this.#cancelledOperations()) await this.driver.guard(this.#cancel(operation));
+    for (const operation of this.#cancelledOperations())
+      await this.driver.trackBackgroundWork(this.#cancel(operation));
     const running = this.#runningOperations();
     for (const id of this.#timesByOperation.keys())
       if (!running.some((each) => each.id === id)) this.#timesByOperation.delete(id);
-    for (const operation of running) await this.driver.guard(this.#recordProgress(operation));
+    for (const operation of running) await this.driver.trackBackgroundWork(this.#recordProgress(operation));
     return running.length + this.#cancelledOperations().length === 0 ? IDLE_SLEEP_MS : POLL_INTERVAL_MS;
   }
 
@@ -89,7 +97,7 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
     const nowMs = clock.nowMs();
     const times = this.#timesByOperation.get(operation.id) ?? { seenAtMs: nowMs, reportedAtMs: nowMs };
     this.#timesByOperation.set(operation.id, times);
-    const change = followHostOperation({
+    const change = decideHostOperationUpdate({
       ...(await this.#supervisorReportsOf(operation)),
       operation,
       reign: consensus.state.reign,
@@ -105,7 +113,7 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
 
   async #supervisorReportsOf({
     kind,
-  }: Operation): Promise<Pick<HostOperationView, "backups" | "restore" | "rehearsal" | "lookBack">> {
+  }: Operation): Promise<Pick<HostOperationView, "backups" | "restore" | "rehearsal" | "searchOrCopy">> {
     const [{ supervisor }, tool] = [this.options, this.#tool()];
     const noReports = { backups: null, restore: null, rehearsal: null };
     assert(isHostOperation(kind), "only work on a host is followed here");
@@ -113,7 +121,7 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
       if (tool === null) return noReports;
       const { backups } = await ask(supervisor, {
         kind: "list-backups",
-        ...toolFields(tool),
+        ...backupToolFieldsOf(tool),
         onlyProgress: true,
       });
       return { ...noReports, backups };
@@ -121,7 +129,7 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
     if (kind === "rehearsal")
       return { ...noReports, rehearsal: (await ask(supervisor, { kind: "describe-rehearsal" })).rehearsal };
     if (kind === "restore-find" || kind === "restore-open")
-      return { ...noReports, lookBack: (await ask(supervisor, { kind: "describe-look-back" })).report };
+      return { ...noReports, searchOrCopy: (await ask(supervisor, { kind: "describe-look-back" })).report };
     kind satisfies "restore" | "restore-adopt" | "restore-forget";
     return { ...noReports, restore: (await ask(supervisor, { kind: "describe-restore" })).restore };
   }

@@ -11,17 +11,17 @@ import type { Change } from "../../cluster/command.ts";
 import { currentStatusOf } from "../../cluster/monitoring/current-status.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberById } from "../../cluster/state.ts";
-import { decideJob, gapOf, isJobPending } from "../../decision/backup/decide-job.ts";
-import type { Decided } from "../../decision/refused.ts";
+import { archiveGapNeedingBackup, decideJob, isJobPending } from "../../decision/backup/decide-job.ts";
+import type { ChoiceOrRefusal } from "../../decision/refused.ts";
 import type { PlannedJob } from "../../job-launch/dispatcher.ts";
 import type { BackupChoice } from "../../job-launch/plan-backup.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isReadyLeader, propose, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface JobLoopOptions extends ThisMember {
   /** Chooses the member that runs a job, in the same way as for an API request. Planning changes nothing. */
-  readonly planJob: (job: Job, request: BackupChoice) => Promise<Decided<PlannedJob>>;
+  readonly planJob: (job: Job, request: BackupChoice) => Promise<ChoiceOrRefusal<PlannedJob>>;
 }
 
 /** How soon a job that is running or has to wait is checked again. */
@@ -55,7 +55,7 @@ export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
    */
   readonly #dispatchingJobs = new Set<Job>();
 
-  wakesOn(): string {
+  wakeKey(): string {
     return this.#shouldSchedule() ? `${this.options.consensus.appliedIndex}` : "";
   }
 
@@ -75,7 +75,7 @@ export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
     return state.members.flatMap(({ id }) => currentStatusOf(contactView, id) ?? []);
   }
 
-  turn(): Pause {
+  turn(): IterationPause {
     if (!this.#shouldSchedule()) return { until: () => this.#shouldSchedule() };
     const { consensus, clock } = this.options;
     const [{ state }, statuses] = [consensus, this.#statuses()];
@@ -104,7 +104,7 @@ export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
 
   #persistentArchiveGap(statuses: readonly MemberStatus[]): string | null {
     const { consensus, clock } = this.options;
-    const wal = gapOf({ state: consensus.state, statuses });
+    const wal = archiveGapNeedingBackup({ state: consensus.state, statuses });
     if (wal !== (this.#archiveGap?.wal ?? null))
       this.#archiveGap = wal === null ? null : { wal, sinceMs: clock.nowMs() };
     return this.#archiveGap !== null && clock.nowMs() - this.#archiveGap.sinceMs >= ARCHIVE_GAP_GRACE_MS
@@ -114,7 +114,7 @@ export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
 
   #runInBackground(job: Job, work: () => Promise<void>): void {
     this.#dispatchingJobs.add(job);
-    void this.driver.guard(work()).finally(() => this.#dispatchingJobs.delete(job));
+    void this.driver.trackBackgroundWork(work()).finally(() => this.#dispatchingJobs.delete(job));
   }
 
   /**
@@ -159,7 +159,7 @@ export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
     await this.#dispatch(job, operation.id, await planJob(job, { member, type }));
   }
 
-  async #dispatch(job: Job, operationId: string, planned: Decided<PlannedJob>): Promise<void> {
+  async #dispatch(job: Job, operationId: string, planned: ChoiceOrRefusal<PlannedJob>): Promise<void> {
     this.#dispatchedOperationIds.set(job, operationId);
     // An exception in this process also fails the operation, which would otherwise wait for a member that was
     // never asked.

@@ -4,9 +4,9 @@
  * Backups are deleted before WAL, so that no backup is ever listed without its WAL.
  */
 
-import { positionInName } from "../../base/wal-names.ts";
+import { segmentPositionDigitsOf } from "../../base/wal-names.ts";
 import { REMOVE_EXPIRED } from "../../cluster/backup/calls.ts";
-import type { RemovalStep, RetentionProblem, StepResult } from "../../cluster/backup/expiry.ts";
+import type { RemovalStep, RemovalStepResult, RetentionProblem } from "../../cluster/backup/expiry.ts";
 import type { Change } from "../../cluster/command.ts";
 import { propose } from "../this-member.ts";
 import { type MemberStore, type StorageSurvey, type SurveyOptions, surveyStorage } from "./survey-storage.ts";
@@ -105,12 +105,12 @@ export class Removal {
     const isPlannedWalGone =
       hasNoOldWal &&
       plannedWalBefore !== null &&
-      positionInName(plannedWalBefore) <= positionInName(cut.before);
+      segmentPositionDigitsOf(plannedWalBefore) <= segmentPositionDigitsOf(cut.before);
     const walBefore = removedWalBefore ?? (isPlannedWalGone ? plannedWalBefore : null);
     await this.#commit({ kind: "end-expiry", expiryId: expiry.id, removed, walBefore });
   }
 
-  async #runStep(store: MemberStore, step: RemovalStep, expiryId: string): Promise<StepResult | null> {
+  async #runStep(store: MemberStore, step: RemovalStep, expiryId: string): Promise<RemovalStepResult | null> {
     const answer = await this.#options.ask(store.id, REMOVE_EXPIRED, { step, expiryId });
     if (!answer.ok) this.#fail(store, answer.error);
     this.#isPostponed ||= answer.ok && answer.value.isPutOff === true;

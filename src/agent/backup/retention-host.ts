@@ -3,17 +3,17 @@
  * supervisor.
  */
 
-import { toolInUse } from "../../cluster/backup/archive-setting.ts";
-import type { BackupTool, HostTool } from "../../cluster/backup/backup-tool.ts";
-import type { HostStorage, RemovalStep, StepResult } from "../../cluster/backup/expiry.ts";
-import { afterReading, type SteadyClock } from "../../decision/backup/steady-clock.ts";
+import { backupToolInUse } from "../../cluster/backup/archive-setting.ts";
+import type { BackupTool, ConfiguredBackupTool } from "../../cluster/backup/backup-tool.ts";
+import type { HostStorage, RemovalStep, RemovalStepResult } from "../../cluster/backup/expiry.ts";
+import { type SteadyClock, updateSteadyClock } from "../../decision/backup/steady-clock.ts";
 import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
 import type { ThisMember } from "../this-member.ts";
 
 export interface RetentionHostOptions extends ThisMember {
   readonly supervisor: SupervisorRequester;
   /** The backup tool in the host's configuration file. Null if the file names no tool. */
-  readonly backupTool: HostTool | null;
+  readonly backupTool: ConfiguredBackupTool | null;
 }
 
 const BARRIER_TIMEOUT_MS = 5_000;
@@ -48,7 +48,7 @@ export class RetentionHost {
     // the time in that case.
     const { windowMs = Number.POSITIVE_INFINITY } = consensus.state.spec.backups?.retention ?? {};
     const nowMs = clock.nowMs();
-    this.#steadyClock = afterReading(this.#steadyClock, nowMs, clock.wallMs(), windowMs);
+    this.#steadyClock = updateSteadyClock(this.#steadyClock, nowMs, clock.wallMs(), windowMs);
     return { ...storage, steadyMs: nowMs + this.#steadyClock.offsetMs, watchedMs: nowMs - this.#startedAtMs };
   }
 
@@ -57,7 +57,7 @@ export class RetentionHost {
    * @param expiryId the id of the removal in the cluster state. A deleting step that arrives after that
    * removal has finished is not run.
    */
-  async runStep(step: RemovalStep, expiryId: string | null): Promise<StepResult> {
+  async runStep(step: RemovalStep, expiryId: string | null): Promise<RemovalStepResult> {
     const { consensus, supervisor } = this.#options;
     const tool = this.#tool();
     if (tool === null) throw new Error("guacamole.toml on this host configures no backup tool");
@@ -72,7 +72,7 @@ export class RetentionHost {
 
   #tool(): BackupTool | null {
     const { backupTool, consensus } = this.#options;
-    return toolInUse(backupTool, consensus.state.spec);
+    return backupToolInUse(backupTool, consensus.state.spec);
   }
 
   #requireSystemIdentifier(): { readonly systemIdentifier: string } {

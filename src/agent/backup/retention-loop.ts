@@ -10,7 +10,7 @@ import type { ExpiryReport, RetentionProblem, RetentionWarning } from "../../clu
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isReadyLeader } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 import { hasRemovalWork, Removal } from "./removal.ts";
 import { type StorageSurvey, type SurveyOptions, surveyStorage } from "./survey-storage.ts";
 
@@ -32,10 +32,10 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
   readonly name = "retention";
   readonly retryMs = INTERVAL_MS_MAX;
   /** When the member stops, a running removal is left to the supervisors and to the next leader. */
-  readonly atStop = "leave";
+  readonly iterationOnStop = "leave";
   readonly reports = () => ({ retention: this.status });
   #isStopped = false;
-  #runningRound: Promise<Pause> | null = null;
+  #runningRound: Promise<IterationPause> | null = null;
   #failures: readonly RetentionProblem[] = [];
   /** The problems of hosts on which the WAL archive was not found. */
   #archiveLookupProblems: readonly RetentionProblem[] = [];
@@ -45,10 +45,10 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
    */
   #blockedSinceMs = new Map<string, number>();
   /**
-   * The last result of `wakesOn`, and when it changed on the monotonic clock. The backoff is measured from
+   * The last result of `wakeKey`, and when it changed on the monotonic clock. The backoff is measured from
    * that time.
    */
-  #lastChange = { text: "", atMs: 0 };
+  #lastWakeKey = { text: "", atMs: 0 };
   #status: readonly RetentionWarning[] = [];
 
   /** The retention's current problems. Null if there are no problems, or another member is the leader. */
@@ -113,21 +113,21 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
    * The result changes with the spec, with the primary's timeline, with a confirmation, and whenever an
    * operation starts or finishes.
    */
-  wakesOn(): string {
+  wakeKey(): string {
     if (!this.#isActive()) return "";
     const { generation, reign, operations, unconfirmed } = this.options.consensus.state;
     const running = operations.filter(({ status }) => status === "running").map(({ id }) => id);
     return `${generation} ${reign?.lineage?.timeline} ${operations.at(-1)?.id} ${running} ${unconfirmed?.length}`;
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     if (this.#isActive()) return this.#runOrJoinRound();
     [this.#status, this.#failures, this.#archiveLookupProblems] = [[], [], []];
     this.#blockedSinceMs.clear();
     return { until: () => this.#isActive() };
   }
 
-  #runOrJoinRound(): Promise<Pause> {
+  #runOrJoinRound(): Promise<IterationPause> {
     this.#runningRound ??= this.#surveyAndRemove()
       .catch((error: unknown) => {
         this.options.log.error("retention.failed", { error: messageOf(error) });
@@ -140,10 +140,10 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
     return this.#runningRound;
   }
 
-  async #surveyAndRemove(): Promise<Pause> {
+  async #surveyAndRemove(): Promise<IterationPause> {
     const { consensus, clock, log } = this.options;
-    const wakeKey = this.wakesOn();
-    if (wakeKey !== this.#lastChange.text) this.#lastChange = { text: wakeKey, atMs: clock.nowMs() };
+    const wakeKey = this.wakeKey();
+    if (wakeKey !== this.#lastWakeKey.text) this.#lastWakeKey = { text: wakeKey, atMs: clock.nowMs() };
     const survey = await surveyStorage(this.options);
     const removal = new Removal(this.options);
     const isRemovalOpen = survey.state.expiry?.backups != null;
@@ -158,11 +158,11 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
       survey.obstacle !== null ||
       survey.holds.length + survey.archiveLookupProblems.length > 0;
     // Most obstacles disappear within seconds. The longer an obstacle lasts, the less often it is checked.
-    const retryMs = needsRetry ? (nowMs - this.#lastChange.atMs) / 4 : INTERVAL_MS_MAX;
+    const retryMs = needsRetry ? (nowMs - this.#lastWakeKey.atMs) / 4 : INTERVAL_MS_MAX;
     const dueMs = (survey.dueAtMs ?? Number.POSITIVE_INFINITY) - clock.wallMs();
     // A backup that leaves the recovery window also restarts the backoff.
     if (dueMs <= Math.min(retryMs, INTERVAL_MS_MAX))
-      this.#lastChange = { text: wakeKey, atMs: nowMs + Math.max(0, dueMs) };
+      this.#lastWakeKey = { text: wakeKey, atMs: nowMs + Math.max(0, dueMs) };
     // Survey again soon if this iteration has just finished an open removal, or has left its own removal
     // open.
     if (isRemovalOpen ? survey.areAllHostsIdle : consensus.state.expiry?.backups != null)

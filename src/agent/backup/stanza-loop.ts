@@ -4,8 +4,13 @@
  * `decideStanza` makes the decisions.
  */
 import { messageOf } from "../../base/message-of.ts";
-import { shortened } from "../../base/shortened.ts";
-import type { HostTool, PgBackRest, StanzaStatus, StanzaStep } from "../../cluster/backup/backup-tool.ts";
+import { shortenMessage } from "../../base/shortened.ts";
+import type {
+  ConfiguredBackupTool,
+  PgBackRest,
+  StanzaStatus,
+  StanzaStep,
+} from "../../cluster/backup/backup-tool.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import {
   canRecordStanzas,
@@ -17,12 +22,12 @@ import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
 import { RequestRefused } from "../../supervisor/socket/refused.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { propose, servesWrites, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface StanzaLoopOptions extends ThisMember {
   readonly supervisor: SupervisorRequester;
   /** The backup tool in the host's configuration file. Null if the file names no tool. */
-  readonly backupTool: HostTool | null;
+  readonly backupTool: ConfiguredBackupTool | null;
 }
 
 /** The inputs of a stanza check. A change in any of them causes a new check. */
@@ -52,7 +57,7 @@ const [FIRST_RETRY_MS, RETRY_MS_MAX] = [1_000, 30_000];
 
 export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop {
   readonly name = "stanza";
-  readonly atStop = "leave";
+  readonly iterationOnStop = "leave";
   /** The result of the last check. `key` is the JSON of the task that was checked. */
   #lastCheck: { readonly key: string; readonly status: StanzaStatus | null } | null = null;
   #retryMs = 0;
@@ -70,13 +75,13 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
    * A waiting member checks again when the member that manages the stanza has recorded it in the cluster
    * state.
    */
-  wakesOn(): string {
+  wakeKey(): string {
     const task = this.#currentTask();
     const { state } = this.options.consensus;
     return task === null ? "" : JSON.stringify([task, recordedStanza(state, task.tool.stanza)]);
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const task = this.#currentTask();
     const key = JSON.stringify(task);
     const untilTaskChanges = { until: () => JSON.stringify(this.#currentTask()) !== key };
@@ -149,5 +154,5 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
 /** Turns an error into the stanza's status. Returns null if the supervisor does not support the request. */
 function statusOfError(error: unknown): Omit<StanzaStatus, "name"> | null {
   if (error instanceof RequestRefused && error.code === "unsupported") return null;
-  return { state: "unusable", reason: "failed", problem: shortened(maskedText(messageOf(error))) };
+  return { state: "unusable", reason: "failed", problem: shortenMessage(maskedText(messageOf(error))) };
 }

@@ -48,13 +48,17 @@ const KEEP_ALL = { fullBackups: Number.POSITIVE_INFINITY };
  * How often a call that times out is made in total. That takes about two minutes, by which time the
  * supervisor has given up on a storage that makes no progress.
  */
-const CALLS_MAX = 8;
+const CALL_ATTEMPTS_MAX = 8;
 
 export async function surveyStorage(
   { consensus, ask: askOnce, isAwaited: isRequestWaiting, status, clock }: SurveyOptions,
   proposedRetention?: Retention,
 ): Promise<StorageSurvey> {
-  const ask = retryingOnTimeout(askOnce, clock, (calls) => isRequestWaiting !== true && calls < CALLS_MAX);
+  const ask = retryingOnTimeout(
+    askOnce,
+    clock,
+    (calls) => isRequestWaiting !== true && calls < CALL_ATTEMPTS_MAX,
+  );
   const { state, observations } = consensus;
   const nowMs = clock.wallMs();
   const ownStatus = status();

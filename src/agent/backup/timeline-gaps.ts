@@ -8,7 +8,7 @@ import type { TimelineId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type ArchiverReport, historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
-import type { Lineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
 
 export interface TimelineGapsOptions {
   readonly isInArchive: (wal: string, restoreCommand: string) => Promise<boolean>;
@@ -36,7 +36,7 @@ const RETRY_AFTER_REFUSAL_MS = 60_000;
  * through them.
  */
 export function skippedHistories(
-  { timeline, ancestors }: Lineage,
+  { timeline, ancestors }: TimelineLineage,
   fromWal: string | null,
 ): readonly string[] {
   const first = Math.max(ancestors[0]?.timeline ?? timeline, fromWal === null ? 0 : timelineOfWal(fromWal));
@@ -68,7 +68,7 @@ export class TimelineGaps {
    * Marks a placeholder that the archive refuses as archived, because PostgreSQL's archiver would otherwise
    * not get past it.
    */
-  async withdrawRefused(
+  async skipRefusedPlaceholder(
     skippedFiles: readonly string[],
     { failedWal, failedCount }: ArchiverFailure,
   ): Promise<void> {

@@ -4,15 +4,15 @@
  * `decision/backup/decide-offer.ts`.
  */
 import type { MemberId } from "../../base/ids.ts";
-import { OFFER_WAL } from "../../cluster/backup/calls.ts";
-import type { RestoreVerdict } from "../../cluster/backup/checked-wal.ts";
+import { REARCHIVE_WAL } from "../../cluster/backup/calls.ts";
+import type { ArchiveCheckVerdict } from "../../cluster/backup/checked-wal.ts";
 import type { CallHost, RequestOf } from "../../cluster/host-calls.ts";
 import { memberName } from "../../cluster/state.ts";
 import {
   isMoreInformative,
   type MissingFile,
-  type OfferRound,
-  whyOffer,
+  type RearchiveRound,
+  whyRearchive,
 } from "../../decision/backup/decide-offer.ts";
 import type { ThisMember } from "../this-member.ts";
 
@@ -22,7 +22,7 @@ export interface WalRearchiverOptions extends ThisMember {
 
 export class WalRearchiver {
   readonly #options: WalRearchiverOptions;
-  #lastRound: OfferRound | null = null;
+  #lastRound: RearchiveRound | null = null;
   #isOffering = false;
 
   constructor(options: WalRearchiverOptions) {
@@ -30,10 +30,10 @@ export class WalRearchiver {
   }
 
   /**
-   * Returns the `refused` field of a `RestoreVerdict`: the member whose copy of this file the archive did not
+   * Returns the `refused` field of a `ArchiveCheckVerdict`: the member whose copy of this file the archive did not
    * accept in the last round, and why. Returns an empty object if there was no such refusal.
    */
-  refusalOf(wal: string): Pick<NonNullable<RestoreVerdict["missing"]>, "refused"> {
+  refusalOf(wal: string): Pick<NonNullable<ArchiveCheckVerdict["missing"]>, "refused"> {
     if (this.#lastRound?.wal !== wal || this.#lastRound.memberId === null) return {};
     const { result, memberId } = this.#lastRound;
     if (result !== "refused" && result !== "cut-short" && result !== "other") return {};
@@ -51,13 +51,13 @@ export class WalRearchiver {
     request: Omit<RequestOf<"offer-wal">, "wal">,
   ): Promise<boolean> {
     const { ask, clock, log } = this.#options;
-    const reason = this.#isOffering ? null : whyOffer({ wal, why }, this.#lastRound, clock.nowMs());
+    const reason = this.#isOffering ? null : whyRearchive({ wal, why }, this.#lastRound, clock.nowMs());
     if (reason === null || holders.length === 0) return false;
     this.#isOffering = true;
-    let mostInformative: Pick<OfferRound, "result" | "memberId"> = { result: "not-here", memberId: null };
+    let mostInformative: Pick<RearchiveRound, "result" | "memberId"> = { result: "not-here", memberId: null };
     try {
       for (const memberId of holders) {
-        const answer = await ask(memberId, OFFER_WAL, { ...request, wal });
+        const answer = await ask(memberId, REARCHIVE_WAL, { ...request, wal });
         // A member or a supervisor of a release before 0.5.0 does not support the call.
         if (!answer.ok) log.info("archive.offer-failed", { wal, memberId, error: answer.error });
         else if (isMoreInformative(answer.value, mostInformative.result))

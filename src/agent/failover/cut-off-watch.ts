@@ -1,4 +1,4 @@
-import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
+import { SITE_APPLICATION_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { STANDBY_STUCK_MS } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../../decision/member-view.ts";
@@ -52,7 +52,7 @@ export class CutOffWatch {
 function shortestStuckMs(postgres: PostgresStatus): number {
   if (postgres.kind !== "primary") return 0;
   const streaming = postgres.standbys.filter(
-    ({ state, name }) => state === "streaming" && !name.startsWith(SITE_NAME_PREFIX),
+    ({ state, name }) => state === "streaming" && !name.startsWith(SITE_APPLICATION_NAME_PREFIX),
   );
   return Math.min(...streaming.map(({ stuckMs = 0 }) => stuckMs));
 }

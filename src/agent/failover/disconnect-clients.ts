@@ -30,7 +30,7 @@ export class ClientDisconnector {
     if (this.#isRunning) return;
     this.#isRunning = true;
     try {
-      const waitingPids = await this.#local.probe.endClients("spared", DEADLINE_MS);
+      const waitingPids = await this.#local.probe.terminateClients("spared", DEADLINE_MS);
       const pids = waitingPids.filter((pid) => !this.#closedPids.includes(pid));
       if (pids.length > 0) await this.#closeWaitingConnections(pids);
       this.#closedPids = waitingPids;
@@ -52,7 +52,7 @@ export class ClientDisconnector {
       // The supervisor hangs, or is of a release before 0.6.0 and cannot close connections. The clients must
       // not wait for it, so their sessions are terminated instead.
       this.#log.info("member.hang-up-failed", { ...fields, error: messageOf(error) });
-      await this.#local.probe.endClients("ended", DEADLINE_MS);
+      await this.#local.probe.terminateClients("ended", DEADLINE_MS);
     }
     this.#log.info("member.hung-up", { ...fields, count: pids.length });
   }

@@ -4,7 +4,7 @@
  */
 import type { PostgresStatus } from "../../cluster/observation.ts";
 
-export class DownWatch {
+export class PrimaryDowntimeWatch {
   #hasServed = false;
   #downSinceMs: number | null = null;
 

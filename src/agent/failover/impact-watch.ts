@@ -16,7 +16,7 @@ import { historyImpactKey } from "../../decision/failover/record-losses.ts";
 export interface ImpactWatchOptions {
   readonly clock: Clock;
   /** Gathers the facts for the impact of a switchover. It never rejects. */
-  readonly gatherFacts: (view: ClusterView) => Promise<ImpactFacts>;
+  readonly gatherImpactFacts: (view: ClusterView) => Promise<ImpactFacts>;
 }
 
 /** How many results are retained: one each for the failover history, a rolling restart and a failback. */
@@ -45,7 +45,7 @@ export class ImpactWatch {
     const key = historyImpactKey(view) ?? keyForRestart ?? failbackImpactKey(view, wait);
     if (key === null || this.#isChecking) return;
     this.#isChecking = true;
-    void this.#options.gatherFacts(view).then((facts) => {
+    void this.#options.gatherImpactFacts(view).then((facts) => {
       const others = this.checks.filter((check) => check.key !== key);
       this.checks = [{ key, atMs: this.#options.clock.nowMs(), facts }, ...others].slice(0, RESULTS_MAX);
       this.#isChecking = false;

@@ -60,8 +60,8 @@ export class LeaseGrants {
    * leader has granted none during its leadership.
    */
   #grantedAtMs: number | null = null;
-  #grantedStampMs: number | null = null;
-  #isConfirming = false;
+  #grantedLeaseStartMs: number | null = null;
+  #isConfirmingLeadership = false;
   #primaryPosition: { readonly epoch: Epoch; readonly lsn: Lsn } | null = null;
 
   constructor(options: LeaseGrantsOptions) {
@@ -91,7 +91,7 @@ export class LeaseGrants {
    */
   forget(): void {
     this.#grantedAtMs = null;
-    this.#grantedStampMs = null;
+    this.#grantedLeaseStartMs = null;
   }
 
   /**
@@ -108,12 +108,12 @@ export class LeaseGrants {
     if (postgres.kind === "primary" && promises.walEpoch === reign.epoch)
       this.#primaryPosition = { epoch: reign.epoch, lsn: postgres.writtenLsn };
     const isWanted = needsLease(consensus.state) && reign.fence === null && leaseStampMs !== undefined;
-    const isNew = leaseStampMs !== this.#grantedStampMs && observation.statusAtMs >= leadingSinceMs;
-    if (!isWanted || !isNew || this.#isConfirming) return;
-    this.#isConfirming = true;
+    const isNew = leaseStampMs !== this.#grantedLeaseStartMs && observation.statusAtMs >= leadingSinceMs;
+    if (!isWanted || !isNew || this.#isConfirmingLeadership) return;
+    this.#isConfirmingLeadership = true;
     const stamp = { epoch: reign.epoch, stampMs: leaseStampMs };
     void this.#confirmAndGrant(reign.primaryId, stamp, consensus.raft.term).finally(() => {
-      this.#isConfirming = false;
+      this.#isConfirmingLeadership = false;
     });
   }
 
@@ -135,7 +135,7 @@ export class LeaseGrants {
     const grant = { epoch: stamp.epoch, stampMs: stamp.stampMs, durationMs: leaseMsOf(state) };
     // The grant is recorded before it is sent, because it may arrive even if the call fails. The stamp was
     // taken before the recorded time.
-    this.#grantedStampMs = stamp.stampMs;
+    this.#grantedLeaseStartMs = stamp.stampMs;
     this.#grantedAtMs = clock.nowMs();
     if (primaryId === selfId) {
       grantLocally(grant);

@@ -5,7 +5,7 @@
  */
 
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
-import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
+import { SITE_APPLICATION_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { WalSender } from "../../cluster/observation.ts";
 
 /** How long the last reply of a dead standby can still be in transit. */
@@ -22,7 +22,7 @@ interface ConnectionRecord {
   readonly repliedAfterMs: number | null;
 }
 
-export class NameRivals {
+export class DuplicateStandbyNameWatch {
   #connections: ReadonlyMap<number, ConnectionRecord> = new Map();
   #checkedAtMs = 0;
 
@@ -45,8 +45,8 @@ export class NameRivals {
       senders.flatMap((sender) => {
         // PostgreSQL compares standby names without regard to case.
         const name = sender.name.toLowerCase();
-        if (name.startsWith(SITE_NAME_PREFIX)) return [];
-        const rivals = this.#rivalsOf(senders.filter((each) => each.name.toLowerCase() === name));
+        if (name.startsWith(SITE_APPLICATION_NAME_PREFIX)) return [];
+        const rivals = this.#conflictingSendersOf(senders.filter((each) => each.name.toLowerCase() === name));
         return rivals.length === 0
           ? []
           : [[sender, rivals.map(({ client, role }) => `${client} as ${role}`)]];
@@ -65,7 +65,7 @@ export class NameRivals {
    * Connections with that role are rivals if more than one of them has replied since the newest one started.
    * A server has only one WAL receiver, and the leftover of its earlier connection sends no replies.
    */
-  #rivalsOf(sameName: readonly WalSender[]): readonly WalSender[] {
+  #conflictingSendersOf(sameName: readonly WalSender[]): readonly WalSender[] {
     const memberSenders = sameName.filter(({ role }) => role === REPLICATION_ROLE);
     const newestMs = Math.max(...memberSenders.map(({ pid }) => this.#connections.get(pid)?.sinceMs ?? 0));
     const replying = memberSenders.filter(({ pid }) => {

@@ -5,11 +5,11 @@
 import type { Lsn } from "../../base/lsn.ts";
 import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
-import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
+import { SITE_APPLICATION_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { PrimaryStatus, StandbyConnection, WalSender } from "../../cluster/observation.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
-import { STALL_MS } from "../../decision/failover/decide-sync-standbys.ts";
-import { NameRivals } from "./name-rivals.ts";
+import { COMMIT_STALL_MS } from "../../decision/failover/decide-sync-standbys.ts";
+import { DuplicateStandbyNameWatch } from "./name-rivals.ts";
 
 /** The part of a primary's status that a single check observes. */
 export interface ObservedPrimary {
@@ -29,11 +29,11 @@ export interface WatchedPrimary {
 }
 
 /** How long a standby that was slow must keep up before it stops counting as slow. */
-const KEEP_UP_MS_MIN = 10_000;
+const SLOW_STANDBY_RECOVERY_MS = 10_000;
 
-const GONE_MS_MIN = 10_000;
+const STANDBY_GONE_AFTER_MS_MIN = 10_000;
 /** A standby replies every second, even if it gets no WAL. After this time its reply is overdue. */
-const REPLY_MS_MAX = 1_200;
+const REPLY_OVERDUE_AFTER_MS = 1_200;
 /**
  * If a standby had all WAL at the previous check and lacks some now, it counts as stuck for at most this
  * time, however long ago that check was.
@@ -44,17 +44,17 @@ const ASSUMED_STUCK_MS_MAX = 500;
  * Returns the time without a reply after which a standby counts as gone. A standby replies every second, but
  * its WAL sender stays for minutes after the standby has died.
  */
-export function goneMsOf(spec: ClusterSpec): number {
+export function standbyGoneAfterMsOf(spec: ClusterSpec): number {
   const { commitsMs, diskMs } = failureTimeoutsOf(spec);
-  return Math.max(GONE_MS_MIN, Math.max(commitsMs, diskMs) + 1_000);
+  return Math.max(STANDBY_GONE_AFTER_MS_MIN, Math.max(commitsMs, diskMs) + 1_000);
 }
 
 /**
  * Checks whether this connection is a standby that replies every second. Other consumers of WAL, and clones,
  * reply rarely.
  */
-function repliesOften({ role, name, replied }: WalSender): boolean {
-  const isStandbyConnection = role === REPLICATION_ROLE || name.startsWith(SITE_NAME_PREFIX);
+function isStandbyReplyingEverySecond({ role, name, replied }: WalSender): boolean {
+  const isStandbyConnection = role === REPLICATION_ROLE || name.startsWith(SITE_APPLICATION_NAME_PREFIX);
   return isStandbyConnection && name !== "guacamole_clone" && replied !== null;
 }
 
@@ -82,12 +82,12 @@ export class PrimaryWatch {
    * connection.
    */
   readonly #slowAtMs = new Map<string, number>();
-  readonly #rivals = new NameRivals();
+  readonly #duplicateNameWatch = new DuplicateStandbyNameWatch();
   /**
    * The server that is being watched, and since when it has been seen as primary. It is identified by its
    * start time and its timeline, which a promotion changes.
    */
-  #serving: { readonly server: string; readonly sinceMs: number } | null = null;
+  #watchedServer: { readonly server: string; readonly sinceMs: number } | null = null;
 
   /** The WAL senders that the last check left out, because their standbys have not replied for too long. */
   get gone(): readonly WalSender[] {
@@ -106,9 +106,9 @@ export class PrimaryWatch {
    * Records one check of the primary, and returns its result with durations. Each duration counts from the
    * first check that showed the condition.
    */
-  observe(observed: ObservedPrimary, nowMs: number, goneMs = GONE_MS_MIN): WatchedPrimary {
+  observe(observed: ObservedPrimary, nowMs: number, goneMs = STANDBY_GONE_AFTER_MS_MIN): WatchedPrimary {
     const { writtenLsn, waitingCommits } = observed;
-    const standbys = this.#withoutGone(observed.standbys, nowMs, goneMs);
+    const standbys = this.#withoutGoneSenders(observed.standbys, nowMs, goneMs);
     const previous = this.#waitingSinceMs;
     this.#waitingSinceMs = new Map(waitingCommits.map((name) => [name, previous.get(name) ?? nowMs]));
     const flushes = this.#flushes;
@@ -123,7 +123,7 @@ export class PrimaryWatch {
       }),
     );
     this.#recordSlowStandbys(writtenLsn, standbys, nowMs);
-    const rivals = this.#rivals.observe(standbys, nowMs);
+    const rivals = this.#duplicateNameWatch.observe(standbys, nowMs);
     const oldestMs = Math.min(...this.#waitingSinceMs.values());
     return {
       standbys: standbys.map((standby) => {
@@ -151,14 +151,14 @@ export class PrimaryWatch {
     nowMs: number,
   ): number {
     const server = `${startedAtMs} ${timeline}`;
-    if (this.#serving?.server !== server) this.#serving = { server, sinceMs: nowMs };
-    return nowMs - this.#serving.sinceMs;
+    if (this.#watchedServer?.server !== server) this.#watchedServer = { server, sinceMs: nowMs };
+    return nowMs - this.#watchedServer.sinceMs;
   }
 
-  #withoutGone(senders: readonly WalSender[], nowMs: number, goneMs: number): readonly WalSender[] {
+  #withoutGoneSenders(senders: readonly WalSender[], nowMs: number, goneMs: number): readonly WalSender[] {
     const previous = this.#replies;
     this.#replies = new Map(
-      senders.filter(repliesOften).map(({ pid, replied }) => {
+      senders.filter(isStandbyReplyingEverySecond).map(({ pid, replied }) => {
         const last = previous.get(pid);
         return [pid, last?.replied === replied ? last : { replied, sinceMs: nowMs }];
       }),
@@ -167,13 +167,13 @@ export class PrimaryWatch {
       ({ pid }) => nowMs - (this.#replies.get(pid)?.sinceMs ?? nowMs) >= goneMs,
     );
     this.#isAnyReplyOverdue = [...this.#replies.values()].some(
-      ({ sinceMs }) => nowMs - sinceMs >= REPLY_MS_MAX && nowMs - sinceMs < goneMs,
+      ({ sinceMs }) => nowMs - sinceMs >= REPLY_OVERDUE_AFTER_MS && nowMs - sinceMs < goneMs,
     );
     return senders.filter((sender) => !this.#goneSenders.includes(sender));
   }
 
   /**
-   * Records which standbys are slow. A standby is slow if it makes no progress for `STALL_MS`, and also if it
+   * Records which standbys are slow. A standby is slow if it makes no progress for `COMMIT_STALL_MS`, and also if it
    * makes progress but stays that far behind.
    */
   #recordSlowStandbys(writtenLsn: Lsn, standbys: readonly WalSender[], nowMs: number): void {
@@ -190,10 +190,10 @@ export class PrimaryWatch {
       const startTimesMs = [this.#pendingFlushes, this.#flushes].map(
         (each) => each.get(pid)?.sinceMs ?? nowMs,
       );
-      if (nowMs - Math.min(...startTimesMs) >= STALL_MS) this.#slowAtMs.set(name, nowMs);
+      if (nowMs - Math.min(...startTimesMs) >= COMMIT_STALL_MS) this.#slowAtMs.set(name, nowMs);
     }
     for (const [name, atMs] of this.#slowAtMs)
-      if (nowMs - atMs >= KEEP_UP_MS_MIN) this.#slowAtMs.delete(name);
+      if (nowMs - atMs >= SLOW_STANDBY_RECOVERY_MS) this.#slowAtMs.delete(name);
   }
 
   /** Forgets the measurements of standbys and commits, because the server is not a primary. */
@@ -205,6 +205,6 @@ export class PrimaryWatch {
     this.#goneSenders = [];
     this.#isAnyReplyOverdue = false;
     this.#slowAtMs.clear();
-    this.#rivals.forget();
+    this.#duplicateNameWatch.forget();
   }
 }

@@ -30,7 +30,7 @@ export class StartWatch {
    * PostgreSQL receives any WAL under the original's name. If no such member answers in time, PostgreSQL
    * starts anyway, because it needs no Raft majority.
    */
-  mayBeCopy({ state, raft }: Consensus, nowMs: number): boolean {
+  mayBeDuplicateHost({ state, raft }: Consensus, nowMs: number): boolean {
     this.#startedAtMs ??= nowMs;
     this.#isContactWaitOver ||=
       raft.leaderId !== null ||

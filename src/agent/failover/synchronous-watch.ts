@@ -6,7 +6,7 @@ import type { ProbedStatus } from "../../cluster/probed-server.ts";
  * Tracks from which WAL position on the present value of `synchronous_standby_names` is in effect on this
  * primary.
  */
-export class SynchronousWatch {
+export class SyncStandbyNamesWatch {
   #synchronous: SynchronousStatus | null = null;
   /** The number of consecutive checks at which every WAL sender was using the setting. */
   #checksInEffect = 0;

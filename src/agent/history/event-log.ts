@@ -8,10 +8,10 @@ import type { StoredEvent } from "../../cluster/consensus.ts";
 import { hasPhase } from "../../cluster/failover/failover-history.ts";
 import type { ClusterState, FailoverRecord } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
-import { BEGINS_AFTER_MS } from "../../decision/monitoring/decide-warnings.ts";
+import { WARNING_BEGINS_AFTER_MS } from "../../decision/monitoring/decide-warnings.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { snapshotOf, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface EventLogOptions extends ThisMember {
   /**
@@ -30,7 +30,7 @@ export interface EventLogOptions extends ThisMember {
   readonly linesOfChange: (
     state: ClusterState,
     record: FailoverRecord,
-  ) => Record<ChangeLineKind, LogLine | null>;
+  ) => Record<PrimaryChangeLineKind, LogLine | null>;
   readonly lineOfLostMajority: (snapshot: ClusterSnapshot) => LogLine;
 }
 
@@ -38,7 +38,7 @@ export interface EventLogOptions extends ThisMember {
  * The two log lines about a change of the primary. Their facts reach the cluster state after the promotion,
  * and without an event.
  */
-type ChangeLineKind = "downtime" | "losses";
+type PrimaryChangeLineKind = "downtime" | "losses";
 
 const EVENTS_PER_READ = 500;
 const LEADERLESS_POLL_MS = 1_000;
@@ -46,7 +46,7 @@ const LEADERLESS_POLL_MS = 1_000;
 export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
   readonly name = "event-log";
   readonly failureEvent = "cluster.events-not-read";
-  readonly atStop = "leave";
+  readonly iterationOnStop = "leave";
   readonly #startedAtMs = this.options.clock.wallMs();
   #lastEventId = this.options.eventIdAtStart;
   /**
@@ -56,16 +56,16 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
   #isSkippingHistory = this.#lastEventId === 0;
   /**
    * The lines about changes of the primary that are not logged yet. Each key is the epoch of the new primary,
-   * followed by the `ChangeLineKind`.
+   * followed by the `PrimaryChangeLineKind`.
    */
-  readonly #pendingChangeLines = new Set<string>();
+  readonly #pendingPrimaryChangeLines = new Set<string>();
   /**
    * Since when this member has had no Raft leader, and whether that has been logged. Null while it has a
    * leader.
    */
   #leaderless: { readonly sinceMs: number; isLogged: boolean } | null = null;
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { consensus, selfId, lineOfEvent, linesOfChange } = this.options;
     const { appliedIndex } = consensus;
     const events = await consensus.readEvents(this.#lastEventId, EVENTS_PER_READ);
@@ -78,13 +78,13 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
       if (this.#isSkippingHistory || audit !== undefined) continue;
       this.#log(lineOfEvent({ state, selfId }, event), atMs);
       if (name === "primary.promoted")
-        this.#pendingChangeLines.add(`${fields["epoch"]} downtime`).add(`${fields["epoch"]} losses`);
+        this.#pendingPrimaryChangeLines.add(`${fields["epoch"]} downtime`).add(`${fields["epoch"]} losses`);
     }
     if (events.length === EVENTS_PER_READ) return 0;
     for (const record of state.failovers ?? []) {
       const isKnown = { downtime: hasPhase(record, "writable"), losses: record.lost !== undefined };
       for (const part of ["downtime", "losses"] as const)
-        if (isKnown[part] && this.#pendingChangeLines.delete(`${record.nextEpoch} ${part}`))
+        if (isKnown[part] && this.#pendingPrimaryChangeLines.delete(`${record.nextEpoch} ${part}`))
           this.#log(linesOfChange(state, record)[part], record.atMs);
     }
     this.#logLostMajority();
@@ -105,7 +105,8 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
       return;
     }
     this.#leaderless ??= { sinceMs: clock.nowMs(), isLogged: false };
-    if (this.#leaderless.isLogged || clock.nowMs() - this.#leaderless.sinceMs < BEGINS_AFTER_MS) return;
+    if (this.#leaderless.isLogged || clock.nowMs() - this.#leaderless.sinceMs < WARNING_BEGINS_AFTER_MS)
+      return;
     this.#leaderless.isLogged = true;
     this.#log(lineOfLostMajority(snapshotOf(this.options)), clock.wallMs());
   }

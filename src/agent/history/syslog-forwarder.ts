@@ -20,14 +20,14 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { writeAtomically } from "../../disk/durable-file.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import {
+  type EntryWithValues,
   formatLocalSyslog,
   formatSyslog,
   type SyslogSeverity,
-  type WithValues,
-  withinLength,
+  truncateEntryValues,
 } from "./syslog-message.ts";
 
-export interface SyslogLink {
+export interface SyslogConnection {
   /** Resolves once the message has left this process. The syslog protocol has no acknowledgements. */
   send(message: string): Promise<void>;
   close(): void;
@@ -36,7 +36,7 @@ export interface SyslogLink {
 /**
  * An entry of the audit trail as the API shows it. All of its fields are sent, not only those of this type.
  */
-type AuditRecord = WithValues & { readonly at: string; readonly outcome: string };
+type AuditRecord = EntryWithValues & { readonly at: string; readonly outcome: string };
 
 export interface SyslogForwarderOptions {
   /** The daemon's address, as written in the host's configuration file. */
@@ -44,7 +44,7 @@ export interface SyslogForwarderOptions {
   readonly facility: number;
   readonly describeChange: (event: StoredEvent, state: ClusterState) => AuditRecord;
   /** Connects to the daemon. Rejects with the reason if the daemon cannot be reached. */
-  readonly open: () => Promise<SyslogLink>;
+  readonly open: () => Promise<SyslogConnection>;
   /** The path of the file that stores this member's id and the id of the last event that it has handled. */
   readonly positionFile: string;
   readonly hostName: string;
@@ -76,12 +76,12 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
   readonly name = "syslog";
   readonly failureEvent = "audit.syslog-away";
   readonly retryMs = [500, 15_000] as const;
-  readonly atStop = "interrupt";
+  readonly iterationOnStop = "interrupt";
   readonly reports = () => ({ syslog: this.status });
   readonly #queue: AuditRecord[] = [];
-  #source: AttachedMember | null = null;
+  #attachedMember: AttachedMember | null = null;
   #appliedIndex = 0;
-  #link: SyslogLink | null = null;
+  #connection: SyslogConnection | null = null;
   #isStopped = false;
   /** The id of the last event that was handled. Null until the id has been read from `positionFile`. */
   #lastHandledEventId: number | null = null;
@@ -100,13 +100,13 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
 
   /** Gives the forwarder access to the stored events, so that it starts to send committed changes too. */
   attach(consensus: Consensus, memberId: MemberId): void {
-    this.#source = { consensus, memberId };
+    this.#attachedMember = { consensus, memberId };
     this.driver.wake();
   }
 
   onChange(): void {
     const previousIndex = this.#appliedIndex;
-    this.#appliedIndex = this.#source?.consensus.appliedIndex ?? 0;
+    this.#appliedIndex = this.#attachedMember?.consensus.appliedIndex ?? 0;
     if (this.#appliedIndex !== previousIndex && this.driver.failure === null) this.driver.wake();
   }
 
@@ -122,8 +122,8 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
 
   close(): void {
     this.#isStopped = true;
-    this.#source = null;
-    this.#link?.close();
+    this.#attachedMember = null;
+    this.#connection?.close();
   }
 
   async turn(): Promise<number> {
@@ -133,8 +133,8 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
       await this.#sendChanges();
       return POLL_INTERVAL_MS;
     } catch (error) {
-      this.#link?.close();
-      this.#link = null;
+      this.#connection?.close();
+      this.#connection = null;
       throw error;
     }
   }
@@ -162,10 +162,10 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
   }
 
   async #sendChanges(): Promise<void> {
-    const source = this.#source;
+    const source = this.#attachedMember;
     if (source === null) return;
     this.#lastHandledEventId ??= await this.#readPosition(source);
-    while (source === this.#source) {
+    while (source === this.#attachedMember) {
       const startEventId: number = this.#lastHandledEventId;
       const events = await this.#readEvents(source, startEventId);
       const [first] = events;
@@ -213,7 +213,7 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
     content: AuditRecord | { readonly at: string; readonly lost: number },
   ): Promise<void> {
     const { target, facility, open, hostName, version, processId } = this.options;
-    this.#link ??= await open();
+    this.#connection ??= await open();
     if (this.#isStopped) throw new Error("the member is being stopped");
     const format = target.startsWith("unix:") ? formatLocalSyslog : formatSyslog;
     const message = format({
@@ -226,9 +226,9 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
       messageId,
       version,
       sequence: this.#sequence + 1,
-      content: "values" in content ? withinLength(content, ENTRY_LENGTH_MAX) : content,
+      content: "values" in content ? truncateEntryValues(content, ENTRY_LENGTH_MAX) : content,
     });
-    await this.#link.send(message);
+    await this.#connection.send(message);
     this.#sequence += 1;
   }
 

@@ -95,18 +95,18 @@ function asciiJson(value: unknown): string {
 }
 
 /** Frames a message for a stream by prefixing its length (RFC 6587, section 3.4.1). */
-export function framed(message: string): string {
+export function withLengthPrefix(message: string): string {
   return `${message.length} ${message}`;
 }
 
 /** An audit entry with changed values. `untold` is the number of values that are omitted. */
-export interface WithValues {
+export interface EntryWithValues {
   readonly values: readonly unknown[];
   readonly untold: number;
 }
 
 /** Returns the entry with as many of its values as fit into `lengthMax` characters of ASCII JSON. */
-export function withinLength<Entry extends WithValues>(entry: Entry, lengthMax: number): Entry {
+export function truncateEntryValues<Entry extends EntryWithValues>(entry: Entry, lengthMax: number): Entry {
   let shortened = entry;
   while (shortened.values.length > 0 && asciiJson(shortened).length > lengthMax)
     shortened = { ...shortened, values: shortened.values.slice(0, -1), untold: shortened.untold + 1 };

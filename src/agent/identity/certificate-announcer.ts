@@ -12,11 +12,14 @@ import { ACCESS_FEATURE_LEVEL, hasPoolers } from "../../cluster/pooler/pooler-ac
 import { MEMBER_CERTIFICATE_TRUST, serverCasOf, trustIdOf } from "../../cluster/pooler/server-trust.ts";
 import { memberById } from "../../cluster/state.ts";
 import { parseHostAndPort } from "../../decision/desired-settings.ts";
-import { announceCertificate, type CertificateStep } from "../../decision/pooler/announce-certificate.ts";
+import {
+  type CertificateStep,
+  decideCertificateRollover,
+} from "../../decision/pooler/announce-certificate.ts";
 import type { ThisMember } from "../this-member.ts";
 
 /** Finds what a pooler needs to verify a certificate chain. `serverCertificateTrustOf` implements it. */
-export type TrustOf = (
+export type FindCertificateTrust = (
   input: { readonly chainPem: string; readonly clientsPem: string; readonly host: string },
   wallMs: number,
 ) => ServerCertificateTrust;
@@ -32,7 +35,7 @@ export interface CustomTlsObservation {
 }
 
 /**
- * How long a result of `TrustOf` is cached. The root may be added to the operating system's CAs later, so
+ * How long a result of `FindCertificateTrust` is cached. The root may be added to the operating system's CAs later, so
  * they are read again after this time.
  */
 const TRUST_CACHE_MS = 600_000;
@@ -43,7 +46,7 @@ export class CertificateAnnouncer {
    */
   record: ServerCertificateTrust | null = null;
   readonly #self: ThisMember;
-  readonly #trustOf: TrustOf;
+  readonly #trustOf: FindCertificateTrust;
   #step: CertificateStep | null = null;
   #cachedTrust: {
     readonly input: object;
@@ -51,7 +54,7 @@ export class CertificateAnnouncer {
     readonly atMs: number;
   } | null = null;
 
-  constructor(self: ThisMember, trustOf: TrustOf) {
+  constructor(self: ThisMember, trustOf: FindCertificateTrust) {
     this.#self = self;
     this.#trustOf = trustOf;
   }
@@ -91,8 +94,8 @@ export class CertificateAnnouncer {
         ? inUse?.shown === null
         : inUse?.shown?.endsAtMs === shown.endsAtMs && isSameJson(inUse.shown.path, shown.path);
     const isLoadedByPoolers = isPresented || this.#isLoadedByPoolers();
-    const step = announceCertificate(
-      { recorded, isSpread: isLoadedByPoolers, needed, isShown: isPresented, phase },
+    const step = decideCertificateRollover(
+      { recorded, isLoadedByPoolers: isLoadedByPoolers, needed, isPresented: isPresented, phase },
       clock.nowMs(),
     );
     [this.#step, this.record] = [step.reason === "settled" ? null : step, step.record];
@@ -109,7 +112,7 @@ export class CertificateAnnouncer {
     });
   }
 
-  #trustOfCached(input: Parameters<TrustOf>[0]): ServerCertificateTrust {
+  #trustOfCached(input: Parameters<FindCertificateTrust>[0]): ServerCertificateTrust {
     const { clock } = this.#self;
     const cached = this.#cachedTrust;
     if (cached !== null && isSameJson(cached.input, input) && clock.nowMs() - cached.atMs < TRUST_CACHE_MS)

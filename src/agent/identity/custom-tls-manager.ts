@@ -17,18 +17,18 @@ import type { CertificatesStatus } from "../../cluster/identity/certificates-sta
 import {
   type CustomTls,
   type CustomTlsInUse,
-  isPasswordAsked,
+  isReplicationPasswordRequired,
   NO_CUSTOM_TLS,
 } from "../../cluster/identity/custom-tls.ts";
 import type { CustomClientCas, CustomServerCertificate } from "../../cluster/identity/custom-tls-files.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
-import { sharedSecretOf, whyNoPassword } from "../../cluster/site/member-login.ts";
+import { sharedSecretOf, whyNoMemberPassword } from "../../cluster/site/member-login.ts";
 import { memberById } from "../../cluster/state.ts";
 import { isVerifierOf, memberPasswordOf, memberVerifierOf } from "../../postgres/member-password.ts";
 import { proposeFinding } from "../members/record-facts.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isActivePrimary, type ThisMember } from "../this-member.ts";
-import { CertificateAnnouncer, type TrustOf } from "./certificate-announcer.ts";
+import { CertificateAnnouncer, type FindCertificateTrust } from "./certificate-announcer.ts";
 import { customTlsProblems, revocationListProblems } from "./custom-tls-problems.ts";
 import { whyDeferClientCas, whyDeferServerCertificate } from "./custom-tls-validity.ts";
 
@@ -40,7 +40,7 @@ export interface CustomTlsManagerOptions extends ThisMember {
   readonly files: {
     readonly shown: (() => Result<CustomServerCertificate, string>) | null;
     readonly clients: (() => Result<CustomClientCas, string>) | null;
-    readonly trustOf: TrustOf;
+    readonly trustOf: FindCertificateTrust;
   } | null;
   readonly supervisor: {
     /**
@@ -70,7 +70,7 @@ export interface CustomTlsManagerOptions extends ThisMember {
    */
   readonly storedVerifier: () => Promise<string | null>;
   /** Terminates the sessions of the other site. Rejects on failure. @returns whether there were any. */
-  readonly endLinkSessions: () => Promise<boolean>;
+  readonly terminateOtherSiteSessions: () => Promise<boolean>;
 }
 
 /** The usual interval, which is how soon a changed file is noticed. */
@@ -88,8 +88,8 @@ const PASSWORD_INTERVAL_MS = 1_000;
 /** The interval at which the primary's member checks the password if only the other site may need it. */
 const SHARED_PASSWORD_INTERVAL_MS = 30_000;
 const IDLE_INTERVAL_MS = 3_600_000;
-const OUTDATED_PROBLEM = "PostgreSQL's certificates or the members' password are not up to date";
-const HELD_PROBLEM =
+const TLS_OUTDATED_PROBLEM = "PostgreSQL's certificates or the members' password are not up to date";
+const FILES_NOT_YET_USED_PROBLEM =
   "PostgreSQL does not use the certificate files of guacamole.toml yet. With those files, members authenticate to each other with a replication password";
 
 export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implements SideLoop {
@@ -113,7 +113,7 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
   readonly #testResults = new Map<string, { readonly text: string; readonly refusal: string | null }>();
   #credentials: { readonly password: string; readonly verifier: string } | null = null;
   /** Why this host does not start to ask for the password, as a clause. Null if nothing prevents it. */
-  #whyHeld: string | null = null;
+  #whyPasswordIsDeferred: string | null = null;
   /** Whether the replication role's last password was derived from the secret of a link between two sites. */
   #wasPasswordShared = false;
 
@@ -137,8 +137,10 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
     const problems = [
       ...status.problems,
       ...this.#fileProblems,
-      ...(this.#whyHeld === null ? [] : [`${HELD_PROBLEM}, and ${this.#whyHeld}`]),
-      ...(failure === null ? [] : [`${OUTDATED_PROBLEM}: ${failure.problem}`]),
+      ...(this.#whyPasswordIsDeferred === null
+        ? []
+        : [`${FILES_NOT_YET_USED_PROBLEM}, and ${this.#whyPasswordIsDeferred}`]),
+      ...(failure === null ? [] : [`${TLS_OUTDATED_PROBLEM}: ${failure.problem}`]),
       ...(this.#clientCas === null ? [] : revocationListProblems(this.#clientCas, wallMs)),
       ...customTlsProblems({ state: consensus.state, isConfigured: files !== null, inUse }, wallMs),
     ];
@@ -152,18 +154,24 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
   async prepare(): Promise<void> {
     // A failure is only logged, because the first iteration tries again.
     const { state } = this.options.consensus;
-    if (this.options.files !== null && !isPasswordAsked(state)) this.#whyHeld = whyNoPassword(state);
+    if (this.options.files !== null && !isReplicationPasswordRequired(state))
+      this.#whyPasswordIsDeferred = whyNoMemberPassword(state);
     await this.#sendToSupervisor().catch((error: unknown) =>
       this.options.log.warn(this.failureEvent, { problem: messageOf(error) }),
     );
   }
 
-  wakesOn(): string {
+  wakeKey(): string {
     const { consensus, selfId } = this.options;
     const { state } = consensus;
     const { featureLevel, clusterId, removed, authority, reign } = state;
     const self = memberById(state, selfId);
-    const passwordFacts = [self?.id, self?.asksPassword, isPasswordAsked(state), hasPoolers(state)];
+    const passwordFacts = [
+      self?.id,
+      self?.asksPassword,
+      isReplicationPasswordRequired(state),
+      hasPoolers(state),
+    ];
     return [
       featureLevel,
       clusterId,
@@ -183,7 +191,7 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
     return {
       kind: "ask-password",
       memberId: selfId,
-      isAsked: files !== null && this.#whyHeld === null,
+      isAsked: files !== null && this.#whyPasswordIsDeferred === null,
       ...(shows && { shows }),
     } as const;
   }
@@ -192,7 +200,7 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
    * Whether this host is a member, and all members understand the `ask-password` change. Members of older
    * releases know no password.
    */
-  get #isSupported(): boolean {
+  get #isPasswordSupported(): boolean {
     const { consensus, selfId } = this.options;
     return (
       isUnderstoodByAll(consensus.state, this.#askPasswordChange) &&
@@ -203,7 +211,7 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
   /** Whether a server of this cluster asks for the password, or this host is configured to do so. */
   get #isPasswordNeeded(): boolean {
     const { files, consensus } = this.options;
-    return isPasswordAsked(consensus.state) || (files !== null && this.#isSupported);
+    return isReplicationPasswordRequired(consensus.state) || (files !== null && this.#isPasswordSupported);
   }
 
   /**
@@ -212,11 +220,11 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
    */
   get #isPasswordMaintained(): boolean {
     const { state } = this.options.consensus;
-    return (this.#isPasswordNeeded && this.#whyHeld === null) || sharedSecretOf(state) !== null;
+    return (this.#isPasswordNeeded && this.#whyPasswordIsDeferred === null) || sharedSecretOf(state) !== null;
   }
 
   async turn(): Promise<number> {
-    this.#whyHeld = await this.#whyNotAskPassword();
+    this.#whyPasswordIsDeferred = await this.#whyNotRequirePassword();
     await this.#sendToSupervisor();
     // The password is set first, because the standbys reconnect as soon as the cluster state says that this
     // server asks for it.
@@ -235,11 +243,11 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
    * password that the data lacks would lock out its standbys. Once a server asks, nothing is held back,
    * because a change of its certificate would lock out its clients.
    */
-  async #whyNotAskPassword(): Promise<string | null> {
+  async #whyNotRequirePassword(): Promise<string | null> {
     const { files, consensus, status, storedVerifier } = this.options;
     const { state } = consensus;
-    if (files === null || !this.#isSupported || isPasswordAsked(state)) return null;
-    const why = whyNoPassword(state);
+    if (files === null || !this.#isPasswordSupported || isReplicationPasswordRequired(state)) return null;
+    const why = whyNoMemberPassword(state);
     if (why !== null || state.following == null) return why;
     if (status()?.postgres.kind !== "standby")
       return "that password can be checked only when PostgreSQL on this host runs as a standby";
@@ -256,7 +264,7 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
   async #sendToSupervisor(): Promise<void> {
     const { files, consensus, supervisor } = this.options;
     await this.#readFiles();
-    if (!this.#isSupported) return;
+    if (!this.#isPasswordSupported) return;
     const password = memberPasswordOf(consensus.state);
     if (this.#isPasswordMaintained && password !== this.#credentials?.password)
       this.#credentials = { password, verifier: await memberVerifierOf(password) };
@@ -283,9 +291,13 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
     const { files, clock, log } = this.options;
     if (files === null || clock.nowMs() < this.#readAtMs + CHECK_INTERVAL_MS - PENDING_INTERVAL_MS) return;
     const shown =
-      files.shown === null ? null : await this.#validate("shown", files.shown(), whyDeferServerCertificate);
+      files.shown === null
+        ? null
+        : await this.#validateFileContents("shown", files.shown(), whyDeferServerCertificate);
     const clients =
-      files.clients === null ? null : await this.#validate("clients", files.clients(), whyDeferClientCas);
+      files.clients === null
+        ? null
+        : await this.#validateFileContents("clients", files.clients(), whyDeferClientCas);
     this.#readAtMs = clock.nowMs();
     if (shown?.ok === true) {
       if (shown.value.certificatePem !== this.#serverCertificate?.certificatePem)
@@ -309,7 +321,7 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
    * Returns the contents if they can be used now, and otherwise the reason. PostgreSQL tests new contents
    * once, but their validity dates are checked at every call.
    */
-  async #validate<T>(
+  async #validateFileContents<T>(
     part: "shown" | "clients",
     read: Result<T, string>,
     whyDeferred: (next: T, inUse: CustomTlsInUse, wallMs: number) => string | null,
@@ -336,7 +348,7 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
    * still had sessions.
    */
   async #maintainPassword(): Promise<boolean> {
-    const { status, consensus, ensurePassword, endLinkSessions } = this.options;
+    const { status, consensus, ensurePassword, terminateOtherSiteSessions: endLinkSessions } = this.options;
     const { verifier } = this;
     const isShared = sharedSecretOf(consensus.state) !== null;
     this.#wasPasswordShared ||= isShared;
@@ -359,7 +371,7 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
     const change = this.#askPasswordChange;
     const { asksPassword = false, shows } = memberById(consensus.state, selfId) ?? {};
     const isRecorded = asksPassword === change.isAsked && isSameJson(shows, change.shows);
-    if (isRecorded || !this.#isSupported) return true;
+    if (isRecorded || !this.#isPasswordSupported) return true;
     if (supervisor.ownTls != null) await proposeFinding(this.options, change);
     return false;
   }

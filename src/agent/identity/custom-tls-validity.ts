@@ -6,9 +6,9 @@
 import type { CustomTlsInUse } from "../../cluster/identity/custom-tls.ts";
 import type { CustomClientCas, CustomServerCertificate } from "../../cluster/identity/custom-tls-files.ts";
 
-const instant = (ms: number) => new Date(ms).toISOString();
+const formatIsoTime = (ms: number) => new Date(ms).toISOString();
 const formatNotYetValid = (ms: number) =>
-  `is valid only from ${instant(ms)} by this host's clock, and will be used from then on`;
+  `is valid only from ${formatIsoTime(ms)} by this host's clock, and will be used from then on`;
 
 function chainExpiryOf({
   endsAtMs,
@@ -29,7 +29,7 @@ export function whyDeferServerCertificate(
   const subject = "a certificate in certificate-file";
   if (next.path.startsAtMs > wallMs) return `${subject} ${formatNotYetValid(next.path.startsAtMs)}`;
   const isWorse = chainExpiryOf(next) <= wallMs && shown !== null && chainExpiryOf(shown) > wallMs;
-  return isWorse ? `${subject} expired at ${instant(chainExpiryOf(next))}: replace it` : null;
+  return isWorse ? `${subject} expired at ${formatIsoTime(chainExpiryOf(next))}: replace it` : null;
 }
 
 /**
@@ -52,6 +52,6 @@ export function whyDeferClientCas(
   const areListsInUseValid =
     inUse.hasClientRevocations && (inUse.listsEndAtMs ?? Number.POSITIVE_INFINITY) > wallMs;
   return areListsInUseValid && cover.endsAtMs !== null && cover.endsAtMs <= wallMs
-    ? `${subject} expired at ${instant(cover.endsAtMs)}: replace it`
+    ? `${subject} expired at ${formatIsoTime(cover.endsAtMs)}: replace it`
     : null;
 }

@@ -12,14 +12,14 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { decideShrink } from "../../decision/kubernetes/decide-shrink.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isReadyLeader, snapshotOf, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 import {
   APPLIED_ANNOTATION,
   APPLIED_TO_ANNOTATION,
   desiredPodsIn,
   recordVerdict,
+  secretValueOf,
   specHashOf,
-  textIn,
   VERDICT_ANNOTATION,
 } from "./chart-secret.ts";
 import { type KubernetesApi, type KubernetesObject, remedyForFailure } from "./kubernetes-port.ts";
@@ -78,7 +78,7 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
       : [];
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     if (!isReadyLeader(this.options)) {
       [this.#problems, this.#failedAttempt, this.#unrecordedSections] = [[], null, []];
       return { until: () => isReadyLeader(this.options) };
@@ -126,7 +126,10 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
     });
     switch (step.reason) {
       case "as-wanted":
-        return { isBusy: false, troubles: describeRemoved(snapshot.state, desiredPods, namespace) };
+        return {
+          isBusy: false,
+          troubles: describePodsOfRemovedMembers(snapshot.state, desiredPods, namespace),
+        };
       case "under-way":
         return { isBusy: true, troubles: [] };
       case "too-few-left":
@@ -155,7 +158,7 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
     const { consensus, clock, log } = this.options;
     // Until the cluster has data, the `Bootstrapper` applies the chart's spec like a spec file.
     if (consensus.state.systemIdentifier === null) return null;
-    const text = textIn(secret, "spec.yaml");
+    const text = secretValueOf(secret, "spec.yaml");
     const { metadata } = secret;
     const previousSections = [
       ...(metadata.annotations?.[SECTIONS_ANNOTATION]?.match(/\w+/g) ?? []),
@@ -249,7 +252,7 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
  * Returns a problem for each desired pod whose member was removed. A pod that starts with the volume of a
  * removed member exits immediately, so it cannot report that itself.
  */
-function describeRemoved(
+function describePodsOfRemovedMembers(
   { members, removed = [] }: ClusterState,
   desiredPods: DesiredPods,
   namespace: string,

@@ -7,7 +7,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { parseJsonObject } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { shortened } from "../../base/shortened.ts";
+import { shortenMessage } from "../../base/shortened.ts";
 import type { DesiredPods, SpecVerdict } from "../../cluster/kubernetes/pod.ts";
 import type { KubernetesApi, KubernetesObject } from "./kubernetes-port.ts";
 
@@ -18,7 +18,7 @@ import type { KubernetesApi, KubernetesObject } from "./kubernetes-port.ts";
 const PODS_MIN = 3;
 
 /** Returns the decoded value of one key of a Secret, or null if the Secret has no such key. */
-export function textIn({ data }: KubernetesObject, key: string): string | null {
+export function secretValueOf({ data }: KubernetesObject, key: string): string | null {
   const encoded = data?.[key];
   return encoded === undefined ? null : Buffer.from(encoded, "base64").toString();
 }
@@ -28,7 +28,7 @@ export function textIn({ data }: KubernetesObject, key: string): string | null {
  * clause that can be embedded in a sentence.
  */
 export function desiredPodsIn(secret: KubernetesObject): Result<DesiredPods | null, string> {
-  const [prefix, count] = ["stateful-set", "members"].map((key) => textIn(secret, key)?.trim());
+  const [prefix, count] = ["stateful-set", "members"].map((key) => secretValueOf(secret, key)?.trim());
   if (prefix === undefined || count === undefined) return ok(null);
   return /^\d{1,2}$/.test(count) && Number(count) >= PODS_MIN
     ? ok({ prefix, count: Number(count) })
@@ -50,7 +50,7 @@ export const VERDICT_ANNOTATION = "guacamole/verdict";
  * applied to it again.
  */
 export function specHashOf(clusterId: string, secret: KubernetesObject): string {
-  return Bun.CryptoHasher.hash("sha256", `${clusterId}\n${textIn(secret, "spec.yaml")}`, "hex");
+  return Bun.CryptoHasher.hash("sha256", `${clusterId}\n${secretValueOf(secret, "spec.yaml")}`, "hex");
 }
 
 /** Returns the members' verdict, or null if there is none for the spec that the Secret contains now. */
@@ -74,7 +74,7 @@ export async function recordVerdict(
   const verdict = {
     spec: specHashOf("", secret),
     atMs: clock.wallMs(),
-    refusal: refusal && shortened(refusal),
+    refusal: refusal && shortenMessage(refusal),
   };
   const annotations = { ...metadata.annotations, [VERDICT_ANNOTATION]: JSON.stringify(verdict) };
   const written = await api.replace({ ...secret, metadata: { ...metadata, annotations } });

@@ -14,7 +14,7 @@ import {
 } from "../../decision/kubernetes/decide-slice.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isReadyLeader, snapshotOf, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 import { type KubernetesApi, type KubernetesFailure, remedyForFailure } from "./kubernetes-port.ts";
 import { readSlice, releaseServicesCommand, type ServiceNames, withSlice } from "./slice-object.ts";
 
@@ -46,7 +46,7 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
   #failures = 0;
   #problem: { readonly why: string; readonly hint: string } | null = null;
 
-  wakesOn(): string {
+  wakeKey(): string {
     return isReadyLeader(this.options)
       ? JSON.stringify(decideSlice(this.#view(), this.options.role, this.#lastSlice ?? EMPTY_SLICE))
       : "";
@@ -56,7 +56,7 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
     if (this.#problem === null || !isReadyLeader(this.options)) return [];
     const { why, hint } = this.#problem;
     const about = this.options.service;
-    const primary = this.#unlistedPrimary();
+    const primary = this.#primaryMissingFromSlice();
     return primary === null
       ? [{ about, text: `The Service ${about} would not be updated after a failover: ${why}.`, hint }]
       : [
@@ -73,7 +73,7 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
    * Returns the primary's name if the Service may not point to the primary. Returns null for the standbys'
    * Service, without a primary, or if the slice was last seen with the primary's address.
    */
-  #unlistedPrimary(): string | null {
+  #primaryMissingFromSlice(): string | null {
     const { state, observations } = this.#view();
     if (this.options.role !== "primary" || state.reign === null) return null;
     const name = memberName(state, state.reign.primaryId);
@@ -89,7 +89,7 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
     return { ...snapshot, term: snapshot.raft.term, isWritable: writability(snapshot).isWritable };
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     if (!isReadyLeader(this.options)) {
       [this.#lastSlice, this.#failures, this.#problem] = [null, 0, null];
       return { until: () => isReadyLeader(this.options) };

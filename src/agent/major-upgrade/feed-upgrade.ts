@@ -1,6 +1,6 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { CallHost } from "../../cluster/host-calls.ts";
-import { type PiecePosition, READ_UPGRADED } from "../../cluster/major-upgrade/calls.ts";
+import { type PiecePosition, READ_UPGRADED_DATA } from "../../cluster/major-upgrade/calls.ts";
 import { ask as askSupervisor } from "../../supervisor/socket/ask.ts";
 import type { SupervisorPort } from "../ports.ts";
 
@@ -8,7 +8,7 @@ import type { SupervisorPort } from "../ports.ts";
  * Fetches each piece of the upgraded data that a standby's supervisor requests from the primary's host, and
  * delivers it. Resolves when the supervisor has requested no piece for a moment.
  */
-export async function feedUpgrade(
+export async function relayUpgradedData(
   supervisor: SupervisorPort,
   ask: CallHost,
   { operationId, primaryId }: { readonly operationId: string; readonly primaryId: MemberId },
@@ -17,7 +17,7 @@ export async function feedUpgrade(
   for (;;) {
     const { wantedPiece } = await askSupervisor(supervisor, { kind: "take-piece", operationId, ...delivery });
     if (wantedPiece === undefined) return;
-    const read = await ask(primaryId, READ_UPGRADED, { operationId, ...wantedPiece });
+    const read = await ask(primaryId, READ_UPGRADED_DATA, { operationId, ...wantedPiece });
     if (!read.ok) throw new Error(`cannot fetch the upgraded data from the primary: ${read.error}`);
     delivery = { piece: { ...wantedPiece, data: read.value } };
   }

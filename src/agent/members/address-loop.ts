@@ -11,7 +11,7 @@ import type { MemberAddresses } from "../../cluster/member.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
 import type { SideLoop } from "../side-loops.ts";
 import { type Proposer, propose, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 /**
  * A short deadline is safe: a proposal that is lost in a change of the leader is repeated, and the repetition
@@ -28,11 +28,11 @@ export const REPORT_ADDRESSES_METHOD = "report-addresses";
  * second move can be committed late and must then be corrected. The limit keeps two copies of one host from
  * overwriting each other's addresses for ever.
  */
-const REPORTS_MAX = 5;
+const ADDRESS_REPORTS_MAX = 5;
 
 /**
  * Creates the loop that reports this host's addresses whenever the cluster state has different ones, at most
- * `REPORTS_MAX` times per process.
+ * `ADDRESS_REPORTS_MAX` times per process.
  *
  * @param currentAddressesOf returns this host's current addresses, given those in the cluster state.
  */
@@ -44,14 +44,14 @@ export function addressLoop(
   let reportCount = 0;
   const addressesToReport = (): MemberAddresses | null => {
     const member = memberById(consensus.state, memberId);
-    if (reportCount === REPORTS_MAX || member === undefined) return null;
+    if (reportCount === ADDRESS_REPORTS_MAX || member === undefined) return null;
     const addresses = currentAddressesOf(member);
     return !hasAddresses(member, addresses) &&
-      isUnderstoodByAll(consensus.state, moveChangeOf(memberId, addresses))
+      isUnderstoodByAll(consensus.state, addressChangeOf(memberId, addresses))
       ? addresses
       : null;
   };
-  const turn = async (): Promise<Pause> => {
+  const turn = async (): Promise<IterationPause> => {
     const addresses = addressesToReport();
     if (addresses === null) return { until: () => addressesToReport() !== null };
     if (consensus.raft.leaderId === null) {
@@ -60,29 +60,33 @@ export function addressLoop(
       await Promise.allSettled([consensus.call(null, REPORT_ADDRESSES_METHOD, addresses, DEADLINE_MS)]);
       return RETRY_MS;
     }
-    await proposeMove(self, memberId, addresses);
+    await proposeNewAddresses(self, memberId, addresses);
     reportCount += 1;
     log.info("member.moved", { ...addresses });
     return 0;
   };
-  return { name: "addresses", retryMs: RETRY_MS, atStop: "leave", turn };
+  return { name: "addresses", retryMs: RETRY_MS, iterationOnStop: "leave", turn };
 }
 
 /**
  * Makes one attempt to commit a member's addresses, in the name of that member.
  * @throws {Error} if the proposal was not applied.
  */
-export async function proposeMove(self: Proposer, id: MemberId, addresses: MemberAddresses): Promise<void> {
+export async function proposeNewAddresses(
+  self: Proposer,
+  id: MemberId,
+  addresses: MemberAddresses,
+): Promise<void> {
   const { kind } = await propose(
     self,
-    moveChangeOf(id, addresses),
+    addressChangeOf(id, addresses),
     DEADLINE_MS,
     memberName(self.consensus.state, id),
   );
   if (kind !== "applied") throw new Error(`the Raft leader did not record this member's addresses: ${kind}`);
 }
 
-function moveChangeOf(memberId: MemberId, addresses: MemberAddresses) {
+function addressChangeOf(memberId: MemberId, addresses: MemberAddresses) {
   return { kind: "move-member", memberId, addresses } as const;
 }
 

@@ -9,7 +9,7 @@ import { memberName } from "../../cluster/state.ts";
 import { propose, type ThisMember } from "../this-member.ts";
 
 const DEADLINE_MS = 30_000;
-/** The deadline of `record`. It is short, because a member that is stopping waits for the proposal. */
+/** The deadline of `tryRecordChange`. It is short, because a member that is stopping waits for the proposal. */
 export const CONSENSUS_DEADLINE_MS = 2_000;
 
 /**
@@ -70,7 +70,7 @@ export async function proposeFinding(self: ThisMember, change: Change): Promise<
  * @returns whether the change is known to have been applied. If not, a later check finds the same change
  * again.
  */
-export async function record(self: ThisMember, change: Change): Promise<boolean> {
+export async function tryRecordChange(self: ThisMember, change: Change): Promise<boolean> {
   const result = await propose(self, change, CONSENSUS_DEADLINE_MS);
   if (result.kind === "applied" && result.outcome.ok) return true;
   warnNotRecorded(self, change, result.kind === "applied" ? JSON.stringify(result.outcome) : result.reason);

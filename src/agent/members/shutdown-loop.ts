@@ -16,7 +16,7 @@ import { ask } from "../../supervisor/socket/ask.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { snapshotOf, type ThisMember } from "../this-member.ts";
-import { IDLE_FOREVER, type Pause } from "../wakeable-loop.ts";
+import { IDLE_FOREVER, type IterationPause } from "../wakeable-loop.ts";
 
 export interface ShutdownLoopOptions extends ThisMember {
   readonly supervisor: SupervisorPort;
@@ -63,7 +63,7 @@ export class ShutdownLoop extends LoopBase<ShutdownLoopOptions> implements SideL
       : ({ ending: { step: this.#shutdown.step }, isNoLoadBalance: true } as const);
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     if (!this.#isShutdownAnnounced) return IDLE_FOREVER;
     const before = this.#shutdown;
     const needsMemberDecision = before?.step === "handing-over" || before?.step === "in-turn";
@@ -86,10 +86,16 @@ export class ShutdownLoop extends LoopBase<ShutdownLoopOptions> implements SideL
     const { consensus, clock } = this.options;
     const [nowMs, { reign }] = [clock.nowMs(), consensus.state];
     this.#history = {
-      ...{ sinceMs: nowMs, leaderSeenAtMs: nowMs, settledAtMs: nowMs, attempts: 0, refusal: null },
+      ...{
+        sinceMs: nowMs,
+        leaderSeenAtMs: nowMs,
+        primaryStableAtMs: nowMs,
+        switchoverAttempts: 0,
+        refusal: null,
+      },
       ...this.#history,
       ...(consensus.raft.leaderId === null ? {} : { leaderSeenAtMs: nowMs }),
-      ...(reign?.fence === null && reign.lineage !== null ? { settledAtMs: nowMs } : {}),
+      ...(reign?.fence === null && reign.lineage !== null ? { primaryStableAtMs: nowMs } : {}),
     };
     return this.#history;
   }
@@ -109,7 +115,7 @@ export class ShutdownLoop extends LoopBase<ShutdownLoopOptions> implements SideL
     this.#isProposing = true;
     // The switchover is started outside the loop's iterations, because the `before-switchover` hook may take
     // longer than the supervisor waits for an unresponsive member.
-    void this.driver.guard(this.#startSwitchover(decision)).finally(() => {
+    void this.driver.trackBackgroundWork(this.#startSwitchover(decision)).finally(() => {
       this.#isProposing = false;
     });
     return { awaited: "the switchover" };
@@ -123,7 +129,7 @@ export class ShutdownLoop extends LoopBase<ShutdownLoopOptions> implements SideL
     const { reign, featureLevel } = consensus.state;
     if (reign === null) return;
     const history = this.#updateHistory();
-    this.#history = { ...history, attempts: history.attempts + 1 };
+    this.#history = { ...history, switchoverAttempts: history.switchoverAttempts + 1 };
     if (status()?.hooks?.guardsSwitchover === true) {
       const asked = await this.options.ask(selfId, BEFORE_SWITCHOVER, { to: target.name });
       // The shutdown was cancelled while the hook ran.

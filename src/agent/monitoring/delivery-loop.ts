@@ -6,7 +6,7 @@
 import type { ReceiverStatus } from "../../cluster/monitoring/receivers.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 import type { EventQueue, PendingNotification } from "./event-queue.ts";
 import type { MajorityWatch } from "./majority-watch.ts";
 import type { Receiver } from "./receiver.ts";
@@ -18,19 +18,20 @@ export interface DeliveryLoopOptions extends ThisMember {
 }
 
 /** Once deliveries have been failing for this long, `guacamole status` shows a warning. */
-const FAILING_LONG_MS = 60_000;
+const WARN_AFTER_FAILING_MS = 60_000;
 
 export class DeliveryLoop extends LoopBase<DeliveryLoopOptions> implements SideLoop {
   readonly name = `notify-${this.options.receiver.kind}`;
   readonly failureEvent = "notify.failed";
   readonly retryMs = [1_000, 30_000] as const;
-  readonly atStop = "interrupt";
+  readonly iterationOnStop = "interrupt";
   readonly #stop = new AbortController();
 
   get status(): ReceiverStatus {
     const { id, kind } = this.options.receiver;
     const { failure } = this.driver;
-    const isFailingLong = failure !== null && this.options.clock.nowMs() - failure.sinceMs >= FAILING_LONG_MS;
+    const isFailingLong =
+      failure !== null && this.options.clock.nowMs() - failure.sinceMs >= WARN_AFTER_FAILING_MS;
     return { id, kind, problem: failure?.problem ?? null, isFailingLong };
   }
 
@@ -38,7 +39,7 @@ export class DeliveryLoop extends LoopBase<DeliveryLoopOptions> implements SideL
     this.#stop.abort();
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { receiver, events, majority, log } = this.options;
     const { id, kind } = receiver;
     const pending = this.#nextMajorityNotification() ?? (await events.next());

@@ -6,10 +6,10 @@
 import type { ClusterEvent } from "../../cluster/command.ts";
 import type { Notification } from "../../cluster/monitoring/notification.ts";
 import { deliveredUpTo, NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
-import { isSender } from "../../decision/monitoring/decide-senders.ts";
-import { CONSENSUS_DEADLINE_MS, record } from "../members/record-facts.ts";
+import { isSenderForReceiver } from "../../decision/monitoring/decide-senders.ts";
+import { CONSENSUS_DEADLINE_MS, tryRecordChange } from "../members/record-facts.ts";
 import { snapshotOf, type ThisMember } from "../this-member.ts";
-import type { NotificationWording } from "./receiver.ts";
+import type { NotificationBuilder } from "./receiver.ts";
 
 /** A notification that is waiting to be sent, and the callback to run once the receiver has accepted it. */
 export interface PendingNotification {
@@ -27,17 +27,17 @@ const UNRECORDED_SKIPS_MAX = 1_000;
 export class EventQueue {
   readonly #self: ThisMember;
   readonly #receiverId: string;
-  readonly #wording: NotificationWording;
+  readonly #wording: NotificationBuilder;
   /**
-   * `#sentId` is the id of the last event that this member has sent. `#handledId` is the id of the last event
+   * `#lastSentEventId` is the id of the last event that this member has sent. `#lastHandledEventId` is the id of the last event
    * that was sent or skipped.
    */
-  #sentId = 0;
-  #handledId = 0;
+  #lastSentEventId = 0;
+  #lastHandledEventId = 0;
   /** The applied Raft index at which the queue was last found empty. */
-  #emptyAtIndex: number | null = null;
+  #lastEmptyAtRaftIndex: number | null = null;
 
-  constructor(self: ThisMember, receiverId: string, wording: NotificationWording) {
+  constructor(self: ThisMember, receiverId: string, wording: NotificationBuilder) {
     this.#self = self;
     this.#receiverId = receiverId;
     this.#wording = wording;
@@ -49,9 +49,13 @@ export class EventQueue {
    */
   get hasWork(): boolean {
     const { appliedIndex, raft, state } = this.#self.consensus;
-    if (appliedIndex === this.#emptyAtIndex || raft.leaderId === null || state.featureLevel < NOTIFYING_LEVEL)
+    if (
+      appliedIndex === this.#lastEmptyAtRaftIndex ||
+      raft.leaderId === null ||
+      state.featureLevel < NOTIFYING_LEVEL
+    )
       return false;
-    return isSender(snapshotOf(this.#self), this.#receiverId);
+    return isSenderForReceiver(snapshotOf(this.#self), this.#receiverId);
   }
 
   /**
@@ -66,27 +70,29 @@ export class EventQueue {
     const { appliedIndex, state } = consensus;
     const recordedId = deliveredUpTo(state, this.#receiverId);
     if (recordedId === null) {
-      await this.#recordPosition(await this.#newestId());
+      await this.#recordPosition(await this.#newestEventId());
       return null;
     }
-    const isPositionStale = this.#sentId > recordedId || this.#handledId > recordedId + UNRECORDED_SKIPS_MAX;
-    if (isPositionStale && !(await this.#recordPosition(this.#handledId))) return null;
-    this.#handledId = Math.max(this.#handledId, recordedId);
+    const isPositionStale =
+      this.#lastSentEventId > recordedId || this.#lastHandledEventId > recordedId + UNRECORDED_SKIPS_MAX;
+    if (isPositionStale && !(await this.#recordPosition(this.#lastHandledEventId))) return null;
+    this.#lastHandledEventId = Math.max(this.#lastHandledEventId, recordedId);
     const pending = await this.#findNext();
     if (pending === null)
-      this.#emptyAtIndex = this.#handledId > recordedId + UNRECORDED_SKIPS_MAX ? null : appliedIndex;
+      this.#lastEmptyAtRaftIndex =
+        this.#lastHandledEventId > recordedId + UNRECORDED_SKIPS_MAX ? null : appliedIndex;
     return pending;
   }
 
   async #findNext(): Promise<PendingNotification | null> {
     for (;;) {
-      const events = await this.#self.consensus.readEvents(this.#handledId, EVENTS_PER_READ);
+      const events = await this.#self.consensus.readEvents(this.#lastHandledEventId, EVENTS_PER_READ);
       for (const event of events) {
-        if (event.id > this.#handledId + 1)
-          return this.#lostEventsNotification(this.#handledId + 1, event.id - 1);
+        if (event.id > this.#lastHandledEventId + 1)
+          return this.#lostEventsNotification(this.#lastHandledEventId + 1, event.id - 1);
         if (this.#wording.isChosen(event))
           return this.#pendingNotification(String(event.id), event, event.id);
-        this.#handledId = event.id;
+        this.#lastHandledEventId = event.id;
       }
       if (events.length < EVENTS_PER_READ) return null;
     }
@@ -111,19 +117,19 @@ export class EventQueue {
     return {
       notification: this.#wording.notificationOf(`${snapshot.state.clusterId}_${key}`, snapshot, event),
       recordSent: async () => {
-        this.#sentId = eventId;
-        this.#handledId = eventId;
+        this.#lastSentEventId = eventId;
+        this.#lastHandledEventId = eventId;
         await this.#recordPosition(eventId);
       },
     };
   }
 
   #recordPosition(eventId: number): Promise<boolean> {
-    return record(this.#self, { kind: "note-delivery", receiverId: this.#receiverId, eventId });
+    return tryRecordChange(this.#self, { kind: "note-delivery", receiverId: this.#receiverId, eventId });
   }
 
   /** Returns the id of the newest event, which is the starting position of a new receiver. */
-  async #newestId(): Promise<number> {
+  async #newestEventId(): Promise<number> {
     for (let id = 0; ; ) {
       const newest = (await this.#self.consensus.readEvents(id, EVENTS_PER_READ)).at(-1);
       if (newest === undefined) return id;

@@ -14,8 +14,8 @@ import { leaderlessWarning } from "../../decision/monitoring/watched-warnings.ts
 import { writeAtomically } from "../../disk/durable-file.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { snapshotOf, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
-import type { NotificationWording } from "./receiver.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
+import type { NotificationBuilder } from "./receiver.ts";
 
 /** The contents of the file: the `majority-lost` warning if it is open, and the unsent notifications. */
 interface SavedState {
@@ -26,7 +26,7 @@ interface SavedState {
 export interface MajorityWatchOptions extends ThisMember {
   readonly file: string;
   readonly receiverIds: readonly string[];
-  readonly wording: NotificationWording;
+  readonly wording: NotificationBuilder;
 }
 
 const CHECK_INTERVAL_MS = 1_000;
@@ -34,7 +34,7 @@ const CHECK_INTERVAL_MS = 1_000;
  * The maximum number of unsent notifications. Beyond it the oldest are dropped, because the newest describe
  * the current state.
  */
-const WAITING_MAX = 100;
+const UNSENT_NOTIFICATIONS_MAX = 100;
 
 export class MajorityWatch extends LoopBase<MajorityWatchOptions> implements SideLoop {
   readonly name = "majority";
@@ -53,7 +53,7 @@ export class MajorityWatch extends LoopBase<MajorityWatchOptions> implements Sid
     this.#save({ ...this.#saved, waiting });
   }
 
-  turn(): Pause {
+  turn(): IterationPause {
     const { consensus, clock } = this.options;
     const isLeaderless = () => consensus.raft.leaderId === null;
     const snapshot = snapshotOf(this.options);
@@ -83,7 +83,7 @@ export class MajorityWatch extends LoopBase<MajorityWatchOptions> implements Sid
     const added = wording.isChosen(event)
       ? receiverIds.map((receiverId) => ({ receiverId, notification }))
       : [];
-    this.#save({ open, waiting: [...this.#saved.waiting, ...added].slice(-WAITING_MAX) });
+    this.#save({ open, waiting: [...this.#saved.waiting, ...added].slice(-UNSENT_NOTIFICATIONS_MAX) });
   }
 
   #save(savedState: SavedState): void {

@@ -7,7 +7,7 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { FoundWarning } from "../../decision/monitoring/watched-warnings.ts";
 
 /** Selects the events that this host's receivers get, and turns them into notifications. */
-export interface NotificationWording {
+export interface NotificationBuilder {
   isChosen(event: ClusterEvent): boolean;
   notificationOf(id: string, snapshot: ClusterSnapshot, event: ClusterEvent): Notification;
   describeLostMajority(snapshot: ClusterSnapshot): readonly FoundWarning[];

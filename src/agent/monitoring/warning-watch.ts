@@ -12,10 +12,10 @@ import {
   type FoundWarning,
   toBegunWarning,
 } from "../../decision/monitoring/watched-warnings.ts";
-import { record } from "../members/record-facts.ts";
+import { tryRecordChange } from "../members/record-facts.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isReadyLeader, snapshotOf, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface WarningWatchOptions extends ThisMember {
   /** Returns the warnings that `guacamole status` shows, with the API's texts. */
@@ -38,7 +38,7 @@ export class WarningWatch extends LoopBase<WarningWatchOptions> implements SideL
     return isReadyLeader(this.options) && this.options.consensus.state.featureLevel >= NOTIFYING_LEVEL;
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     if (!this.#shouldRecordWarnings()) {
       this.#differsSinceMs = new Map();
       return { until: () => this.#shouldRecordWarnings() };
@@ -60,9 +60,9 @@ export class WarningWatch extends LoopBase<WarningWatchOptions> implements SideL
     this.#differsSinceMs = differsSinceMs;
     const endedKeys = ended.map(({ code, member, about }) => ({ code, member, about }));
     if (begun.length + ended.length > 0)
-      await record(this.options, { kind: "note-warnings", begun, ended: endedKeys });
+      await tryRecordChange(this.options, { kind: "note-warnings", begun, ended: endedKeys });
     const [receiverId] = unconfiguredReceivers(snapshot);
     if (receiverId !== undefined)
-      await record(this.options, { kind: "note-delivery", receiverId, eventId: null });
+      await tryRecordChange(this.options, { kind: "note-delivery", receiverId, eventId: null });
   }
 }

@@ -8,13 +8,13 @@ import type { LogFormat } from "../../cluster/monitoring/server-messages.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import type { Backend, FailedDeallocate } from "../../cluster/pooler/failed-deallocate.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
-import { CHOICE_FEATURE_LEVEL, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
+import { MODE_CHOICE_FEATURE_LEVEL, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
 import {
   clientExcessOf,
   hasTransactionPooledWriters,
   type PooledFailure,
   pooledFailures,
-  specsInUse,
+  poolerSpecsInUse,
   whyNotMoveToSessions,
 } from "../../decision/pooler/decide-deallocate.ts";
 import {
@@ -23,12 +23,12 @@ import {
   LOG_PARAMETERS,
   type LogSettings,
   prefixOf,
-  whyUnlogged,
+  whyFailuresAreNotLogged,
 } from "../../postgres/pooler/deallocate-log.ts";
-import { record } from "../members/record-facts.ts";
+import { tryRecordChange } from "../members/record-facts.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isActivePrimary, servesWrites, snapshotOf, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 /** How far the log has been read. */
 export interface LogPosition {
@@ -91,7 +91,7 @@ const GAP_REPORTED_MS = 3_600_000;
 
 export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements SideLoop {
   readonly name = "deallocate";
-  readonly atStop = "leave";
+  readonly iterationOnStop = "leave";
   readonly reports = () => ({ unwatched: this.#whyUnwatched });
   /**
    * How far the log has been read. Null if the log is not being read. Undefined until the position that an
@@ -120,14 +120,14 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
   get #whyUnwatched(): string | null {
     if (this.#position == null) return null;
     if (this.#isLogMissing) return `${this.#position.path} does not exist`;
-    const why = this.#settings === null ? null : whyUnlogged(this.#settings);
+    const why = this.#settings === null ? null : whyFailuresAreNotLogged(this.#settings);
     const hasGap = this.options.clock.nowMs() - this.#gapAtMs < GAP_REPORTED_MS;
     return why ?? (hasGap ? "in the last hour the log has grown faster than it is read" : null);
   }
 
   get #canRecord(): boolean {
     const { state } = this.options.consensus;
-    return state.featureLevel >= CHOICE_FEATURE_LEVEL && hasPoolers(state);
+    return state.featureLevel >= MODE_CHOICE_FEATURE_LEVEL && hasPoolers(state);
   }
 
   get #shouldWatch(): boolean {
@@ -145,13 +145,13 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     );
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     if (!this.#hasWork) return { until: () => this.#hasWork };
     const { serverLog, clock } = this.options;
     if (this.#position === undefined) this.#position = serverLog.storedPosition();
     const [from, shouldWatch] = [this.#position, this.#shouldWatch];
     if (from !== null || shouldWatch) {
-      const specs = specsInUse(snapshotOf(this.options));
+      const specs = poolerSpecsInUse(snapshotOf(this.options));
       const update = await serverLog.read(from, clock.wallMs());
       this.#isLogMissing = update.isMissing;
       if (update.hasGap) this.#gapAtMs = clock.nowMs();
@@ -187,7 +187,7 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     if (failures.length === 0) return;
     const pids = failures.flatMap(({ pid }) => pid ?? []);
     const backends =
-      (servesWrites(this.options) ? await readBackends(pids).catch(this.#logUnanswered) : null) ?? [];
+      (servesWrites(this.options) ? await readBackends(pids).catch(this.#logQueryFailure) : null) ?? [];
     const evidence = { failures, backends, sinceMs, formerSpecs: this.#previousSpecs };
     for (const failure of pooledFailures(snapshotOf(this.options), evidence, clock.wallMs())) {
       const pending = this.#pendingFailures.get(failure.role) ?? failure;
@@ -211,11 +211,11 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     if (nowMs - this.#settingsAskedAtMs < intervalMs || !(areSettingsNeeded || servesWrites(this.options)))
       return;
     this.#settingsAskedAtMs = nowMs;
-    const answer = await settings(LOG_PARAMETERS, DEADLINE_MS).catch(this.#logUnanswered);
+    const answer = await settings(LOG_PARAMETERS, DEADLINE_MS).catch(this.#logQueryFailure);
     if (answer !== null) [this.#settings, this.#settingsAtMs] = [answer, nowMs];
   }
 
-  readonly #logUnanswered = (error: unknown): null => {
+  readonly #logQueryFailure = (error: unknown): null => {
     this.options.log.info("pooler.server-not-asked", { problem: messageOf(error) });
     return null;
   };
@@ -226,8 +226,9 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
       if (clock.nowMs() - atMs >= RECORD_INTERVAL_MS) this.#recordedAtMs.delete(role);
     for (const [role, pending] of this.#pendingFailures) {
       if (this.#recordedAtMs.has(role)) continue;
-      const { moves, failure } = await this.#decideMove(pending);
-      if (!(await record(this.options, { kind: "note-deallocate", memberId, failure, moves }))) return;
+      const { moves, failure } = await this.#decideMoveToSessionPooling(pending);
+      if (!(await tryRecordChange(this.options, { kind: "note-deallocate", memberId, failure, moves })))
+        return;
       this.#pendingFailures.delete(role);
       this.#recordedAtMs.set(role, clock.nowMs());
       this.#storedAtMs = Number.NEGATIVE_INFINITY;
@@ -238,7 +239,7 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
    * Decides whether the failure moves its role to session pooling. A pooler that does not answer does not
    * prevent the move, because any delay may lose more commits.
    */
-  async #decideMove({
+  async #decideMoveToSessionPooling({
     mayMove,
     ...failure
   }: PooledFailure): Promise<{ moves: boolean; failure: FailedDeallocate }> {

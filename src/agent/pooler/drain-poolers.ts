@@ -16,9 +16,9 @@ import { DRAIN_MS_MIN } from "../../cluster/pooler/pooler.ts";
 import { memberName } from "../../cluster/state.ts";
 import type { Action } from "../../decision/plan.ts";
 import {
+  abortBlockedStop,
   type BlockingTransaction,
   describeBlockers,
-  giveUpStop,
   plannedStopOf,
   stopLogChangeOf,
 } from "../../decision/pooler/planned-stop.ts";
@@ -26,7 +26,7 @@ import { propose, type ThisMember } from "../this-member.ts";
 
 export type DrainAction = Extract<Action, { readonly kind: "drain-poolers" }>;
 
-export interface DrainParts extends Omit<ThisMember, "status"> {
+export interface DrainDependencies extends Omit<ThisMember, "status"> {
   readonly ask: CallHost;
   /** Returns those of `pids` that have no open transaction on this member's PostgreSQL. */
   readonly idleAmong: (pids: readonly number[]) => Promise<readonly number[]>;
@@ -46,7 +46,7 @@ interface AssignedConnections {
  * There are few attempts, because each attempt makes all clients wait. Between two attempts, the clients that
  * had to wait catch up.
  */
-const ATTEMPTS = 2;
+const DRAIN_ATTEMPTS = 2;
 const RETRY_DELAY_MS = 1_000;
 /**
  * The extra time that a pooler gets for its answer. It is short, because all other poolers stay paused while
@@ -67,7 +67,7 @@ const PROPOSAL_TIMEOUT_MS = 5_000;
  * @throws {Error} if the operation could not be aborted.
  */
 export async function drainPoolers(
-  parts: DrainParts,
+  parts: DrainDependencies,
   { stopId, withinMs, mayGiveUp, isQuiet }: DrainAction,
 ): Promise<void> {
   const { selfId, consensus, ask, newId, clock, log } = parts;
@@ -91,12 +91,12 @@ export async function drainPoolers(
     }
     log.warn("pooler.held-up", { by: describeBlockers(blockers), attempt });
     await Promise.all(poolers.map((each) => ask(each, RESUME_POOLER, { id })));
-    if (attempt === ATTEMPTS) return abortOperation(parts, stopId, blockers);
+    if (attempt === DRAIN_ATTEMPTS) return abortOperation(parts, stopId, blockers);
     await clock.sleep(RETRY_DELAY_MS);
   }
 }
 
-function poolersOf({ consensus }: DrainParts): readonly MemberId[] {
+function poolersOf({ consensus }: DrainDependencies): readonly MemberId[] {
   return [...consensus.observations]
     .filter(([, { status }]) => status.pooler !== undefined && status.pooler.state !== "down")
     .map(([id]) => id);
@@ -104,7 +104,7 @@ function poolersOf({ consensus }: DrainParts): readonly MemberId[] {
 
 /** Waits until no transaction runs through one pooler, or until the request's time is over. */
 async function drainOne(
-  parts: DrainParts,
+  parts: DrainDependencies,
   poolerId: MemberId,
   request: DrainRequest,
 ): Promise<Result<AssignedConnections, string>> {
@@ -140,7 +140,7 @@ async function drainOne(
  * an error but does not block the stop, because its host may be gone.
  */
 async function askPooler(
-  { selfId, consensus, ask, clock }: DrainParts,
+  { selfId, consensus, ask, clock }: DrainDependencies,
   poolerId: MemberId,
   request: DrainRequest,
 ): Promise<Result<readonly BlockingTransaction[], string>> {
@@ -161,7 +161,7 @@ async function askPooler(
 }
 
 /** Logs a problem of the drain, and adds it to the operation's log. The stop does not wait for that entry. */
-function reportProblem(parts: DrainParts, message: string): void {
+function reportProblem(parts: DrainDependencies, message: string): void {
   const { selfId, consensus, log } = parts;
   log.warn("pooler.not-drained", { message });
   const change = stopLogChangeOf(consensus.state, selfId, message);
@@ -172,12 +172,12 @@ function reportProblem(parts: DrainParts, message: string): void {
 }
 
 async function abortOperation(
-  parts: DrainParts,
+  parts: DrainDependencies,
   stopId: string,
   blockers: readonly BlockingTransaction[],
 ): Promise<void> {
   const { consensus } = parts;
-  const change = giveUpStop(consensus.state, stopId, blockers);
+  const change = abortBlockedStop(consensus.state, stopId, blockers);
   if (change === null) return;
   await propose(parts, change, PROPOSAL_TIMEOUT_MS);
   if (plannedStopOf(consensus.state) === stopId)

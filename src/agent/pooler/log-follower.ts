@@ -73,16 +73,16 @@ export class LogFollower implements FollowedLog {
     const isMissing = stats === null;
     if (from?.path === path && from.offset === size)
       return { texts: [], position: { ...from, atMs }, hasGap: false, isMissing };
-    const sameFilePart = from?.path === path ? await readPart(path, from) : null;
+    const sameFilePart = from?.path === path ? await readLinesAfter(path, from) : null;
     // After a rotation, the rest of the previous file is read first. The supervisor rotates by copying the
     // log to `NAME.1` and truncating the original.
     const rotatedPart =
       from === null || sameFilePart !== null
         ? null
-        : ((await readPart(from.path, from)) ?? (await readPart(`${from.path}.1`, from)));
+        : ((await readLinesAfter(from.path, from)) ?? (await readLinesAfter(`${from.path}.1`, from)));
     const isNewFile =
       from !== null && (from.path === path || birthtimeMs >= from.atMs || size <= TRUNCATED_BYTES_MAX);
-    const part = sameFilePart ?? (await readPart(path, { head: "", offset: isNewFile ? 0 : size }));
+    const part = sameFilePart ?? (await readLinesAfter(path, { head: "", offset: isNewFile ? 0 : size }));
     const { text = "", head = "", offset = 0, hasGap = false } = part ?? {};
     return {
       texts: [
@@ -102,7 +102,7 @@ type FilePosition = Pick<LogPosition, "head" | "offset">;
  * Returns the complete lines after a position, and the position after those lines. Returns null if the file
  * is missing, or is not the file that the position refers to.
  */
-async function readPart(
+async function readLinesAfter(
   path: string,
   from: FilePosition,
 ): Promise<(FilePosition & { text: string; hasGap: boolean }) | null> {

@@ -23,20 +23,24 @@ import type {
 import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
 import { POOLER_FEATURE_LEVEL, poolerSpecForSupervisor } from "../../cluster/pooler/pooler-spec.ts";
 import { resetsConnections } from "../../cluster/pooler/reset-default.ts";
-import { poolersNeedNames } from "../../cluster/pooler/server-trust.ts";
+import { poolersNeedHostNames } from "../../cluster/pooler/server-trust.ts";
 import { memberName } from "../../cluster/state.ts";
 import { CUT_OFF_PARAMETER_FEATURE_LEVEL } from "../../cluster/status/read-only.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { decidePooler, type PoolerDecision } from "../../decision/pooler/decide-pooler.ts";
-import { judgeOtherPoolers, laterPoolers, othersHaveNoReaders } from "../../decision/pooler/other-poolers.ts";
+import {
+  judgeOtherPoolers,
+  othersHaveNoReaders,
+  poolersLaterInDsn,
+} from "../../decision/pooler/other-poolers.ts";
 import { peersOf } from "../../decision/pooler/peers.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import { deadlineMsOf } from "../../supervisor/socket/messages.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
-import type { NameWatch } from "../status/name-watch.ts";
+import type { HostNameWatch } from "../status/name-watch.ts";
 import type { ThisMember } from "../this-member.ts";
 
 export interface PoolerLoopOptions extends ThisMember {
@@ -49,7 +53,7 @@ export interface PoolerLoopOptions extends ThisMember {
   readonly accessFor: (route: Route) => Promise<Result<PoolerAccess, string>>;
   /** Checks whether a host actively refuses connections at `host:port`. Never rejects. */
   readonly isRefusing: (address: string) => Promise<boolean>;
-  readonly names: Pick<NameWatch, "addressesOf" | "fallbackAddressesOf">;
+  readonly names: Pick<HostNameWatch, "addressesOf" | "fallbackAddressesOf">;
 }
 
 /** The members to which the pooler routes writers and readers. */
@@ -122,7 +126,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     return { ...reported, address: this.options.host.advertise, ...problem };
   }
 
-  wakesOn(): string {
+  wakeKey(): string {
     const { generation, authority, removed } = this.options.consensus.state;
     // The CA's certificate and the last removed member are included because they change the pooler's
     // credentials.
@@ -163,7 +167,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
    * Returns the state of the other poolers. It may start probes of their ports, but does not wait for them:
    * the next iteration uses the results.
    */
-  #judgeOthers(): OtherPoolers {
+  #otherPoolersState(): OtherPoolers {
     const { consensus, selfId, clock, isRefusing } = this.options;
     const { state, observations, raft } = consensus;
     const refusing = this.#refusingAddresses;
@@ -171,7 +175,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     const others = judgeOtherPoolers({ ...view, hasLeader: raft.leaderId !== null, voterIds: raft.voterIds });
     if (!others.startsWith("unheard")) refusing.clear();
     else if (this.#report?.hasFailed === true)
-      for (const { id } of laterPoolers(state, selfId)) {
+      for (const { id } of poolersLaterInDsn(state, selfId)) {
         const address = observations.get(id)?.status.pooler?.address;
         if (address !== undefined)
           void isRefusing(address).then((isRefused) =>
@@ -235,7 +239,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     const settings = this.#settingsFor(decision, access.value);
     const settingsId = hashJson(settings);
     const observedFields = {
-      others: this.#judgeOthers(),
+      others: this.#otherPoolersState(),
       ...(this.#isFenced ? ({ isFenced: true } as const) : {}),
     };
     const request = { kind: "keep-pooler", settingsId, pause: decision.pause, ...observedFields } as const;
@@ -250,7 +254,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     const [primary, standby] = [this.#serverOf(primaryId), this.#serverOf(standbyId)];
     const avoidsNames =
       [primary, standby].some(({ host }) => names.fallbackAddressesOf(host) !== undefined) &&
-      !poolersNeedNames(state, clock.wallMs());
+      !poolersNeedHostNames(state, clock.wallMs());
     const { ownId, others } = peersOf(state, observations, selfId);
     // Without the member, the supervisor cannot work out the rules for another primary. So it gets the list
     // of servers only if all members have the same rules.
@@ -277,7 +281,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
       rulesRevision: accessForMembers(state)?.revision ?? null,
       generation: state.generation,
       clusterId: state.clusterId,
-      ...(laterPoolers(state, selfId).length > 0 ? { hasLaterPooler: true } : {}),
+      ...(poolersLaterInDsn(state, selfId).length > 0 ? { hasLaterPooler: true } : {}),
       ...(othersHaveNoReaders({ state, selfId, observations }) ? { othersHaveNoReaders: true } : {}),
     };
   }

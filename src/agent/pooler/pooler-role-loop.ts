@@ -16,7 +16,7 @@ import type { PoolerRole } from "../../postgres/pooler/pooler-role.ts";
 import { proposeFinding } from "../members/record-facts.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { servesWrites, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface PoolerRoleLoopOptions extends ThisMember {
   /** Whether this host's configuration file has a section `[pooler]`. */
@@ -33,7 +33,7 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
   readonly needsPostgres = true;
   readonly retryMs = RETRY_MS;
   /** An iteration may be waiting for a server that hangs, so it is interrupted at a stop. */
-  readonly atStop = "interrupt";
+  readonly iterationOnStop = "interrupt";
   #cachedVerifier: { readonly password: string; readonly verifier: string } | null = null;
   /**
    * Whether the cluster has needed the poolers' role while this process ran, so that the role may exist and
@@ -41,7 +41,7 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
    */
   #mayRoleExist = false;
 
-  wakesOn(): string {
+  wakeKey(): string {
     const { state } = this.options.consensus;
     const { clusterId, removed, authority, link } = state;
     return needsPoolerRole(state)
@@ -59,7 +59,7 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
     return this.options.role.close();
   }
 
-  get #hasPoolerChange() {
+  get #recordPoolerCommand() {
     const { selfId, hasPooler } = this.options;
     return { kind: "note-pooler", memberId: selfId, hasPooler } as const;
   }
@@ -68,14 +68,14 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
     const { consensus, selfId, hasPooler } = this.options;
     const self = memberById(consensus.state, selfId);
     const isRecorded = self === undefined || (self.hasPooler === true) === hasPooler;
-    return !isRecorded && isUnderstoodByAll(consensus.state, this.#hasPoolerChange);
+    return !isRecorded && isUnderstoodByAll(consensus.state, this.#recordPoolerCommand);
   }
 
   get #shouldMaintainRole(): boolean {
     return this.#mayRoleExist && servesWrites(this.options);
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { consensus, role } = this.options;
     // This is also checked before the change is proposed, because the change may remove the cluster's last
     // pooler.
@@ -100,7 +100,7 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
       hasPooler && firstMode !== undefined ? decideFirstMode(consensus.state, firstMode) : null;
     await proposeFinding(
       this.options,
-      firstModeDecision?.reason === "first-pooler" ? firstModeDecision.change : this.#hasPoolerChange,
+      firstModeDecision?.reason === "first-pooler" ? firstModeDecision.change : this.#recordPoolerCommand,
     );
   }
 

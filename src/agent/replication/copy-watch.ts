@@ -24,7 +24,7 @@ import {
 import {
   describeFailures,
   isSourceExhausted,
-  reinitOf,
+  latestReinitOf,
   sourceAddressOf,
 } from "../../decision/replication/failed-copies.ts";
 import { memberAt } from "../../decision/replication/stream-peers.ts";
@@ -45,7 +45,7 @@ const CAUSE_CHARACTERS_MAX = 600;
 interface Attempt extends Pick<RunningCopy, "reinitId"> {
   readonly sinceMs: number;
   /** True if the member's data was to be replaced (`member reinit`) at some time during the copy. */
-  wasRequested: boolean;
+  wasReinitRequested: boolean;
   /** The time at which the supervisor last reported work, or else at which the attempt started. */
   workReportedAtMs: number;
   /** The last time at which there was no contact with the source's host, or else the start of the attempt. */
@@ -89,7 +89,7 @@ export class CopyWatch {
    * source gets another chance.
    */
   failures(view: Pick<MemberView, "state" | "selfId">, nowMs: number): readonly FailedCopy[] {
-    const failuresKey = `${followedEpochStateOf(view.state)?.epoch} ${reinitOf(view)?.id}`;
+    const failuresKey = `${followedEpochStateOf(view.state)?.epoch} ${latestReinitOf(view)?.id}`;
     if (failuresKey !== this.#failuresKey) this.#failures = [];
     this.#failuresKey = failuresKey;
     return this.#failures.map(({ atMs, ...failure }) => ({ ...failure, agoMs: nowMs - atMs }));
@@ -108,7 +108,7 @@ export class CopyWatch {
     this.#view = view;
     const exhaustedFailures = this.failures(view, nowMs).filter(isSourceExhausted);
     const why = exhaustedFailures.length === 0 ? this.#whyClonedAgain : describeFailures(exhaustedFailures);
-    const reinit = plan.reason === "clone-failed" ? reinitOf(view) : undefined;
+    const reinit = plan.reason === "clone-failed" ? latestReinitOf(view) : undefined;
     const failedOperation = reinit?.status === "running" ? { failsOperationId: reinit.id } : {};
     this.#status = why === null ? {} : { copyTrouble: { why, ...failedOperation } };
     // While the supervisor does not answer, nothing is known about the copy, so the copy is not judged.
@@ -162,9 +162,9 @@ export class CopyWatch {
       return;
     }
     this.#attempt ??= {
-      reinitId: reinitOf(view)?.id ?? null,
+      reinitId: latestReinitOf(view)?.id ?? null,
       sinceMs: nowMs,
-      wasRequested: false,
+      wasReinitRequested: false,
       workReportedAtMs: nowMs,
       noContactAtMs: nowMs,
       stalledSinceMs: null,
@@ -172,7 +172,7 @@ export class CopyWatch {
     };
     const attempt = this.#attempt;
     const source = sourceOf(view, action, work);
-    attempt.wasRequested ||= memberById(view.state, view.selfId)?.data === "replace";
+    attempt.wasReinitRequested ||= memberById(view.state, view.selfId)?.data === "replace";
     if (source !== null && !isSourceReachable(view, source, nowMs)) attempt.noContactAtMs = nowMs;
     if (work !== null) attempt.workReportedAtMs = nowMs;
     // Without reported work, the standby still runs, and the clone is waiting for its first bytes.

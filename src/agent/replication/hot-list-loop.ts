@@ -6,17 +6,17 @@
 
 import { inBatches } from "../../base/in-batches.ts";
 import {
-  type HotPart,
-  PARTS_PER_BATCH_MAX,
+  FILE_RANGES_PER_BATCH_MAX,
+  type HotFileRange,
   withKernelCacheTier,
 } from "../../cluster/replication/hot-blocks.ts";
 import type { ListedBuffers } from "../../postgres/replication/list-buffers.ts";
 import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isActivePrimary, type ThisMember } from "../this-member.ts";
-import { IDLE_FOREVER, type Pause } from "../wakeable-loop.ts";
+import { IDLE_FOREVER, type IterationPause } from "../wakeable-loop.ts";
 
-export interface HotListLoopOptions extends ThisMember {
+export interface HotBlocksLoopOptions extends ThisMember {
   readonly supervisor: SupervisorRequester;
   readonly probe: { turnover(deadlineMs: number): Promise<number> };
   readonly listBuffers: () => Promise<ListedBuffers>;
@@ -25,23 +25,24 @@ export interface HotListLoopOptions extends ThisMember {
 const INTERVAL_MS = 10_000;
 const DEADLINE_MS = 5_000;
 /**
- * The least change of `TURNOVER_QUERY` that leads to a new list. Creating a list causes a smaller change, so
+ * The least change of `BUFFER_ACTIVITY_QUERY` that leads to a new list. Creating a list causes a smaller change, so
  * an idle primary creates no second list.
  */
-const TURNOVER_MIN = 100;
+const BUFFER_ACTIVITY_MIN = 100;
 /**
  * The pause after a list grows with the number of buffers and of listed file ranges, so that listing takes
  * about the same small share of a core on every host.
  */
 const PAUSE_MS = { perBuffer: 0.1, perPart: 20 } as const;
 
-export class HotListLoop extends LoopBase<HotListLoopOptions> implements SideLoop {
+export class HotBlocksLoop extends LoopBase<HotBlocksLoopOptions> implements SideLoop {
   readonly name = "hot-blocks";
   readonly needsPostgres = true;
-  readonly atStop = "leave";
+  readonly iterationOnStop = "leave";
   readonly retryMs = [INTERVAL_MS, 60_000] as const;
   readonly reports = () => ({ hotBlocksAt: this.#list?.at });
-  #list: { readonly parts: readonly HotPart[]; readonly at: string; readonly turnover: number } | null = null;
+  #list: { readonly parts: readonly HotFileRange[]; readonly at: string; readonly turnover: number } | null =
+    null;
 
   /**
    * True if this member should list its hot blocks. A server that was just promoted is not asked, because it
@@ -55,7 +56,7 @@ export class HotListLoop extends LoopBase<HotListLoopOptions> implements SideLoo
   }
 
   /** A switchover starts an iteration, but does not wait for it. */
-  wakesOn(): string {
+  wakeKey(): string {
     return this.#shouldList ? `listing ${this.options.consensus.state.switchover?.operationId}` : "";
   }
 
@@ -63,21 +64,22 @@ export class HotListLoop extends LoopBase<HotListLoopOptions> implements SideLoo
    * Returns one batch of the list, from `index` on. The batch is empty beyond the end of the list, and if
    * there is no list.
    */
-  partsFrom(index: number): readonly HotPart[] {
-    return this.#list?.parts.slice(index, index + PARTS_PER_BATCH_MAX) ?? [];
+  fileRangesFrom(index: number): readonly HotFileRange[] {
+    return this.#list?.parts.slice(index, index + FILE_RANGES_PER_BATCH_MAX) ?? [];
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { supervisor, probe, listBuffers, clock } = this.options;
     if (!this.#shouldList) {
       this.#list = null;
       return IDLE_FOREVER;
     }
     const turnover = await probe.turnover(DEADLINE_MS);
-    if (this.#list !== null && Math.abs(turnover - this.#list.turnover) < TURNOVER_MIN) return INTERVAL_MS;
+    if (this.#list !== null && Math.abs(turnover - this.#list.turnover) < BUFFER_ACTIVITY_MIN)
+      return INTERVAL_MS;
     const [at, buffers] = [new Date(clock.wallMs()).toISOString(), await listBuffers()];
-    const parts: HotPart[] = [];
-    for (const batch of inBatches(buffers.parts, PARTS_PER_BATCH_MAX)) {
+    const parts: HotFileRange[] = [];
+    for (const batch of inBatches(buffers.parts, FILE_RANGES_PER_BATCH_MAX)) {
       const { found } = await ask(supervisor, { kind: "find-cached", parts: batch });
       parts.push(...batch.map((part, index) => withKernelCacheTier(part, found[index])));
     }

@@ -15,7 +15,7 @@ import {
   wantsLogicalSlots,
   whyNoSlotSync,
 } from "../../cluster/replication/logical-slots.ts";
-import { carriesSlots } from "../../cluster/site/carried-slots.ts";
+import { syncsSlotsBetweenSites } from "../../cluster/site/carried-slots.ts";
 import {
   describeLogicalSlots,
   describeStandbyClusterSlots,
@@ -27,7 +27,7 @@ import {
 import type { LogicalSlotsPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface LogicalSlotLoopOptions extends ThisMember {
   readonly server: LogicalSlotsPort;
@@ -54,12 +54,12 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
    */
   #wasStandbyCluster = false;
 
-  wakesOn(): string {
+  wakeKey(): string {
     const { reign, generation } = this.options.consensus.state;
     return `${generation} ${reign?.epoch} ${reign?.fence === null} ${reign?.lineage?.timeline}`;
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const isLogicalEnabled = wantsLogicalSlots(this.options.consensus.state);
     const primary = this.#primarySlots();
     const mayHaveUnsyncedSlots = this.#mayHaveUnsyncedSlots();
@@ -101,7 +101,8 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
     const observedSlots = await server.logicalSlots(DEADLINE_MS);
     for (const step of planStandbyClusterSlots(observedSlots)) await server.changeSlot(step, DEADLINE_MS);
     this.#mayHaveSlots = observedSlots.members.length + observedSlots.logical.length > 0;
-    if (carriesSlots(this.options.consensus.state)) this.#status = describeStandbyClusterSlots(observedSlots);
+    if (syncsSlotsBetweenSites(this.options.consensus.state))
+      this.#status = describeStandbyClusterSlots(observedSlots);
   }
 
   #hasWork(): boolean {
@@ -125,7 +126,7 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
    */
   #isStatusPending(): boolean {
     const isUnknownOrOverdue = this.#status === null || this.#status.overdue !== undefined;
-    return isUnknownOrOverdue && carriesSlots(this.options.consensus.state);
+    return isUnknownOrOverdue && syncsSlotsBetweenSites(this.options.consensus.state);
   }
 
   async #maintainSlots(
@@ -136,12 +137,12 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
     const readView = async (): Promise<LogicalSlotsView> => {
       const seen = await server.logicalSlots(DEADLINE_MS);
       const canSyncSlots = isLogicalEnabled && whyNoSlotSync(seen.version) === null;
-      const hasSite = canSyncSlots && carriesSlots(this.options.consensus.state);
+      const hasSite = canSyncSlots && syncsSlotsBetweenSites(this.options.consensus.state);
       return {
         others: canSyncSlots ? this.#otherDataMemberIds() : [],
         seen,
         primary: canSyncSlots ? primary : null,
-        hasSite,
+        hasStandbyCluster: hasSite,
       };
     };
     const before = await readView();
@@ -159,7 +160,7 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
     const view = steps.length === 0 ? before : await readView();
     if (!isLogicalEnabled) return view.seen;
     this.#status = describeLogicalSlots({ ...view, primary }, failure);
-    if (primary === null && this.#isCopyMissing(this.#status))
+    if (primary === null && this.#isSyncedSlotMissing(this.#status))
       await server.logRunningTransactions(DEADLINE_MS);
     return view.seen;
   }
@@ -189,7 +190,7 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
   }
 
   /** Checks whether a standby or the other site lacks a complete synchronized copy of a failover slot. */
-  #isCopyMissing({ slots }: LogicalStatus): boolean {
+  #isSyncedSlotMissing({ slots }: LogicalStatus): boolean {
     const { selfId, consensus } = this.options;
     const failoverSlots = slots.filter(({ isKept }) => isKept);
     if (failoverSlots.length === 0) return false;

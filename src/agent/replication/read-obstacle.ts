@@ -35,7 +35,7 @@ const NO_OBSTACLE: ObstacleResult = { obstacle: null, damaged: null };
  * their local WAL are not inspected. A delayed standby pauses on purpose, and the files of a standby change
  * during its promotion.
  */
-export async function readObstacle(
+export async function readReplayObstacle(
   { postgres, supervisor, isByFiles }: StandbyObservation,
   instance: string | null,
   stallWatch: ReplayStallWatch | undefined,

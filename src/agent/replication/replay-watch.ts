@@ -23,7 +23,7 @@ export class ReplayWatch {
     if (this.#awaitedSinceMs === null) return view;
     return {
       ...view,
-      awaitedMs: nowMs - this.#awaitedSinceMs,
+      awaitedByCommitsMs: nowMs - this.#awaitedSinceMs,
       replayStalledMs: nowMs - this.#replayAdvancedAtMs,
     };
   }

@@ -15,7 +15,7 @@ import {
   type SlotStep,
   type SlotsStatus,
 } from "../../cluster/replication/replication-slots.ts";
-import { isRetentionSlot, retainingMembers } from "../../cluster/replication/retention-slots.ts";
+import { isRetentionSlot, membersWithRetentionSlots } from "../../cluster/replication/retention-slots.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import {
   describeSlots,
@@ -23,11 +23,11 @@ import {
   planSlots,
   type SlotsView,
 } from "../../decision/replication/plan-slots.ts";
-import { retentionView } from "../../decision/replication/retention-view.ts";
+import { retentionSlotsViewOf } from "../../decision/replication/retention-view.ts";
 import type { SlotsPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface SlotLoopOptions extends ThisMember {
   readonly server: SlotsPort;
@@ -41,7 +41,7 @@ function slotNames({ spec, droppedSlots = [] }: ClusterState): readonly string[]
 }
 
 function hasSlots(state: ClusterState): boolean {
-  return slotNames(state).length + retainingMembers(state).length > 0;
+  return slotNames(state).length + membersWithRetentionSlots(state).length > 0;
 }
 
 export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
@@ -64,14 +64,14 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
   /** The reason why the last step for a slot failed, by the slot's name. */
   readonly #failures = new Map<string, string>();
 
-  wakesOn(): string {
+  wakeKey(): string {
     return String(this.options.consensus.state.generation);
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { state } = this.options.consensus;
     const names = slotNames(state);
-    if (retainingMembers(state).length > 0) this.#mayHaveRetentionSlots = true;
+    if (membersWithRetentionSlots(state).length > 0) this.#mayHaveRetentionSlots = true;
     if (names.length === 0 && !this.#mayHaveRetentionSlots) {
       this.#status = null;
       return { until: () => hasSlots(this.options.consensus.state) };
@@ -114,14 +114,14 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
         redoLsn: observed.redoLsn,
         positions,
         retainedElsewhere: this.#slotsHeldElsewhere(),
-        areOthersKnown: this.#otherCandidates().every(
+        haveAllMembersReported: this.#otherPromotableMembers().every(
           (seen) =>
             seen?.isConnected === true &&
             seen.status.postgres.kind === "standby" &&
             seen.status.slots?.generation === state.generation,
         ),
       },
-      retentionView(state, selfId, consensus.observations, observed),
+      retentionSlotsViewOf(state, selfId, consensus.observations, observed),
     ];
   }
 
@@ -151,7 +151,7 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
    * Returns the observations of the other members that may one day serve a slot's user. Delayed standbys are
    * left out, because they never become primary, and may be on a former timeline.
    */
-  #otherCandidates(): readonly (Observation | undefined)[] {
+  #otherPromotableMembers(): readonly (Observation | undefined)[] {
     const { selfId, consensus } = this.options;
     const { members, spec } = consensus.state;
     return members
@@ -160,7 +160,7 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
   }
 
   #slotsHeldElsewhere(): ReadonlySet<string> {
-    const slots = this.#otherCandidates().flatMap((observed) => observed?.status.slots?.slots ?? []);
+    const slots = this.#otherPromotableMembers().flatMap((observed) => observed?.status.slots?.slots ?? []);
     return new Set(slots.flatMap(({ name, restartLsn }) => (restartLsn === null ? [] : [name])));
   }
 

@@ -1,5 +1,5 @@
 import type { MemberView } from "../../decision/member-view.ts";
-import { burdensSource, isSlotSynchronizer } from "../../decision/site/copy-slots.ts";
+import { holdsBackSourceTooLong, isSlotSynchronizer } from "../../decision/site/copy-slots.ts";
 import { observedSourcePrimary } from "../../decision/site/follow-source.ts";
 
 /** A standby that gets no WAL through its slot for this duration streams without the slot. */
@@ -15,7 +15,7 @@ const SLOT_RETRY_MS = 30_000;
  * while commits wait for this standby. A standby leader also avoids its slot while the slot makes the other
  * site retain rows or WAL for too long.
  */
-export class SlotWatch {
+export class SlotAvoidanceWatch {
   #noWalSinceMs: number | null = null;
   #avoidedUntilMs = 0;
   /** The last time at which this standby leader had replayed all WAL that its source had. */
@@ -40,7 +40,8 @@ export class SlotWatch {
     const source = isSlotSynchronizer(view) ? observedSourcePrimary(view) : null;
     if (postgres.kind === "standby" && postgres.replayedLsn >= (source?.lsn ?? Infinity))
       this.#caughtUpAtMs = nowMs;
-    if (source !== null && burdensSource(view, source, nowMs - this.#caughtUpAtMs)) return this.#avoid(nowMs);
+    if (source !== null && holdsBackSourceTooLong(view, source, nowMs - this.#caughtUpAtMs))
+      return this.#avoid(nowMs);
     const hasRemoteSlot = source?.logical?.hasSiteSlot === true;
     const isReceivingWal = postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming";
     const hasSlot = primary?.status.logical?.membersWithSlot.includes(selfId) === true;

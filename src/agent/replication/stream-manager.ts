@@ -33,7 +33,7 @@ export class StreamManager {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #watch = new StreamWatch();
-  #isInDoubt = false;
+  #isWalOverdue = false;
   #sendersTerminatedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(local: LocalPostgres, clock: Clock, log: Log) {
@@ -43,8 +43,8 @@ export class StreamManager {
   }
 
   /** True if the next observation should come soon, as in `StreamVerdict`. */
-  get isInDoubt(): boolean {
-    return this.#isInDoubt;
+  get isWalOverdue(): boolean {
+    return this.#isWalOverdue;
   }
 
   /**
@@ -63,8 +63,13 @@ export class StreamManager {
       waitsForDisk,
       patience: failureTimeoutsOf(view.state.spec),
     };
-    const { postgres, shouldProbe, whyReconnect, isInDoubt } = this.#watch.observe(observation, nowMs);
-    this.#isInDoubt = isInDoubt;
+    const {
+      postgres,
+      shouldProbe,
+      whyReconnect,
+      isWalOverdue: isInDoubt,
+    } = this.#watch.observe(observation, nowMs);
+    this.#isWalOverdue = isInDoubt;
     if (shouldProbe && upstream !== null) void this.#probeUpstream(upstream.address);
     if (whyReconnect !== null) void this.#terminateReceiver(whyReconnect);
     this.#terminateDeadSenders(view, facts, nowMs);

@@ -63,7 +63,7 @@ export interface StreamVerdict {
    */
   readonly whyReconnect: string | null;
   /** True if the next observation should come soon, because WAL that the upstream has is not arriving. */
-  readonly isInDoubt: boolean;
+  readonly isWalOverdue: boolean;
 }
 
 /** The state of the connection to one upstream. */
@@ -88,7 +88,7 @@ interface UpstreamConnection {
    * Until this time, a lack of WAL was not the upstream's fault. The cause was the standby itself, or the
    * network between all members.
    */
-  excusedUntilMs: number;
+  upstreamBlamelessUntilMs: number;
   /** The LSN that the standby had received at the last observation. Null if the standby was not streaming. */
   receivedLsn: Lsn | null;
 }
@@ -127,12 +127,12 @@ export class StreamWatch {
       // One observation in which the server does not answer must not reset the duration of the silence.
       if (postgres.kind !== "unknown" && postgres.kind !== "unresponsive") this.#connection = null;
       const plainStatus = standby === null ? postgres : withStreamVerdict(standby, null, null);
-      return { postgres: plainStatus, shouldProbe: false, whyReconnect: null, isInDoubt: false };
+      return { postgres: plainStatus, shouldProbe: false, whyReconnect: null, isWalOverdue: false };
     }
     if (this.#connection?.address !== upstream.address) this.#connection = newConnection(upstream, nowMs);
     const connection = this.#connection;
     if (wasPaused)
-      [connection.unansweredSinceMs, connection.walOverdueSinceMs, connection.excusedUntilMs] = [
+      [connection.unansweredSinceMs, connection.walOverdueSinceMs, connection.upstreamBlamelessUntilMs] = [
         null,
         null,
         nowMs,
@@ -173,7 +173,7 @@ export class StreamWatch {
     const unfedMs =
       isStreaming && !isSilent
         ? null
-        : Math.max(0, nowMs - Math.max(connection.suppliedAtMs, connection.excusedUntilMs));
+        : Math.max(0, nowMs - Math.max(connection.suppliedAtMs, connection.upstreamBlamelessUntilMs));
     // The connection remains open, but after the timeout it must not be reported as streaming.
     const hasTimedOut = isStreaming && isSilent && withoutEvidenceMs >= limitMs && !observation.waitsForDisk;
     return {
@@ -183,7 +183,7 @@ export class StreamWatch {
           : withStreamVerdict(standby, isSilent ? withoutEvidenceMs : null, unfedMs, hasTimedOut),
       shouldProbe,
       whyReconnect,
-      isInDoubt:
+      isWalOverdue:
         connection.walOverdueSinceMs !== null && !isBehind && nowMs - connection.suppliedAtMs < 2 * limitMs,
     };
   }
@@ -213,7 +213,7 @@ export class StreamWatch {
       nowMs - (upstream?.heardAtMs ?? NEVER) >= Math.max(patience.hostMs, LOCAL_TIMINGS.silentMs);
     const isInContactAgain = connection.isOutOfContact && !isOutOfContact;
     connection.isOutOfContact = isOutOfContact;
-    if (isReplaying || waitsForDisk || isInContactAgain) connection.excusedUntilMs = nowMs;
+    if (isReplaying || waitsForDisk || isInContactAgain) connection.upstreamBlamelessUntilMs = nowMs;
     return isBehind;
   }
 }
@@ -230,7 +230,7 @@ function newConnection({ address }: ObservedUpstream, nowMs: number): UpstreamCo
     isReachableAgain: false,
     reconnectedAtMs: NEVER,
     isOutOfContact: false,
-    excusedUntilMs: nowMs,
+    upstreamBlamelessUntilMs: nowMs,
     receivedLsn: null,
   };
 }

@@ -8,13 +8,13 @@ import type { Message } from "../../cluster/monitoring/server-messages.ts";
 import { leftoverSlotsOf, slotLabelOf } from "../../cluster/replication/leftover-slots.ts";
 import { declaredSubscriptions } from "../../cluster/replication/paused-subscriptions.ts";
 import type {
-  ExposedTable,
-  ExposedTables,
   LeftoverSlot,
   PublisherAccess,
   RecordLeftoverSlot,
   SubscriptionProblem,
   SubscriptionSample,
+  TablesWithSuperuserCode,
+  TableWithSuperuserCode,
 } from "../../cluster/replication/subscriptions.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
@@ -24,13 +24,13 @@ import {
 } from "../../decision/replication/judge-leftover-slot.ts";
 import {
   findWorkerError,
-  progressAfter,
   type SubscriptionProgress,
+  updateSubscriptionProgress,
 } from "../../decision/replication/subscription-progress.ts";
-import { record } from "../members/record-facts.ts";
+import { tryRecordChange } from "../members/record-facts.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { servesWrites, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 type Publisher = Parameters<typeof judgeLeftoverSlot>[1];
 
@@ -70,14 +70,14 @@ const ERROR_CHARACTERS_MAX = 300;
 export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implements SideLoop {
   readonly name = "subscriptions";
   readonly needsPostgres = true;
-  readonly atStop = "interrupt";
+  readonly iterationOnStop = "interrupt";
   readonly retryMs = CHECK_INTERVAL_MS;
   #progress = new Map<number, SubscriptionProgress>();
   /**
    * For each subscription's OID, the tables whose code would run as the superuser, according to the last
    * thorough check.
    */
-  #exposedTables = new Map<number, ExposedTables | undefined>();
+  #exposedTables = new Map<number, TablesWithSuperuserCode | undefined>();
   /**
    * For each subscription's OID, the last LSN that the subscription has received. PostgreSQL forgets that LSN
    * when the connection ends.
@@ -96,20 +96,20 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
    * Records the leftover slot of a subscription in the cluster state. Below feature level 7, nothing can be
    * recorded.
    */
-  readonly noteLeft: RecordLeftoverSlot = async (leftover, id) => {
+  readonly recordLeftoverSlot: RecordLeftoverSlot = async (leftover, id) => {
     if (this.options.consensus.state.featureLevel < 7) return;
     const leftSlot = {
       ...leftover,
       receivedLsn: Math.max(leftover.receivedLsn, this.#receivedLsns.get(id) ?? 0),
     };
-    if (!(await record(this.options, { kind: "note-left-slot", leftSlot, isGone: false })))
+    if (!(await tryRecordChange(this.options, { kind: "note-left-slot", leftSlot, isGone: false })))
       throw new Error("its publisher does not answer, and its slot could not be saved in the cluster state");
   };
 
   /**
    * True if any subscription has lost its connection or is failing, even briefly. Its slot may then be gone.
    */
-  get isAnyUnwell(): boolean {
+  get isAnyUnhealthy(): boolean {
     return [...this.#progress.values()].some(({ unhealthySinceMs: unwellSinceMs }) => unwellSinceMs !== null);
   }
 
@@ -117,7 +117,7 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
     return this.options.catalog.close();
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { consensus, clock } = this.options;
     const isPrimary = () => servesWrites(this.options);
     if (!isPrimary()) {
@@ -172,7 +172,7 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
       databaseSpecOf(consensus.state.spec.declared, database)?.subscriptions?.[subscription] === null;
     const isGone = isUsedByCluster ? !isDropped : stays === null && drops.length === 0;
     if (isStillRecorded() && (isGone || (isTaken === true && leftSlot.receivedLsn > 0)))
-      await record(this.options, {
+      await tryRecordChange(this.options, {
         kind: "note-left-slot",
         leftSlot: { ...leftSlot, receivedLsn: 0 },
         isGone,
@@ -189,7 +189,10 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
     );
     this.#checkedAtMs = nowMs;
     this.#progress = new Map(
-      samples.map((each) => [each.id, progressAfter(this.#progress.get(each.id) ?? null, each, nowMs)]),
+      samples.map((each) => [
+        each.id,
+        updateSubscriptionProgress(this.#progress.get(each.id) ?? null, each, nowMs),
+      ]),
     );
     this.#exposedTables = new Map(
       samples.map(({ id, exposed }) => [id, exposed ?? this.#exposedTables.get(id)]),
@@ -219,16 +222,19 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
     if (consensus.state.featureLevel >= 7)
       this.#subscriptionProblems = [
         ...this.#subscriptionProblems,
-        ...samples.flatMap((each) => exposuresOf(each, this.#exposedTables.get(each.id))),
+        ...samples.flatMap((each) => superuserCodeProblemsOf(each, this.#exposedTables.get(each.id))),
       ];
   }
 }
 
-function exposuresOf(
+function superuserCodeProblemsOf(
   { database, name }: SubscriptionSample,
-  exposed: ExposedTables | undefined,
+  exposed: TablesWithSuperuserCode | undefined,
 ): readonly SubscriptionProblem[] {
-  const problemsOfKind = (kind: SubscriptionProblem["kind"], tables: readonly ExposedTable[] = []) =>
+  const problemsOfKind = (
+    kind: SubscriptionProblem["kind"],
+    tables: readonly TableWithSuperuserCode[] = [],
+  ) =>
     tables.length === 0
       ? []
       : [

@@ -17,7 +17,7 @@ const UPSTREAM_RETRY_MS = 60_000;
  * member for a while.
  */
 export class UpstreamWatch {
-  #withoutWal: { readonly upstreamId: MemberId; readonly sinceMs: number } | null = null;
+  #silentUpstream: { readonly upstreamId: MemberId; readonly sinceMs: number } | null = null;
   #avoidedUpstream: { readonly upstreamId: MemberId; readonly untilMs: number } | null = null;
 
   /** Returns the upstream member that is being avoided, or null if there is none. */
@@ -39,12 +39,13 @@ export class UpstreamWatch {
     const isReceivingWal = postgres.kind !== "standby" || isStreaming;
     const upstreamId = epochState === null || isReceivingWal ? null : chooseUpstream(view, epochState);
     if (upstreamId === null || upstreamId === epochState?.primaryId) {
-      this.#withoutWal = null;
+      this.#silentUpstream = null;
       return;
     }
-    if (this.#withoutWal?.upstreamId !== upstreamId) this.#withoutWal = { upstreamId, sinceMs: nowMs };
-    if (nowMs - this.#withoutWal.sinceMs < Math.max(NO_WAL_TIMEOUT_MS_MIN, streamMs, diskMs)) return;
+    if (this.#silentUpstream?.upstreamId !== upstreamId)
+      this.#silentUpstream = { upstreamId, sinceMs: nowMs };
+    if (nowMs - this.#silentUpstream.sinceMs < Math.max(NO_WAL_TIMEOUT_MS_MIN, streamMs, diskMs)) return;
     this.#avoidedUpstream = { upstreamId, untilMs: nowMs + UPSTREAM_RETRY_MS };
-    this.#withoutWal = null;
+    this.#silentUpstream = null;
   }
 }

@@ -30,7 +30,7 @@ import { ask, type SupervisorRequester } from "../../supervisor/socket/ask.ts";
 import { RequestRefused } from "../../supervisor/socket/refused.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { ThisMember } from "../this-member.ts";
-import { IDLE_FOREVER, type Pause } from "../wakeable-loop.ts";
+import { IDLE_FOREVER, type IterationPause } from "../wakeable-loop.ts";
 
 export interface WalRetentionLoopOptions extends ThisMember {
   readonly supervisor: SupervisorRequester;
@@ -70,10 +70,10 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
   readonly retryMs = RAISED_INTERVAL_MS;
   readonly reports = () => ({ keptWal: this.#status });
   #status: RetainedWal | null = null;
-  #needs: WalNeeds | null = null;
-  #distances: readonly MemberLag[] = [];
+  #walNeeds: WalNeeds | null = null;
+  #memberLags: readonly MemberLag[] = [];
   /** The value that was requested from the supervisor, but is not in effect yet. */
-  #pendingValue: { readonly raisedBytes: number | null; readonly sinceMs: number } | null = null;
+  #pendingWalKeepSize: { readonly raisedBytes: number | null; readonly sinceMs: number } | null = null;
   /** The value of `wal_keep_size` after the last iteration. */
   #walKeepSizeBytes = 0;
   /** The most WAL that the server holds with that `wal_keep_size`, if its checkpoints finish on time. */
@@ -90,23 +90,29 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
   onChange(): void {
     const { selfId, consensus, status, clock } = this.options;
     const { state, observations } = consensus;
-    this.#needs = updateWalNeeds(this.#needs, { state, selfId, own: status(), observations }, clock.nowMs());
-    if (this.#needs !== null) this.#distances = memberLagsOf(state, selfId, this.#needs);
+    this.#walNeeds = updateWalNeeds(
+      this.#walNeeds,
+      { state, selfId, own: status(), observations },
+      clock.nowMs(),
+    );
+    if (this.#walNeeds !== null) this.#memberLags = memberLagsOf(state, selfId, this.#walNeeds);
   }
 
   /**
    * Returns a key whose change starts an iteration. So the loop reacts at the first observation that shows a
    * member falling behind.
    */
-  wakesOn(): string {
+  wakeKey(): string {
     const { instance, spec } = this.options.status() ?? {};
-    const neededWalBytes = neededKeepBytesOf(this.#distances);
+    const neededWalBytes = neededKeepBytesOf(this.#memberLags);
     const needKey = [
       neededWalBytes > 0,
       neededWalBytes > this.#walKeepSizeBytes,
-      this.#distances.some(({ isGone }) => isGone),
+      this.#memberLags.some(({ isGone }) => isGone),
     ];
-    const step = this.#mayHoldTooMuch() ? Math.floor((this.#needs?.endLsn ?? 0) / RECHECK_EVERY_BYTES) : null;
+    const step = this.#mayHoldTooMuchWal()
+      ? Math.floor((this.#walNeeds?.endLsn ?? 0) / RECHECK_EVERY_BYTES)
+      : null;
     const diskKey = [this.#lowDisk() !== undefined, this.#bytesToFree() > 0, step];
     return [this.#mayAdjust(), instance, spec?.generation, ...needKey, ...diskKey].join();
   }
@@ -119,7 +125,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
     const { reign, following } = this.options.consensus.state;
     const isSettled = following != null || (reign?.fence === null && reign.lineage !== null);
     const isDue = isSettled || this.#lowDisk() !== undefined;
-    return isDue && this.#needs !== null && acceptsSessions(this.options.status()?.postgres);
+    return isDue && this.#walNeeds !== null && acceptsSessions(this.options.status()?.postgres);
   }
 
   #lowDisk(): LowDisk | undefined {
@@ -137,7 +143,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
   }
 
   get #walOnDiskBytes(): number {
-    return this.#needs === null ? 0 : this.#needs.endLsn - this.#needs.fromLsn;
+    return this.#walNeeds === null ? 0 : this.#walNeeds.endLsn - this.#walNeeds.fromLsn;
   }
 
   /**
@@ -152,12 +158,12 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
    * Checks whether the server holds more WAL than its settings call for. WAL that a raised value has retained
    * remains until a checkpoint ends, even after the value is lowered or this process is restarted.
    */
-  #mayHoldTooMuch(): boolean {
+  #mayHoldTooMuchWal(): boolean {
     const mostBytes = this.#lowDisk() === undefined ? this.#expectedWalBytesMax : this.#walKeepSizeBytes;
     return this.#mayTrim() && this.#walOnDiskBytes > mostBytes;
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const settings = await this.#askSettings();
     if (settings === null) {
       this.#status = null;
@@ -166,23 +172,24 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
     this.#isRaiseRemoved = false;
     this.#wasRaised ||= settings.isRaisedInFiles;
     this.#recordWalKeepSize(settings.raisedBytes, settings);
-    const neededWalBytes = neededKeepBytesOf(this.#distances);
+    const neededWalBytes = neededKeepBytesOf(this.#memberLags);
     const isNeeded = settings.isRaisedInFiles || neededWalBytes > settings.ownBytes;
-    const adjustment = isNeeded || this.#mayHoldTooMuch() ? await this.#adjust(settings) : null;
-    if (adjustment === null) this.#pendingValue = null;
+    const adjustment = isNeeded || this.#mayHoldTooMuchWal() ? await this.#adjustWalKeepSize(settings) : null;
+    if (adjustment === null) this.#pendingWalKeepSize = null;
     const { raisedBytes = null, limitBytes = settings.ownBytes, limitedBy = "disk" } = adjustment ?? {};
     this.#recordWalKeepSize(raisedBytes, settings);
-    const members = this.#distances
+    const members = this.#memberLags
       .filter(({ bytes, isGone }) => isGone || (isNeeded && bytes > CAUGHT_UP_BYTES_MAX))
       .map(({ id, bytes, isGone }) => ({ id, behindBytes: bytes, ...(isGone ? { isGone } : {}) }));
     const raisedField = raisedBytes === null ? {} : { raisedBytes };
     const shouldReport = members.length > 0 || raisedBytes !== null;
     this.#status = shouldReport ? { limitBytes, limitedBy, members, ...raisedField } : null;
-    if (this.#pendingValue !== null) return limitedBy === "configuration" ? INTERVAL_MS : RAISED_INTERVAL_MS;
+    if (this.#pendingWalKeepSize !== null)
+      return limitedBy === "configuration" ? INTERVAL_MS : RAISED_INTERVAL_MS;
     if (raisedBytes !== null) return RAISED_INTERVAL_MS;
     // In these cases the loop keeps polling, because somebody may lower the value in a configuration file, or
     // fill the disk.
-    const shouldPoll = neededWalBytes > 0 || (this.#lowDisk() !== undefined && this.#mayHoldTooMuch());
+    const shouldPoll = neededWalBytes > 0 || (this.#lowDisk() !== undefined && this.#mayHoldTooMuchWal());
     return shouldReport || shouldPoll ? INTERVAL_MS : IDLE_FOREVER;
   }
 
@@ -210,7 +217,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
    * may need space to start. The needs of the other members are unknown then, so only as much WAL is removed
    * as the disk needs.
    */
-  async #freeSpaceWithoutServer(): Promise<Pause> {
+  async #freeSpaceWithoutServer(): Promise<IterationPause> {
     const { supervisor, status, log } = this.options;
     const mostBytes = this.#bytesToFree();
     if (mostBytes === 0 || !this.#mayTrim()) return IDLE_FOREVER;
@@ -226,36 +233,43 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
     return INTERVAL_MS;
   }
 
-  async #adjust(settings: WalKeepSettings): Promise<Adjustment> {
+  async #adjustWalKeepSize(settings: WalKeepSettings): Promise<Adjustment> {
     const { supervisor, consensus, selfId, clock, log } = this.options;
     const valuesInEffect = { raisedBytes: settings.raisedBytes, limitBytes: this.#walKeepSizeBytes };
     const answer = await supervisor.request({ kind: "describe-wal-room" });
     if (!answer.ok && answer.code === "unsupported") return { ...valuesInEffect, limitedBy: "supervisor" };
     if (!answer.ok) throw new RequestRefused(answer.code, answer.message);
     const room = answer.walRoom;
-    const inheritedUntilMs = hasObservedAllMembers(consensus.state, selfId, this.#needs)
+    const inheritedUntilMs = hasObservedAllMembers(consensus.state, selfId, this.#walNeeds)
       ? -Infinity
       : this.#inheritedUntilMs;
     const keepUntilMs = Math.max(this.#keepUntilMs, inheritedUntilMs);
-    const view = { settings, room, distances: this.#distances, heldBytes: this.#walOnDiskBytes, keepUntilMs };
+    const view = {
+      settings,
+      room,
+      distances: this.#memberLags,
+      heldBytes: this.#walOnDiskBytes,
+      keepUntilMs,
+    };
     const decision = decideWalKeepSize(view, clock.nowMs());
     if (decision.keepUntilMs !== keepUntilMs) this.#keepUntilMs = decision.keepUntilMs;
     const { raisedBytes, limitBytes, trimToBytes } = decision;
     // WAL is removed before the value is changed, because a full disk has no space for the file with the new
     // value.
     if (trimToBytes !== null && room.canTrim === true) {
-      const beforeLsn = Math.floor((this.#needs?.endLsn ?? 0) - trimToBytes) as Lsn;
+      const beforeLsn = Math.floor((this.#walNeeds?.endLsn ?? 0) - trimToBytes) as Lsn;
       const trimAnswer = await supervisor.request({ kind: "trim-wal", beforeLsn, mostBytes: room.walBytes });
       // The failure is only logged, because a lower value still lets the next checkpoint free the space.
       if (!trimAnswer.ok) log.warn("wal-keep.not-trimmed", { why: trimAnswer.message });
     }
     const isDone =
       raisedBytes === settings.raisedBytes && settings.isRaisedInFiles === (raisedBytes !== null);
-    if (isDone) this.#pendingValue = null;
-    else if (!(await this.#sendValue(decision))) return { ...valuesInEffect, limitedBy: "configuration" };
+    if (isDone) this.#pendingWalKeepSize = null;
+    else if (!(await this.#sendWalKeepSize(decision)))
+      return { ...valuesInEffect, limitedBy: "configuration" };
     this.#isLowered ||= (raisedBytes ?? 0) < (settings.raisedBytes ?? 0);
     if (trimToBytes !== null && room.canTrim !== true && this.#isLowered && !this.#isCheckpointing)
-      void this.driver.guard(this.#checkpoint());
+      void this.driver.trackBackgroundWork(this.#checkpoint());
     return { raisedBytes, limitBytes, limitedBy: "disk" };
   }
 
@@ -264,13 +278,13 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
    * iteration sends it again until then. Returns false if PostgreSQL has had enough time, and has not applied
    * the value.
    */
-  async #sendValue({ raisedBytes, reason }: WalKeepDecision): Promise<boolean> {
+  async #sendWalKeepSize({ raisedBytes, reason }: WalKeepDecision): Promise<boolean> {
     const { supervisor, clock, log } = this.options;
     const megabytes = raisedBytes === null ? null : raisedBytes / MB;
     await ask(supervisor, { kind: "keep-wal", megabytes });
-    if (this.#pendingValue?.raisedBytes === raisedBytes)
-      return clock.nowMs() - this.#pendingValue.sinceMs < INTERVAL_MS;
-    this.#pendingValue = { raisedBytes, sinceMs: clock.nowMs() };
+    if (this.#pendingWalKeepSize?.raisedBytes === raisedBytes)
+      return clock.nowMs() - this.#pendingWalKeepSize.sinceMs < INTERVAL_MS;
+    this.#pendingWalKeepSize = { raisedBytes, sinceMs: clock.nowMs() };
     log.info("wal-keep.changed", { megabytes, why: reason });
     return true;
   }

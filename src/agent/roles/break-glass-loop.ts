@@ -12,10 +12,10 @@ import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import {
   type BreakGlassRole,
   type BreakGlassStatus,
-  type GuardedStatus,
   isOpen,
+  type SupervisedGrantStatus,
 } from "../../cluster/roles/break-glass.ts";
-import type { LocalAccess } from "../../cluster/roles/local-access.ts";
+import type { LocalBreakGlassRecord } from "../../cluster/roles/local-access.ts";
 import { memberName } from "../../cluster/state.ts";
 import {
   type BreakGlassStep,
@@ -60,7 +60,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
   readonly retryMs = RETRY_MS;
   readonly reports = () => ({ breakGlass: this.#status });
   /** For each grant, when this member first knew it to be open, by the monotonic clock. */
-  readonly #knownSinceMs = new Map<string, number>();
+  readonly #grantKnownOpenSinceMs = new Map<string, number>();
   /** Null if there is neither a grant nor a problem to report. */
   #status: BreakGlassStatus | null = null;
   /**
@@ -72,14 +72,14 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
    * For each removed break-glass role, the roles that gained the rights of a superuser while it existed. An
    * entry stays until it is recorded in the cluster state.
    */
-  readonly #newlyPrivileged = new Map<string, readonly string[]>();
+  readonly #newlyPrivilegedRoles = new Map<string, readonly string[]>();
   /**
    * Remembers the last check that found no grant and no role, so that the check is skipped while nothing
    * changes.
    */
-  readonly #emptyCheck = new RereadSchedule();
+  readonly #idleRecheckSchedule = new RereadSchedule();
 
-  wakesOn(): string {
+  wakeKey(): string {
     // A grant's duration runs from when the member learns of it, even if that is during a long iteration.
     this.#trackOpenGrants();
     const { breakGlass, reign } = this.options.consensus.state;
@@ -93,20 +93,21 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     const { consensus, clock } = this.options;
     const { breakGlass = [] } = consensus.state;
     for (const grant of breakGlass)
-      if (isOpen(grant) && !this.#knownSinceMs.has(grant.id)) this.#knownSinceMs.set(grant.id, clock.nowMs());
-    for (const id of this.#knownSinceMs.keys())
-      if (!breakGlass.some((grant) => grant.id === id)) this.#knownSinceMs.delete(id);
+      if (isOpen(grant) && !this.#grantKnownOpenSinceMs.has(grant.id))
+        this.#grantKnownOpenSinceMs.set(grant.id, clock.nowMs());
+    for (const id of this.#grantKnownOpenSinceMs.keys())
+      if (!breakGlass.some((grant) => grant.id === id)) this.#grantKnownOpenSinceMs.delete(id);
   }
 
   async turn(): Promise<number> {
     this.#trackOpenGrants();
     const { breakGlass = [] } = this.options.consensus.state;
     const [changeKey, nowMs] = [this.#changeKey(), this.options.clock.nowMs()];
-    if (!this.#emptyCheck.isDue(changeKey, nowMs)) {
+    if (!this.#idleRecheckSchedule.isDue(changeKey, nowMs)) {
       await this.#recordLocalAccess();
       return IDLE_INTERVAL_MS;
     }
-    this.#emptyCheck.recordRead(null, nowMs);
+    this.#idleRecheckSchedule.recordRead(null, nowMs);
     let isEmpty = false;
     try {
       const enforcedGrants = await this.#readEnforcedGrants();
@@ -120,7 +121,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
         grantsAfter ?? [],
         enforcedGrants === null && breakGlass.length > 0 ? OLD_SUPERVISOR_PROBLEM : null,
       );
-      isEmpty = enforcedGrants?.length === 0 && steps.length === 0 && this.#newlyPrivileged.size === 0;
+      isEmpty = enforcedGrants?.length === 0 && steps.length === 0 && this.#newlyPrivilegedRoles.size === 0;
       if (failures.length > 0) throw new Error(failures.join("; "));
     } catch (error) {
       this.#setStatus(this.#status?.grants ?? [], breakGlass.length > 0 ? messageOf(error) : null);
@@ -128,7 +129,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     }
     const hasActiveGrant = breakGlass.some(({ ended }) => ended === null);
     const isIdle = !hasActiveGrant && !this.#isRoleCheckPending && this.#status?.problem == null;
-    if (isIdle && isEmpty) this.#emptyCheck.recordRead(changeKey, nowMs);
+    if (isIdle && isEmpty) this.#idleRecheckSchedule.recordRead(changeKey, nowMs);
     return isIdle ? IDLE_INTERVAL_MS : ACTIVE_INTERVAL_MS;
   }
 
@@ -142,7 +143,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     if (wal === null) return null;
     const server =
       status?.postgres.kind === "primary" ? `${servesWrites(this.options)} ${wal}` : status?.instance;
-    return `${this.wakesOn()} ${server}`;
+    return `${this.wakeKey()} ${server}`;
   }
 
   /**
@@ -171,13 +172,13 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
   async #recordNewlyPrivileged(): Promise<void> {
     const { consensus, selfId, clock, log } = this.options;
     const by = memberName(consensus.state, selfId);
-    for (const [role, names] of this.#newlyPrivileged) {
+    for (const [role, names] of this.#newlyPrivilegedRoles) {
       const change = { kind: "note-powerful-roles", role, names } as const;
       if (!isUnderstoodByAll(consensus.state, change)) return;
       const command = { id: `powerful-roles-${role}`, atMs: clock.wallMs(), by, change };
       const outcome = await consensus.propose(command, PROPOSE_DEADLINE_MS);
       if (outcome.kind === "unknown") return;
-      this.#newlyPrivileged.delete(role);
+      this.#newlyPrivilegedRoles.delete(role);
       log.warn("break-glass.left-behind", { role, names: names.join(", ") });
     }
   }
@@ -186,7 +187,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
    * Returns the supervisor's unreported records of local access.
    * @param told the ids of records that the cluster state has, which the supervisor moves away.
    */
-  async #listLocalAccess(recordedIds: readonly string[]): Promise<readonly LocalAccess[]> {
+  async #listLocalAccess(recordedIds: readonly string[]): Promise<readonly LocalBreakGlassRecord[]> {
     return (await ask(this.options.supervisor, { kind: "list-local-access", told: recordedIds })).localAccess;
   }
 
@@ -204,7 +205,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     else log.info("break-glass.local-not-noted", { why: outcome.reason });
   }
 
-  #setStatus(grants: readonly GuardedStatus[], problem: string | null): void {
+  #setStatus(grants: readonly SupervisedGrantStatus[], problem: string | null): void {
     this.#status = grants.length === 0 && problem === null ? null : { grants, problem };
   }
 
@@ -212,18 +213,18 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
    * Returns the grants whose expiry the supervisor enforces, or null if the supervisor is too old to know
    * grants.
    */
-  async #readEnforcedGrants(): Promise<readonly GuardedStatus[] | null> {
+  async #readEnforcedGrants(): Promise<readonly SupervisedGrantStatus[] | null> {
     const response = await ask(this.options.supervisor, { kind: "look", isPatient: true });
     return response.look.breakGlass ?? null;
   }
 
-  async #decide(enforcedGrants: readonly GuardedStatus[] | null): Promise<readonly BreakGlassStep[]> {
+  async #decide(enforcedGrants: readonly SupervisedGrantStatus[] | null): Promise<readonly BreakGlassStep[]> {
     const { consensus, clock, roles } = this.options;
     const nowMs = clock.nowMs();
     const view = {
       grants: consensus.state.breakGlass ?? [],
       guarded: enforcedGrants,
-      knownMs: (id: string) => nowMs - (this.#knownSinceMs.get(id) ?? nowMs),
+      knownMs: (id: string) => nowMs - (this.#grantKnownOpenSinceMs.get(id) ?? nowMs),
       nowWallMs: clock.wallMs(),
     };
     const isPrimary = servesWrites(this.options);
@@ -256,7 +257,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
         log.info("break-glass.role-opened", { role: step.role, reason: step.reason });
         return;
       case "close-role":
-        await roles.close(step.role, (names) => this.#newlyPrivileged.set(step.role, names));
+        await roles.close(step.role, (names) => this.#newlyPrivilegedRoles.set(step.role, names));
         log.info("break-glass.role-removed", { role: step.role, reason: step.reason });
         return;
       default:

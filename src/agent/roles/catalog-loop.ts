@@ -12,7 +12,7 @@
  */
 
 import type { Epoch } from "../../base/ids.ts";
-import type { DeclaredStatus } from "../../cluster/observation.ts";
+import type { DeclaredObjectsStatus } from "../../cluster/observation.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
 import {
   type SubscriptionRef,
@@ -38,38 +38,38 @@ import {
   roleSpecOf,
 } from "../../cluster/roles/declared.ts";
 import { type DeclaredDrop, DROP_TARGETS_LEVEL, type DropTargets } from "../../cluster/roles/drop-targets.ts";
-import { endedOverlaps } from "../../cluster/roles/login-pair.ts";
+import { expiredOldPasswordsKey } from "../../cluster/roles/login-pair.ts";
 import {
   findIdentityMismatches,
   publicationEffectsOf,
 } from "../../decision/replication/judge-publications.ts";
 import { withoutRemovedSlots } from "../../decision/replication/plan-declared-slots.ts";
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
-import { newTargets, withDropsGuarded } from "../../decision/roles/guard-drops.ts";
+import { dropTargetsToRecord, withoutDropsOfOtherObjects } from "../../decision/roles/guard-drops.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
-import { proposeFinding, record, recordFact } from "../members/record-facts.ts";
+import { proposeFinding, recordFact, tryRecordChange } from "../members/record-facts.ts";
 import type { CatalogPort } from "../ports.ts";
 import type { SubscriptionWatch } from "../replication/subscription-watch.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isActivePrimary, servesWrites, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface CatalogLoopOptions extends ThisMember {
   readonly catalog: CatalogPort;
-  readonly watch: Pick<SubscriptionWatch, "troubles" | "isAnyUnwell" | "noteLeft">;
+  readonly watch: Pick<SubscriptionWatch, "troubles" | "isAnyUnhealthy" | "recordLeftoverSlot">;
 }
 
 /** The interval between checks, which is how soon a manual change is noticed. */
 const CHECK_INTERVAL_MS = 5_000;
 /** How often the contents of databases are read. The shared catalogs do not show changes of them. */
-const CONTENTS_INTERVAL_MS = 60_000;
+const DATABASE_CONTENTS_INTERVAL_MS = 60_000;
 /**
  * How often the contents of databases are read while a declaration is pending, or a subscription or slot has
  * a problem. The publisher may be back, or a conflicting table may have been emptied.
  */
-const CONTENTS_PROBLEM_INTERVAL_MS = 5_000;
+const DATABASE_CONTENTS_RETRY_MS = 5_000;
 const SUBSCRIPTION_PROBLEMS_MAX = 10;
-const REFUSING_DATABASES_MAX = 5;
+const REPLICA_IDENTITY_PROBLEMS_MAX = 5;
 /**
  * The interval while restored data waits for its promotion. It is short, because the restored subscriptions
  * may run until this loop sees the promotion and pauses them.
@@ -90,12 +90,12 @@ const NAMES_LOGGED_MAX = 10;
  * What a check saw that had nothing left to do. `atMs` is its time by the monotonic clock, and `now` by
  * PostgreSQL's clock.
  */
-interface SettledCheck {
+interface InSyncCheck {
   readonly revision: number;
   readonly fingerprint: string;
   readonly atMs: number;
   readonly now: string;
-  /** The roles whose old password had expired, as `endedOverlaps` returns them. */
+  /** The roles whose old password had expired, as `expiredOldPasswordsKey` returns them. */
   readonly expiredOverlaps: string;
 }
 
@@ -116,14 +116,14 @@ const EMPTY_REPORT: DeclaredReport = { revision: null, problems: [], corrected: 
 export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoop {
   readonly name = "declared-roles";
   readonly needsPostgres = true;
-  readonly atStop = "interrupt";
+  readonly iterationOnStop = "interrupt";
   readonly retryMs = TRANSIENT_RETRY_MS;
   readonly reports = () => ({ declared: this.status });
   /**
    * The last check that had nothing left to do. While its fingerprint and revision stay the same, the shared
    * catalogs need not be read again.
    */
-  #settledCheck: SettledCheck | null = null;
+  #lastInSyncCheck: InSyncCheck | null = null;
   /**
    * The revision up to which the declarations were in effect once. If one of them differs now, somebody has
    * changed the object by hand.
@@ -142,15 +142,17 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
    * data, and the epoch (the primary's term of office) in which they were read. Null if they have not been
    * read yet.
    */
-  #paused: { readonly epoch: Epoch | undefined; readonly subscriptions: readonly SubscriptionRef[] } | null =
-    null;
+  #pausedSubscriptions: {
+    readonly epoch: Epoch | undefined;
+    readonly subscriptions: readonly SubscriptionRef[];
+  } | null = null;
   /**
    * The OIDs that the declared drops refer to, while the feature level is too low to record them in the
    * cluster state. Null if there was no check since this member became primary.
    */
   #localDropTargets: DropTargets | null = null;
   #report = EMPTY_REPORT;
-  #refusals: readonly IdentityMismatches[] = [];
+  #replicaIdentityProblems: readonly IdentityMismatches[] = [];
 
   /** The result of the last check. It is empty unless this member's PostgreSQL is the primary. */
   get report(): DeclaredReport {
@@ -161,11 +163,11 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
    * Null if this member is not the primary, or if nothing is declared and no subscription is paused or has a
    * problem.
    */
-  get status(): DeclaredStatus | null {
+  get status(): DeclaredObjectsStatus | null {
     const { revision, problems } = this.#report;
-    const pausedSubscriptions = this.#paused?.subscriptions ?? [];
+    const pausedSubscriptions = this.#pausedSubscriptions?.subscriptions ?? [];
     const isDeclared = this.options.consensus.state.spec.declared !== undefined;
-    const subscriptionProblems = [...this.#unmetSubscriptions(), ...this.options.watch.troubles].slice(
+    const subscriptionProblems = [...this.#subscriptionProblems(), ...this.options.watch.troubles].slice(
       0,
       SUBSCRIPTION_PROBLEMS_MAX,
     );
@@ -182,11 +184,13 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       pending: count("pending"),
       ...(pausedSubscriptions.length === 0 ? {} : { pausedSubscriptions }),
       ...(subscriptionProblems.length === 0 ? {} : { subscriptionTroubles: subscriptionProblems }),
-      ...(this.#refusals.length === 0 ? {} : { refusals: this.#refusals.slice(0, REFUSING_DATABASES_MAX) }),
+      ...(this.#replicaIdentityProblems.length === 0
+        ? {}
+        : { refusals: this.#replicaIdentityProblems.slice(0, REPLICA_IDENTITY_PROBLEMS_MAX) }),
     };
   }
 
-  #unmetSubscriptions(): readonly SubscriptionProblem[] {
+  #subscriptionProblems(): readonly SubscriptionProblem[] {
     return this.#report.problems.flatMap(({ name: database, what = "", state, reason: detail }) => {
       const [, name] = /^subscription (.*)$/.exec(what) ?? [];
       const fullDetail = detail.includes(what) ? detail : `The ${what}: ${detail}`;
@@ -219,7 +223,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     return effects;
   }
 
-  wakesOn(): string {
+  wakeKey(): string {
     const { spec, reign } = this.options.consensus.state;
     return `${spec.declared?.revision} ${reign?.epoch} ${reign?.fence === null}`;
   }
@@ -228,10 +232,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     return this.options.catalog.close();
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { consensus } = this.options;
     if (!servesWrites(this.options)) {
-      this.#paused = null;
+      this.#pausedSubscriptions = null;
       this.#localDropTargets = null;
       const isRestoredHere = () => {
         const { reign, restorePause } = consensus.state;
@@ -242,14 +246,14 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
         ? PROMOTION_POLL_MS
         : { until: () => servesWrites(this.options) || isRestoredHere() };
     }
-    await this.#keepPaused();
+    await this.#keepRestoredSubscriptionsPaused();
     const { declared } = consensus.state.spec;
     if (declared === undefined) {
       this.#localDropTargets = {};
       await this.#reset();
     }
     const pauseMs = declared === undefined ? CHECK_INTERVAL_MS : await this.#check(declared);
-    const isIdle = declared === undefined && this.#paused?.subscriptions.length === 0;
+    const isIdle = declared === undefined && this.#pausedSubscriptions?.subscriptions.length === 0;
     return isIdle ? { until: () => !servesWrites(this.options) } : pauseMs;
   }
 
@@ -258,12 +262,13 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
    * subscriptions this way, and it starts a new epoch. So once none is paused, PostgreSQL is not queried
    * again in that epoch.
    */
-  async #keepPaused(): Promise<void> {
+  async #keepRestoredSubscriptionsPaused(): Promise<void> {
     const { consensus, catalog } = this.options;
     const { reign, restorePause } = consensus.state;
     const epoch = reign?.epoch;
-    if (this.#paused?.epoch === epoch && this.#paused?.subscriptions.length === 0) return;
-    this.#paused = { epoch, subscriptions: await catalog.keepPaused(restorePause ?? null) };
+    if (this.#pausedSubscriptions?.epoch === epoch && this.#pausedSubscriptions?.subscriptions.length === 0)
+      return;
+    this.#pausedSubscriptions = { epoch, subscriptions: await catalog.keepPaused(restorePause ?? null) };
   }
 
   /**
@@ -274,11 +279,11 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     const { catalog, clock, consensus } = this.options;
     const heldPaused = subscriptionsToKeepPaused(
       consensus.state.restorePause,
-      this.#paused?.subscriptions ?? [],
+      this.#pausedSubscriptions?.subscriptions ?? [],
     );
-    const { fingerprint, now } = await catalog.glance();
-    const expiredOverlaps = endedOverlaps(declared, now);
-    const settled = this.#settledCheck;
+    const { fingerprint, now } = await catalog.readFingerprint();
+    const expiredOverlaps = expiredOldPasswordsKey(declared, now);
+    const settled = this.#lastInSyncCheck;
     const isSame =
       settled !== null &&
       fingerprint === settled.fingerprint &&
@@ -287,28 +292,30 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     const contentsToRead = contentsRequestsOf(declared);
     const nowMs = clock.nowMs();
     const hasProblems =
-      this.options.watch.isAnyUnwell ||
+      this.options.watch.isAnyUnhealthy ||
       this.#report.problems.some(
         ({ what = "", state }) => state === "pending" || /^(?:subscription|logical slot) /.test(what),
       );
     const areContentsDue =
       contentsToRead.size > 0 &&
-      nowMs - (this.#settledCheck?.atMs ?? nowMs) >=
-        (hasProblems ? CONTENTS_PROBLEM_INTERVAL_MS : CONTENTS_INTERVAL_MS);
+      nowMs - (this.#lastInSyncCheck?.atMs ?? nowMs) >=
+        (hasProblems ? DATABASE_CONTENTS_RETRY_MS : DATABASE_CONTENTS_INTERVAL_MS);
     if (settled !== null && fingerprint !== settled.fingerprint) this.#shortenRetries();
     if (isSame && !areContentsDue && nowMs < this.#retryAtMs()) return CHECK_INTERVAL_MS;
     const observed = await catalog.read(contentsToRead);
     const targets = await this.#recordDropTargets(declared, observed);
     const { slotsBeforeLoss, featureLevel } = consensus.state;
     const unguardedPlan = planCatalog(declared, observed, heldPaused, slotsBeforeLoss, featureLevel);
-    const plan = withDropsGuarded(unguardedPlan, declared, observed, targets);
+    const plan = withoutDropsOfOtherObjects(unguardedPlan, declared, observed, targets);
     const { due, drifted } = this.#partitionSteps(plan, declared);
     // After a change the observed catalogs are out of date, so the check is repeated at once. Only a check
     // that changes nothing publishes its result.
     if (await this.#runSteps(due, declared)) return 0;
-    this.#publish(plan, drifted, declared);
-    this.#refusals = [...contentsToRead.keys()].flatMap((name) => this.#refusalsIn(name, observed));
-    this.#settledCheck = { revision: declared.revision, fingerprint, atMs: nowMs, now, expiredOverlaps };
+    this.#publishReport(plan, drifted, declared);
+    this.#replicaIdentityProblems = [...contentsToRead.keys()].flatMap((name) =>
+      this.#replicaIdentityProblemsIn(name, observed),
+    );
+    this.#lastInSyncCheck = { revision: declared.revision, fingerprint, atMs: nowMs, now, expiredOverlaps };
     this.#appliedRevision = declared.revision;
     this.#applyCounts.clear();
     await this.#recordAppliedRevision(declared);
@@ -325,9 +332,9 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
    * Returns the published tables of a database on which PostgreSQL refuses updates or deletes because of
    * their replica identity. While the database cannot be read, the previous finding remains valid.
    */
-  #refusalsIn(name: string, { databases }: ObservedCatalog): readonly IdentityMismatches[] {
+  #replicaIdentityProblemsIn(name: string, { databases }: ObservedCatalog): readonly IdentityMismatches[] {
     const inside = databases.get(name)?.inside;
-    if (inside === null) return this.#refusals.filter(({ database }) => database === name);
+    if (inside === null) return this.#replicaIdentityProblems.filter(({ database }) => database === name);
     const found =
       inside?.logical === undefined ? [] : [findIdentityMismatches(name, inside.logical.identities)];
     return found.filter(({ count }) => count > 0);
@@ -344,7 +351,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       // Only this member's memory has the targets. A drop that was declared before its first check may have
       // been applied already, so it gets no target.
       const isFirst = this.#localDropTargets === null;
-      const found = newTargets(declared, observed, this.#localDropTargets ?? {}, () => isFirst);
+      const found = dropTargetsToRecord(declared, observed, this.#localDropTargets ?? {}, () => isFirst);
       this.#localDropTargets = { ...this.#localDropTargets, ...found };
       return this.#localDropTargets;
     }
@@ -352,9 +359,9 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       sort !== "role" &&
       declared.drift === "report" &&
       (databaseSpecOf(declared, inside ?? name)?.since ?? 0) <= declaredInForce;
-    const targets = newTargets(declared, observed, dropTargets, isStale);
+    const targets = dropTargetsToRecord(declared, observed, dropTargets, isStale);
     if (Object.keys(targets).length === 0) return dropTargets;
-    if (!(await record(this.options, { kind: "note-drops", targets })))
+    if (!(await tryRecordChange(this.options, { kind: "note-drops", targets })))
       throw new Error("the objects to be dropped could not be recorded in the cluster state");
     return { ...targets, ...consensus.state.dropTargets };
   }
@@ -385,19 +392,19 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     declared: DeclaredSpec,
   ): { readonly due: readonly CatalogStep[]; readonly drifted: readonly CatalogStep[] } {
     const { clock, consensus } = this.options;
-    const keys = new Set(steps.map((step) => keyOf(step, declared)));
+    const keys = new Set(steps.map((step) => stepKeyOf(step, declared)));
     for (const key of this.#failedSteps.keys()) if (!keys.has(key)) this.#failedSteps.delete(key);
     const isDriftOnlyReported = declared.drift === "report";
     const appliedRevision = consensus.state.declaredInForce ?? 0;
     const isHeldBack = (step: CatalogStep) =>
       generationOf(step, declared) <= appliedRevision &&
       !this.#isNewlyDue(step) &&
-      !this.#failedSteps.has(keyOf(step, declared));
+      !this.#failedSteps.has(stepKeyOf(step, declared));
     const drifted = isDriftOnlyReported ? steps.filter(isHeldBack) : [];
     const heldBack = new Set(drifted);
     const nowMs = clock.nowMs();
     const due = steps.filter((step) => {
-      const failed = this.#failedSteps.get(keyOf(step, declared));
+      const failed = this.#failedSteps.get(stepKeyOf(step, declared));
       return !heldBack.has(step) && (failed === undefined || failed.retryAtMs <= nowMs);
     });
     return { due, drifted };
@@ -413,7 +420,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     // holds for a state that was mirrored from another site.
     const { epochFloor = 0, declaredUnsureAtMs = 0 } = this.options.consensus.state;
     const recoveredAt = new Date(Math.max(epochFloor, declaredUnsureAtMs)).toISOString();
-    return isUpkeep === true || (dueAt !== undefined && dueAt > (this.#settledCheck?.now ?? recoveredAt));
+    return isUpkeep === true || (dueAt !== undefined && dueAt > (this.#lastInSyncCheck?.now ?? recoveredAt));
   }
 
   /** Runs the steps, and remembers which ones failed. @returns whether anything was changed. */
@@ -425,11 +432,11 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     const { catalog, clock, log } = this.options;
     const isIneffective = (key: string) =>
       this.#lastAppliedKeys.has(key) || (this.#applyCounts.get(key) ?? 0) >= 2;
-    const ineffective = due.filter((step) => isIneffective(keyOf(step, declared)));
+    const ineffective = due.filter((step) => isIneffective(stepKeyOf(step, declared)));
     const tried = due.filter((step) => !ineffective.includes(step));
     const results = await catalog.run(
       tried.map(({ statement }) => statement),
-      this.options.watch.noteLeft,
+      this.options.watch.recordLeftoverSlot,
     );
     const hasChangedExtensions = tried.some((step, index) => isExtension(step) && results[index] === null);
     const done: CatalogStep[] = [];
@@ -437,7 +444,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       // A step that is still due after it was applied is treated as failed. Otherwise it would be repeated
       // for ever.
       const failure = index < tried.length ? (results[index] ?? null) : NO_EFFECT_FAILURE;
-      const key = keyOf(step, declared);
+      const key = stepKeyOf(step, declared);
       if (failure === null) {
         this.#failedSteps.delete(key);
         this.#applyCounts.set(key, (this.#applyCounts.get(key) ?? 0) + 1);
@@ -453,7 +460,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       this.#failedSteps.set(key, { ...failure, pauseMs, retryAtMs: clock.nowMs() + pauseMs });
       if (isNewMessage) log.warn("declared.failed", { ...step.item, what: step.what, why: failure.message });
     }
-    this.#lastAppliedKeys = new Set(done.map((step) => keyOf(step, declared)));
+    this.#lastAppliedKeys = new Set(done.map((step) => stepKeyOf(step, declared)));
     this.#reportApplied(done, declared);
     this.#recordDroppedRoles(done, declared);
     return done.length > 0;
@@ -502,7 +509,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     if (all.length > 0) void recordFact(this.options, { kind: "note-drops", targets: {}, dropped });
   }
 
-  #publish(
+  #publishReport(
     { steps, impossible }: CatalogPlan,
     drifted: readonly CatalogStep[],
     declared: DeclaredSpec,
@@ -514,7 +521,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       reason: `Differs from the spec: ${what}.`,
     }));
     const failed = steps.flatMap((step): readonly DeclaredProblem[] => {
-      const failure = this.#failedSteps.get(keyOf(step, declared));
+      const failure = this.#failedSteps.get(stepKeyOf(step, declared));
       if (failure === undefined) return [];
       const state = failure.isPassing ? "pending" : "impossible";
       return [{ ...step.item, what: step.what, state, reason: failure.message }];
@@ -543,12 +550,12 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
    */
   async #reset(): Promise<void> {
     if (this.#report !== EMPTY_REPORT) await this.options.catalog.close();
-    this.#settledCheck = null;
+    this.#lastInSyncCheck = null;
     this.#appliedRevision = 0;
     this.#lastAppliedKeys = new Set();
     this.#applyCounts.clear();
     this.#failedSteps.clear();
-    this.#refusals = [];
+    this.#replicaIdentityProblems = [];
     this.#report = EMPTY_REPORT;
   }
 }
@@ -572,6 +579,6 @@ function generationOf({ item }: CatalogStep, declared: DeclaredSpec): number {
  * Returns the key under which a step's attempts are remembered. It contains the declaration's generation, so
  * a declaration that is sent again is tried again at once.
  */
-function keyOf(step: CatalogStep, declared: DeclaredSpec): string {
+function stepKeyOf(step: CatalogStep, declared: DeclaredSpec): string {
   return `${generationOf(step, declared)} ${JSON.stringify(step.statement)}`;
 }

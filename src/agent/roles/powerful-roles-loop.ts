@@ -6,15 +6,15 @@
 
 import { hashJson } from "../../base/json-hash.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
-import { powerfulWithGroups } from "../../decision/roles/powerful-roles.ts";
+import { powerfulRolesWithMemberships } from "../../decision/roles/powerful-roles.ts";
 import { proposeFinding } from "../members/record-facts.ts";
 import type { CatalogPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { servesWrites, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface PowerfulRolesLoopOptions extends ThisMember {
-  readonly catalog: Pick<CatalogPort, "glance" | "read" | "close">;
+  readonly catalog: Pick<CatalogPort, "readFingerprint" | "read" | "close">;
 }
 
 /** The interval while a rule that was set without the scope `admin` depends on the list. */
@@ -24,16 +24,16 @@ const IDLE_INTERVAL_MS = 60_000;
 export class PowerfulRolesLoop extends LoopBase<PowerfulRolesLoopOptions> implements SideLoop {
   readonly name = "powerful-roles";
   readonly needsPostgres = true;
-  readonly atStop = "interrupt";
+  readonly iterationOnStop = "interrupt";
   readonly retryMs = ACTIVE_INTERVAL_MS;
   /**
    * The fingerprint of the catalogs and the revision of the declarations for which the recorded list was last
    * found correct. Null if the list must be compared again.
    */
-  #verifiedKey: string | null = null;
+  #verifiedCatalogVersion: string | null = null;
   #isCatalogOpen = false;
 
-  wakesOn(): string {
+  wakeKey(): string {
     const { spec, reign, featureLevel } = this.options.consensus.state;
     return [spec.access?.revision, spec.declared?.revision, reign?.epoch, featureLevel].join(" ");
   }
@@ -42,13 +42,13 @@ export class PowerfulRolesLoop extends LoopBase<PowerfulRolesLoopOptions> implem
     return this.options.catalog.close();
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { consensus, catalog } = this.options;
     const shouldRun = () =>
       servesWrites(this.options) &&
       isUnderstoodByAll(consensus.state, { kind: "record-powerful-roles", roles: null });
     if (!shouldRun()) {
-      this.#verifiedKey = null;
+      this.#verifiedCatalogVersion = null;
       if (this.#isCatalogOpen) await catalog.close();
       this.#isCatalogOpen = false;
       return { until: shouldRun };
@@ -60,14 +60,14 @@ export class PowerfulRolesLoop extends LoopBase<PowerfulRolesLoopOptions> implem
 
   async #check(): Promise<void> {
     const { consensus, catalog } = this.options;
-    const { fingerprint } = await catalog.glance();
+    const { fingerprint } = await catalog.readFingerprint();
     const { spec, powerfulRoles } = consensus.state;
     const key = `${fingerprint} ${spec.declared?.revision}`;
-    if (key === this.#verifiedKey) return;
-    const roles = powerfulWithGroups(await catalog.read(new Map()), spec.declared?.roles);
+    if (key === this.#verifiedCatalogVersion) return;
+    const roles = powerfulRolesWithMemberships(await catalog.read(new Map()), spec.declared?.roles);
     const isRecorded = powerfulRoles !== undefined && hashJson(roles) === hashJson(powerfulRoles);
     // If the proposal fails, the next check finds the difference again.
-    this.#verifiedKey = isRecorded ? key : null;
+    this.#verifiedCatalogVersion = isRecorded ? key : null;
     if (!isRecorded) await proposeFinding(this.options, { kind: "record-powerful-roles", roles });
   }
 }

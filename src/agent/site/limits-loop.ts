@@ -7,7 +7,7 @@ import { otherSiteLimitsOf, siteLimitsOf } from "../../cluster/site/site-limits.
 import { decideRaiseLimits, type LimitsStep } from "../../decision/site/decide-limits.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isReadyLeader, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface LimitsLoopOptions extends ThisMember {
   /** Sends a request to this member's own API. */
@@ -26,7 +26,7 @@ const WHY_LENGTH_MAX = 600;
 
 export class LimitsLoop extends LoopBase<LimitsLoopOptions> implements SideLoop {
   readonly name = "site-limits";
-  readonly atStop = "leave";
+  readonly iterationOnStop = "leave";
   readonly reports = () => {
     const step = this.#lastRequest?.whyNot == null ? null : this.#nextStep;
     const isSameOccasion =
@@ -54,7 +54,7 @@ export class LimitsLoop extends LoopBase<LimitsLoopOptions> implements SideLoop 
     );
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { asOwner: callOwnApi, clock, consensus } = this.options;
     const step = this.#nextStep;
     if (step === null || step.kind === "wait") {

@@ -8,13 +8,13 @@ import { messageOf } from "../../base/message-of.ts";
 import { err, type Result } from "../../base/result.ts";
 import type { Change } from "../../cluster/command.ts";
 import {
-  authorOf,
   changesFromMessage,
   includesReport,
   type SiteAnswer,
   type SiteFailure,
   type SiteMessage,
   type SiteRequest,
+  siteAuthorOf,
   siteMessageOf,
   siteWalOf,
 } from "../../cluster/site/exchange.ts";
@@ -25,10 +25,10 @@ import { siteReportOf } from "../../cluster/site/source-epoch.ts";
 import { fromFilesFieldOf } from "../../cluster/spec/secrets.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isReadyLeader, propose, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 /** Sends a request to the other site's member at this address, and gives up after the deadline. */
-export type Exchange = (
+export type SendSiteRequest = (
   link: Link,
   address: string,
   request: SiteRequest,
@@ -36,7 +36,7 @@ export type Exchange = (
 ) => Promise<Result<SiteAnswer, SiteFailure>>;
 
 export interface LinkLoopOptions extends ThisMember {
-  readonly exchange: Exchange;
+  readonly exchange: SendSiteRequest;
 }
 
 /** The interval of the exchange while the other site has acknowledged this site's report. */
@@ -56,11 +56,11 @@ const LEADER_ANSWER_MS_MAX = 50;
  */
 const REFUSED_INTERVAL_MS = 30_000;
 const EXCHANGE_MS_MAX = 2_000;
-const MIRROR_MS_MAX = 60_000;
+const MIRROR_FETCH_MS_MAX = 60_000;
 const PROPOSAL_MS_MAX = 5_000;
 
 /** What this leader knows of its exchange with the other site. */
-interface Contact {
+interface ExchangeState {
   readonly linkId: string;
   readonly sinceMs: number;
   /** The start time of each request in flight, by address. */
@@ -83,17 +83,17 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
    * A stop does not wait for requests in flight. They finish by their deadlines, and their answers are
    * dropped.
    */
-  readonly atStop = "leave";
+  readonly iterationOnStop = "leave";
   readonly reports = () => ({ link: this.status });
   /** Null if this member is not the Raft leader, or no site is linked. */
-  #contact: Contact | null = null;
+  #exchangeState: ExchangeState | null = null;
   #isStopped = false;
 
   /**
    * The returned text also changes when this member becomes the leader. That starts an iteration at once,
    * whereas an idle loop would first wait for half a second.
    */
-  wakesOn(): string {
+  wakeKey(): string {
     const link = this.#link;
     if (link === null) return "";
     const { state } = this.options.consensus;
@@ -102,14 +102,14 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
 
   close(): void {
     this.#isStopped = true;
-    this.#contact = null;
+    this.#exchangeState = null;
   }
 
   /** The link's status. Null if this member is not the Raft leader, or no site is linked. */
   get status(): LinkStatus | null {
     const stream = this.#streamStatus;
     if (stream === null) return null;
-    const { limits, trial } = this.#contact?.last?.word ?? {};
+    const { limits, trial } = this.#exchangeState?.last?.word ?? {};
     return {
       ...stream,
       ...(limits && { limits }),
@@ -118,7 +118,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
   }
 
   get #streamStatus(): LinkStatus | null {
-    const contact = this.#contact;
+    const contact = this.#exchangeState;
     if (contact === null) return null;
     const nowMs = this.options.clock.nowMs();
     const { last: lastAnswer, sinceMs, failures, whyNotMirrored } = contact;
@@ -160,13 +160,13 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
       : null;
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { consensus, clock } = this.options;
     const link = this.#link;
     const message = link === null ? null : siteMessageOf(consensus);
     if (link?.other == null || message === null) {
-      this.#contact = null;
-      if (link !== null) return this.#awaitUse(link);
+      this.#exchangeState = null;
+      if (link !== null) return this.#awaitFirstUseOfLink(link);
       // A new leader may have to continue a site switchover without delay, so on a member of a linked site
       // the loop never goes idle.
       return consensus.state.link == null
@@ -174,8 +174,9 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
         : REFUSED_INTERVAL_MS;
     }
     const nowMs = clock.nowMs();
-    const contact = this.#contact?.linkId === link.id ? this.#contact : newContact(link.id, nowMs);
-    this.#contact = contact;
+    const contact =
+      this.#exchangeState?.linkId === link.id ? this.#exchangeState : newExchangeState(link.id, nowMs);
+    this.#exchangeState = contact;
     const { apiAddresses } = link.other;
     for (const address of contact.failures.keys())
       if (!apiAddresses.includes(address)) contact.failures.delete(address);
@@ -189,9 +190,9 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     for (const address of isLeaderResponsive ? [leaderAddress] : apiAddresses)
       if (!inFlight.has(address))
         void this.driver
-          .guard(this.#ask(contact, link, address, message))
+          .trackBackgroundWork(this.#exchangeWithMember(contact, link, address, message))
           .then(() => inFlight.delete(address));
-    this.#logChange(contact);
+    this.#logProblemChange(contact);
     if (
       apiAddresses.every((address) => contact.failures.get(address)?.isRefusal === true) &&
       nowMs - contact.sinceMs > REFUSED_INTERVAL_MS
@@ -208,17 +209,22 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
    * Waits for a site to use the link, and removes the unused link when its token expires. Until a site has
    * used it, the token is the password of the link's role.
    */
-  async #awaitUse({ id: linkId, expiresAtMs }: Link): Promise<Pause> {
+  async #awaitFirstUseOfLink({ id: linkId, expiresAtMs }: Link): Promise<IterationPause> {
     const remainingMs = (expiresAtMs ?? Number.POSITIVE_INFINITY) - this.options.clock.wallMs();
     if (remainingMs <= 0) await this.#commit("leader", { kind: "remove-link", linkId, isUnused: true });
     return Math.min(REFUSED_INTERVAL_MS, Math.max(IDLE_INTERVAL_MS, remainingMs));
   }
 
-  async #ask(contact: Contact, link: Link, address: string, message: SiteMessage): Promise<void> {
+  async #exchangeWithMember(
+    contact: ExchangeState,
+    link: Link,
+    address: string,
+    message: SiteMessage,
+  ): Promise<void> {
     const { clock } = this.options;
     contact.inFlight.set(address, clock.nowMs());
     const answer = await this.#exchange(link, address, message, EXCHANGE_MS_MAX);
-    if (contact !== this.#contact) return;
+    if (contact !== this.#exchangeState) return;
     const isLeader = answer.ok && answer.value.isLeader;
     if (isLeader) contact.leaderAddress = address;
     else if (contact.leaderAddress === address) {
@@ -233,12 +239,14 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
         contact.last = { word: answer.value, atMs: clock.nowMs() };
       const { featureLevel } = this.options.consensus.state;
       for (const change of changesFromMessage(this.#link ?? link, answer.value, featureLevel))
-        await this.#commit(authorOf(link), change);
+        await this.#commit(siteAuthorOf(link), change);
       if (!isLeader || contact.isMirroring) return;
       contact.isMirroring = true;
-      void this.driver.guard(this.#copyMirror(contact, address, answer.value.mirrorHash)).then(() => {
-        contact.isMirroring = false;
-      });
+      void this.driver
+        .trackBackgroundWork(this.#copyMirror(contact, address, answer.value.mirrorHash))
+        .then(() => {
+          contact.isMirroring = false;
+        });
     } else contact.failures.set(address, answer.error);
   }
 
@@ -246,7 +254,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
    * Fetches the primary site's `Mirror` if its hash differs from this site's, and commits the differences
    * step by step.
    */
-  async #copyMirror(contact: Contact, address: string, hash: string | null): Promise<void> {
+  async #copyMirror(contact: ExchangeState, address: string, hash: string | null): Promise<void> {
     const { consensus } = this.options;
     const link = this.#link;
     const message = siteMessageOf(consensus);
@@ -259,14 +267,19 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
       contact.whyNotMirrored = null;
       return;
     }
-    const answer = await this.#exchange(link, address, { ...message, wantsMirror: true }, MIRROR_MS_MAX);
+    const answer = await this.#exchange(
+      link,
+      address,
+      { ...message, wantsMirror: true },
+      MIRROR_FETCH_MS_MAX,
+    );
     const mirror = answer.ok ? answer.value.mirror : undefined;
     let why = answer.ok ? null : answer.error.why;
-    while (mirror !== undefined && why === null && contact === this.#contact) {
+    while (mirror !== undefined && why === null && contact === this.#exchangeState) {
       const { state } = consensus;
       const step = nextMirrorStep(state, mirror);
       if (step === null) break;
-      why = await this.#commit(authorOf(link), {
+      why = await this.#commit(siteAuthorOf(link), {
         kind: "mirror-site",
         ...fromFilesFieldOf(state, mirror.fromFiles),
         linkId: link.id,
@@ -278,7 +291,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
       why === null ? null : `roles and pg_hba.conf rules are not being copied from the primary site: ${why}`;
   }
 
-  #exchange(...args: Parameters<Exchange>): ReturnType<Exchange> {
+  #exchange(...args: Parameters<SendSiteRequest>): ReturnType<SendSiteRequest> {
     return this.options
       .exchange(...args)
       .catch((error: unknown) => err({ why: messageOf(error), isRefusal: false }));
@@ -300,7 +313,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
     }
   }
 
-  #logChange(contact: Contact): void {
+  #logProblemChange(contact: ExchangeState): void {
     const { log } = this.options;
     const problem = this.status?.problem ?? null;
     if (problem === contact.logged) return;
@@ -310,7 +323,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
   }
 }
 
-function newContact(linkId: string, sinceMs: number): Contact {
+function newExchangeState(linkId: string, sinceMs: number): ExchangeState {
   return {
     linkId,
     sinceMs,

@@ -5,7 +5,7 @@
 
 import { hashJson } from "../../base/json-hash.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { withinOr } from "../../base/within.ts";
+import { withDeadlineOr } from "../../base/within.ts";
 import type { CallHost } from "../../cluster/host-calls.ts";
 import { type SiteFailure, type SiteRequest, siteMessageOf } from "../../cluster/site/exchange.ts";
 import type { Link } from "../../cluster/site/link.ts";
@@ -27,7 +27,7 @@ import { SITE_TIMEOUT_MS } from "../../cluster/site/site-limits.ts";
 import { reachableHostsOf, testSiteStorage } from "../../job-launch/probe-site.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isReadyLeader, snapshotOf, type ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface ReadinessTestLoopOptions extends ThisMember {
   readonly ask: CallHost;
@@ -51,7 +51,7 @@ const COMPARE_INTERVAL_MS = 15_000;
 const STORAGE_RETRY_MS = 30_000;
 const NO_ANSWER_REASON = "the primary site does not answer";
 const REQUIREMENTS_MS_MAX = 5_000;
-const SEARCH_MS_MAX = 30_000;
+const ARCHIVE_SEARCH_MS_MAX = 30_000;
 /**
  * Requests for a new test within this time share one test. A site switchover asks all members at once, and
  * each of them asks the leader.
@@ -61,20 +61,21 @@ const SHARED_TEST_WINDOW_MS = 250;
 export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implements SideLoop {
   readonly name = "site-trials";
   /** A stop does not wait for the iteration, which may be waiting for storage that hangs. */
-  readonly atStop = "leave";
+  readonly iterationOnStop = "leave";
   readonly reports = () => {
     const { trial } = this;
-    const hosts = trial === null ? [] : [...(this.#storage?.found.hosts ?? [])];
+    const hosts = trial === null ? [] : [...(this.#lastStorageTest?.found.hosts ?? [])];
     const ids = hosts.flatMap(([id, result]) =>
       result.ok && result.value.archive?.state === "lacking" ? [id] : [],
     );
     return { trial, cannotArchive: ids.length === 0 ? null : ids };
   };
   #requirements: HandoverRequirements | null = null;
-  #storage: { readonly found: StorageFindings; readonly key: string; readonly atMs: number } | null = null;
+  #lastStorageTest: { readonly found: StorageFindings; readonly key: string; readonly atMs: number } | null =
+    null;
   #lastChecks: { readonly checks: readonly ReadinessCheck[]; readonly atMs: number } | null = null;
   /** The address of the other site's member that answered last. */
-  #lastAddress: string | null = null;
+  #lastAnsweringAddress: string | null = null;
   /** The queue that keeps tests from overlapping, because they write the same files. */
   #queue: Promise<unknown> = Promise.resolve();
   #freshTest: { readonly done: Promise<void>; readonly askedAtMs: number } | null = null;
@@ -100,7 +101,7 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
     return (this.options.status()?.link?.heardAgoMs ?? SITE_TIMEOUT_MS) < SITE_TIMEOUT_MS;
   }
 
-  wakesOn(): string {
+  wakeKey(): string {
     if (!this.#isActive) return "";
     const { state, observations } = this.options.consensus;
     const hosts = [...observations.values()].map(({ isConnected, status }) => [
@@ -115,9 +116,9 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
     return JSON.stringify([state.generation, this.#isPrimarySiteResponsive, hosts]);
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     if (!this.#isActive) {
-      [this.#requirements, this.#storage, this.#lastChecks] = [null, null, null];
+      [this.#requirements, this.#lastStorageTest, this.#lastChecks] = [null, null, null];
       return { until: () => this.#isActive };
     }
     // No test runs during a promotion. The hosts are busy with it, and a server that restarts would fail the
@@ -147,7 +148,7 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
       });
       this.#freshTest = { done, askedAtMs: clock.nowMs() };
     }
-    if ((await withinOr(this.#freshTest.done, FRESH_TEST_MS_MAX, clock, () => "late")) !== "late")
+    if ((await withDeadlineOr(this.#freshTest.done, FRESH_TEST_MS_MAX, clock, () => "late")) !== "late")
       return this.trial;
     const { checks = [], ageMs = 0 } = this.trial ?? {};
     const text = `The storage of ${consensus.state.name} did not finish a new readiness test within ${FRESH_TEST_MS_MAX / 1_000} s.`;
@@ -167,7 +168,7 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
   async #runTest(isForced: boolean, whyNotAsked: string | null): Promise<void> {
     const { ask, clock, consensus } = this.options;
     const key = this.#storageKey();
-    let storage = this.#storage;
+    let storage = this.#lastStorageTest;
     if (
       isForced ||
       storage?.key !== key ||
@@ -192,7 +193,7 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
         key,
         atMs,
       };
-      this.#storage = storage;
+      this.#lastStorageTest = storage;
     }
     const [snapshot, needs] = [snapshotOf(this.options), this.#requirements];
     const hosts = await reachableHostsOf(ask, snapshot, (needs?.libraries.length ?? 0) > 0);
@@ -222,7 +223,7 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
   }
 
   async #searchOtherArchive(files: StorageTestFiles): Promise<Result<StorageTestResult, string>> {
-    const answer = await this.#askPrimarySite({ seeks: files }, SEARCH_MS_MAX);
+    const answer = await this.#askPrimarySite({ seeks: files }, ARCHIVE_SEARCH_MS_MAX);
     if (!answer.ok) return answer;
     const { sought, whyNotSought = "the primary site's release cannot check that" } = answer.value;
     return sought === undefined ? err(whyNotSought) : ok(sought);
@@ -240,12 +241,13 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
     const [{ link }, message] = [consensus.state, siteMessageOf(consensus)];
     if (link?.other == null || message === null) return err("no site is linked");
     const addresses = link.other.apiAddresses.toSorted(
-      (one, other) => Number(other === this.#lastAddress) - Number(one === this.#lastAddress),
+      (one, other) =>
+        Number(other === this.#lastAnsweringAddress) - Number(one === this.#lastAnsweringAddress),
     );
     for (const address of addresses) {
       const answer = await exchange(link, address, { ...message, ...question }, deadlineMs);
       if (answer.ok) {
-        this.#lastAddress = address;
+        this.#lastAnsweringAddress = address;
         return answer;
       }
     }

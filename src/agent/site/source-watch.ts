@@ -26,7 +26,7 @@ import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 export interface SourceWatchOptions extends ThisMember {
   readonly supervisor: Pick<SupervisorPort, "request">;
@@ -39,7 +39,7 @@ export interface SourceWatchOptions extends ThisMember {
  * clone, a halt or a rollback window. `searching` applies to a standby leader that does not stream, and
  * `helping` to the other members.
  */
-const PAUSES_MS = { calm: 5_000, searching: 500, helping: 1_000 } as const;
+const PROBE_INTERVALS_MS = { calm: 5_000, searching: 500, helping: 1_000 } as const;
 
 /** Builds the supervisor request that probes all hosts of a source. */
 export function sourceProbeRequest(
@@ -55,10 +55,10 @@ export function sourceProbeRequest(
 export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoop {
   readonly name = "source";
   /** A stop does not wait for a probe, which changes nothing and takes seconds if a host is unresponsive. */
-  readonly atStop = "leave";
+  readonly iterationOnStop = "leave";
   readonly reports = () => ({ source: this.status });
   #status: SourceStatus | null = null;
-  #lastFound: SourceStatus["lastFound"];
+  #lastFoundPrimary: SourceStatus["lastFound"];
   #probeHistory: { readonly epoch: Epoch; readonly sightings: SourceProbeHistory } | null = null;
 
   /** The result of the last probe. Null if this member is not probing now. */
@@ -66,15 +66,15 @@ export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoo
     return this.options.consensus.state.following == null ? null : this.#status;
   }
 
-  wakesOn(): string {
+  wakeKey(): string {
     const { state } = this.options.consensus;
     return state.following == null
       ? ""
       : JSON.stringify([state.following.epoch, this.#probeMode(), sourceOf(state)]);
   }
 
-  /** Returns which of `PAUSES_MS` applies to this member, or null if it need not probe. */
-  #probeMode(): keyof typeof PAUSES_MS | null {
+  /** Returns which of `PROBE_INTERVALS_MS` applies to this member, or null if it need not probe. */
+  #probeMode(): keyof typeof PROBE_INTERVALS_MS | null {
     const { consensus, selfId, status } = this.options;
     const { following } = consensus.state;
     if (following == null) return null;
@@ -100,16 +100,16 @@ export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoo
     return canWait || isStandbyLeaderCloning ? "calm" : "helping";
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { state } = this.options.consensus;
     const source = sourceOf(state);
     if (state.following == null || source === null || this.#probeMode() === null) {
-      if (state.following == null) this.#lastFound = undefined;
+      if (state.following == null) this.#lastFoundPrimary = undefined;
       this.#publish(null);
       return { until: () => this.#probeMode() !== null };
     }
     this.#publish(await this.#probe(state, state.following, source));
-    return PAUSES_MS[this.#probeMode() ?? "helping"];
+    return PROBE_INTERVALS_MS[this.#probeMode() ?? "helping"];
   }
 
   async #probe(state: ClusterState, { epoch }: StandbyClusterState, source: Source): Promise<SourceStatus> {
@@ -120,7 +120,7 @@ export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoo
     const lookedAtMs = clock.wallMs();
     const { primary, hosts } = await this.#requestProbe(state, source);
     if (primary !== null)
-      this.#lastFound = { atMs: lookedAtMs, timeline: primary.timeline, lsn: primary.lsn };
+      this.#lastFoundPrimary = { atMs: lookedAtMs, timeline: primary.timeline, lsn: primary.lsn };
     const standby =
       localStatus?.postgres.kind === "standby" && localStatus.promises.walEpoch === epoch
         ? localStatus.postgres
@@ -143,7 +143,7 @@ export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoo
       ...sightings,
       ...(comparePosition === null || primary === null
         ? {}
-        : { compared: await this.#compare(state, source, primary, comparePosition) }),
+        : { compared: await this.#compareWalWithSource(state, source, primary, comparePosition) }),
       epoch,
       primary,
       hosts,
@@ -151,11 +151,11 @@ export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoo
       ...(standby !== null && standby.timeline === primary?.timeline
         ? { receivedLsn: standby.receivedLsn }
         : {}),
-      ...(this.#lastFound === undefined ? {} : { lastFound: this.#lastFound }),
+      ...(this.#lastFoundPrimary === undefined ? {} : { lastFound: this.#lastFoundPrimary }),
     };
   }
 
-  async #compare(
+  async #compareWalWithSource(
     state: ClusterState,
     source: Source,
     primary: SourcePrimary,

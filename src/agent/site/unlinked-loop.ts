@@ -6,10 +6,10 @@
 import type { Result } from "../../base/result.ts";
 import type { SiteAnswer, SiteFailure } from "../../cluster/site/exchange.ts";
 import type { RemovedLink, RivalSite } from "../../cluster/site/link.ts";
-import { lastMessageOf, removedLinksOf } from "../../cluster/site/unlinked.ts";
+import { messageToUnlinkedSite, removedLinksOf } from "../../cluster/site/unlinked.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isReadyLeader } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 import type { LinkLoopOptions } from "./link-loop.ts";
 
 /**
@@ -23,21 +23,24 @@ const REPORT_INTERVAL_MS = 2_000;
  */
 const REFUSED_INTERVAL_MS = 30_000;
 
-export class UnlinkedLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
+export class UnlinkedSitesLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
   readonly name = "unlinked-sites";
   /** A stop does not wait for requests in flight, which finish by their deadlines. */
-  readonly atStop = "leave";
+  readonly iterationOnStop = "leave";
   readonly reports = () => ({ rivalSites: this.status });
   /**
    * The evidence that an unlinked site accepts writes, by the link's id. An entry stays while the site does
    * not answer.
    */
-  readonly #rivals = new Map<string, { readonly sign: RivalSite["sign"]; readonly atMs: number }>();
+  readonly #writingUnlinkedSites = new Map<
+    string,
+    { readonly sign: RivalSite["sign"]; readonly atMs: number }
+  >();
 
   /** The unlinked sites that accept writes. Null if there are none, or this member is not the Raft leader. */
   get status(): readonly RivalSite[] | null {
     const rivals = this.#removedLinks.flatMap(({ link: { id: linkId } }) => {
-      const sign = this.#rivals.get(linkId)?.sign;
+      const sign = this.#writingUnlinkedSites.get(linkId)?.sign;
       return sign === undefined ? [] : [{ linkId, sign }];
     });
     return rivals.length === 0 ? null : rivals;
@@ -47,10 +50,10 @@ export class UnlinkedLoop extends LoopBase<LinkLoopOptions> implements SideLoop 
     return isReadyLeader(this.options) ? removedLinksOf(this.options.consensus.state) : [];
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const removedLinks = this.#removedLinks;
     if (removedLinks.length === 0) {
-      this.#rivals.clear();
+      this.#writingUnlinkedSites.clear();
       return { until: () => this.#removedLinks.length > 0 };
     }
     await Promise.all(removedLinks.map((each) => this.#sendReport(each)));
@@ -60,17 +63,17 @@ export class UnlinkedLoop extends LoopBase<LinkLoopOptions> implements SideLoop 
   async #sendReport(unlinked: RemovedLink): Promise<void> {
     const { exchange, clock } = this.options;
     const { link } = unlinked;
-    const lastEvidence = this.#rivals.get(link.id);
+    const lastEvidence = this.#writingUnlinkedSites.get(link.id);
     if (lastEvidence?.sign === "unlinked" && clock.nowMs() - lastEvidence.atMs < REFUSED_INTERVAL_MS) return;
     const sign = classifySite(
       await Promise.all(
         link.other.apiAddresses.map((address) =>
-          exchange(link, address, lastMessageOf(unlinked), REPORT_INTERVAL_MS),
+          exchange(link, address, messageToUnlinkedSite(unlinked), REPORT_INTERVAL_MS),
         ),
       ),
     );
-    if (sign === "follows") this.#rivals.delete(link.id);
-    else if (sign !== "silent") this.#rivals.set(link.id, { sign, atMs: clock.nowMs() });
+    if (sign === "follows") this.#writingUnlinkedSites.delete(link.id);
+    else if (sign !== "silent") this.#writingUnlinkedSites.set(link.id, { sign, atMs: clock.nowMs() });
   }
 }
 

@@ -9,17 +9,17 @@ import {
   shortagesOf,
 } from "../../cluster/status/connection-shortage.ts";
 import {
-  type CapacityClaim,
-  capacityClaimsOn,
+  type ConnectionNeed,
+  connectionNeedsOn,
   decideEvictions,
   memberRefusedForCapacity,
 } from "../../decision/replication/decide-evictions.ts";
 import type { SupervisorRequester } from "../../supervisor/socket/ask.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
-export interface CapacityWatchOptions extends ThisMember {
+export interface ConnectionShortageWatchOptions extends ThisMember {
   readonly supervisor: SupervisorRequester;
   /** The queries to the local PostgreSQL. Each rejects if the server does not answer. */
   readonly server: {
@@ -50,18 +50,18 @@ const SESSION_EVICTION_INTERVAL_MS = 1_000;
 const REFUSAL_MEMORY_MS = 1_500;
 const DEADLINE_MS = 1_000;
 
-export class CapacityWatch extends LoopBase<CapacityWatchOptions> implements SideLoop {
+export class ConnectionShortageWatch extends LoopBase<ConnectionShortageWatchOptions> implements SideLoop {
   readonly name = "crowding";
   readonly needsPostgres = true;
   readonly retryMs = SESSION_EVICTION_INTERVAL_MS;
   readonly reports = () => ({ crowding: this.#shortages });
   /** The shortages on this primary. Null if there are none, or if this member is not the primary. */
   #shortages: ConnectionShortages | null = null;
-  #lastRewindClaim: { readonly claim: CapacityClaim; readonly atMs: number } | null = null;
+  #lastRewindClaim: { readonly claim: ConnectionNeed; readonly atMs: number } | null = null;
   #lastRefused: { readonly member: string; readonly atMs: number } | null = null;
 
   onChange(): void {
-    this.#claims();
+    this.#capacityAwaitedByMembers();
     this.#refusedMember();
   }
 
@@ -97,9 +97,9 @@ export class CapacityWatch extends LoopBase<CapacityWatchOptions> implements Sid
    * Returns the WAL senders and connections that members are waiting for. It is also called at each change in
    * consensus, so that no claim is missed.
    */
-  #claims(): readonly CapacityClaim[] {
+  #capacityAwaitedByMembers(): readonly ConnectionNeed[] {
     const { selfId, consensus, clock } = this.options;
-    const claims = capacityClaimsOn(consensus.state, consensus.observations, selfId);
+    const claims = connectionNeedsOn(consensus.state, consensus.observations, selfId);
     const claim = claims.find(({ of }) => of === "connection");
     if (claim !== undefined) this.#lastRewindClaim = { claim, atMs: clock.nowMs() };
     if (claim !== undefined || this.#lastRewindClaim === null) return claims;
@@ -108,10 +108,10 @@ export class CapacityWatch extends LoopBase<CapacityWatchOptions> implements Sid
       : claims;
   }
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { selfId, consensus, status, server, log } = this.options;
     const isPrimary = () => status()?.postgres.kind === "primary";
-    const claims = () => this.#claims();
+    const claims = () => this.#capacityAwaitedByMembers();
     if (!isPrimary()) {
       this.#shortages = null;
       return { until: isPrimary };

@@ -15,7 +15,7 @@ import {
   type DatabaseProblem,
   type DatabasesStatus,
 } from "../../cluster/status/database-problems.ts";
-import { record } from "../members/record-facts.ts";
+import { tryRecordChange } from "../members/record-facts.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { ThisMember } from "../this-member.ts";
 import { RereadSchedule, walIndicatorOf } from "./reread.ts";
@@ -71,7 +71,7 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
   /** Null until there is a first result. */
   #status: DatabasesStatus | null = null;
 
-  wakesOn(): string {
+  wakeKey(): string {
     return this.#failingDatabases().join("\n");
   }
 
@@ -124,7 +124,9 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
     const { selfId, consensus } = this.options;
     const member = memberById(consensus.state, selfId);
     const change = member === undefined ? null : damageToRecord(member, dataId, failure);
-    return change === null || !isUnderstoodByAll(consensus.state, change) || record(this.options, change);
+    return (
+      change === null || !isUnderstoodByAll(consensus.state, change) || tryRecordChange(this.options, change)
+    );
   }
 
   /** Returns the databases that cannot be used on at least one member. */

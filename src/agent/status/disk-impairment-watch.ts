@@ -4,7 +4,7 @@
  * volume. The clients are therefore observed too: a disk that hangs makes them wait, and a disk that refuses
  * writes makes their transactions fail.
  */
-import type { Checks, DiskImpairment, DiskStatus } from "../../cluster/observation.ts";
+import type { DiskImpairment, DiskStatus, HealthCheckStatus } from "../../cluster/observation.ts";
 import type { CheckResult } from "../../cluster/probed-server.ts";
 
 /** What is known about one uninterrupted period of disk problems. */
@@ -36,7 +36,7 @@ export class DiskImpairmentWatch {
    * @param disks the disks of a primary, and an empty list on other members.
    * @returns the `hindrance` field of the member's status.
    */
-  update(disks: readonly DiskStatus[], nowMs: number): Pick<Checks, "hindrance"> {
+  update(disks: readonly DiskStatus[], nowMs: number): Pick<HealthCheckStatus, "hindrance"> {
     const failingDisks = disks.filter(
       ({ place, isFull, pendingMs }) => place !== "state" && (isFull || pendingMs !== null),
     );

@@ -16,11 +16,11 @@ import {
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { ThisMember } from "../this-member.ts";
 import {
-  ifVisible,
   localDirectories,
   type MemberDirectory,
   type MemberPaths,
   measureSpaceUsage,
+  nullIfInaccessible,
 } from "./disk-usage.ts";
 import { RereadSchedule, walIndicatorOf } from "./reread.ts";
 
@@ -35,9 +35,9 @@ const LOW_DISK_INTERVAL_MS = 1_000;
  * twentieth.
  */
 const MEASUREMENT_AGE_MS_MAX = 300_000;
-const CHANGED_SHARE = 1 / 20;
+const REMEASURE_AT_CHANGED_SHARE = 1 / 20;
 /** After a measurement, the next one waits for this factor times the duration of the last. */
-const PAUSE_FACTOR = 10;
+const MEASUREMENT_PAUSE_FACTOR = 10;
 
 interface ObservedDirectory {
   readonly place: MemberDirectory[0];
@@ -50,7 +50,7 @@ interface ObservedDirectory {
  * A group of directories that are checked one after the other, so that a disk that hangs blocks at most one
  * thread.
  */
-interface Lane {
+interface DirectoryGroup {
   readonly places: () => Promise<readonly MemberDirectory[]>;
   /**
    * Decides when to read again which directories exist, and on which devices. A new tablespace always comes
@@ -71,7 +71,7 @@ interface UsageMeasurement {
 export class DiskSpaceWatch extends LoopBase<DiskSpaceWatchOptions> implements SideLoop {
   readonly name = "disk-room";
   readonly reports = () => this.status;
-  readonly #lanes = lanesOf(this.options.paths);
+  readonly #directoryGroups = directoryGroupsOf(this.options.paths);
   readonly #stop = new AbortController();
   /** The disks that are low on space. Like `#measurements`, the map is keyed by device. */
   #lowDisks: ReadonlyMap<number, LowDisk> = new Map();
@@ -90,11 +90,11 @@ export class DiskSpaceWatch extends LoopBase<DiskSpaceWatchOptions> implements S
 
   /** All of the member's disks, as of their last check. */
   get disks(): readonly ObservedDisk[] {
-    return [...this.#byDevice().values()];
+    return [...this.#disksByDevice().values()];
   }
 
-  #byDevice(): ReadonlyMap<number, ObservedDisk> {
-    const all = this.#lanes.flatMap(({ seen: observed }) => observed);
+  #disksByDevice(): ReadonlyMap<number, ObservedDisk> {
+    const all = this.#directoryGroups.flatMap(({ seen: observed }) => observed);
     return new Map(
       all.filter(isFirstOnDevice).map(({ device, path, room: space }) => {
         const places = [...new Set(all.filter((each) => each.device === device).map(({ place }) => place))];
@@ -107,12 +107,13 @@ export class DiskSpaceWatch extends LoopBase<DiskSpaceWatchOptions> implements S
    * The disks are checked at once when the Raft log hits a full disk, so that the other members learn of it
    * before this member may have to exit.
    */
-  wakesOn(): string {
+  wakeKey(): string {
     return this.options.consensus.raft.isDiskFull === true ? "full" : "";
   }
 
   turn(): number {
-    for (const lane of this.#lanes) if (!lane.isBusy) void this.driver.guard(this.#checkLane(lane));
+    for (const lane of this.#directoryGroups)
+      if (!lane.isBusy) void this.driver.trackBackgroundWork(this.#checkDirectoryGroup(lane));
     return this.#lowDisks.size === 0 ? CHECK_INTERVAL_MS : LOW_DISK_INTERVAL_MS;
   }
 
@@ -120,7 +121,7 @@ export class DiskSpaceWatch extends LoopBase<DiskSpaceWatchOptions> implements S
     this.#stop.abort();
   }
 
-  async #checkLane(lane: Lane): Promise<void> {
+  async #checkDirectoryGroup(lane: DirectoryGroup): Promise<void> {
     lane.isBusy = true;
     const logFailure = (error: unknown) => {
       this.options.log.debug("disk.not-looked", { problem: messageOf(error) });
@@ -128,11 +129,13 @@ export class DiskSpaceWatch extends LoopBase<DiskSpaceWatchOptions> implements S
     };
     const [walIndicator, nowMs] = [walIndicatorOf(this.options.status()), this.options.clock.nowMs()];
     const isLayoutKnown = lane.seen.length > 0 && !lane.layout.isDue(walIndicator, nowMs);
-    const refreshed = isLayoutKnown ? await ifVisible(withCurrentSpace(lane.seen)).catch(logFailure) : null;
+    const refreshed = isLayoutKnown
+      ? await nullIfInaccessible(withCurrentSpace(lane.seen)).catch(logFailure)
+      : null;
     const observed = refreshed ?? [];
     if (refreshed === null) {
       for (const place of (await lane.places().catch(logFailure)) ?? []) {
-        const directory = await ifVisible(readDirectorySpace(place, observed)).catch(logFailure);
+        const directory = await nullIfInaccessible(readDirectorySpace(place, observed)).catch(logFailure);
         if (directory !== null) observed.push(directory);
       }
       lane.layout.recordRead(walIndicator, nowMs);
@@ -144,7 +147,7 @@ export class DiskSpaceWatch extends LoopBase<DiskSpaceWatchOptions> implements S
 
   #updateLowDisks(): void {
     const low = new Map<number, LowDisk>();
-    for (const [device, { path, places, ...space }] of this.#byDevice()) {
+    for (const [device, { path, places, ...space }] of this.#disksByDevice()) {
       const wasLow = this.#lowDisks.has(device);
       const lacks = diskShortageOf(space, wasLow);
       if (lacks === null) {
@@ -161,11 +164,11 @@ export class DiskSpaceWatch extends LoopBase<DiskSpaceWatchOptions> implements S
     const due = [...low].filter(([device, disk]) =>
       isMeasurementDue(this.#measurements.get(device), disk, nowMs),
     );
-    if (due.length > 0) void this.#measure(due);
+    if (due.length > 0) void this.#measureSpaceUsage(due);
   }
 
   /** Measures what uses the space of the given disks. Never rejects. */
-  async #measure(due: readonly (readonly [device: number, disk: LowDisk])[]): Promise<void> {
+  async #measureSpaceUsage(due: readonly (readonly [device: number, disk: LowDisk])[]): Promise<void> {
     const beganMs = this.options.clock.nowMs();
     this.#nextMeasurementAtMs = Number.POSITIVE_INFINITY;
     for (const [device, disk] of due) {
@@ -178,15 +181,15 @@ export class DiskSpaceWatch extends LoopBase<DiskSpaceWatchOptions> implements S
       }
     }
     const endedMs = this.options.clock.nowMs();
-    this.#nextMeasurementAtMs = endedMs + PAUSE_FACTOR * (endedMs - beganMs);
+    this.#nextMeasurementAtMs = endedMs + MEASUREMENT_PAUSE_FACTOR * (endedMs - beganMs);
   }
 }
 
-function lanesOf(paths: MemberPaths): readonly Lane[] {
+function directoryGroupsOf(paths: MemberPaths): readonly DirectoryGroup[] {
   const { backups } = paths;
   // Backups get a separate lane. They are often on a network file system, whose outage must not hide the
   // other disks.
-  const places: Lane["places"][] = [() => localDirectories(paths)];
+  const places: DirectoryGroup["places"][] = [() => localDirectories(paths)];
   if (backups !== null) places.push(async () => [["backups", backups]]);
   return places.map((each) => ({ places: each, layout: new RereadSchedule(), seen: [], isBusy: false }));
 }
@@ -234,5 +237,5 @@ function isFirstOnDevice(
 function isMeasurementDue(measured: UsageMeasurement | undefined, disk: LowDisk, nowMs: number): boolean {
   if (measured?.disk.lacks !== disk.lacks || nowMs - measured.atMs >= MEASUREMENT_AGE_MS_MAX) return true;
   if (measured.disk.places.length !== disk.places.length) return true;
-  return Math.abs(disk.usedBytes - measured.disk.usedBytes) > CHANGED_SHARE * disk.usedBytes;
+  return Math.abs(disk.usedBytes - measured.disk.usedBytes) > REMEASURE_AT_CHANGED_SHARE * disk.usedBytes;
 }

@@ -22,7 +22,7 @@ type CategorizedPath = readonly [by: SpaceCategory, path: string];
 const NOT_VISIBLE_CODES: ReadonlySet<unknown> = new Set(["ENOENT", "ENOTDIR", "EACCES"]);
 
 /** Awaits a file operation. Returns null if the file is missing, or if this process may not access it. */
-export async function ifVisible<T>(work: Promise<T>): Promise<T | null> {
+export async function nullIfInaccessible<T>(work: Promise<T>): Promise<T | null> {
   try {
     return await work;
   } catch (error) {
@@ -46,7 +46,7 @@ export async function localDirectories({ own, postgres }: MemberPaths): Promise<
 
 async function tablespaceLinks(dataDirectory: string): Promise<readonly string[]> {
   const links = join(dataDirectory, "pg_tblspc");
-  return ((await ifVisible(readdir(links))) ?? []).map((name) => join(links, name));
+  return ((await nullIfInaccessible(readdir(links))) ?? []).map((name) => join(links, name));
 }
 
 /**
@@ -105,19 +105,19 @@ export async function measureSpaceUsage(
   const roots = new Map<string, SpaceCategory>();
   const measuredPaths = disk.places.includes("backups") ? paths : { ...paths, backups: null };
   for (const [by, path] of await categorizedPathsOf(measuredPaths)) {
-    const realPath = await ifVisible(realpath(path));
+    const realPath = await nullIfInaccessible(realpath(path));
     if (realPath !== null && !roots.has(realPath)) roots.set(realPath, by);
   }
   const countedInodes = new Set<number>();
   const amountIn = async (path: string): Promise<number> => {
-    const file = signal.aborted ? null : await ifVisible(lstat(path));
+    const file = signal.aborted ? null : await nullIfInaccessible(lstat(path));
     if (file === null || file.dev !== device || countedInodes.has(file.ino)) return 0;
     let amount = disk.lacks === "bytes" ? file.blocks * 512 : 1;
     if (!file.isDirectory()) {
       if (file.nlink > 1) countedInodes.add(file.ino);
       return amount;
     }
-    for (const name of (await ifVisible(readdir(path))) ?? []) {
+    for (const name of (await nullIfInaccessible(readdir(path))) ?? []) {
       const inner = join(path, name);
       if (!roots.has(inner)) amount += await amountIn(inner);
     }

@@ -12,14 +12,14 @@ import { type Lsn, mayBeInsideRecord } from "../../base/lsn.ts";
 import {
   acceptsSessions,
   asSeenByClients,
-  type Checks,
   type DiskStatus,
+  type HealthCheckStatus,
   type MemberStatus,
   type PostgresStatus,
   type PostmasterState,
   type StandbyStatus,
 } from "../../cluster/observation.ts";
-import type { ChangeIndicators, CheckRequest, CheckResult } from "../../cluster/probed-server.ts";
+import type { ChangeIndicators, CheckResult, HealthCheckRequest } from "../../cluster/probed-server.ts";
 import type { LockWait } from "../../cluster/status/obstacles.ts";
 import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
 import type { ProbePort } from "../ports.ts";
@@ -85,8 +85,8 @@ type CheckFindings = Pick<
 >;
 
 /** The callbacks for resolving a deadlock on a primary whose logins wait for a lock. */
-export interface LoginLocks {
-  readonly isStandbyKeptOut: () => boolean;
+export interface LoginDeadlockCallbacks {
+  readonly isSyncStandbyLockedOut: () => boolean;
   readonly onTerminated: (pid: number) => void;
 }
 
@@ -114,23 +114,23 @@ export class HealthChecks {
   readonly #probe: ProbePort;
   readonly #clock: Clock;
   readonly #onChange: () => void;
-  readonly #locks: LoginLocks | null;
+  readonly #deadlockCallbacks: LoginDeadlockCallbacks | null;
   #isChecking = false;
   #wasUp = false;
   #updatedAtMs = Number.POSITIVE_INFINITY;
   #checkStartedAtMs = Number.NEGATIVE_INFINITY;
   #connectionFailingSinceMs: number | null = null;
   #writeFailingSinceMs: number | null = null;
-  #stoppedSinceMs: number | null = null;
-  #detail: string | null = null;
+  #postmasterStoppedSinceMs: number | null = null;
+  #failureDetail: string | null = null;
   #lockWait: LockWait | undefined;
   /** The latest value of each field of the checks' results. */
-  #answers: Partial<CheckResult> = {};
-  #refusing: (Omit<LastingRefusal, "forMs"> & { readonly sinceMs: number }) | null = null;
-  #lastAdmission: { readonly atMs: number; readonly replayedLsn: Lsn } | null = null;
+  #latestResultFields: Partial<CheckResult> = {};
+  #currentRefusal: (Omit<LastingRefusal, "forMs"> & { readonly sinceMs: number }) | null = null;
+  #lastAcceptedLogin: { readonly atMs: number; readonly replayedLsn: Lsn } | null = null;
   #replayStall: { readonly lsn: Lsn; readonly sinceMs: number } | null = null;
   /** Identifies the server that is being checked. The results of an earlier server do not apply to it. */
-  #instance: string | null = null;
+  #serverInstance: string | null = null;
   #checkCount = 0;
   /**
    * How many of the next checks must read the parameters. After a reload that is more than one, because
@@ -139,8 +139,13 @@ export class HealthChecks {
   #pendingParameterReads = 0;
 
   /** @param onChange is called when something starts to fail, or works again. */
-  constructor(probe: ProbePort, clock: Clock, onChange: () => void, locks: LoginLocks | null = null) {
-    this.#locks = locks;
+  constructor(
+    probe: ProbePort,
+    clock: Clock,
+    onChange: () => void,
+    locks: LoginDeadlockCallbacks | null = null,
+  ) {
+    this.#deadlockCallbacks = locks;
     this.#probe = probe;
     this.#clock = clock;
     this.#onChange = onChange;
@@ -155,7 +160,7 @@ export class HealthChecks {
       readOnly = null,
       archiveFailure = null,
       entry = null,
-    } = this.#answers;
+    } = this.#latestResultFields;
     return {
       ...(idleSlots.length === 0 ? {} : { idleSlots }),
       ...(lostSlots.length === 0 ? {} : { lostSlots }),
@@ -169,15 +174,15 @@ export class HealthChecks {
 
   /** True if the last check has failed, was refused, or has waited for a lock. */
   get isFailing(): boolean {
-    const { refusal, entry } = this.#answers;
+    const { refusal, entry } = this.#latestResultFields;
     const failingSinceMs = this.#connectionFailingSinceMs ?? this.#writeFailingSinceMs;
     return (failingSinceMs ?? this.#lockWait ?? refusal ?? entry) != null;
   }
 
   /** Returns since when and why this server refuses sessions, or null if it was not seen to refuse any. */
   refusalOf(instance: string | null): LastingRefusal | null {
-    if (this.#refusing === null || instance !== this.#instance) return null;
-    const { sinceMs, ...refusal } = this.#refusing;
+    if (this.#currentRefusal === null || instance !== this.#serverInstance) return null;
+    const { sinceMs, ...refusal } = this.#currentRefusal;
     return { ...refusal, forMs: Math.round(this.#clock.nowMs() - sinceMs) };
   }
 
@@ -200,7 +205,7 @@ export class HealthChecks {
       idleIntervalMs: null,
       isPrimaryRefusing: true,
     },
-  ): Checks {
+  ): HealthCheckStatus {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#updatedAtMs > PROCESS_PAUSE_MS) this.#restartFailureTimers(nowMs);
     this.#updatedAtMs = nowMs;
@@ -208,18 +213,22 @@ export class HealthChecks {
     // the server that the supervisor reported last is still checked.
     const isSupervisorUnresponsive = probed.kind === "unknown";
     const postgres = asSeenByClients(probed);
-    const instance = isSupervisorUnresponsive ? this.#instance : reportedInstance;
+    const instance = isSupervisorUnresponsive ? this.#serverInstance : reportedInstance;
     const isUp =
       acceptsSessions(postgres) ||
       postgres.kind === "unresponsive" ||
       (isSupervisorUnresponsive && this.#wasUp);
     this.#wasUp = isUp;
-    this.#stoppedSinceMs = postmasterState === "stopped" ? (this.#stoppedSinceMs ?? nowMs) : null;
-    if (!isUp || instance !== this.#instance) this.#clearResults();
-    if (instance !== this.#instance) this.#refusing = null;
-    this.#recordRefusal(probedRefusal ?? this.#answers.refusal ?? null, postgres, nowMs);
-    this.#instance = instance;
-    const [refusal, admission] = [this.refusalOf(instance), isPrimaryRefusing ? this.#lastAdmission : null];
+    this.#postmasterStoppedSinceMs =
+      postmasterState === "stopped" ? (this.#postmasterStoppedSinceMs ?? nowMs) : null;
+    if (!isUp || instance !== this.#serverInstance) this.#clearResults();
+    if (instance !== this.#serverInstance) this.#currentRefusal = null;
+    this.#recordRefusal(probedRefusal ?? this.#latestResultFields.refusal ?? null, postgres, nowMs);
+    this.#serverInstance = instance;
+    const [refusal, admission] = [
+      this.refusalOf(instance),
+      isPrimaryRefusing ? this.#lastAcceptedLogin : null,
+    ];
     const impairment = this.#diskImpairment.update(primaryDisks, nowMs);
     if (
       isUp &&
@@ -234,8 +243,8 @@ export class HealthChecks {
     return {
       connectionFailingMs: elapsedSince(this.#connectionFailingSinceMs),
       writeFailingMs: elapsedSince(this.#writeFailingSinceMs),
-      postmasterStoppedMs: elapsedSince(this.#stoppedSinceMs),
-      detail: this.#detail,
+      postmasterStoppedMs: elapsedSince(this.#postmasterStoppedSinceMs),
+      detail: this.#failureDetail,
       ...impairment,
       ...(this.#isReplayStuck(postgres, nowMs) ? { isReplayStuck: true } : {}),
       ...(refusal === null ? {} : { refusal }),
@@ -258,10 +267,10 @@ export class HealthChecks {
   }
 
   #recordRefusal(refusal: Refusal | null, postgres: PostgresStatus, nowMs: number): void {
-    const sameRefusal = refusal?.cause === this.#refusing?.cause ? this.#refusing : null;
+    const sameRefusal = refusal?.cause === this.#currentRefusal?.cause ? this.#currentRefusal : null;
     const sinceMs = sameRefusal?.sinceMs ?? nowMs;
     const isFlushed = postgres.kind === "primary" && nowMs - sinceMs >= ASYNC_FLUSH_MS;
-    this.#refusing = refusal && {
+    this.#currentRefusal = refusal && {
       ...(isFlushed ? { writtenLsn: postgres.writtenLsn } : {}),
       ...sameRefusal,
       ...refusal,
@@ -276,12 +285,13 @@ export class HealthChecks {
   #restartFailureTimers(nowMs: number): void {
     if (this.#connectionFailingSinceMs !== null) this.#connectionFailingSinceMs = nowMs;
     if (this.#writeFailingSinceMs !== null) this.#writeFailingSinceMs = nowMs;
-    if (this.#stoppedSinceMs !== null) this.#stoppedSinceMs = nowMs;
-    if (this.#refusing !== null) this.#refusing = { ...this.#refusing, sinceMs: nowMs };
+    if (this.#postmasterStoppedSinceMs !== null) this.#postmasterStoppedSinceMs = nowMs;
+    if (this.#currentRefusal !== null) this.#currentRefusal = { ...this.#currentRefusal, sinceMs: nowMs };
   }
 
-  #dueCheck(isPrimary: boolean, idleIntervalMs: number | null, nowMs: number): CheckRequest | null {
-    const mustReadParameters = this.#answers.limits === undefined || this.#pendingParameterReads > 0;
+  #dueCheck(isPrimary: boolean, idleIntervalMs: number | null, nowMs: number): HealthCheckRequest | null {
+    const mustReadParameters =
+      this.#latestResultFields.limits === undefined || this.#pendingParameterReads > 0;
     const signs = this.#probe.signs ?? null;
     if (idleIntervalMs !== null && signs !== null && !mustReadParameters) {
       const { limits: _, ...warnings } = this.findings;
@@ -294,26 +304,28 @@ export class HealthChecks {
     return { isPrimary, withParameters };
   }
 
-  #startCheck(dueQuestion: CheckRequest, postgres: PostgresStatus, nowMs: number): void {
+  #startCheck(dueQuestion: HealthCheckRequest, postgres: PostgresStatus, nowMs: number): void {
     this.#isChecking = true;
     this.#checkStartedAtMs = nowMs;
-    const instance = this.#instance;
+    const instance = this.#serverInstance;
     const isFailing = this.#connectionFailingSinceMs !== null || this.#writeFailingSinceMs !== null;
     const deadlineMs = isFailing ? RETRY_DEADLINE_MS : CHECK_DEADLINE_MS;
     const mayBeDeadlocked =
-      dueQuestion.isPrimary && this.#lockWait !== undefined && this.#locks?.isStandbyKeptOut() === true;
-    const question: CheckRequest = {
+      dueQuestion.isPrimary &&
+      this.#lockWait !== undefined &&
+      this.#deadlockCallbacks?.isSyncStandbyLockedOut() === true;
+    const question: HealthCheckRequest = {
       ...dueQuestion,
       ...(mayBeDeadlocked && { unblocksLogins: true }),
       ...(this.#diskImpairment.isWatching && { withClients: true }),
     };
     void this.#probe.check(question, deadlineMs).then(({ endedPid, ...result }) => {
-      if (endedPid !== undefined) this.#locks?.onTerminated(endedPid);
+      if (endedPid !== undefined) this.#deadlockCallbacks?.onTerminated(endedPid);
       this.#isChecking = false;
       // No check takes much longer than its deadline, unless this process was paused. Such a pause is not
       // charged to the server.
       const startedAtMs = Math.max(nowMs, this.#clock.nowMs() - PROCESS_PAUSE_MS);
-      if (instance !== this.#instance) return;
+      if (instance !== this.#serverInstance) return;
       // The parameters could not be read, so the next check reads them. On an idle host the next reading
       // would otherwise be minutes away.
       if (dueQuestion.withParameters && result.connection === "works" && result.limits === undefined)
@@ -321,7 +333,7 @@ export class HealthChecks {
       this.#diskImpairment.recordTest(result, startedAtMs);
       const { isAdmitted, clients: _clients, ...rest } = result;
       if (isAdmitted === true)
-        this.#lastAdmission =
+        this.#lastAcceptedLogin =
           postgres.kind === "standby" ? { atMs: startedAtMs, replayedLsn: postgres.replayedLsn } : null;
       this.#recordResult(rest, startedAtMs);
     });
@@ -333,15 +345,15 @@ export class HealthChecks {
     this.#connectionFailingSinceMs =
       connection === "failed" ? (this.#connectionFailingSinceMs ?? startedAtMs) : null;
     this.#writeFailingSinceMs = write === "failed" ? (this.#writeFailingSinceMs ?? startedAtMs) : null;
-    this.#detail = detail;
+    this.#failureDetail = detail;
     this.#lockWait = lockWait;
-    this.#answers = { ...this.#answers, ...answers };
+    this.#latestResultFields = { ...this.#latestResultFields, ...answers };
     if (previousSummary !== this.#resultSummary) this.#onChange();
   }
 
   /** A summary of the results. When it changes, the member is notified at once. */
   get #resultSummary(): string {
-    const { limits, refusal } = this.#answers;
+    const { limits, refusal } = this.#latestResultFields;
     const failing = [this.#connectionFailingSinceMs, this.#writeFailingSinceMs].map((ms) => ms !== null);
     return [...failing, limits === undefined, refusal?.cause, this.#lockWait === undefined].join(" ");
   }
@@ -349,10 +361,10 @@ export class HealthChecks {
   #clearResults(): void {
     this.#connectionFailingSinceMs = null;
     this.#writeFailingSinceMs = null;
-    this.#detail = null;
+    this.#failureDetail = null;
     this.#lockWait = undefined;
-    this.#answers = {};
-    this.#lastAdmission = null;
+    this.#latestResultFields = {};
+    this.#lastAcceptedLogin = null;
   }
 }
 
@@ -387,7 +399,7 @@ export class IdleCheckSchedule {
   dueCheck(
     { isPrimary, signs, isWarning, paceMs: probeIntervalMs }: IdleProbe,
     nowMs: number,
-  ): CheckRequest | null {
+  ): HealthCheckRequest | null {
     const lastLogin = this.#lastLogin;
     // Half an interval is subtracted, because no probe comes exactly on time.
     const loginIntervalMs = (PROBES_PER_LOGIN[isPrimary ? "primary" : "standby"] - 0.5) * probeIntervalMs;

@@ -58,7 +58,7 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     null;
   #lastContactMs = Number.NEGATIVE_INFINITY;
   /** True if the next iteration comes within `NOTICE_INTERVAL_MS`. */
-  #isIterationNear = true;
+  #isNextIterationSoon = true;
 
   /** Records that the member has sent a `look` request to the supervisor. */
   recordObservationRequest(): void {
@@ -67,7 +67,7 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
   }
 
   onChange(): void {
-    if (this.#isOutdated) this.#wake();
+    if (this.#hasNoticeInputChanged) this.#wake();
   }
 
   turn(): number {
@@ -82,7 +82,7 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     this.#buildNotice(nowMs);
     const [built, sent] = [this.#builtNotice, this.#sentNotice];
     const isNew =
-      built?.state !== sent?.state || built?.changeKey !== sent?.changeKey || this.#isStale(nowMs);
+      built?.state !== sent?.state || built?.changeKey !== sent?.changeKey || this.#isRefreshDue(nowMs);
     if (
       isNew ||
       contactIntervalMs === NOTICE_INTERVAL_MS ||
@@ -90,21 +90,21 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     )
       this.#sendNotice(nowMs, idleIntervalMs);
     const remainingMs = this.#lastContactMs + contactIntervalMs - nowMs;
-    this.#isIterationNear = this.#isOutdated || remainingMs <= NOTICE_INTERVAL_MS;
-    return this.#isIterationNear ? NOTICE_INTERVAL_MS : remainingMs;
+    this.#isNextIterationSoon = this.#hasNoticeInputChanged || remainingMs <= NOTICE_INTERVAL_MS;
+    return this.#isNextIterationSoon ? NOTICE_INTERVAL_MS : remainingMs;
   }
 
   #wake(): void {
-    if (!this.#isIterationNear) this.driver.wake();
+    if (!this.#isNextIterationSoon) this.driver.wake();
   }
 
-  get #isOutdated(): boolean {
+  get #hasNoticeInputChanged(): boolean {
     return (
       this.#builtNotice?.state !== this.options.state() || this.#builtNotice.status !== this.options.status()
     );
   }
 
-  #isStale(nowMs: number): boolean {
+  #isRefreshDue(nowMs: number): boolean {
     return nowMs - (this.#sentNotice?.atMs ?? Number.NEGATIVE_INFINITY) >= REFRESH_INTERVAL_MS;
   }
 
@@ -114,7 +114,8 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
    */
   #buildNotice(nowMs: number): void {
     const ageMs = nowMs - (this.#builtNotice?.atMs ?? Number.NEGATIVE_INFINITY);
-    if (ageMs < NOTICE_INTERVAL_MS - 1 || !(this.#isOutdated || ageMs >= REFRESH_INTERVAL_MS)) return;
+    if (ageMs < NOTICE_INTERVAL_MS - 1 || !(this.#hasNoticeInputChanged || ageMs >= REFRESH_INTERVAL_MS))
+      return;
     const [state, status, notice] = [this.options.state(), this.options.status(), this.options.health()];
     this.#builtNotice = { state, status, notice, changeKey: changeKeyOf(notice.view, status), atMs: nowMs };
   }

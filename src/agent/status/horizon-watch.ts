@@ -10,24 +10,24 @@ import { acceptsSessions } from "../../cluster/observation.ts";
 import {
   type HorizonStall,
   heldHorizonOf,
-  type IdAges,
   type Obstacles,
+  type TransactionIdAges,
   trackHorizonStall,
   wraparoundOf,
 } from "../../cluster/status/obstacles.ts";
 import {
   findStaleHorizons,
-  type IdleSince,
+  type IdleSinceBySlot,
   updateIdleSince,
 } from "../../decision/replication/stale-horizons.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { ThisMember } from "../this-member.ts";
-import { IDLE_FOREVER, type Pause } from "../wakeable-loop.ts";
+import { IDLE_FOREVER, type IterationPause } from "../wakeable-loop.ts";
 
 export interface HorizonServer {
   readonly supervisor: Pick<SupervisorPort, "request">;
-  readonly idAges: () => Promise<IdAges>;
+  readonly idAges: () => Promise<TransactionIdAges>;
   readonly releaseHorizon: (slot: string) => Promise<void>;
 }
 
@@ -49,7 +49,7 @@ const RECONNECT_WAIT_MS = 15_000;
 
 export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideLoop {
   readonly name = "horizon";
-  readonly atStop = "leave";
+  readonly iterationOnStop = "leave";
   readonly needsPostgres = true;
   readonly retryMs = [SHORT_INTERVAL_MS, CHECK_INTERVAL_MS] as const;
   findings: Pick<Obstacles, "wraparound" | "horizon" | "holder"> = {};
@@ -59,9 +59,9 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
    * horizon remaining.
    */
   #lastStream: { readonly stream: string; areSlotsClear: boolean } | null = null;
-  #idleSince: IdleSince = new Map();
+  #idleSince: IdleSinceBySlot = new Map();
 
-  async turn(): Promise<Pause> {
+  async turn(): Promise<IterationPause> {
     const { local } = this.options;
     if (local === null) return IDLE_FOREVER;
     if (this.#isPrimary()) return this.#watchPrimary(local);
@@ -85,7 +85,7 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
       : { until };
   }
 
-  async #watchPrimary(local: HorizonServer): Promise<Pause> {
+  async #watchPrimary(local: HorizonServer): Promise<IterationPause> {
     const ages = await local.idAges();
     const nowMs = this.options.clock.nowMs();
     this.#horizonStall = trackHorizonStall(this.#horizonStall, ages, nowMs);
@@ -100,14 +100,19 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
   }
 
   /** Releases the horizons of leftover slots. @returns the server's ID ages and slots after that. */
-  async #releaseStaleHorizons(local: HorizonServer): Promise<IdAges> {
+  async #releaseStaleHorizons(local: HorizonServer): Promise<TransactionIdAges> {
     const { consensus, clock, log } = this.options;
     const agesBefore = await local.idAges();
     const slots = agesBefore.holdingSlots;
     const idleSince = updateIdleSince(this.#idleSince, slots, clock.nowMs());
     this.#idleSince = idleSince;
     if (idleSince.size === 0) return agesBefore;
-    const view = { spec: consensus.state.spec, slots, idleSince, timelineLsn: await timelineLsnOf(local) };
+    const view = {
+      spec: consensus.state.spec,
+      slots,
+      idleSince,
+      timelineLsn: await timelineStartLsnOf(local),
+    };
     const staleSlots = findStaleHorizons(view, clock.nowMs());
     for (const { name } of staleSlots) await local.releaseHorizon(name);
     const agesAfter = await local.idAges();
@@ -143,7 +148,7 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
 }
 
 /** Returns the LSN at which the server's present timeline began, or null on the first timeline. */
-async function timelineLsnOf({ supervisor }: HorizonServer): Promise<Lsn | null> {
+async function timelineStartLsnOf({ supervisor }: HorizonServer): Promise<Lsn | null> {
   const answer = await supervisor.request({ kind: "look" });
   if (!answer.ok) throw new Error(answer.message);
   return answer.look.ancestors.at(-1)?.endLsn ?? null;

@@ -16,7 +16,7 @@ import type { LocalStatus } from "../local-status.ts";
  * How long after an event the member becomes idle. An event is usually followed by others that notify nobody:
  * PostgreSQL reads its reloaded configuration, or a standby connects.
  */
-const SETTLED_MS = 5_000;
+const IDLE_AFTER_EVENT_MS = 5_000;
 /**
  * The primary's status arrives through the leader, and each of the two sends at the idle interval. This
  * margin is added to those two intervals.
@@ -38,7 +38,7 @@ export class IdleWatch {
   }
 
   isAtRest(nowMs: number): boolean {
-    return nowMs - this.#lastEventAtMs >= SETTLED_MS;
+    return nowMs - this.#lastEventAtMs >= IDLE_AFTER_EVENT_MS;
   }
 
   /** Records an event, which ends the idle state. */

@@ -4,16 +4,16 @@
  */
 import { isSyncStandbyUnableToLogIn } from "../../decision/replication/decide-evictions.ts";
 import type { ThisMember } from "../this-member.ts";
-import type { LoginLocks } from "./health-checks.ts";
+import type { LoginDeadlockCallbacks } from "./health-checks.ts";
 
 /** Creates the callbacks for this member's server. */
-export function loginLocks({
+export function createLoginDeadlockCallbacks({
   selfId,
   consensus,
   log,
-}: Pick<ThisMember, "selfId" | "consensus" | "log">): LoginLocks {
+}: Pick<ThisMember, "selfId" | "consensus" | "log">): LoginDeadlockCallbacks {
   return {
-    isStandbyKeptOut: () => isSyncStandbyUnableToLogIn(consensus.state, consensus.observations, selfId),
+    isSyncStandbyLockedOut: () => isSyncStandbyUnableToLogIn(consensus.state, consensus.observations, selfId),
     onTerminated: (pid) => log.warn("member.room-made", { of: "login", pid }),
   };
 }

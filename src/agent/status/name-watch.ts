@@ -5,17 +5,17 @@
  */
 
 import { parseIpAddress } from "../../base/ip-network.ts";
-import { withinOr } from "../../base/within.ts";
+import { withDeadlineOr } from "../../base/within.ts";
 import { sourceOf } from "../../cluster/site/source-epoch.ts";
 import type { UnresolvedName } from "../../cluster/status/obstacles.ts";
 import { parseHostAndPort } from "../../decision/desired-settings.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { ThisMember } from "../this-member.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 
 type Addresses = ReadonlyMap<string, readonly string[]>;
 
-export interface NameWatchOptions extends ThisMember {
+export interface HostNameWatchOptions extends ThisMember {
   /**
    * Resolves a host name, as `postgres/resolve-name.ts` does. Returns null if the name is not found, and
    * never rejects.
@@ -24,7 +24,7 @@ export interface NameWatchOptions extends ThisMember {
   /** Returns the remembered addresses, by host name. */
   readonly known: () => Addresses;
   /** Replaces the remembered addresses. */
-  readonly keep: (addresses: Addresses) => void;
+  readonly rememberAddresses: (addresses: Addresses) => void;
   /** Returns whether all programs on this host can connect to an address in place of a name. */
   readonly canUseAddresses: () => boolean;
 }
@@ -33,7 +33,7 @@ export interface NameWatchOptions extends ThisMember {
  * The pauses between look-ups, each of which starts a process. The shorter pause applies while a member is
  * missing, because that member may come back with another address.
  */
-const PAUSE_MS = { calm: 10_000, missing: 2_000 };
+const LOOKUP_PAUSE_MS = { calm: 10_000, missing: 2_000 };
 /**
  * Two limits for a slow look-up. After the first, the pooler is given the remembered addresses. After the
  * second, the name is reported as unresolved.
@@ -43,14 +43,14 @@ const LOOKUP_LIMITS_MS = { pooler: 1_000, reported: 3_000 };
  * How long the remembered addresses replace a name after a failed or slow look-up. PgBouncer caches its own
  * failed look-ups for 15 s.
  */
-const DISTRUST_MS = 30_000;
+const ADDRESS_FALLBACK_MS = 30_000;
 
-export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
+export class HostNameWatch extends LoopBase<HostNameWatchOptions> implements SideLoop {
   readonly name = "host-names";
   #hosts: readonly string[] = [];
   readonly #pendingLookups = new Set<string>();
   readonly #whyUnresolved = new Map<string, string>();
-  readonly #distrustedUntilMs = new Map<string, number>();
+  readonly #fallbackUntilMs = new Map<string, number>();
 
   /**
    * The names of other members that do not resolve. Open connections need no name, so nothing else would show
@@ -78,7 +78,7 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
    * Otherwise it returns undefined.
    */
   fallbackAddressesOf(host: string): readonly string[] | undefined {
-    const isDistrusted = this.options.clock.nowMs() < (this.#distrustedUntilMs.get(host) ?? 0);
+    const isDistrusted = this.options.clock.nowMs() < (this.#fallbackUntilMs.get(host) ?? 0);
     return isDistrusted ? this.addressesOf(host) : undefined;
   }
 
@@ -86,15 +86,15 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
    * The names are resolved again at each change of primary. That change may come in the first second of a
    * name server's outage, and the pooler has to know of the outage.
    */
-  wakesOn(): string {
+  wakeKey(): string {
     if (this.#hosts.length === 0) return "";
     const { reign } = this.options.consensus.state;
     return `${reign?.epoch} ${reign?.fence === null} ${this.#isAnyServerMissing()}`;
   }
 
   /** Starts the look-ups without waiting for them, so a name that hangs delays no other. */
-  turn(): Pause {
-    const { selfId, consensus, known, keep } = this.options;
+  turn(): IterationPause {
+    const { selfId, consensus, known, rememberAddresses: keep } = this.options;
     const { members, following, link } = consensus.state;
     const hasData = members.some(({ id, kind }) => id === selfId && kind === "data");
     const servers = [
@@ -104,7 +104,7 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
     const peers = members.flatMap(({ id, peerAddress }) => (id === selfId ? [] : [peerAddress]));
     this.#hosts = hostNamesIn(hasData ? [...peers, ...servers] : peers);
     for (const host of this.#hosts)
-      if (!this.#pendingLookups.has(host)) void this.driver.guard(this.#lookUp(host));
+      if (!this.#pendingLookups.has(host)) void this.driver.trackBackgroundWork(this.#lookUp(host));
     const stillUsed = [...known()].filter(([host]) => this.#hosts.includes(host));
     if (stillUsed.length < known().size) keep(new Map(stillUsed));
     const until = () => {
@@ -112,7 +112,7 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
       return state.members !== members || state.following !== following || state.link !== link;
     };
     if (this.#hosts.length === 0) return { until };
-    return { until, atMostMs: this.#isAnyServerMissing() ? PAUSE_MS.missing : PAUSE_MS.calm };
+    return { until, atMostMs: this.#isAnyServerMissing() ? LOOKUP_PAUSE_MS.missing : LOOKUP_PAUSE_MS.calm };
   }
 
   #isAnyServerMissing(): boolean {
@@ -127,17 +127,17 @@ export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
    * servers is dead.
    */
   async #lookUp(host: string): Promise<void> {
-    const { resolveName, clock, known, keep } = this.options;
+    const { resolveName, clock, known, rememberAddresses: keep } = this.options;
     this.#pendingLookups.add(host);
     const answer = resolveName(host);
-    const isLate = async (ms: number) => (await withinOr(answer, ms, clock, () => "late")) === "late";
+    const isLate = async (ms: number) => (await withDeadlineOr(answer, ms, clock, () => "late")) === "late";
     const isSlow = await isLate(LOOKUP_LIMITS_MS.pooler);
-    if (isSlow) this.#distrustedUntilMs.set(host, Number.POSITIVE_INFINITY);
+    if (isSlow) this.#fallbackUntilMs.set(host, Number.POSITIVE_INFINITY);
     const isTimedOut = isSlow && (await isLate(LOOKUP_LIMITS_MS.reported - LOOKUP_LIMITS_MS.pooler));
     if (isTimedOut) this.#whyUnresolved.set(host, `no answer within ${LOOKUP_LIMITS_MS.reported / 1_000} s`);
     const addresses = await answer;
     this.#pendingLookups.delete(host);
-    if (isSlow || addresses === null) this.#distrustedUntilMs.set(host, clock.nowMs() + DISTRUST_MS);
+    if (isSlow || addresses === null) this.#fallbackUntilMs.set(host, clock.nowMs() + ADDRESS_FALLBACK_MS);
     if (!isTimedOut && addresses === null) this.#whyUnresolved.set(host, "not found");
     else if (!isTimedOut) this.#whyUnresolved.delete(host);
     // The addresses are compared without their order. Name servers rotate their answers, and another order

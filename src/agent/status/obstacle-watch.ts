@@ -9,12 +9,12 @@ import { memberById } from "../../cluster/state.ts";
 import type { Obstacles, UpstreamRefusal } from "../../cluster/status/obstacles.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
-import type { Pause } from "../wakeable-loop.ts";
+import type { IterationPause } from "../wakeable-loop.ts";
 import { HorizonWatch, type HorizonWatchOptions } from "./horizon-watch.ts";
-import type { NameWatch } from "./name-watch.ts";
+import type { HostNameWatch } from "./name-watch.ts";
 
 export interface ObstacleWatchOptions extends HorizonWatchOptions {
-  readonly names: NameWatch;
+  readonly names: HostNameWatch;
 }
 
 const UPSTREAM_TEST_INTERVAL_MS = 2_000;
@@ -27,7 +27,7 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
    */
   readonly loops: readonly SideLoop[] = [
     this.options.names,
-    { name: "upstream-trial", atStop: "leave", turn: () => this.#testUpstream() },
+    { name: "upstream-trial", iterationOnStop: "leave", turn: () => this.#testUpstream() },
     this.#horizon,
     { name: "obstacles", reports: () => ({ obstacles: this.status }) },
   ];
@@ -72,7 +72,7 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
    * Has the supervisor test a connection to the upstream. It does so only in the second consecutive iteration
    * without a stream, so that an ordinary failover starts no program.
    */
-  async #testUpstream(): Promise<Pause> {
+  async #testUpstream(): Promise<IterationPause> {
     const { consensus, local, log } = this.options;
     const unreached = this.#unreachedUpstream();
     const isLasting = unreached?.address === this.#unreachedAddress;

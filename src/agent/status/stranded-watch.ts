@@ -19,7 +19,7 @@ import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { ThisMember } from "../this-member.ts";
 
-export interface StrandedWatchOptions extends ThisMember {
+export interface HungVolumeWatchOptions extends ThisMember {
   readonly supervisor: Pick<SupervisorPort, "request">;
 }
 
@@ -32,7 +32,7 @@ const SHARED_STALL_MS_MAX = 15_000;
 const STOP_RETRY_MS = 1_000;
 const STOP_REQUEST: SupervisorRequest = { kind: "stop", mode: "immediate", deadlineMs: 2_000 };
 
-export class StrandedWatch extends LoopBase<StrandedWatchOptions> implements SideLoop {
+export class HungVolumeWatch extends LoopBase<HungVolumeWatchOptions> implements SideLoop {
   readonly name = "stranded-primary";
   /**
    * Since when a request to the Raft worker has been unanswered. The worker is asked only while the disk is

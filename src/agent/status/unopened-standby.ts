@@ -25,7 +25,7 @@ const LOGIN_MS_MAX = 10_000;
  */
 export type ReadWalEnd = (knownLsn: Lsn) => Promise<SupervisorReport | null>;
 
-export class UnopenedStandby {
+export class SessionlessStandbyObserver {
   readonly #onAnswer: () => void;
   #instance: string | null = null;
   /**

@@ -6,7 +6,7 @@ import { namesOf } from "../../cluster/parameters/parameters.ts";
 import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import { memberById } from "../../cluster/state.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
-import { changeSpec, toSpec } from "../http/change-spec.ts";
+import { changeSpec, changeToSpec } from "../http/change-spec.ts";
 import { action, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, conflict } from "../http/problem.ts";
@@ -37,7 +37,7 @@ export const adoptionCompletionRoutes = [
     body: EmptyRequestSchema,
     answers: { 200: AdoptionCompletionSchema },
     takesKey: false,
-    run: ({ ports, caller }) => complete(ports, caller),
+    run: ({ ports, caller }) => applyCompletionPlan(ports, caller),
   }),
 ];
 
@@ -51,7 +51,10 @@ async function readCompletionPlan(ports: ApiPorts): Promise<CompletionPlan> {
   return { ...plan, obstacles: [...unansweredObstacles, ...plan.obstacles] };
 }
 
-async function complete(ports: ApiPorts, caller: RequestCaller): Promise<AdoptionCompletionDocument> {
+async function applyCompletionPlan(
+  ports: ApiPorts,
+  caller: RequestCaller,
+): Promise<AdoptionCompletionDocument> {
   const { result: appliedPlan } = await changeSpec(
     ports,
     changeRequestOf(ports, caller),
@@ -62,7 +65,7 @@ async function complete(ports: ApiPorts, caller: RequestCaller): Promise<Adoptio
       const { after } = await validateParameters(ports, snapshot, caller, plan.parameters, true);
       const { spec } = snapshot.state;
       const postgres = postgresWithoutDefaults(after, spec.postgres?.drift) ?? {};
-      return { ...toSpec(snapshot.state, { ...spec, postgres }), result: plan };
+      return { ...changeToSpec(snapshot.state, { ...spec, postgres }), result: plan };
     },
   );
   const disableFailures = await Promise.all(

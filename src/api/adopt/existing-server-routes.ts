@@ -7,13 +7,13 @@ import { t } from "elysia";
 import { displayedSetting } from "../../cluster/adopt/parameters.ts";
 import { describeOtherMembers } from "../../cluster/adopt/servers.ts";
 import { adoptedSettings } from "../../cluster/adopt/settings.ts";
-import { unloggedOf } from "../../cluster/adopt/unlogged.ts";
+import { filledUnloggedTablesOf } from "../../cluster/adopt/unlogged.ts";
 import { whyManagedByGuacamole } from "../../cluster/parameters/parameter-rules.ts";
-import { viewOf } from "../../decision/cluster-snapshot.ts";
+import { leaderViewOf } from "../../decision/cluster-snapshot.ts";
 import { impactOf } from "../../decision/failover/impact.ts";
 import { read } from "../http/endpoint.ts";
 import { impactDocumentOf } from "../http/impact-document.ts";
-import { namedMember } from "../http/read-snapshot.ts";
+import { requireMemberNamed } from "../http/read-snapshot.ts";
 import { MEMBER_PARAM } from "../http/schema.ts";
 import { DurabilityChoiceSchema, EmptyUnloggedSchema } from "../status/cluster-documents.ts";
 import { collectFactsAndPlan, type PlannedAdoption } from "./existing-server.ts";
@@ -30,16 +30,16 @@ export const existingServerRoutes = [
     query: { durability: t.Optional(DurabilityChoiceSchema), emptyUnlogged: t.Optional(EmptyUnloggedSchema) },
     answers: { 200: ExistingServerSchema },
     async show({ ports, snapshot, state, params, query }) {
-      const member = namedMember(state, params.name);
+      const member = requireMemberNamed(state, params.name);
       const plannedAdoption = await collectFactsAndPlan(ports, member, query);
-      const facts = { unlogged: unloggedOf(plannedAdoption.adoption.server), users: {} };
-      const impact = impactOf(viewOf(snapshot), { kind: "takeover", toId: member.id }, facts);
-      return { ...describeExisting(plannedAdoption), price: impactDocumentOf(impact) };
+      const facts = { unlogged: filledUnloggedTablesOf(plannedAdoption.adoption.server), users: {} };
+      const impact = impactOf(leaderViewOf(snapshot), { kind: "takeover", toId: member.id }, facts);
+      return { ...describeExistingServer(plannedAdoption), price: impactDocumentOf(impact) };
     },
   }),
 ];
 
-function describeExisting({ adoption, plan }: PlannedAdoption): ExistingServerDocument {
+function describeExistingServer({ adoption, plan }: PlannedAdoption): ExistingServerDocument {
   const { version, service, databases, tablespaces, slots, standbys, extensions, refusedWal } =
     adoption.server;
   const { changes, warnings, toDo, obstacles } = plan;

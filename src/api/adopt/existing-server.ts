@@ -5,7 +5,7 @@
 import { isSameJson } from "../../base/json-hash.ts";
 import { err } from "../../base/result.ts";
 import { DESCRIBE_HOST } from "../../cluster/adopt/calls.ts";
-import type { Adoption, AdoptionChoices, AdoptionHost, HostFacts } from "../../cluster/adopt/host.ts";
+import type { AdoptionChoices, AdoptionHost, AdoptionInput, HostFacts } from "../../cluster/adopt/host.ts";
 import { type AdoptionPlan, planAdoption } from "../../cluster/adopt/plan.ts";
 import { dataRequirementsOf } from "../../cluster/adopt/prerequisites.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -14,14 +14,14 @@ import { parametersOf } from "../../cluster/parameters/parameters.ts";
 import { testResultOf } from "../../cluster/parameters/server-settings.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
-import { changeSpec, toSpec } from "../http/change-spec.ts";
+import { changeSpec, changeToSpec } from "../http/change-spec.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, conflict } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { changeRequestOf, type RequestCaller, submit } from "../http/submit.ts";
 
 export interface PlannedAdoption {
-  readonly adoption: Adoption;
+  readonly adoption: AdoptionInput;
   readonly plan: AdoptionPlan;
 }
 
@@ -34,7 +34,7 @@ export async function collectHostFacts(
   ports: ApiPorts,
   member: Member,
   choices: AdoptionChoices,
-): Promise<{ readonly adoption: Adoption; readonly unansweredObstacles: readonly string[] }> {
+): Promise<{ readonly adoption: AdoptionInput; readonly unansweredObstacles: readonly string[] }> {
   const primaryAnswer = await ports.ask(member.id, DESCRIBE_HOST, { major: null, directories: [] });
   if (!primaryAnswer.ok) throw adoptionRefusal(member, primaryAnswer.error);
   const { server } = primaryAnswer.value;
@@ -89,7 +89,7 @@ export async function collectFactsAndPlan(
  */
 async function testParametersOnHosts(
   ports: ApiPorts,
-  { primary, others, server }: Adoption,
+  { primary, others, server }: AdoptionInput,
   { postgres }: ClusterSpec,
 ): Promise<readonly string[]> {
   const major = Number.parseInt(server.version, 10);
@@ -122,7 +122,7 @@ export async function prepareAdoption(
   if (plan.obstacles.length > 0) throw adoptionRefusal(member, plan.obstacles.join(" "));
   await changeSpec(ports, changeRequestOf(ports, caller), ({ state }) => {
     const spec = plan.spec(state.spec);
-    return isSameJson(spec, state.spec) ? { change: null } : toSpec(state, spec);
+    return isSameJson(spec, state.spec) ? { change: null } : changeToSpec(state, spec);
   });
   for (const { memberId, tags } of plan.tags)
     await submit(ports, changeRequestOf(ports, caller), { kind: "set-member-tags", memberId, tags });

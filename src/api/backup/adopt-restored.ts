@@ -13,7 +13,7 @@ import { statusOf } from "../../decision/cluster-snapshot.ts";
 import { archiveNow } from "../../job-launch/archive-now.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
-import { dispatcherOf, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
+import { jobLaunchPortsOf, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
 import { changeRequestOf, PROPOSE_DEADLINE_MS, type RequestCaller, submit } from "../http/submit.ts";
 
 /**
@@ -73,7 +73,7 @@ export async function adoptRestored(
     const position = await awaitRestored(ports, member);
     // The primary archives its WAL first, because a later restore may need the last moments of the history
     // that is about to be replaced.
-    if (statusOf(snapshot, primaryId)?.archive !== undefined) await archiveNow(dispatcherOf(ports));
+    if (statusOf(snapshot, primaryId)?.archive !== undefined) await archiveNow(jobLaunchPortsOf(ports));
     const isAccepted = await acceptLoss(ports, caller, member, { epoch, position });
     const nextEpoch = await pollUntilNonNull(ports, () => epochStateAfter(ports, epoch));
     if (nextEpoch?.primaryId === member.id) {

@@ -33,7 +33,7 @@ export const PROTECTION_TEXTS: Readonly<Record<Protection, readonly [name: strin
  * need confirmation too.
  * @throws {ApiProblem} 409 if there is any sentence and the request has the header `KEEP_PROTECTIONS_HEADER`.
  */
-export function announceEndedProtections(
+export function announceDisabledProtections(
   state: ClusterState,
   spec: ClusterSpec,
   request: Request | null,

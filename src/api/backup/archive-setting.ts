@@ -11,12 +11,12 @@ import {
   type ArchiveSetting,
   archiveDirectoryOf,
   archiveSettingOf,
-  DEFAULT_PGBACKREST_CALL,
-  directoryCommands,
+  DEFAULT_PGBACKREST_INVOCATION,
+  directoryArchiveCommands,
   directoryInCommand,
   isArchiveModeOn,
-  stanzaCommands,
-  withoutMajor,
+  stanzaArchiveCommands,
+  withoutMajorSubdirectory,
 } from "../../cluster/backup/archive-setting.ts";
 import { STANZA_NAME_PATTERN } from "../../cluster/backup/backup-tool.ts";
 import { TRY_ARCHIVE } from "../../cluster/backup/calls.ts";
@@ -25,10 +25,10 @@ import { changedLayers, namesOf, type ParameterChanges } from "../../cluster/par
 import { type ClusterSpec, postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import { isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
-import { mayDo, scopesText } from "../http/access.ts";
+import { includesScope, scopesText } from "../http/access.ts";
 import { conflict, lacksScope, outcomeProblem } from "../http/problem.ts";
-import { closed, ONE_LINE, orNull } from "../http/schema.ts";
-import { contradiction, type SpecCall, withSections } from "../spec/section.ts";
+import { NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
+import { conflictingValueProblem, type SpecCall, withSections } from "../spec/section.ts";
 
 const FIELD = "backups.archive";
 /** The feature level from which no member can go back to a release without `guacamole wal`. */
@@ -60,7 +60,7 @@ export const ArchiveSettingSchema = orNull(
       ),
     },
     {
-      ...closed,
+      ...NO_EXTRA_PROPERTIES,
       description:
         "WAL archiving: give `directory` or `stanza`. It sets `archive_command` and `restore_command`, and also `archive_mode` and `archive_timeout` unless they are set. If omitted, archiving is unchanged; null turns `archive_mode` off",
     },
@@ -132,7 +132,7 @@ export async function withArchiveSetting(
   const isTurnedOff = isOff && cluster["archive_mode"] !== currentParameters["archive_mode"];
   const [conflictingParameter] = [...explicitlySet, ...(isTurnedOff ? ["archive_mode"] : [])];
   if (conflictingParameter !== undefined)
-    throw contradiction(
+    throw conflictingValueProblem(
       FIELD,
       `it sets ${conflictingParameter}, which postgres.parameters sets too. Leave out one of them`,
     );
@@ -155,7 +155,7 @@ export async function withArchiveSetting(
  * @throws {ApiProblem} 422
  */
 export function archiveDirectoryFrom(field: string, requested: string): string {
-  if (!requested.startsWith("/")) throw contradiction(field, "it must be an absolute path");
+  if (!requested.startsWith("/")) throw conflictingValueProblem(field, "it must be an absolute path");
   return posix.resolve(requested);
 }
 
@@ -172,7 +172,7 @@ export function requireWalCommand({ featureLevel }: SpecCall["state"]): void {
 function settingFrom({ directory, stanza }: NonNullable<RequestedSetting>): ArchiveSetting {
   if (stanza !== undefined && directory === undefined) return { stanza };
   if (directory === undefined || stanza !== undefined)
-    throw contradiction(FIELD, "it needs either 'directory' or 'stanza'");
+    throw conflictingValueProblem(FIELD, "it needs either 'directory' or 'stanza'");
   return { directory: archiveDirectoryFrom(`${FIELD}.directory`, directory) };
 }
 
@@ -183,7 +183,7 @@ async function testNewSetting(
   wantedSetting: ArchiveSetting,
 ): Promise<{ readonly commands: ArchiveCommands; readonly notices: readonly string[] }> {
   const { caller, state } = call;
-  if (!mayDo(caller.scopes, "admin"))
+  if (!includesScope(caller.scopes, "admin"))
     throw lacksScope(
       `Changing ${FIELD} needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
     );
@@ -193,7 +193,7 @@ async function testNewSetting(
   const { cluster: _cluster, ...others } = target.postgres?.parameters ?? {};
   const overriding = namesOf(others).find((name) => [...ARCHIVING_PARAMETERS, "archive_mode"].includes(name));
   if (overriding !== undefined)
-    throw contradiction(
+    throw conflictingValueProblem(
       FIELD,
       `${overriding} is set for a role or a member, and would override it. Reset that first`,
     );
@@ -206,10 +206,10 @@ async function testNewSetting(
   const location =
     "directory" in wantedSetting &&
     previousDirectory !== null &&
-    withoutMajor(previousDirectory) === wantedSetting.directory
+    withoutMajorSubdirectory(previousDirectory) === wantedSetting.directory
       ? { directory: previousDirectory }
       : wantedSetting;
-  let answers = await askHosts(call, location);
+  let answers = await testSettingOnHosts(call, location);
   const reachableHosts = answers.filter(({ answer }) => answer !== null);
   const [markingHost] = reachableHosts;
   const isEmptyEverywhere = reachableHosts.every(({ answer }) => answer?.ok && answer.value.isEmpty);
@@ -220,7 +220,7 @@ async function testNewSetting(
       ? { ...location, trial: Buffer.from(call.ports.newSalt(4)).readUInt32BE() }
       : location;
     await call.ports.ask(markingHost.id, TRY_ARCHIVE, { ...markerRequest, marks: true });
-    answers = await askHosts(call, markerRequest);
+    answers = await testSettingOnHosts(call, markerRequest);
     // After a dry run or a failed test, the marker file is removed. It may lie in that host's unmounted mount
     // point, which would then look like the archive whenever the disk is not mounted.
     if (
@@ -247,14 +247,14 @@ async function testNewSetting(
       notices.push(
         `The retention removes the WAL in ${location.directory} that no backup in 'guacamole backup list' needs.`,
       );
-    return { commands: directoryCommands(location.directory), notices };
+    return { commands: directoryArchiveCommands(location.directory), notices };
   }
   const pgBackRestCalls = answers.flatMap(({ answer }) =>
     answer?.ok ? (answer.value.pgbackrest ?? []) : [],
   );
-  const [first = DEFAULT_PGBACKREST_CALL] = pgBackRestCalls;
+  const [first = DEFAULT_PGBACKREST_INVOCATION] = pgBackRestCalls;
   if (pgBackRestCalls.every((each) => isSameJson(each, first)))
-    return { commands: stanzaCommands(location.stanza, first), notices };
+    return { commands: stanzaArchiveCommands(location.stanza, first), notices };
   throw conflict(
     "archive-refused",
     "The hosts differ in program or config-file under [backup] of guacamole.toml, but all must use the same archive_command. Nothing was changed.",
@@ -270,18 +270,18 @@ async function refreshedStanzaCommands(
   call: SpecCall,
   setting: ArchiveSetting,
 ): Promise<ArchiveCommands | null> {
-  if (!("stanza" in setting) || !mayDo(call.caller.scopes, "admin")) return null;
-  const pgBackRestCalls = (await askHosts(call, setting)).map(({ answer }) =>
+  if (!("stanza" in setting) || !includesScope(call.caller.scopes, "admin")) return null;
+  const pgBackRestCalls = (await testSettingOnHosts(call, setting)).map(({ answer }) =>
     answer?.ok ? answer.value.pgbackrest : undefined,
   );
   const [first] = pgBackRestCalls;
   return first !== undefined && pgBackRestCalls.every((each) => isSameJson(each, first))
-    ? stanzaCommands(setting.stanza, first)
+    ? stanzaArchiveCommands(setting.stanza, first)
     : null;
 }
 
 /** Has each host with data test the setting. An `answer` is null if that member is unreachable. */
-function askHosts({ ports, snapshot, state }: SpecCall, setting: ArchiveSetting) {
+function testSettingOnHosts({ ports, snapshot, state }: SpecCall, setting: ArchiveSetting) {
   const request = {
     ...setting,
     ...(state.systemIdentifier == null ? {} : { system: state.systemIdentifier }),

@@ -1,7 +1,7 @@
 /** The API's schemas for base backups. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { closed, instant, memberName, orNull } from "../http/schema.ts";
+import { instant, memberName, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { RestorableNoteSchema, RestorableSchema } from "./archive-documents.ts";
 
 const backupType = t.Union([t.Literal("full"), t.Literal("differential"), t.Literal("incremental")]);
@@ -89,5 +89,9 @@ export type BegunBackupDocument = Static<typeof BegunBackupSchema>;
 
 export const BackupRequestSchema = t.Object(
   { member: t.Optional(memberName), type: t.Optional(backupType) },
-  { ...closed, title: "BackupRequest", examples: [{}, { member: "m2" }, { type: "incremental" }] },
+  {
+    ...NO_EXTRA_PROPERTIES,
+    title: "BackupRequest",
+    examples: [{}, { member: "m2" }, { type: "incremental" }],
+  },
 );

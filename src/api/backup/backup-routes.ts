@@ -6,7 +6,7 @@ import { onHost, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, requireGranted } from "../http/problem.ts";
-import { dispatcherOf, namedMember, readSnapshot } from "../http/read-snapshot.ts";
+import { jobLaunchPortsOf, readSnapshot, requireMemberNamed } from "../http/read-snapshot.ts";
 import {
   BackupRequestSchema,
   type BackupsDocument,
@@ -41,9 +41,9 @@ export const backupRoutes = [
     answers: { 202: BegunBackupSchema },
     operationKind: "backup",
     plan({ ports, state, body }) {
-      const namedHost = body.member === undefined ? undefined : namedMember(state, body.member);
+      const namedHost = body.member === undefined ? undefined : requireMemberNamed(state, body.member);
       const { member, begin } = requireGranted(
-        planBackup(dispatcherOf(ports), { ...body, member: namedHost }),
+        planBackup(jobLaunchPortsOf(ports), { ...body, member: namedHost }),
       );
       return {
         member,

@@ -2,15 +2,15 @@
 
 import { type Static, t } from "elysia";
 import { formatDuration, parseDuration } from "../../base/duration.ts";
-import { whyNoSchedule, whyNoTimeZone } from "../../base/schedule.ts";
+import { whyScheduleIsInvalid, whyTimeZoneIsInvalid } from "../../base/schedule.ts";
 import type { BackupsSpec, Retention } from "../../cluster/backup/backups-spec.ts";
 import { TRY_BACKUP_TOOL } from "../../cluster/backup/calls.ts";
 import { KEYS_MAX, PUBLIC_KEY } from "../../cluster/backup/state-keys.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { closed, ONE_LINE, orNull } from "../http/schema.ts";
-import { contradiction, type SpecCall, section } from "../spec/section.ts";
+import { NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
+import { conflictingValueProblem, type SpecCall, section } from "../spec/section.ts";
 import { ArchiveSettingSchema } from "./archive-setting.ts";
 
 const singleLine = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 200, description });
@@ -29,7 +29,7 @@ const RestoreTestCheckSchema = t.Object(
       description: "A query that must return true, in one row with one column",
     }),
   },
-  closed,
+  NO_EXTRA_PROPERTIES,
 );
 
 export const PublicKeySchema = t.String({
@@ -51,7 +51,7 @@ export const RetentionSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     description:
       "The retention policy. Backups and WAL that neither field needs are removed. Default: all are kept",
   },
@@ -73,7 +73,10 @@ export const BackupPolicySchema = t.Object(
             singleLine("Schedule for incremental backups, which hold the changes since the last backup"),
           ),
         },
-        { ...closed, description: "The backup schedule. `pg_basebackup` takes only full backups" },
+        {
+          ...NO_EXTRA_PROPERTIES,
+          description: "The backup schedule. `pg_basebackup` takes only full backups",
+        },
       ),
     ),
     timeZone: t.Optional(singleLine("Time zone of the schedules, such as `Europe/Berlin`. Default: UTC")),
@@ -89,7 +92,7 @@ export const BackupPolicySchema = t.Object(
             }),
           ),
         },
-        { ...closed, description: "Restore tests" },
+        { ...NO_EXTRA_PROPERTIES, description: "Restore tests" },
       ),
     ),
     cloneFrom: t.Optional(
@@ -107,7 +110,7 @@ export const BackupPolicySchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "BackupPolicy",
     description: "WAL archiving, backup schedule, retention and restore tests",
   },
@@ -125,7 +128,7 @@ export const backups = section("backups", {
   show: describeBackupPolicy,
   read: backupsFrom,
   checkOnServers: async (target, call) => ({
-    notices: [...(await toolNotices(target, call)), ...scheduleNotices(target, call.snapshot)],
+    notices: [...(await pgBackRestNotices(target, call)), ...scheduleNotices(target, call.snapshot)],
   }),
 });
 
@@ -133,7 +136,7 @@ export const backups = section("backups", {
  * Returns notices about the hosts on which pgBackRest cannot take backups. A host that does not answer, or
  * whose release lacks this test, is not named: its first backup reveals any problem.
  */
-async function toolNotices(
+async function pgBackRestNotices(
   { backups }: ClusterSpec,
   { ports, snapshot }: SpecCall,
 ): Promise<readonly string[]> {
@@ -210,7 +213,10 @@ export function backupsFrom({
   if (rehearsal.schedule !== undefined) requireSchedule("backups.rehearsal.schedule", rehearsal.schedule);
   if (timeZone !== undefined) requireTimeZone("backups.timeZone", timeZone);
   if (schedule.full === undefined && Object.keys(schedule).length > 0)
-    throw contradiction("backups.schedule", "it needs 'full': the other backups build on a full one");
+    throw conflictingValueProblem(
+      "backups.schedule",
+      "it needs 'full': the other backups build on a full one",
+    );
   const spec = withoutEmpty({
     ...rest,
     retention: retentionFrom(retention),
@@ -224,21 +230,22 @@ export function retentionFrom({ window, fullBackups }: Static<typeof RetentionSc
   const count = fullBackups === undefined ? {} : { fullBackups };
   if (window === undefined) return count;
   const parsed = parseDuration(window);
-  if (!parsed.ok) throw contradiction("backups.retention.window", parsed.error);
-  if (parsed.value < 1_000) throw contradiction("backups.retention.window", "it must be at least 1s");
+  if (!parsed.ok) throw conflictingValueProblem("backups.retention.window", parsed.error);
+  if (parsed.value < 1_000)
+    throw conflictingValueProblem("backups.retention.window", "it must be at least 1s");
   return { windowMs: parsed.value, ...count };
 }
 
 /** Checks that the text is a valid schedule. @throws {ApiProblem} 422 */
 export function requireSchedule(field: string, text: string): void {
-  const why = whyNoSchedule(text);
-  if (why !== null) throw contradiction(field, why);
+  const why = whyScheduleIsInvalid(text);
+  if (why !== null) throw conflictingValueProblem(field, why);
 }
 
 /** Checks that the time zone is valid. @throws {ApiProblem} 422 */
 export function requireTimeZone(field: string, timeZone: string): void {
-  const why = whyNoTimeZone(timeZone);
-  if (why !== null) throw contradiction(field, why);
+  const why = whyTimeZoneIsInvalid(timeZone);
+  if (why !== null) throw conflictingValueProblem(field, why);
 }
 
 /** Drops the fields whose values are empty objects or empty lists. */

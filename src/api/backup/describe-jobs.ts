@@ -9,7 +9,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { isJobPending } from "../../decision/backup/decide-job.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant, toWholeSecondInstant } from "../http/instant.ts";
-import { lineText } from "../http/line-sentences.ts";
+import { operationLineText } from "../http/line-sentences.ts";
 import type { Warning } from "../status/warning.ts";
 import type { JobDocument } from "./job-documents.ts";
 
@@ -38,7 +38,13 @@ export function describeJob(state: ClusterState, job: Job, nowWallMs: number): J
 function describeResult(result: JobResult | undefined): JobDocument["succeeded"] {
   if (result === undefined) return null;
   const { operationId: operation, member, endedAtMs, line } = result;
-  return { operation, member, endedAt: toInstant(endedAtMs), tookMs: tookMs(result), text: lineText(line) };
+  return {
+    operation,
+    member,
+    endedAt: toInstant(endedAtMs),
+    tookMs: tookMs(result),
+    text: operationLineText(line),
+  };
 }
 
 /**
@@ -71,7 +77,7 @@ function describeFailure({ spec, jobs, following }: ClusterState, job: Job): War
     {
       code: `${job}-failed`,
       reporters: [],
-      text: `The last ${JOB_NAMES[job]} failed at ${toWholeSecondInstant(endedAtMs)}: ${lineText(line).replace(/\.$/, "")}.${retrySentence}`,
+      text: `The last ${JOB_NAMES[job]} failed at ${toWholeSecondInstant(endedAtMs)}: ${operationLineText(line).replace(/\.$/, "")}.${retrySentence}`,
       hint: `'guacamole operation show ${operationId}' shows its log. Fix the cause, then run '${COMMANDS[job]}'${following == null ? "" : " once this site is the primary site again"}.`,
     },
   ];

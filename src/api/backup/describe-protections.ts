@@ -16,7 +16,7 @@ import { archiveChecksOf } from "./describe-restorable.ts";
  * Returns the warning for a protection that was turned off, which nobody has confirmed yet.
  * @param origin a phrase that says when and by whom the change was made.
  */
-export function describeEndedProtection(
+export function describeDisabledProtection(
   state: ClusterState,
   protection: Protection,
   origin: string,

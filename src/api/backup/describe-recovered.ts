@@ -2,7 +2,7 @@
  * The refusals and warnings of a cluster that was recovered from a backup: what a drill must not change, and
  * what the operator still has to review.
  */
-import { partsForbiddenInDrill } from "../../cluster/backup/drill.ts";
+import { settingsForbiddenInDrill } from "../../cluster/backup/drill.ts";
 import { recoveredTokens } from "../../cluster/members/recover-group.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -18,7 +18,7 @@ const TOKENS_LISTED_MAX = 20;
  * @throws {ApiProblem} 409 if this cluster is a drill, and the spec has such settings.
  */
 export function requireSafeForDrill({ isDrill }: ClusterState, spec: ClusterSpec): void {
-  const unsafeSettings = isDrill === true ? partsForbiddenInDrill(spec) : [];
+  const unsafeSettings = isDrill === true ? settingsForbiddenInDrill(spec) : [];
   if (unsafeSettings.length === 0) return;
   throw conflict(
     "drill",

@@ -2,7 +2,7 @@
  * Describes the recovery window, from what a member has verified in the archive
  * (`agent/backup/archive-check.ts`), and explains in words what is unknown.
  */
-import { type RestoreVerdict, restoreCommandHashOf } from "../../cluster/backup/checked-wal.ts";
+import { type ArchiveCheckVerdict, restoreCommandHashOf } from "../../cluster/backup/checked-wal.ts";
 import { RESTORE_LOSS_TEXT } from "../../cluster/backup/restore.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -32,8 +32,8 @@ export function describeRestorable(
   const { reign } = snapshot.state;
   const checker = currentVerdictOf(snapshot);
   const backup = checker?.verdict.restorable?.backup;
-  const replacedAtMs = lastReplacementMs(snapshot.state);
-  const replacementSentences = replacedAtMs === null ? [] : [replacedSentence(replacedAtMs)];
+  const replacedAtMs = historyReplacedAtMs(snapshot.state);
+  const replacementSentences = replacedAtMs === null ? [] : [describeReplacedHistory(replacedAtMs)];
   if (checker === null || (backup !== undefined && listedBackups?.includes(backup) === false)) {
     const why = `${NO_WINDOW_KNOWN}: ${whyUnchecked(snapshot, listedBackups)}.`;
     return { restorable: null, restorableNote: [why, ...replacementSentences].join(" ") };
@@ -51,7 +51,7 @@ export function describeRestorable(
   const sentences =
     restorable === null
       ? [
-          `${NO_WINDOW_KNOWN}: ${unverifiedText ?? `no WAL has been seen in the archive since ${sinceWhat}. ${WHEN_ARCHIVED}`}.`,
+          `${NO_WINDOW_KNOWN}: ${unverifiedText ?? `no WAL has been seen in the archive since ${sinceWhat}. ${ARCHIVING_DELAY_NOTE}`}.`,
         ]
       : [
           `Checked on ${name}.`,
@@ -95,7 +95,7 @@ export function describeUnreadableWal(snapshot: ClusterSnapshot): ClusterDocumen
   ];
 }
 
-function remedyForMissingWal({ wal, member, refused }: NonNullable<RestoreVerdict["missing"]>): string {
+function remedyForMissingWal({ wal, member, refused }: NonNullable<ArchiveCheckVerdict["missing"]>): string {
   if (refused === undefined)
     return `Try restore_command with that file on ${member}, as PostgreSQL's system user. If the file was removed on purpose or never archived, remove the backups that are older than it. If it is lost, run 'guacamole backup create'.`;
   const moveAdvice = `move ${wal} out of the archive. It is then archived again, as long as a member has it.`;
@@ -111,7 +111,7 @@ function remedyForMissingWal({ wal, member, refused }: NonNullable<RestoreVerdic
 
 const NO_WINDOW_KNOWN = "No PITR window is known";
 const NOT_ARCHIVING = "WAL is not being archived, so a target time must be before the last archived commit.";
-const WHEN_ARCHIVED = "PostgreSQL archives a WAL file when it is full, or after 'archive_timeout'";
+const ARCHIVING_DELAY_NOTE = "PostgreSQL archives a WAL file when it is full, or after 'archive_timeout'";
 
 /** Returns the archive check status of each reachable member. */
 export function archiveChecksOf(snapshot: ClusterSnapshot) {
@@ -125,7 +125,7 @@ export function archiveChecksOf(snapshot: ClusterSnapshot) {
  * Returns the member that has verified the archive, with its verdict. A verdict applies only if it was
  * reached with the current `restore_command`.
  */
-function currentVerdictOf(snapshot: ClusterSnapshot): { name: string; verdict: RestoreVerdict } | null {
+function currentVerdictOf(snapshot: ClusterSnapshot): { name: string; verdict: ArchiveCheckVerdict } | null {
   for (const { name, verdict } of archiveChecksOf(snapshot))
     if (verdict !== null && verdict.commandMark === restoreCommandHashOf(snapshot.state))
       return { name, verdict };
@@ -165,7 +165,7 @@ function whyUnchecked(snapshot: ClusterSnapshot, listedBackups: readonly string[
  */
 function describeUnverifiedWal(
   name: string,
-  { missing, neededCount, returnedCount }: RestoreVerdict,
+  { missing, neededCount, returnedCount }: ArchiveCheckVerdict,
 ): string | null {
   if (missing !== null)
     return `restore_command does not return ${missing.wal} on ${missing.member} (${missing.why})`;
@@ -173,7 +173,7 @@ function describeUnverifiedWal(
   return `${name} is verifying the WAL archive (${returnedCount} of ${neededCount} files)`;
 }
 
-function replacedSentence(atMs: number): string {
+function describeReplacedHistory(atMs: number): string {
   return `Times before the restore or data loss at ${toWholeSecondInstant(atMs)} are not checked.`;
 }
 
@@ -181,7 +181,7 @@ function replacedSentence(atMs: number): string {
  * Returns when a restore or an accepted data loss last replaced the cluster's history, or null if that never
  * happened. Below feature level 6, only the record of the failover shows a restore.
  */
-function lastReplacementMs({ replacedHistories = [], failovers = [] }: ClusterState): number | null {
+function historyReplacedAtMs({ replacedHistories = [], failovers = [] }: ClusterState): number | null {
   const restore = failovers.findLast(({ loss }) => loss === RESTORE_LOSS_TEXT);
   const afterMs = restore?.phases.find(({ phase }) => phase === "appointed")?.afterMs ?? 0;
   const moments = [

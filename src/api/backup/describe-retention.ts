@@ -5,7 +5,7 @@
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-const TEXTS = {
+const RETENTION_PROBLEM_TEXTS = {
   "expiry-failed": "Expired backups or WAL could not be removed",
   "expiry-held": "The removal of expired backups or WAL has been blocked for hours",
   "wal-dir-unset": "Old WAL is never removed",
@@ -17,7 +17,7 @@ export function describeRetentionProblems(snapshot: ClusterSnapshot): Warning[] 
   return problems.map(({ code, why, remedy }) => ({
     code,
     reporters: [],
-    text: `${TEXTS[code]}: ${why}.`,
+    text: `${RETENTION_PROBLEM_TEXTS[code]}: ${why}.`,
     hint: remedy,
   }));
 }

@@ -1,5 +1,9 @@
 /** Describes the state of pgBackRest's stanza for `guacamole status`, from the members' statuses. */
-import { DEFAULT_PGBACKREST_CALL, quoted, stanzaToolIn } from "../../cluster/backup/archive-setting.ts";
+import {
+  DEFAULT_PGBACKREST_INVOCATION,
+  pgbackrestInSpec,
+  quoteForWalCommand,
+} from "../../cluster/backup/archive-setting.ts";
 import type { StanzaStatus } from "../../cluster/backup/backup-tool.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
@@ -15,7 +19,7 @@ const HINTS: Readonly<Record<NonNullable<StanzaStatus["reason"]>, (pgBackRestCom
 /** Checks whether the primary or the standby leader has yet to report whether the spec's stanza is usable. */
 export function isStanzaPending(snapshot: ClusterSnapshot): boolean {
   const { spec, reign, following } = snapshot.state;
-  const [stanzaName, id] = [stanzaToolIn(spec)?.stanza, following?.headId ?? reign?.primaryId];
+  const [stanzaName, id] = [pgbackrestInSpec(spec)?.stanza, following?.headId ?? reign?.primaryId];
   if (stanzaName === undefined || id === undefined) return false;
   const reported = statusOf(snapshot, id)?.stanza;
   return reported?.name !== stanzaName || reported.state === "pending";
@@ -30,8 +34,8 @@ export function describeStanzaProblems(snapshot: ClusterSnapshot): Warning[] {
     const stanza = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.stanza;
     return stanza?.state === "unusable" ? [{ member, ...stanza }] : [];
   });
-  const { program, configFile } = stanzaToolIn(snapshot.state.spec) ?? DEFAULT_PGBACKREST_CALL;
-  const pgBackRestCommand = `${quoted(program)}${configFile === null ? "" : ` --config=${quoted(configFile)}`}`;
+  const { program, configFile } = pgbackrestInSpec(snapshot.state.spec) ?? DEFAULT_PGBACKREST_INVOCATION;
+  const pgBackRestCommand = `${quoteForWalCommand(program)}${configFile === null ? "" : ` --config=${quoteForWalCommand(configFile)}`}`;
   return [...Map.groupBy(unusableStanzas, ({ problem }) => problem).values()].flatMap((withSameProblem) =>
     withSameProblem.slice(0, 1).map(({ name, problem = "", reason = "failed" }) => ({
       code: "stanza-unusable",

@@ -7,7 +7,7 @@ import { exportJWK, GeneralEncrypt, type GeneralJWE, generalDecrypt, generateKey
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { keyIdOf, PUBLIC_KEY_PREFIX, type SealedState } from "../../cluster/backup/state-keys.ts";
+import { type EncryptedClusterState, keyIdOf, PUBLIC_KEY_PREFIX } from "../../cluster/backup/state-keys.ts";
 
 const ALGORITHM = "ECDH-ES+A256KW";
 const ENCRYPTION = "A256GCM";
@@ -44,7 +44,7 @@ export function publicKeyOf(secretKey: string): string {
 export async function encryptState(
   { snapshot, sealedAtMs }: DecryptedState,
   publicKeys: readonly string[],
-): Promise<SealedState> {
+): Promise<EncryptedClusterState> {
   const encryption = new GeneralEncrypt(gzipSync(snapshot)).setProtectedHeader({
     enc: ENCRYPTION,
     sealedAtMs,

@@ -5,7 +5,7 @@
 import { type Static, t } from "elysia";
 import { BACKUP_TYPES } from "../../cluster/backup/backup-tool.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
-import { EXPIRE } from "../../cluster/backup/calls.ts";
+import { EXPIRE_BACKUPS } from "../../cluster/backup/calls.ts";
 import { KEEP_REASONS } from "../../cluster/backup/expiry.ts";
 import { memberName } from "../../cluster/state.ts";
 import { action, read } from "../http/endpoint.ts";
@@ -55,7 +55,7 @@ export const expiryRoutes = [
     description: "With `window` or `fullBackups`, that retention is tried in place of the spec's.",
     query: RetentionSchema.properties,
     answers: { 200: ExpirySchema },
-    show: ({ ports, query }) => askLeader(ports, true, retentionFrom(query)),
+    show: ({ ports, query }) => requestExpiryFromLeader(ports, true, retentionFrom(query)),
   }),
   action("POST /v1/backups/expiry", {
     scope: "operator",
@@ -66,11 +66,11 @@ export const expiryRoutes = [
     body: EmptyRequestSchema,
     answers: { 200: ExpirySchema },
     takesKey: false,
-    run: ({ ports }) => askLeader(ports, false),
+    run: ({ ports }) => requestExpiryFromLeader(ports, false),
   }),
 ];
 
-async function askLeader(
+async function requestExpiryFromLeader(
   ports: ApiPorts,
   isDryRun: boolean,
   retention: Retention = {},
@@ -86,7 +86,7 @@ async function askLeader(
   const answer =
     raft.leaderId === null
       ? null
-      : await ports.ask(raft.leaderId, EXPIRE, { isDryRun, ...(isPreview ? { retention } : {}) });
+      : await ports.ask(raft.leaderId, EXPIRE_BACKUPS, { isDryRun, ...(isPreview ? { retention } : {}) });
   if (raft.leaderId === null || answer === null || !answer.ok)
     throw new ApiProblem({
       status: 503,

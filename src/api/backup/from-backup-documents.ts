@@ -2,7 +2,7 @@
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { KEYS_MAX } from "../../cluster/backup/state-keys.ts";
-import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+import { instant, NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
 import { RestoreRequestSchema } from "./restore-documents.ts";
 
 const singleLine = (description: string) => t.String({ maxLength: 2_000, pattern: ONE_LINE, description });
@@ -43,7 +43,7 @@ export const FromBackupRequestSchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "FromBackupRequest", examples: [{ keys: ["gcm_backup_secret.…"] }] },
+  { ...NO_EXTRA_PROPERTIES, title: "FromBackupRequest", examples: [{ keys: ["gcm_backup_secret.…"] }] },
 );
 
 const NewClusterSchema = t.Object({

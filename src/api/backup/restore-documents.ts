@@ -1,7 +1,7 @@
 /** The API's schemas for restoring PostgreSQL's data to an earlier time. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { closed, memberName, ONE_LINE, orNull } from "../http/schema.ts";
+import { memberName, NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
 
 export const singleLine = (description: string) =>
   t.String({ maxLength: 2_500, pattern: ONE_LINE, description });
@@ -41,7 +41,7 @@ export const RestoreRequestSchema = t.Object(
     command: t.Optional(singleLine("A command that fetches a base backup into the directory %p")),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "RestoreRequest",
     description:
       "One target (`to`, `toLsn`, `toName` or `latest`), and at most one source (`from` or `command`). Without one, guacamole chooses among its own backups",
@@ -96,5 +96,5 @@ export type RestoreDocument = Static<typeof RestoreSchema>;
 
 export const AdoptRestoreSchema = t.Object(
   { member: memberName },
-  { ...closed, title: "AdoptRestore", examples: [{ member: "m2" }] },
+  { ...NO_EXTRA_PROPERTIES, title: "AdoptRestore", examples: [{ member: "m2" }] },
 );

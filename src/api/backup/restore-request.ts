@@ -6,17 +6,17 @@
 import type { Static } from "@sinclair/typebox";
 import type { TimelineId } from "../../base/ids.ts";
 import { parseLsn } from "../../base/lsn.ts";
-import { type Backup, isBackupOf } from "../../cluster/backup/backup.ts";
+import { type Backup, isBackupOfCluster } from "../../cluster/backup/backup.ts";
 import { RESTORE } from "../../cluster/backup/calls.ts";
 import { backupsAfterTimeline, historyOf, replacedHistoryAt } from "../../cluster/backup/histories.ts";
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
-import { expectationOf, type ParsedTarget } from "../../cluster/backup/restore-plan.ts";
+import { type ParsedTarget, restoreExpectationOf } from "../../cluster/backup/restore-plan.ts";
 import type { Member } from "../../cluster/member.ts";
 import {
   backupsInListings,
-  checkListed,
   chooseForRestore,
   rankForRestore,
+  refuseIfListingFailed,
   restorableStandbys,
   restoreCommandIn,
 } from "../../decision/backup/choose-copy.ts";
@@ -27,11 +27,11 @@ import { parseInstant, toInstant, withZone } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidInput, requireGranted } from "../http/problem.ts";
 import {
-  dispatcherOf,
-  namedMember,
+  jobLaunchPortsOf,
   readSnapshot,
   refuseInStandbyCluster,
   requireEpochState,
+  requireMemberNamed,
 } from "../http/read-snapshot.ts";
 import type { RestoreRequestSchema } from "./restore-documents.ts";
 
@@ -65,7 +65,7 @@ export async function planRestore(
       `The target is before ${toInstant(replacedHistory.untilMs)}, when this site was demoted and discarded its diverged WAL. A restore here could replay that WAL. Nothing was changed.`,
       `--timeline ${replacedHistory.timeline} restores this site's old timeline anyway. For what the other site wrote in that period, restore on that site.`,
     );
-  const expected = expectationOf(snapshot.state, aim, (body.timeline ?? null) as TimelineId | null);
+  const expected = restoreExpectationOf(snapshot.state, aim, (body.timeline ?? null) as TimelineId | null);
   const standbys = hosts ?? (await standbysFor(ports, snapshot, body.member));
   const { member, source, backup } = await chooseBackupSource(ports, body, standbys, { aim, expected });
   const target = { kind: aim.kind, value: aim.value };
@@ -81,7 +81,7 @@ export async function planRestore(
  * @throws {ApiProblem} 409 if the target needs WAL that is not archived.
  */
 export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): Promise<RestoreRequest> {
-  const { lastWal, endLsn, whyIncomplete: lack, isEndUnknown } = await archiveNow(dispatcherOf(ports));
+  const { lastWal, endLsn, whyIncomplete: lack, isEndUnknown } = await archiveNow(jobLaunchPortsOf(ports));
   if (restore.target.kind !== "latest") return restore;
   const { reign } = readSnapshot(ports).state;
   if (reign === null || historyOf(reign)?.timeline !== restore.history?.timeline)
@@ -133,7 +133,7 @@ async function standbysFor(
   snapshot: ClusterSnapshot,
   name: string | undefined,
 ): Promise<readonly [Member, ...Member[]]> {
-  if (name !== undefined) return [requireNotPrimary(snapshot, namedMember(snapshot.state, name))];
+  if (name !== undefined) return [requireNotPrimary(snapshot, requireMemberNamed(snapshot.state, name))];
   const standbys = restorableStandbys(snapshot, requireEpochState(snapshot, "to restore"));
   const candidates = await Promise.all(
     standbys.map(async (member) => {
@@ -170,7 +170,7 @@ async function chooseBackupSource(
   if (command !== undefined) return { member: standbys[0], source: { kind: "command", value: command } };
   const snapshot = readSnapshot(ports);
   const listings = await listBackups(ports, standbys);
-  requireGranted(checkListed(listings));
+  requireGranted(refuseIfListingFailed(listings));
   const copies = backupsInListings(listings);
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
   const chosen = chooseForRestore(snapshot.state, copies, { aim, expected }, fromWal);
@@ -183,7 +183,7 @@ async function chooseBackupSource(
     );
   const clusterBackups = copies
     .map(({ backup }) => backup)
-    .filter((each) => isBackupOf(snapshot.state, each));
+    .filter((each) => isBackupOfCluster(snapshot.state, each));
   const [oldest] = clusterBackups;
   const whyNoBackup =
     oldest === undefined

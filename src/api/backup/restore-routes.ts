@@ -12,13 +12,13 @@ import type { RestoreReport, RestoreRequest } from "../../cluster/backup/restore
 import type { SearchOrCopyReport } from "../../cluster/backup/search-or-copy.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberName } from "../../cluster/state.ts";
-import { checkNotExpiring } from "../../decision/backup/choose-copy.ts";
+import { refuseIfBackupIsBeingRemoved } from "../../decision/backup/choose-copy.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { mayDo } from "../http/access.ts";
+import { includesScope } from "../http/access.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, requireGranted } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
+import { readSnapshot, requireEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { adoptRestored, askToRestore } from "./adopt-restored.ts";
 import {
@@ -40,7 +40,7 @@ export const restoreRoutes = [
     group: "backups",
     summary: "List restores and temporary copies, by member",
     answers: { 200: t.Array(RestoreSchema) },
-    show: ({ ports, caller }) => describeRestoresAndCopies(ports, mayDo(caller.scopes, "admin")),
+    show: ({ ports, caller }) => describeRestoresAndCopies(ports, includesScope(caller.scopes, "admin")),
   }),
   onHost("POST /v1/restore", {
     scope: "admin",
@@ -59,7 +59,7 @@ export const restoreRoutes = [
         member,
         detail: restoreDetailOf(restore),
         async run(operation) {
-          requireGranted(checkNotExpiring(readSnapshot(ports).state, restore.source));
+          requireGranted(refuseIfBackupIsBeingRemoved(readSnapshot(ports).state, restore.source));
           const request = { ...(await withArchiveEnd(ports, restore)), ...operation };
           return describeRestore(
             member,
@@ -81,7 +81,7 @@ export const restoreRoutes = [
     operationKind: "restore-adopt",
     plan({ ports, caller, snapshot, state, body, onChange }) {
       requireRestoreFeatureLevel(snapshot);
-      const member = namedMember(state, body.member);
+      const member = requireMemberNamed(state, body.member);
       // Only a running primary is refused. The member that the cluster state names as primary may have
       // restored data, if somebody put it there by hand.
       if (statusOf(snapshot, member.id)?.postgres.kind === "primary") requireNotPrimary(snapshot, member);
@@ -103,7 +103,7 @@ export const restoreRoutes = [
     answers: { 200: t.Array(RestoreSchema) },
     operationKind: "restore-forget",
     plan({ ports, state, params }) {
-      const member = namedMember(state, params.member);
+      const member = requireMemberNamed(state, params.member);
       return {
         member,
         run: () =>

@@ -4,8 +4,8 @@ import { memberName } from "../../cluster/state.ts";
 import { planRestoreTest } from "../../job-launch/plan-restore-test.ts";
 import { onHost } from "../http/endpoint.ts";
 import { requireGranted } from "../http/problem.ts";
-import { dispatcherOf, namedMember } from "../http/read-snapshot.ts";
-import { closed, ONE_LINE } from "../http/schema.ts";
+import { jobLaunchPortsOf, requireMemberNamed } from "../http/read-snapshot.ts";
+import { NO_EXTRA_PROPERTIES, ONE_LINE } from "../http/schema.ts";
 import { requireNoConflictingOperation } from "../http/submit.ts";
 
 const optionalName = (description: string) =>
@@ -16,7 +16,7 @@ const RestoreTestRequestSchema = t.Object(
     member: optionalName("On whose host the copy is made. Default: a standby's"),
     backup: optionalName("As `GET /v1/backups` names it. Default: the newest"),
   },
-  { ...closed, title: "RehearsalRequest" },
+  { ...NO_EXTRA_PROPERTIES, title: "RehearsalRequest" },
 );
 
 const StartedRestoreTestSchema = t.Object(
@@ -44,9 +44,9 @@ export const restoreTestRoutes = [
         memberId: snapshot.selfId,
         phase: "starting",
       });
-      const namedHost = body.member === undefined ? undefined : namedMember(state, body.member);
+      const namedHost = body.member === undefined ? undefined : requireMemberNamed(state, body.member);
       const { member, backup, begin } = requireGranted(
-        await planRestoreTest(dispatcherOf(ports), { ...body, member: namedHost }),
+        await planRestoreTest(jobLaunchPortsOf(ports), { ...body, member: namedHost }),
       );
       return {
         member,

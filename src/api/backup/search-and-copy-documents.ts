@@ -1,6 +1,6 @@
 /** The API's schemas for searches of the WAL, and for temporary copies of the data at an earlier time. */
 import { t } from "elysia";
-import { closed, instant, memberName, orNull } from "../http/schema.ts";
+import { instant, memberName, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { RestoreRequestSchema, singleLine } from "./restore-documents.ts";
 
 export const SearchRequestSchema = t.Object(
@@ -10,7 +10,7 @@ export const SearchRequestSchema = t.Object(
     minRows: t.Optional(t.Integer({ minimum: 1, maximum: 2 ** 40, description: "Default: 1000" })),
     member: t.Optional(memberName),
   },
-  { ...closed, title: "SearchRequest", examples: [{ since: "2027-01-31 14:00" }] },
+  { ...NO_EXTRA_PROPERTIES, title: "SearchRequest", examples: [{ since: "2027-01-31 14:00" }] },
 );
 
 const FoundChangeSchema = t.Object({
@@ -41,5 +41,9 @@ export const CopyRequestSchema = t.Object(
     ),
     table: t.Optional(singleLine("A table's name, or the `relations` of a search with commas between them")),
   },
-  { ...closed, title: "CopyRequest", examples: [{ toLsn: "0/5000148", database: "shop", table: "items" }] },
+  {
+    ...NO_EXTRA_PROPERTIES,
+    title: "CopyRequest",
+    examples: [{ toLsn: "0/5000148", database: "shop", table: "items" }],
+  },
 );

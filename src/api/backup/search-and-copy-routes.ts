@@ -4,7 +4,7 @@
  */
 
 import { t } from "elysia";
-import { isBackupOf } from "../../cluster/backup/backup.ts";
+import { isBackupOfCluster } from "../../cluster/backup/backup.ts";
 import { SEARCH_OR_COPY } from "../../cluster/backup/calls.ts";
 import { historyOf } from "../../cluster/backup/histories.ts";
 import type { SearchOrCopyQuestion, SearchOrCopyWork } from "../../cluster/backup/search-or-copy.ts";
@@ -13,7 +13,7 @@ import type { Member } from "../../cluster/member.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
 import {
   backupsInListings,
-  checkNotExpiring,
+  refuseIfBackupIsBeingRemoved,
   restoreCommandIn,
   restoreTestHosts,
 } from "../../decision/backup/choose-copy.ts";
@@ -24,7 +24,7 @@ import { parseInstant, toInstant, withZone } from "../http/instant.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidInput, notFound, requireGranted } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
+import { readSnapshot, requireEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { RestoreSchema } from "./restore-documents.ts";
 import { planRestore, withArchiveEnd } from "./restore-request.ts";
@@ -49,14 +49,15 @@ export const searchAndCopyRoutes = [
         throw invalidInput(`The period from ${toInstant(sinceMs)} on is empty.`);
       const [history, restoreCommand] = [historyOf(reign), requireGranted(restoreCommandIn(state))];
       if (history === null) throw conflict("member-not-ready", "The cluster has no WAL yet.");
-      const member = namedMember(state, body.member ?? memberName(state, reign.primaryId));
+      const member = requireMemberNamed(state, body.member ?? memberName(state, reign.primaryId));
       const copies = backupsInListings(await listBackups(ports, stayingDataMembers(state)));
-      const oldestWal = copies.find(({ backup }) => isBackupOf(state, backup))?.backup.startWal ?? null;
+      const oldestWal =
+        copies.find(({ backup }) => isBackupOfCluster(state, backup))?.backup.startWal ?? null;
       const search = { restoreCommand, history, oldestWal, sinceMs, untilMs, minRows: body.minRows ?? 1_000 };
       return {
         member,
         detail: `since ${toInstant(sinceMs)}`,
-        run: starterOnHost({ ports, reply }, member, async () => ({ search })),
+        run: searchOrCopyStarter({ ports, reply }, member, async () => ({ search })),
       };
     },
     showRepeated: (call, { id }) => acceptedOperation(call, id),
@@ -83,7 +84,7 @@ export const searchAndCopyRoutes = [
       const { forSeconds = 4 * 3_600, database = "postgres", table = null } = body;
       if (body.database === undefined && table !== null) throw invalidInput("Name the table's database too.");
       const [bestHost, ...otherHosts] =
-        body.member === undefined ? restoreTestHosts(snapshot) : [namedMember(state, body.member)];
+        body.member === undefined ? restoreTestHosts(snapshot) : [requireMemberNamed(state, body.member)];
       if (bestHost === undefined)
         throw conflict("member-unsuitable", "No standby is running.", "Name any host with --member.");
       const { member, restore, bytes } = await planRestore(ports, body, [bestHost, ...otherHosts]);
@@ -97,10 +98,14 @@ export const searchAndCopyRoutes = [
         addresses: servers.map((each) => each.postgresAddress),
       };
       const work = async () => {
-        requireGranted(checkNotExpiring(readSnapshot(ports).state, restore.source));
+        requireGranted(refuseIfBackupIsBeingRemoved(readSnapshot(ports).state, restore.source));
         return { copy: { ...(await withArchiveEnd(ports, restore)), ...copyOptions } };
       };
-      return { member, detail: restoreDetailOf(restore), run: starterOnHost({ ports, reply }, member, work) };
+      return {
+        member,
+        detail: restoreDetailOf(restore),
+        run: searchOrCopyStarter({ ports, reply }, member, work),
+      };
     },
     showRepeated: (call, { id }) => acceptedOperation(call, id),
   }),
@@ -112,7 +117,7 @@ export const searchAndCopyRoutes = [
     answers: { 200: t.Array(RestoreSchema) },
     operationKind: "restore-forget",
     plan({ ports, state, params }) {
-      const member = namedMember(state, params.member);
+      const member = requireMemberNamed(state, params.member);
       const run = () =>
         askHost(ports, member, { kind: "close-look-back" }).then(() =>
           describeRestoresAndCopies(ports, true),
@@ -127,7 +132,7 @@ export const searchAndCopyRoutes = [
  * Returns the function that starts a search or a temporary copy on a member's host. That function refuses if
  * no operation was recorded, because the work could then be left behind unnoticed.
  */
-function starterOnHost(
+function searchOrCopyStarter(
   { ports, reply }: Pick<Call, "ports" | "reply">,
   member: Member,
   work: () => Promise<SearchOrCopyWork>,

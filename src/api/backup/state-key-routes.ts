@@ -4,9 +4,9 @@ import { KEYS_MAX, keyIdOf } from "../../cluster/backup/state-keys.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { notFound } from "../http/problem.ts";
-import { closed, EmptyRequestSchema } from "../http/schema.ts";
-import { contradiction } from "../spec/section.ts";
-import { changeSections } from "../spec/validate-spec.ts";
+import { EmptyRequestSchema, NO_EXTRA_PROPERTIES } from "../http/schema.ts";
+import { conflictingValueProblem } from "../spec/section.ts";
+import { prepareSectionChange } from "../spec/validate-spec.ts";
 import { PublicKeySchema } from "./backups-section.ts";
 
 const KeysSchema = t.Array(t.Object({ id: t.String(), publicKey: t.String() }, { title: "BackupKey" }));
@@ -27,14 +27,18 @@ export const stateKeyRoutes = [
       "Anyone who has its secret key can read the key of the cluster's CA from every later backup.",
     body: t.Object(
       { publicKey: PublicKeySchema },
-      { ...closed, title: "AddBackupKey", examples: [{ publicKey: `gcm_backup_public.${"09".repeat(32)}` }] },
+      {
+        ...NO_EXTRA_PROPERTIES,
+        title: "AddBackupKey",
+        examples: [{ publicKey: `gcm_backup_public.${"09".repeat(32)}` }],
+      },
     ),
     answers: { 200: KeysSchema },
     change(call) {
       const [keys, { publicKey }] = [keysOf(call.state), call.body];
       if (keys.includes(publicKey)) return { change: null };
       if (keys.length >= KEYS_MAX)
-        throw contradiction(
+        throw conflictingValueProblem(
           "publicKey",
           `the cluster has ${KEYS_MAX} keys, which is the limit: remove one first`,
         );
@@ -75,5 +79,5 @@ function describeKeys({ state }: { readonly state: ClusterState }) {
 function changeKeys(call: ClusterCall, publicKeys: readonly string[]) {
   const { publicKeys: _before, ...others } = call.state.spec.backups ?? {};
   const backups = publicKeys.length === 0 ? others : { ...others, publicKeys };
-  return changeSections(call, { backups: Object.keys(backups).length === 0 ? null : backups });
+  return prepareSectionChange(call, { backups: Object.keys(backups).length === 0 ? null : backups });
 }

@@ -2,7 +2,7 @@
  * The only writes that accept a console ticket. The browser's code imports this file, so this file must
  * import nothing.
  */
-export const CONSOLE_WRITES = [
+export const CONSOLE_WRITE_ROUTES = [
   "POST /v1/switchover",
   "DELETE /v1/switchover",
   "POST /v1/pause",
@@ -18,4 +18,4 @@ export const CONSOLE_WRITES = [
   "DELETE /v1/console/session",
 ] as const;
 
-export type ConsoleWrite = (typeof CONSOLE_WRITES)[number];
+export type ConsoleWriteRoute = (typeof CONSOLE_WRITE_ROUTES)[number];

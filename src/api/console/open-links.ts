@@ -12,7 +12,7 @@ export const LINKS_PER_CALLER_MAX = 20;
 
 const CODE_PATTERN = /^gcm_link\.([^.]+)\./;
 
-export function formatCode(member: string, secret: string): string {
+export function formatSignInCode(member: string, secret: string): string {
   return `gcm_link.${member}.${secret}`;
 }
 
@@ -25,7 +25,7 @@ export function issuerOfCode(code: string): string | null {
 }
 
 /** The unused sign-in links that this member has created. All times are from the monotonic clock. */
-export class OpenLinks {
+export class UnusedSignInLinks {
   /** The links by the hash of their code, oldest first. */
   readonly #links = new Map<string, { readonly grant: Grant; readonly untilMs: number }>();
 

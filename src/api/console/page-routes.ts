@@ -1,5 +1,5 @@
 import { plain } from "../http/endpoint.ts";
-import { strictPage } from "../http/page.ts";
+import { strictPageResponse } from "../http/page.ts";
 
 /**
  * The routes that serve the console's static files. The files are the same for every cluster, so they need no
@@ -17,6 +17,7 @@ function fileRoute(path: string, name: keyof typeof import("./console-files.ts")
     scope: "none",
     group: null,
     summary: "The console",
-    handle: async () => strictPage((await import("./console-files.ts"))[name], `${type}; charset=utf-8`),
+    handle: async () =>
+      strictPageResponse((await import("./console-files.ts"))[name], `${type}; charset=utf-8`),
   });
 }

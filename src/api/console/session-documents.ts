@@ -2,7 +2,7 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { closed, instant, orNull } from "../http/schema.ts";
+import { instant, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 
 const scope = t.Union([t.Literal("viewer"), t.Literal("operator")], {
   description: "`operator` if the caller has that scope and the link is not read-only",
@@ -10,7 +10,7 @@ const scope = t.Union([t.Literal("viewer"), t.Literal("operator")], {
 
 export const LinkRequestSchema = t.Object(
   { isReadOnly: t.Optional(t.Boolean({ description: "The session may only read" })) },
-  { ...closed, title: "ConsoleLinkRequest", examples: [{}, { isReadOnly: true }] },
+  { ...NO_EXTRA_PROPERTIES, title: "ConsoleLinkRequest", examples: [{}, { isReadOnly: true }] },
 );
 
 export const LinkSchema = t.Object(
@@ -27,7 +27,7 @@ export type LinkDocument = Static<typeof LinkSchema>;
 
 export const RedeemRequestSchema = t.Object(
   { code: t.String({ maxLength: 500, description: "The text after `#code=` in a link" }) },
-  { ...closed, title: "RedeemLinkRequest", examples: [{ code: "gcm_link.m1.…" }] },
+  { ...NO_EXTRA_PROPERTIES, title: "RedeemLinkRequest", examples: [{ code: "gcm_link.m1.…" }] },
 );
 
 export const SessionSchema = t.Object(

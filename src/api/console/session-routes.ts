@@ -1,13 +1,19 @@
 import { hashJson } from "../../base/json-hash.ts";
 import { type ClusterState, memberByName } from "../../cluster/state.ts";
-import { type Caller, mayDo, unauthorized } from "../http/access.ts";
+import { type Caller, includesScope, unauthorized } from "../http/access.ts";
 import { action, command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, outcomeProblem } from "../http/problem.ts";
-import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
+import { readSnapshot, requireMemberNamed } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
-import { formatCode, issuerOfCode, LINK_LIFETIME_MS, LINKS_MAX, OpenLinks } from "./open-links.ts";
+import {
+  formatSignInCode,
+  issuerOfCode,
+  LINK_LIFETIME_MS,
+  LINKS_MAX,
+  UnusedSignInLinks,
+} from "./open-links.ts";
 import { authorityHashOf, createSession, type Grant, type Session, whyGrantEnded } from "./session.ts";
 import {
   LinkRequestSchema,
@@ -18,7 +24,7 @@ import {
   SignOutSchema,
 } from "./session-documents.ts";
 import { formatTicket, ticketOf } from "./ticket.ts";
-import { SIGN_IN_HINT, type TicketGate } from "./ticket-gate.ts";
+import { SIGN_IN_HINT, type TicketAuthenticator } from "./ticket-gate.ts";
 
 export const SIGN_INS_PER_HOUR_MAX = 60;
 const HOUR_MS = 3_600_000;
@@ -26,15 +32,17 @@ const HOUR_MS = 3_600_000;
 /**
  * The routes for signing in to the console and out of it. Only signing everybody out needs a Raft majority.
  */
-export function sessionRoutes(tickets: TicketGate) {
-  const links = new OpenLinks();
+export function sessionRoutes(tickets: TicketAuthenticator) {
+  const links = new UnusedSignInLinks();
   const limit = new SignInLimit();
   /**
    * Returns the rights for a new link or session.
    * @throws {ApiProblem} 429 if a caller without the scope `operator` has exceeded the hourly limit.
    */
   function grantFor(caller: Caller, ports: ApiPorts, isReadOnly: boolean): Grant {
-    const waitMs = mayDo(caller.scopes, "operator") ? null : limit.count(caller.by, ports.clock.nowMs());
+    const waitMs = includesScope(caller.scopes, "operator")
+      ? null
+      : limit.count(caller.by, ports.clock.nowMs());
     if (waitMs !== null) throw tooManySignIns(waitMs);
     return grantOf(caller, readSnapshot(ports).state, isReadOnly);
   }
@@ -49,9 +57,9 @@ export function sessionRoutes(tickets: TicketGate) {
       takesKey: false,
       async run({ ports, caller, body }) {
         const { state } = readSnapshot(ports);
-        const { name, apiAddress } = namedMember(state, ports.name);
-        const grant = requireValid(grantFor(caller, ports, body.isReadOnly === true), ports);
-        const code = formatCode(name, ports.newSecret());
+        const { name, apiAddress } = requireMemberNamed(state, ports.name);
+        const grant = requireValidGrant(grantFor(caller, ports, body.isReadOnly === true), ports);
+        const code = formatSignInCode(name, ports.newSecret());
         if (!links.add(code, grant, ports.clock.nowMs())) throw tooManyLinks();
         const untilMs = Math.min(
           ports.clock.wallMs() + LINK_LIFETIME_MS,
@@ -71,7 +79,7 @@ export function sessionRoutes(tickets: TicketGate) {
       async run({ ports, caller, body }, _commit, record) {
         const { state } = readSnapshot(ports);
         const grant = links.take(body.code, ports.clock.nowMs());
-        if (grant === null) throw unknownLink(body.code, state, ports.name);
+        if (grant === null) throw unknownLinkError(body.code, state, ports.name);
         const session = signIn(grant, ports);
         const { by, name } = session;
         await record({ by, asked: { ...caller.asked, ...(name === null ? {} : { callerName: name }) } });
@@ -127,14 +135,14 @@ export function sessionRoutes(tickets: TicketGate) {
 }
 
 function signIn(grant: Grant, ports: ApiPorts): Session {
-  return createSession(requireValid(grant, ports), ports.newId(), ports.clock.wallMs());
+  return createSession(requireValidGrant(grant, ports), ports.newId(), ports.clock.wallMs());
 }
 
 /**
  * Returns the grant if it is still valid.
  * @throws {ApiProblem} 401 if the credential behind the grant is no longer valid.
  */
-function requireValid(grant: Grant, ports: ApiPorts): Grant {
+function requireValidGrant(grant: Grant, ports: ApiPorts): Grant {
   const why = whyGrantEnded(grant, readSnapshot(ports).state, ports.clock.wallMs());
   if (why === null) return grant;
   throw unauthorized("session-ended", `The session cannot begin: ${why}.`, SIGN_IN_HINT);
@@ -169,7 +177,7 @@ function sessionOf({ session }: Caller): Session {
  * Returns the error for a code that this member does not know. The message quotes nothing from the code
  * except the name of an existing member.
  */
-function unknownLink(code: string, state: ClusterState, selfName: string): ApiProblem {
+function unknownLinkError(code: string, state: ClusterState, selfName: string): ApiProblem {
   const issuer = memberByName(state, issuerOfCode(code) ?? selfName);
   if (issuer === undefined || issuer.name === selfName) {
     const detail =
@@ -207,7 +215,7 @@ function tooManyLinks(): ApiProblem {
  */
 export function grantOf(caller: Caller, state: ClusterState, isReadOnly: boolean): Grant {
   const { by, scopes, name = null, vouched } = caller;
-  const scope = !isReadOnly && mayDo(scopes, "operator") ? "operator" : "viewer";
+  const scope = !isReadOnly && includesScope(scopes, "operator") ? "operator" : "viewer";
   const rights = {
     by,
     name,

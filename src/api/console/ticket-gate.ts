@@ -1,19 +1,19 @@
 import { type SignedOutSession, withSignedOut } from "../../cluster/console/signed-out.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type Caller, mayDo, unauthorized } from "../http/access.ts";
+import { type Caller, includesScope, unauthorized } from "../http/access.ts";
 import type { Endpoint } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { CONSOLE_WRITES } from "./console-writes.ts";
+import { CONSOLE_WRITE_ROUTES } from "./console-writes.ts";
 import { type Session, whyGrantEnded } from "./session.ts";
 import { parseTicket } from "./ticket.ts";
 
 export const SIGN_IN_HINT = "Run 'guacamole console' for a new link.";
 
-const WRITES: ReadonlySet<string> = new Set(CONSOLE_WRITES);
+const WRITES: ReadonlySet<string> = new Set(CONSOLE_WRITE_ROUTES);
 
 /** Authenticates callers by their console ticket, using only this member's copy of the cluster state. */
-export class TicketGate {
+export class TicketAuthenticator {
   readonly #ports: ApiPorts;
   /** The sign-outs that this member has received, but that are not known to be committed to the Raft log. */
   #localSignOuts: readonly SignedOutSession[] = [];
@@ -73,14 +73,18 @@ export class TicketGate {
  * Checks that a caller with a console ticket may use the endpoint.
  * @throws {ApiProblem} 403 if the endpoint is not open to tickets, or the session's scope is too low.
  */
-export function requireOpenToTicket({ by, scopes }: Caller, endpoint: Endpoint, { headers }: Request): void {
+export function requireEndpointAllowsTicket(
+  { by, scopes }: Caller,
+  endpoint: Endpoint,
+  { headers }: Request,
+): void {
   const { route, scope: requiredScope, produces } = endpoint;
   if (requiredScope === "none" || requiredScope === "local") return;
   // Event streams are refused, because a stream is authorized only when it is opened and would outlive a
   // revocation.
   const isStream = produces === "text/event-stream" && headers.get("accept")?.includes(produces) === true;
   const isListed = route.startsWith("GET ") ? !isStream : WRITES.has(route);
-  if (!isListed || !mayDo(["operator"], requiredScope)) {
+  if (!isListed || !includesScope(["operator"], requiredScope)) {
     throw new ApiProblem({
       status: 403,
       code: "terminal-only",
@@ -89,7 +93,7 @@ export function requireOpenToTicket({ by, scopes }: Caller, endpoint: Endpoint, 
       by,
     });
   }
-  if (mayDo(scopes, requiredScope)) return;
+  if (includesScope(scopes, requiredScope)) return;
   throw new ApiProblem({
     status: 403,
     code: "scope-insufficient",

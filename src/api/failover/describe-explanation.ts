@@ -23,7 +23,7 @@ import { holdRemedyOf } from "../../decision/hold-remedies.ts";
 import { REASONS } from "../../decision/reasons.ts";
 import { explainArchive } from "../backup/describe-archive.ts";
 import { toInstant } from "../http/instant.ts";
-import { describeStrandedConsumers } from "../replication/describe-consumers.ts";
+import { describeConsumersLostByFailover } from "../replication/describe-consumers.ts";
 import { describeSyncStandbys, remedyForHold } from "../status/describe-cluster.ts";
 import { remedyForObstacles } from "../status/describe-obstacles.ts";
 import { describeRecentFailover } from "../status/describe-recent-failover.ts";
@@ -32,7 +32,7 @@ import type { ExplanationDocument } from "./failover-documents.ts";
 import { formatLossOffer } from "./loss-offer.ts";
 
 /** For how long an operator can accept a data loss after it was shown. */
-const OFFER_VALID_MS = 300_000;
+const LOSS_OFFER_VALID_MS = 300_000;
 
 export function describeExplanation(
   snapshot: ClusterSnapshot,
@@ -56,7 +56,7 @@ export function describeExplanation(
   return {
     lost: lostIds.map(nameOf),
     outcome,
-    sentence: `${notWritablePrefix}${sentenceOf(snapshot, explained)}`,
+    sentence: `${notWritablePrefix}${explanationSentenceOf(snapshot, explained)}`,
     reason,
     reasonText: reason === null ? null : REASONS[reason],
     wayOut: reason === "not-initialized" ? `${adviceWithoutPrimary(snapshot)}.` : wayOut,
@@ -74,7 +74,7 @@ export function describeExplanation(
     loss,
     lossOffer: isAboutPresentState ? describeLossOffer(snapshot, explained) : null,
     archive: explainArchive(snapshot),
-    consumersLost: describeStrandedConsumers(snapshot),
+    consumersLost: describeConsumersLostByFailover(snapshot),
     leader: describeLeader(snapshot),
     recentFailover: describeRecentFailover(snapshot.state, snapshot.nowWallMs),
     ...(isAboutPresentState ? { warnings: describeWarnings(snapshot, toInstant(snapshot.nowWallMs)) } : {}),
@@ -83,7 +83,11 @@ export function describeExplanation(
         ? []
         : snapshot.state.members.map(({ id, name }) => {
             const singleLoss = explainWithCurrentState(snapshot, [id]);
-            return { member: name, outcome: singleLoss.outcome, sentence: sentenceOf(snapshot, singleLoss) };
+            return {
+              member: name,
+              outcome: singleLoss.outcome,
+              sentence: explanationSentenceOf(snapshot, singleLoss),
+            };
           }),
     seenAgoMs: Object.fromEntries(
       [...snapshot.observations].map(([id, { statusAtMs }]) => [
@@ -126,7 +130,7 @@ function withAsyncCommitLoss(snapshot: ClusterSnapshot, explained: ExplainedLoss
 /** The reasons for which a primary that is down is not replaced, whatever WAL the standbys have. */
 const LASTING_HOLD_REASONS: ReadonlySet<string | null> = new Set(["paused", "crash-loop", "majority-lost"]);
 
-function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
+function explanationSentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
   const { outcome, reason, detail, successorId, detectionMs, writableAfterMs, loss } = explained;
   const detailSuffix = detail === null ? "" : ` (${detail})`;
   const why = reason === null ? "" : `${REASONS[reason]}${detailSuffix}`;
@@ -184,7 +188,7 @@ function describeLossOffer(
 ): ExplanationDocument["lossOffer"] {
   const { reign } = snapshot.state;
   if (offer === null || reign === null || reign.fence === null) return null;
-  const expiresAtMs = snapshot.nowWallMs + OFFER_VALID_MS;
+  const expiresAtMs = snapshot.nowWallMs + LOSS_OFFER_VALID_MS;
   const { timeline, lsn } = offer.position;
   const loss = { epoch: reign.epoch, memberId: offer.memberId, position: { timeline, lsn }, expiresAtMs };
   return {

@@ -5,7 +5,7 @@ import type { PlacementSpec } from "../../cluster/failover/placement.ts";
 import { memberById } from "../../cluster/state.ts";
 import { type ClusterSnapshot, leaderActivityOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
-import { lineText } from "../http/line-sentences.ts";
+import { operationLineText } from "../http/line-sentences.ts";
 import type { Warning } from "../status/warning.ts";
 import { whyNoPrimaryIn } from "./policy-sections.ts";
 
@@ -70,5 +70,5 @@ function formatFailbackState(snapshot: ClusterSnapshot, { returnAfterMs }: Place
   const failure = lastFailback?.status === "failed" ? lastFailback.log.at(-1) : undefined;
   return failure === undefined
     ? outlook
-    : `${outlook} The last failback failed: ${lineText(failure).replace(/\.$/, "")}.`;
+    : `${outlook} The last failback failed: ${operationLineText(failure).replace(/\.$/, "")}.`;
 }

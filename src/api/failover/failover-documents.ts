@@ -6,7 +6,7 @@
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { ImpactSchema } from "../http/impact-document.ts";
-import { closed, instant, orNull } from "../http/schema.ts";
+import { instant, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { ClusterSchema, WarningSchema } from "../status/cluster-documents.ts";
 import { SyncStandbysSchema } from "./policy-documents.ts";
 
@@ -210,5 +210,5 @@ export const FailoverRequestSchema = t.Object(
     ),
     acceptLoss: t.Optional(t.String({ maxLength: 400, description: "The token of a `lossOffer`" })),
   },
-  { ...closed, title: "FailoverRequest", examples: [{ to: "m2" }] },
+  { ...NO_EXTRA_PROPERTIES, title: "FailoverRequest", examples: [{ to: "m2" }] },
 );

@@ -6,7 +6,7 @@ import { failoverBasisOf } from "../../cluster/failover/timeouts.ts";
 import { writeDowntimeMsOf } from "../../cluster/failover/write-downtime.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type ClusterState, type FailoverRecord, memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, viewOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, leaderViewOf } from "../../decision/cluster-snapshot.ts";
 import { impactOf } from "../../decision/failover/impact.ts";
 import { manualFailover } from "../../decision/failover/manual-failover.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
@@ -16,7 +16,7 @@ import { impactDocumentOf } from "../http/impact-document.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidInput, notFound } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
+import { readSnapshot, requireEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { describeExplanation } from "./describe-explanation.ts";
 import {
   type ExplanationDocument,
@@ -25,7 +25,7 @@ import {
   FailoverRequestSchema,
   FailoverSchema,
 } from "./failover-documents.ts";
-import { lookUpFacts } from "./look-up-impact.ts";
+import { lookUpImpactFacts } from "./look-up-impact.ts";
 import { type OfferedLoss, parseLossOffer } from "./loss-offer.ts";
 
 /**
@@ -102,10 +102,10 @@ async function describeSwitchoverImpact(
 ): Promise<Pick<ExplanationDocument, "unlogged" | "price">> {
   if (snapshot.state.reign === null) return {};
   const change = { kind: "switchover" } as const;
-  const facts = await lookUpFacts(ports, snapshot, change, FACTS_CACHE_MS);
+  const facts = await lookUpImpactFacts(ports, snapshot, change, FACTS_CACHE_MS);
   const { unlogged } = facts;
   return {
-    price: impactDocumentOf(impactOf(viewOf(snapshot), change, facts)),
+    price: impactDocumentOf(impactOf(leaderViewOf(snapshot), change, facts)),
     unlogged: unlogged && {
       count: unlogged.count,
       first: [...unlogged.first],
@@ -123,7 +123,7 @@ function manualFailoverCommand(
   { to, acceptLoss }: Static<typeof FailoverRequestSchema>,
 ): Change {
   const reign = requireEpochState(snapshot, "to replace");
-  const preferred = to === undefined ? null : namedMember(snapshot.state, to);
+  const preferred = to === undefined ? null : requireMemberNamed(snapshot.state, to);
   if (acceptLoss !== undefined) {
     const acceptedLoss = requireLossOffer(snapshot.state, acceptLoss);
     if (preferred !== null && preferred.id !== acceptedLoss.memberId)
@@ -139,7 +139,7 @@ function manualFailoverCommand(
   if (decision.ok) return decision.value;
   throw decision.error.kind === "unsuitable"
     ? unsuitableProblem(decision.error.why)
-    : stillRunsProblem(memberName(snapshot.state, reign.primaryId), decision.error.streaming);
+    : primaryStillRunsProblem(memberName(snapshot.state, reign.primaryId), decision.error.streaming);
 }
 
 /** Adds to a refusal the data loss that an operator could accept to get the failover anyway. */
@@ -180,7 +180,9 @@ function lostMembers(
   { lost, zone }: { readonly lost?: string | undefined; readonly zone?: string | undefined },
 ): readonly MemberId[] {
   const names = (lost ?? "").split(",").map((name) => name.trim());
-  const namedIds = names.filter((name) => name !== "").map((name) => namedMember(snapshot.state, name).id);
+  const namedIds = names
+    .filter((name) => name !== "")
+    .map((name) => requireMemberNamed(snapshot.state, name).id);
   if (zone === undefined) return namedIds;
   const idsInZone = snapshot.state.members.filter(({ tags }) => tags.zone === zone).map(({ id }) => id);
   if (idsInZone.length === 0) {
@@ -211,7 +213,7 @@ function unsuitableProblem(why: string): ApiProblem {
   );
 }
 
-function stillRunsProblem(name: string, streaming: readonly Member[]): ApiProblem {
+function primaryStillRunsProblem(name: string, streaming: readonly Member[]): ApiProblem {
   const names = streaming.map((member) => member.name).join(", ");
   return conflict(
     "primary-still-runs",

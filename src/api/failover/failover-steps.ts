@@ -99,7 +99,7 @@ export function renderMs(durationMs: number | null): string {
  * Says in one sentence whether an automatic failover was based on a confirmed failure or on a timeout.
  * @returns null if an operator requested the change, or if an older release has not reported the basis.
  */
-export function renderBasis({ basis, detectionMs }: FailoverDocument): string | null {
+export function renderFailureEvidence({ basis, detectionMs }: FailoverDocument): string | null {
   if (basis == null) return null;
   const delayClause =
     detectionMs === null ? "" : `, ${renderMs(detectionMs)} after the first sign of trouble`;

@@ -2,10 +2,10 @@
  * Looks up the impact of a requested change: gathers the necessary facts from the members, caches them, and
  * describes the result.
  */
-import { withinOr } from "../../base/within.ts";
+import { withDeadlineOr } from "../../base/within.ts";
 import { type ImpactFacts, NO_IMPACT_FACTS } from "../../cluster/failover/impact-facts.ts";
 import { type ClusterState, memberById } from "../../cluster/state.ts";
-import { type ClusterSnapshot, viewOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, leaderViewOf } from "../../decision/cluster-snapshot.ts";
 import { gatherImpactFacts, impactOf, type PlannedChange } from "../../decision/failover/impact.ts";
 import { mayOlderReleaseLead } from "../../decision/failover/impact-checks.ts";
 import { plannedChangeOf, type RequestedChange } from "../../decision/members/requested-change.ts";
@@ -24,7 +24,7 @@ const factsCache = new WeakMap<ApiPorts, CachedFacts>();
  * Gathers the facts that determine the impact of a change. A lookup lists the files of every database, so the
  * latest result is reused if it is for the same change and younger than `ageMsMax`.
  */
-export function lookUpFacts(
+export function lookUpImpactFacts(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   change: PlannedChange,
@@ -33,7 +33,7 @@ export function lookUpFacts(
   const key = JSON.stringify([snapshot.state.reign?.epoch, change.kind, change.standbyIds ?? []]);
   const cached = factsCache.get(ports);
   if (cached?.key === key && snapshot.nowMs - cached.atMs < ageMsMax) return cached.facts;
-  const facts = gatherImpactFacts(ports.ask, viewOf(snapshot), change);
+  const facts = gatherImpactFacts(ports.ask, leaderViewOf(snapshot), change);
   factsCache.set(ports, { key, atMs: snapshot.nowMs, facts });
   return facts;
 }
@@ -43,7 +43,7 @@ function impactFromFacts(
   requestedChange: RequestedChange,
   facts: ImpactFacts,
 ): ImpactDocument {
-  const view = viewOf(snapshot);
+  const view = leaderViewOf(snapshot);
   const impact = impactDocumentOf(impactOf(view, plannedChangeOf(view, requestedChange, facts), facts));
   const primary = impact.sessions.find(({ isPrimary }) => isPrimary)?.member;
   if (impact.kind !== "switchover" || requestedChange.change === "switchover" || primary === undefined)
@@ -61,7 +61,12 @@ export async function lookUpImpact(
   return impactFromFacts(
     snapshot,
     requestedChange,
-    await lookUpFacts(ports, snapshot, plannedChangeOf(viewOf(snapshot), requestedChange, null), 0),
+    await lookUpImpactFacts(
+      ports,
+      snapshot,
+      plannedChangeOf(leaderViewOf(snapshot), requestedChange, null),
+      0,
+    ),
   );
 }
 
@@ -83,17 +88,17 @@ export function startImpactLookup(
   snapshot: ClusterSnapshot,
   requestedChange: RequestedChange,
 ): () => Promise<ImpactDocument> {
-  const facts = lookUpFacts(
+  const facts = lookUpImpactFacts(
     ports,
     snapshot,
-    plannedChangeOf(viewOf(snapshot), requestedChange, null),
+    plannedChangeOf(leaderViewOf(snapshot), requestedChange, null),
     FACTS_AGE_MS_MAX,
   );
   return async () =>
     impactFromFacts(
       snapshot,
       requestedChange,
-      await withinOr(facts, FACTS_WAIT_MS_MAX, ports.clock, () => NO_IMPACT_FACTS),
+      await withDeadlineOr(facts, FACTS_WAIT_MS_MAX, ports.clock, () => NO_IMPACT_FACTS),
     );
 }
 
@@ -111,7 +116,7 @@ export async function announceUnattendedChanges(
   const sentences: string[] = [];
   const addNotice = async (subject: string, change: RequestedChange["change"], verb: string) => {
     const impact = await lookUpImpact(ports, after, { change });
-    const lossNotice = mayOlderReleaseLead(viewOf(after))
+    const lossNotice = mayOlderReleaseLead(leaderViewOf(after))
       ? "While a member runs release 0.4.0 or older, it may run despite that loss."
       : `It ${verb} for as long as it would lose unlogged rows or replication slots.`;
     const impactSentences = [...impact.sentences, ...(impact.isLoss ? [lossNotice] : [])];

@@ -3,10 +3,10 @@
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import type { PlacementSpec } from "../../cluster/failover/placement.ts";
-import { ZONE } from "../../cluster/member.ts";
+import { ZONE_NAME_PATTERN } from "../../cluster/member.ts";
 import { DELAY_MS_MAX } from "../../cluster/replication/delays.ts";
 import type { AsyncDurability, FailoverSpec, QuorumDurability, Timing } from "../../cluster/spec/spec.ts";
-import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+import { instant, NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
 import { BALANCING_TAGS } from "../members/member-documents.ts";
 
 export const SyncStandbysSchema = t.Object(
@@ -59,8 +59,11 @@ export const asyncAnnotations = {
 
 export const DurabilitySchema = t.Union(
   [
-    t.Object({ mode: t.Literal("quorum"), ...quorumFields }, { ...closed, ...quorumAnnotations }),
-    t.Object({ mode: t.Literal("async"), ...asyncFields }, { ...closed, ...asyncAnnotations }),
+    t.Object(
+      { mode: t.Literal("quorum"), ...quorumFields },
+      { ...NO_EXTRA_PROPERTIES, ...quorumAnnotations },
+    ),
+    t.Object({ mode: t.Literal("async"), ...asyncFields }, { ...NO_EXTRA_PROPERTIES, ...asyncAnnotations }),
   ],
   {
     title: "Durability",
@@ -77,11 +80,11 @@ export const DurabilityChangeSchema = t.Union(
   [
     t.Object(
       { mode: t.Literal("quorum"), ...t.Partial(t.Object(quorumFields)).properties },
-      { ...closed, ...quorumAnnotations, title: "QuorumDurabilityChange" },
+      { ...NO_EXTRA_PROPERTIES, ...quorumAnnotations, title: "QuorumDurabilityChange" },
     ),
     t.Object(
       { mode: t.Literal("async"), ...t.Partial(t.Object(asyncFields)).properties },
-      { ...closed, ...asyncAnnotations, title: "AsyncDurabilityChange" },
+      { ...NO_EXTRA_PROPERTIES, ...asyncAnnotations, title: "AsyncDurabilityChange" },
     ),
   ],
   { title: "DurabilityChange" },
@@ -122,10 +125,10 @@ export const FailoverPolicySchema = t.Object(
       description: "How long a stalled or full disk may keep PostgreSQL from working before a failover",
     }),
   } satisfies Record<keyof FailoverSpec, TSchema>,
-  { ...closed, title: "FailoverPolicy", description: "Settings for automatic failover" },
+  { ...NO_EXTRA_PROPERTIES, title: "FailoverPolicy", description: "Settings for automatic failover" },
 );
 
-export const zoneName = (description: string) => t.String({ pattern: ZONE.source, description });
+export const zoneName = (description: string) => t.String({ pattern: ZONE_NAME_PATTERN.source, description });
 
 const placementFields = {
   preferredZone: zoneName(
@@ -141,7 +144,7 @@ const placementFields = {
 
 export const PlacementSchema = t.Object(
   { ...placementFields, returnAfterMs: t.Optional(placementFields.returnAfterMs) },
-  { ...closed, title: "Placement", description: "The zone in which the primary should run" },
+  { ...NO_EXTRA_PROPERTIES, title: "Placement", description: "The zone in which the primary should run" },
 );
 
 export const TimingSchema = t.Object(
@@ -182,7 +185,7 @@ export const TimingSchema = t.Object(
         "How long a primary continues without contact to the leader, in async mode or with `staleReads: refuse`. At least twice `suspectMs`; if it is left out, four times. With `isPatient` at least 2 s; if it is left out, 3 s more than `suspectMs` and `diskStallMs`",
     }),
   } satisfies Record<keyof Timing, TSchema>,
-  { ...closed, title: "Timing" },
+  { ...NO_EXTRA_PROPERTIES, title: "Timing" },
 );
 
 /** The limits are those that `pg_basebackup` accepts for `--max-rate`. */
@@ -217,7 +220,7 @@ export const DelaySchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "Delay", description: "A delayed standby, which is never promoted" },
+  { ...NO_EXTRA_PROPERTIES, title: "Delay", description: "A delayed standby, which is never promoted" },
 );
 
 export const delaysSchemaOf = <S extends TSchema>(delay: S) =>
@@ -296,7 +299,11 @@ export const TopologyChangeSchema = t.Object(
     returnAfterMs: t.Optional(orNull(placementFields.returnAfterMs)),
     durability: t.Optional(DurabilityChangeSchema),
     failover: t.Optional(
-      t.Partial(FailoverPolicySchema, { ...closed, minProperties: 1, title: "FailoverPolicyChange" }),
+      t.Partial(FailoverPolicySchema, {
+        ...NO_EXTRA_PROPERTIES,
+        minProperties: 1,
+        title: "FailoverPolicyChange",
+      }),
     ),
     timing: t.Optional(
       t.Union([
@@ -306,14 +313,14 @@ export const TopologyChangeSchema = t.Object(
               description: "A timing profile, which sets all timeouts together",
             }),
           },
-          closed,
+          NO_EXTRA_PROPERTIES,
         ),
-        t.Partial(TimingSchema, { ...closed, minProperties: 1, title: "TimingChange" }),
+        t.Partial(TimingSchema, { ...NO_EXTRA_PROPERTIES, minProperties: 1, title: "TimingChange" }),
       ]),
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     minProperties: 1,
     title: "TopologyChange",
     examples: [
@@ -339,7 +346,7 @@ export const reasonText = t.String({
 
 export const PauseRequestSchema = t.Object(
   { reason: reasonText },
-  { ...closed, title: "PauseRequest", examples: [{ reason: "moving the storage of m2" }] },
+  { ...NO_EXTRA_PROPERTIES, title: "PauseRequest", examples: [{ reason: "moving the storage of m2" }] },
 );
 
 export const PausesSchema = t.Array(

@@ -22,9 +22,9 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { command, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeMember, describeTags, roleOf } from "../members/describe-member.ts";
-import { changedReplication, describeDelays } from "../replication/replication-section.ts";
-import { contradiction, type SectionValues } from "../spec/section.ts";
-import { changeSections } from "../spec/validate-spec.ts";
+import { describeDelays, replicationSpecAfterChange } from "../replication/replication-section.ts";
+import { conflictingValueProblem, type SectionValues } from "../spec/section.ts";
+import { prepareSectionChange } from "../spec/validate-spec.ts";
 import { describeSyncStandbys } from "../status/describe-cluster.ts";
 import {
   PauseRequestSchema,
@@ -55,7 +55,7 @@ export const policyRoutes = [
     body: TopologyChangeSchema,
     answers: { 200: TopologySchema },
     repeatAs: "topology",
-    change: (call) => changeSections(call, changedTopology(call.state, call.body)),
+    change: (call) => prepareSectionChange(call, changedTopology(call.state, call.body)),
     show: ({ snapshot }) => describeTopology(snapshot),
   }),
   read("GET /v1/pause", {
@@ -100,7 +100,7 @@ function changedTopology(state: ClusterState, change: TopologyChange): SectionVa
     failover: changedFailover(spec, timing, change.failover),
     placement: changedPlacement(spec, change),
     timing,
-    replication: replicationWithoutDefaults(changedReplication(state, change)),
+    replication: replicationWithoutDefaults(replicationSpecAfterChange(state, change)),
     cache: warmStandbys === true ? { warmStandbys } : null,
   };
 }
@@ -129,7 +129,7 @@ function changedPlacement({ placement }: ClusterSpec, change: TopologyChange): C
   const { preferredZone = placement?.preferredZone, returnAfterMs = placement?.returnAfterMs } = change;
   if (preferredZone != null) return { preferredZone, ...(returnAfterMs == null ? {} : { returnAfterMs }) };
   if (change.returnAfterMs == null) return undefined;
-  throw contradiction(
+  throw conflictingValueProblem(
     "returnAfterMs",
     "there is no preferred zone to return to ('--preferred-zone' sets one)",
   );

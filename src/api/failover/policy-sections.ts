@@ -13,9 +13,9 @@ import {
   validateTiming,
 } from "../../cluster/spec/spec.ts";
 import { type ClusterState, leaseMsOf } from "../../cluster/state.ts";
-import { closed, orNull } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { requireStandbysForRaisedQuorum } from "../replication/replication-section.ts";
-import { contradiction, section } from "../spec/section.ts";
+import { conflictingValueProblem, section } from "../spec/section.ts";
 import { DurabilitySchema, FailoverPolicySchema, PlacementSchema, TimingSchema } from "./policy-documents.ts";
 
 export const durability = section("durability", {
@@ -32,7 +32,7 @@ export const durability = section("durability", {
 export const failover = section("failover", {
   scope: "operator",
   schema: orNull(FailoverPolicySchema),
-  whileUnset: (spec) => defaultFailover(spec.timing),
+  defaultToShow: (spec) => defaultFailover(spec.timing),
   show: (stored) => stored,
   read: (sent) => sent,
 });
@@ -46,7 +46,7 @@ export const placement = section("placement", {
     const why =
       spec.placement === undefined ? null : whyNoPrimaryIn({ ...state, spec }, spec.placement.preferredZone);
     if (why !== null)
-      throw contradiction(
+      throw conflictingValueProblem(
         "placement.preferredZone",
         `${why} ('guacamole member set NAME --zone ZONE' sets a member's zone)`,
       );
@@ -69,7 +69,7 @@ export const timing = section("timing", {
   schema: t.Object(
     { ...TimingSchema.properties, leaseMs: t.Optional(TimingSchema.properties.leaseMs) },
     {
-      ...closed,
+      ...NO_EXTRA_PROPERTIES,
       description:
         "Failure detection timeouts. If `leaseMs` is absent, the lease is derived from the other values",
     },
@@ -83,7 +83,7 @@ export const timing = section("timing", {
   },
   check(target) {
     const validation = validateTiming(target.timing);
-    if (!validation.ok) throw contradiction("timing", validation.error);
+    if (!validation.ok) throw conflictingValueProblem("timing", validation.error);
   },
 });
 
@@ -97,13 +97,13 @@ function requireEnoughStandbys({ members }: ClusterState, durability: Durability
   const stayingMembers = members.filter(({ kind, isLeaving }) => kind === "data" && isLeaving !== true);
   const zones = new Set(stayingMembers.flatMap(({ tags }) => tags.zone ?? []));
   if (durability.acrossZones === true && zones.size < 2)
-    throw contradiction(
+    throw conflictingValueProblem(
       "durability.acrossZones",
       "all members are in one zone ('guacamole member set NAME --zone ZONE' sets it)",
     );
   const standbyCount = stayingMembers.length - 1;
   if (durability.synchronousStandbys <= Math.max(1, standbyCount)) return;
-  throw contradiction(
+  throw conflictingValueProblem(
     "durability.synchronousStandbys",
     `${durability.synchronousStandbys} is more than the number of standbys (${standbyCount})`,
   );

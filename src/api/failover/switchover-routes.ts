@@ -3,7 +3,7 @@ import type { Change } from "../../cluster/command.ts";
 import { BEFORE_SWITCHOVER } from "../../cluster/failover/calls.ts";
 import { isExcludedOnlyAsUnfit } from "../../cluster/failover/unfit-target.ts";
 import { type EpochState, memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, statusOf, viewOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, leaderViewOf, statusOf } from "../../decision/cluster-snapshot.ts";
 import { chooseTarget } from "../../decision/failover/choose-target.ts";
 import { REQUESTED_CHANGE_KINDS } from "../../decision/members/requested-change.ts";
 import { acceptedOperation, command, read } from "../http/endpoint.ts";
@@ -12,11 +12,11 @@ import { parseInstant } from "../http/instant.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
-import { namedMember, requireEpochState } from "../http/read-snapshot.ts";
+import { requireEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { queryFlag } from "../http/schema.ts";
 import { describeAllHooks } from "../members/describe-member.ts";
 import { HooksSchema } from "../members/member-documents.ts";
-import { contradiction } from "../spec/section.ts";
+import { conflictingValueProblem } from "../spec/section.ts";
 import {
   type ScheduledSwitchoverDocument,
   ScheduledSwitchoverSchema,
@@ -24,7 +24,7 @@ import {
 } from "../status/cluster-documents.ts";
 import { describeScheduledSwitchover } from "../status/describe-cluster.ts";
 import { lookUpImpact } from "./look-up-impact.ts";
-import { awaitTarget, unsuitableProblem } from "./switchover-target.ts";
+import { awaitSwitchoverTarget, unsuitableProblem } from "./switchover-target.ts";
 
 /**
  * The endpoints for immediate and scheduled switchovers, for the impact of a planned change, and for the list
@@ -43,19 +43,20 @@ export const switchoverRoutes = [
     repeatAs: "switchover",
     price: ({ state, body: { to } }) => ({
       change: "switchover",
-      memberIds: to === undefined ? [] : [namedMember(state, to).id],
+      memberIds: to === undefined ? [] : [requireMemberNamed(state, to).id],
     }),
     change: ({ ports, snapshot, query, body: { to, zone, at, interrupt = false } }, id) => {
       if (zone !== undefined && to !== undefined)
-        throw contradiction("zone", "name a member or a zone, not both");
+        throw conflictingValueProblem("zone", "name a member or a zone, not both");
       if (at === undefined)
         return startSwitchoverNow(ports, id, { to, zone }, { interrupt, isDryRun: query.dryRun === "true" });
       if (zone !== undefined)
-        throw contradiction(
+        throw conflictingValueProblem(
           "zone",
           "a scheduled switchover goes to a named member, or else to the preferred zone if it can",
         );
-      if (interrupt) throw contradiction("interrupt", "a scheduled switchover cannot interrupt transactions");
+      if (interrupt)
+        throw conflictingValueProblem("interrupt", "a scheduled switchover cannot interrupt transactions");
       return scheduleSwitchover(snapshot, id, { to, at });
     },
     show(call, id) {
@@ -97,7 +98,7 @@ export const switchoverRoutes = [
         memberIds:
           members === undefined
             ? undefined
-            : [...new Set(members.split(","))].map((name) => namedMember(state, name).id),
+            : [...new Set(members.split(","))].map((name) => requireMemberNamed(state, name).id),
         strategy,
         onlyIfPending: onlyIfPending === "true",
       }),
@@ -154,11 +155,11 @@ function scheduleSwitchover(
 ): Change | null {
   if (snapshot.state.scheduledSwitchover?.id === scheduleId) return null;
   const reign = requireEpochState(snapshot, "to change");
-  const dueAtMs = requireInstant(at);
+  const dueAtMs = requireValidTime(at);
   if (dueAtMs <= snapshot.nowWallMs) throw timePassedProblem();
-  const target = to === undefined ? null : namedMember(snapshot.state, to);
+  const target = to === undefined ? null : requireMemberNamed(snapshot.state, to);
   if (target !== null) {
-    const choice = chooseTarget(viewOf(snapshot), reign, { occasion: "later", among: [target] });
+    const choice = chooseTarget(leaderViewOf(snapshot), reign, { occasion: "later", among: [target] });
     if (choice.target === null) throw unsuitableProblem(target, reign, choice.why);
   }
   return {
@@ -174,7 +175,7 @@ function scheduleSwitchover(
  * Parses the field `at` into milliseconds of wall-clock time.
  * @throws {ApiProblem} 422 if the text is not a valid time.
  */
-function requireInstant(text: string): number {
+function requireValidTime(text: string): number {
   const parsed = parseInstant(text);
   if (parsed.ok) return parsed.value;
   throw new ApiProblem({
@@ -203,7 +204,7 @@ async function startSwitchoverNow(
   { to, zone }: { readonly to: string | undefined; readonly zone: string | undefined },
   { interrupt, isDryRun }: { readonly interrupt: boolean; readonly isDryRun: boolean },
 ): Promise<Change> {
-  const { snapshot, reign, targetId } = await awaitTarget(ports, "optional", { to, zone });
+  const { snapshot, reign, targetId } = await awaitSwitchoverTarget(ports, "optional", { to, zone });
   // A dry run skips the hook, because a hook may have side effects such as draining an application.
   if (!isDryRun) await runBeforeSwitchoverHook(ports, snapshot, reign, memberName(snapshot.state, targetId));
   // Below feature level 6 no pooler runs, so there are no pooled transactions to interrupt.

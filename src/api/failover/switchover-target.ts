@@ -3,12 +3,12 @@ import type { MemberId } from "../../base/ids.ts";
 import { switchoverRequestOf } from "../../cluster/failover/apply-switchover.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type ClusterState, type EpochState, memberById } from "../../cluster/state.ts";
-import { type ClusterSnapshot, viewOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, leaderViewOf } from "../../decision/cluster-snapshot.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { chooseTarget, type TargetRequest } from "../../decision/failover/choose-target.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, conflict } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireEpochState } from "../http/read-snapshot.ts";
+import { readSnapshot, requireEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { requireNoConflictingOperation } from "../http/submit.ts";
 import { whyNoPrimaryIn } from "./policy-sections.ts";
 
@@ -33,7 +33,7 @@ export interface SwitchoverTarget {
  * @throws {ApiProblem} 409 `member-unknown`, `not-initialized`, `operation-running`, or `member-unsuitable`
  * with the reason.
  */
-export async function awaitTarget(
+export async function awaitSwitchoverTarget(
   ports: ApiPorts,
   occasion: "optional" | "needed",
   { to, zone }: { readonly to?: string | undefined; readonly zone?: string | undefined } = {},
@@ -45,7 +45,7 @@ export async function awaitTarget(
   for (;;) {
     const snapshot = readSnapshot(ports);
     const reign = requireEpochState(snapshot, "to change");
-    const requestedMember = to === undefined ? null : namedMember(snapshot.state, to);
+    const requestedMember = to === undefined ? null : requireMemberNamed(snapshot.state, to);
     // A conflicting operation is refused immediately: a request that waited for another switchover would move
     // the primary twice.
     if (requestedMember?.isLeaving !== true)
@@ -58,7 +58,11 @@ export async function awaitTarget(
       occasion: requestedMember === null ? occasion : "named",
       among: candidates,
     };
-    const { target, why, mayImprove } = chooseTarget(viewOf(snapshot), reign, request);
+    const {
+      target,
+      why,
+      mayBetterTargetAppear: mayImprove,
+    } = chooseTarget(leaderViewOf(snapshot), reign, request);
     if (!mayImprove || ports.clock.nowMs() >= untilMs) {
       if (target !== null) return { snapshot, reign, targetId: target.id };
       if (requestedMember !== null) throw unsuitableProblem(requestedMember, reign, why);

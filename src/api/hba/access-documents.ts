@@ -8,7 +8,7 @@ import {
   ITEM_NAME,
   RULES_MAX,
 } from "../../cluster/hba/hba-rule.ts";
-import { closed, memberName, orNull } from "../http/schema.ts";
+import { memberName, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 
 /** Builds the schema of a rule's list of databases or users. */
 
@@ -65,7 +65,7 @@ const ruleFields = {
     }),
   ),
 } satisfies Record<keyof HbaRule, TSchema>;
-export const HbaRuleSchema = t.Object(ruleFields, { ...closed, title: "HbaRule" });
+export const HbaRuleSchema = t.Object(ruleFields, { ...NO_EXTRA_PROPERTIES, title: "HbaRule" });
 
 const entryFields = {
   name: t.Optional(itemName),
@@ -86,7 +86,7 @@ const entryFields = {
   }),
 } satisfies Record<keyof IdentMap, TSchema>;
 export const IdentMapSchema = t.Object(entryFields, {
-  ...closed,
+  ...NO_EXTRA_PROPERTIES,
   title: "IdentMap",
   description: "An entry of a map: a line of pg_ident.conf",
 });
@@ -105,7 +105,7 @@ export const HbaRequestSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "HbaRequest",
     minProperties: 1,
     examples: [
@@ -140,7 +140,7 @@ const CHANGE_DESCRIPTION =
 export const HbaRuleAdditionSchema = t.Object(
   { ...ruleFields, ...positionFields },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "HbaRuleAddition",
     description: `${POSITION_DESCRIPTION}. Default: before the first rule that would hide it, or last if there is none or that rule rejects`,
     examples: [
@@ -178,7 +178,7 @@ export const HbaRuleChangeSchema = t.Object(
     ...positionFields,
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     minProperties: 1,
     title: "HbaRuleChange",
     description: CHANGE_DESCRIPTION,
@@ -190,7 +190,7 @@ export type HbaRuleChange = Static<typeof HbaRuleChangeSchema>;
 export const IdentMapAdditionSchema = t.Object(
   { ...entryFields, ...positionFields },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "IdentMapAddition",
     description: `${POSITION_DESCRIPTION}. Default: last`,
     examples: [
@@ -210,7 +210,7 @@ export const IdentMapChangeSchema = t.Object(
     ...positionFields,
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     minProperties: 1,
     title: "IdentMapChange",
     description: CHANGE_DESCRIPTION,
@@ -317,7 +317,7 @@ export const HbaExplainRequestSchema = t.Object(
     text: t.Optional(t.String({ maxLength: 500_000, description: "The same as the text of a pg_hba.conf" })),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "HbaExplainRequest",
     examples: [{ user: "app", database: "sales", address: "10.0.0.7", encryption: "ssl" }],
   },

@@ -5,7 +5,7 @@ import type { TSchema, TString } from "@sinclair/typebox";
 import type { ListItem } from "../../cluster/hba/list-edit.ts";
 import { type Call, type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { HbaSchema } from "./access-documents.ts";
-import { ACCESS_CHANGE, changeAccess, type TestRules } from "./change-access.ts";
+import { ACCESS_ENDPOINT_DEFAULTS, changeAccess, type TestRules } from "./change-access.ts";
 import { describeHba } from "./describe-hba.ts";
 import {
   type AccessList,
@@ -56,13 +56,16 @@ export function accessItemRoutes<
     call: ClusterCall,
   ) => readonly Item[];
   const editEndpoint = ([summary, description]: RouteText, edit: Edit) => ({
-    ...ACCESS_CHANGE,
+    ...ACCESS_ENDPOINT_DEFAULTS,
     scope: "access" as const,
     group: "connections" as const,
     summary,
     description:
       description === undefined ? VALIDATION_DESCRIPTION : `${description} ${VALIDATION_DESCRIPTION}`,
-    memory: (call: Call) => ({ tryRules: ACCESS_CHANGE.memory(call), editor: new AccessListEditor(list) }),
+    memory: (call: Call) => ({
+      tryRules: ACCESS_ENDPOINT_DEFAULTS.memory(call),
+      editor: new AccessListEditor(list),
+    }),
     change(
       call: ClusterCall,
       { tryRules: testRules, editor }: { tryRules: TestRules; editor: AccessListEditor<Item> },
@@ -93,7 +96,7 @@ export function accessItemRoutes<
       repeatAs: `hba-${list.word} add`,
       show(call, result) {
         if (call.query.dryRun !== "true") call.reply.status = 201;
-        return ACCESS_CHANGE.show(call, result);
+        return ACCESS_ENDPOINT_DEFAULTS.show(call, result);
       },
     }),
     specChange(`PATCH ${path}/:${noun}`, {

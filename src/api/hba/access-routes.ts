@@ -5,7 +5,7 @@ import {
   HbaRequestSchema,
   HbaSchema,
 } from "./access-documents.ts";
-import { ACCESS_CHANGE, changeAccess } from "./change-access.ts";
+import { ACCESS_ENDPOINT_DEFAULTS, changeAccess } from "./change-access.ts";
 import { describeHba } from "./describe-hba.ts";
 import { explainHba } from "./explain-hba.ts";
 import { requestedAccess, requestedRules } from "./requested-rules.ts";
@@ -26,7 +26,7 @@ export const accessRoutes = [
     summary: "Replace all pg_hba.conf rules",
     description:
       "Guacamole's own rules stay before them. The PostgreSQL of each reachable member checks the rules first: if one rejects them, nothing changes anywhere. The body may also be a pg_hba.conf as text/plain.",
-    ...ACCESS_CHANGE,
+    ...ACCESS_ENDPOINT_DEFAULTS,
     body: HbaRequestSchema,
     takes: "text",
     repeatAs: "hba",
@@ -37,7 +37,7 @@ export const accessRoutes = [
     group: "connections",
     summary: "Restore the default rules",
     description: "Applications connect with a password, only members replicate, and all maps are removed.",
-    ...ACCESS_CHANGE,
+    ...ACCESS_ENDPOINT_DEFAULTS,
     repeatAs: "hba-default",
     change: (call, testRules) => changeAccess(call, testRules, null),
   }),

@@ -4,14 +4,14 @@ import { hashJson, isSameJson } from "../../base/json-hash.ts";
 import { type HbaRule, IDENT_MAPS_MAX, OTHER_SITE_PREFIX, RULES_MAX } from "../../cluster/hba/hba-rule.ts";
 import { hasMask, MASK, maskedText, unmasked } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { closed, orNull } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { maskWithoutValueProblem } from "../spec/masked-values.ts";
 import { section } from "../spec/section.ts";
 import { HbaRuleSchema, IdentMapSchema } from "./access-documents.ts";
 import { maskedRule } from "./describe-hba.ts";
 import { canonicalMaps, canonicalRules } from "./requested-rules.ts";
 import { withCallerTrust } from "./trusted-access.ts";
-import { accessOf, validateRules } from "./validate-rules.ts";
+import { buildAccessSpec, validateRules } from "./validate-rules.ts";
 
 export const access = section("access", {
   scope: "access",
@@ -26,10 +26,13 @@ export const access = section("access", {
           t.Array(IdentMapSchema, { maxItems: IDENT_MAPS_MAX, description: "The lines of pg_ident.conf" }),
         ),
       },
-      { ...closed, description: "The pg_hba.conf rules and user name maps; null restores the default rules" },
+      {
+        ...NO_EXTRA_PROPERTIES,
+        description: "The pg_hba.conf rules and user name maps; null restores the default rules",
+      },
     ),
   ),
-  whileUnset: () => null,
+  defaultToShow: () => null,
   show: ({ hba, identMaps = [] }, _state, hides) => ({
     rules: hba.map((rule) => maskedRule(rule, hides) as typeof HbaRuleSchema.static),
     identMaps: [...identMaps],
@@ -37,7 +40,7 @@ export const access = section("access", {
   read({ rules, identMaps = [] }, { state }) {
     const sent = canonicalRules(withOtherSitePrefixes(state, rules), "access.rules");
     const hba = unmaskedRules(sent, state.spec.access?.hba ?? []);
-    return accessOf(state, hba, canonicalMaps(identMaps, "access.identMaps"));
+    return buildAccessSpec(state, hba, canonicalMaps(identMaps, "access.identMaps"));
   },
   // The comparison ignores `revision` and `untrusted`, which only record when and with which scope the rules
   // were set.

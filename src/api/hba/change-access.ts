@@ -6,7 +6,7 @@ import type { AccessSpec } from "../../cluster/hba/hba-rule.ts";
 import { renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
-import { type PreparedChange, toSpec } from "../http/change-spec.ts";
+import { changeToSpec, type PreparedChange } from "../http/change-spec.ts";
 import type { Call, ClusterCall } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { queryFlag } from "../http/schema.ts";
@@ -18,11 +18,11 @@ import { withCallerTrust } from "./trusted-access.ts";
 import { validateRules } from "./validate-rules.ts";
 
 /** The parts of the endpoint declaration that all of these routes have in common. */
-export const ACCESS_CHANGE = {
+export const ACCESS_ENDPOINT_DEFAULTS = {
   query: { dryRun: queryFlag("Check the rules, and change nothing") },
   answers: { 200: HbaSchema },
   memory: ({ ports }: Pick<Call, "ports">) => createRulesTester(ports),
-  show: showChanged,
+  show: showChangedRules,
 };
 
 interface TestedSpec {
@@ -44,13 +44,13 @@ export async function changeAccess(
 ): Promise<PreparedChange<TestedSpec>> {
   const access = wanted === null ? null : withCallerTrust(state, caller, wanted);
   const spec = withSections(state.spec, { access });
-  const { change } = toSpec(state, spec);
+  const { change } = changeToSpec(state, spec);
   requireSupportedByAll(state, change);
   return { change, result: { spec, tried: access === null ? [] : await testRules(snapshot, access) } };
 }
 
 /** Describes the rules after the change. For a dry run, it describes the rules as they would be. */
-function showChanged(
+function showChangedRules(
   { caller, snapshot, state, query }: ClusterCall,
   result: TestedSpec | undefined,
 ): HbaDocument {

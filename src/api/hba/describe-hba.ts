@@ -2,16 +2,16 @@
 
 import { passwordlessPrivilegedRules } from "../../cluster/hba/access-trust.ts";
 import { lintRules } from "../../cluster/hba/hba-lint.ts";
-import { accessForMembers, accessInForce, ownRules } from "../../cluster/hba/hba-own.ts";
+import { accessForMembers, accessInForce, internalRules } from "../../cluster/hba/hba-own.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderHbaText, renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
-import { isPasswordAsked } from "../../cluster/identity/custom-tls.ts";
+import { isReplicationPasswordRequired } from "../../cluster/identity/custom-tls.ts";
 import type { Member } from "../../cluster/member.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { defaultHidingRule, HBA_RULE_LAYOUT, type HidingRule, masked } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
-import { type Caller, mayDo } from "../http/access.ts";
+import { type Caller, includesScope } from "../http/access.ts";
 import { poolerRuleWarnings } from "../pooler/describe-pooler-rules.ts";
 import type { HbaDocument } from "./access-documents.ts";
 
@@ -23,7 +23,7 @@ import type { HbaDocument } from "./access-documents.ts";
 export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocument {
   const { state } = snapshot;
   const { access } = state.spec;
-  const maySeeSecrets = mayDo(caller.scopes, "access");
+  const maySeeSecrets = includesScope(caller.scopes, "access");
   const committedRules = accessInForce(state).hba;
   const rules = maySeeSecrets
     ? committedRules
@@ -31,7 +31,9 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
   return {
     generation: state.generation,
     isDefault: access === undefined,
-    ownRules: describeNumberedRules(ownRules(isPasswordAsked(state), hasPoolers(state), state.link != null)),
+    ownRules: describeNumberedRules(
+      internalRules(isReplicationPasswordRequired(state), hasPoolers(state), state.link != null),
+    ),
     rules: describeNumberedRules(rules),
     identMaps: (access?.identMaps ?? []).map((entry, index) => ({
       number: index + 1,
@@ -41,7 +43,7 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
     text: renderHbaText(rules),
     warnings: [
       ...lintRules(committedRules, oldestMajor(snapshot)),
-      ...trustWarnings(state),
+      ...passwordlessRuleWarnings(state),
       ...poolerRuleWarnings(state),
     ].map((warning) => ({
       ...warning,
@@ -54,7 +56,7 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
 }
 
 /** Returns a warning for each rule that matches privileged roles and does not check a PostgreSQL password. */
-function trustWarnings({ spec, powerfulRoles = null }: ClusterState): HbaDocument["warnings"] {
+function passwordlessRuleWarnings({ spec, powerfulRoles = null }: ClusterState): HbaDocument["warnings"] {
   if (spec.access === undefined || powerfulRoles === null) return [];
   return passwordlessPrivilegedRules(spec.access, powerfulRoles).map(({ index, names, isApart }) => {
     const roleList = `${names.slice(0, 3).join(", ")}${names.length > 3 ? ", …" : ""}`;

@@ -16,7 +16,7 @@ import {
 } from "../../cluster/hba/list-edit.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { invalidRules } from "./validate-rules.ts";
+import { invalidRulesProblem } from "./validate-rules.ts";
 
 /** The operations on one of the two lists: the rules of `pg_hba.conf`, or the entries of `pg_ident.conf`. */
 export interface AccessList<Item extends ListItem> {
@@ -102,7 +102,7 @@ export class AccessListEditor<Item extends ListItem> {
     const { word: codeName, check } = this.#list;
     const checked = check(item);
     if (checked.ok) return checked.value;
-    throw invalidRules([{ field: codeName, message: checked.error }]);
+    throw invalidRulesProblem([{ field: codeName, message: checked.error }]);
   }
 
   /**
@@ -113,7 +113,7 @@ export class AccessListEditor<Item extends ListItem> {
   #unwrap<T>(result: Result<T, ItemProblem>): T {
     if (result.ok) return result.value;
     const { kind, message } = result.error;
-    if (kind === "no-place") throw invalidRules([{ field: "place", message }]);
+    if (kind === "no-place") throw invalidRulesProblem([{ field: "place", message }]);
     const isUnknown = kind === "unknown";
     const { word: codeName } = this.#list;
     throw new ApiProblem({
@@ -137,7 +137,9 @@ function requestedPositionOf({ at, before, after }: RequestedPosition): ItemPosi
   ];
   const [position, second] = positions;
   if (second !== undefined)
-    throw invalidRules([{ field: second.kind, message: `cannot be combined with '${position?.kind}'` }]);
+    throw invalidRulesProblem([
+      { field: second.kind, message: `cannot be combined with '${position?.kind}'` },
+    ]);
   return position ?? null;
 }
 

@@ -1,6 +1,6 @@
 import { formatIpNetwork, parseClientAddress } from "../../base/ip-network.ts";
 import { matchRule, mayMatchUser } from "../../cluster/hba/hba-match.ts";
-import { accessInForce, ownRules, rulesFor } from "../../cluster/hba/hba-own.ts";
+import { accessInForce, internalRules, rulesFor } from "../../cluster/hba/hba-own.ts";
 import type { HbaRole, HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
@@ -39,7 +39,7 @@ export function explainHba(
       ? [{ ...each, rule: { ...each.rule, users: [user] } }]
       : [];
   });
-  const guacamoleRules = ownRules(
+  const guacamoleRules = internalRules(
     snapshot.state.members.some(({ name, asksPassword }) => name === member && asksPassword === true),
     hasPoolers(snapshot.state),
     snapshot.state.link != null,
@@ -67,7 +67,7 @@ export function explainHba(
   const outcome = open.length > 0 ? "depends" : rule === null ? "no-rule" : "rule";
   const isUnencryptedRemote = network?.encryption === "none" && !isLoopback(network.address);
   const isAsConfigured = access.hba.some((each) => match.index !== null && each === allRules[match.index]);
-  const sentence = `${sentenceOf(rule, open)}${isUnencryptedRemote && open.length === 0 ? tlsAdvice(rule, isAsConfigured) : ""}`;
+  const sentence = `${describeMatchOutcome(rule, open)}${isUnencryptedRemote && open.length === 0 ? tlsAdvice(rule, isAsConfigured) : ""}`;
   return { outcome, sentence, rule, open, member, role };
 }
 
@@ -108,7 +108,7 @@ function targetServerOf(
   };
 }
 
-function sentenceOf(rule: NumberedRule | null, open: HbaExplanationDocument["open"]): string {
+function describeMatchOutcome(rule: NumberedRule | null, open: HbaExplanationDocument["open"]): string {
   const certainOutcome =
     rule === null
       ? "No rule matches: the connection is refused"

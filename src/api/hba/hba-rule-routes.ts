@@ -2,16 +2,16 @@ import { defaultPosition } from "../../cluster/hba/hba-lint.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import { HbaRuleAdditionSchema, HbaRuleChangeSchema, HbaRuleShownSchema } from "./access-documents.ts";
 import { accessItemRoutes } from "./access-item-routes.ts";
-import { checkUnmasked } from "./requested-rules.ts";
-import { accessOf } from "./validate-rules.ts";
+import { checkUnmaskedRule } from "./requested-rules.ts";
+import { buildAccessSpec } from "./validate-rules.ts";
 
 export const hbaRuleRoutes = accessItemRoutes({
   list: {
     noun: "rule",
     word: "rule",
     itemsOf: (state) => accessInForce(state).hba,
-    accessWith: (state, rules) => accessOf(state, rules, state.spec.access?.identMaps ?? []),
-    check: checkUnmasked,
+    accessWith: (state, rules) => buildAccessSpec(state, rules, state.spec.access?.identMaps ?? []),
+    check: checkUnmaskedRule,
     defaultIndexFor: defaultPosition,
   },
   path: "rules",

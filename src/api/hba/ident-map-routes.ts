@@ -2,14 +2,14 @@ import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import { checkIdentMap } from "../../cluster/hba/hba-rule.ts";
 import { IdentMapAdditionSchema, IdentMapChangeSchema, IdentMapShownSchema } from "./access-documents.ts";
 import { accessItemRoutes } from "./access-item-routes.ts";
-import { accessOf } from "./validate-rules.ts";
+import { buildAccessSpec } from "./validate-rules.ts";
 
 export const identMapRoutes = accessItemRoutes({
   list: {
     noun: "entry",
     word: "ident-map",
     itemsOf: ({ spec }) => spec.access?.identMaps ?? [],
-    accessWith: (state, entries) => accessOf(state, accessInForce(state).hba, entries),
+    accessWith: (state, entries) => buildAccessSpec(state, accessInForce(state).hba, entries),
     check: checkIdentMap,
     defaultIndexFor: (entries) => entries.length,
   },

@@ -13,7 +13,7 @@ import { parseHba, parseIdent } from "../../cluster/hba/hba-text.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { HbaRequest } from "./access-documents.ts";
-import { accessOf, type FieldError, invalidRules } from "./validate-rules.ts";
+import { buildAccessSpec, type FieldError, invalidRulesProblem } from "./validate-rules.ts";
 
 /**
  * Returns the requested rules and maps in canonical form. Whichever of the two the request omits stays as it
@@ -29,7 +29,7 @@ export function requestedAccess(state: ClusterState, request: HbaRequest): Acces
     identMaps === undefined && identText === undefined
       ? (currentAccess?.identMaps ?? [])
       : requestedMaps(request);
-  return accessOf(state, hba, maps);
+  return buildAccessSpec(state, hba, maps);
 }
 
 /**
@@ -38,9 +38,9 @@ export function requestedAccess(state: ClusterState, request: HbaRequest): Acces
  */
 export function requestedRules({ rules, text }: Pick<HbaRequest, "rules" | "text">): readonly HbaRule[] {
   if (rules !== undefined && text !== undefined)
-    throw invalidRules([{ field: "text", message: "cannot be combined with rules" }]);
+    throw invalidRulesProblem([{ field: "text", message: "cannot be combined with rules" }]);
   if (text !== undefined) return requireAnyRule(requireParsed(parseHba(text), "text"), text);
-  return canonicalRules(rules ?? [], "rules", checkUnmasked);
+  return canonicalRules(rules ?? [], "rules", checkUnmaskedRule);
 }
 
 /**
@@ -50,13 +50,13 @@ export function requestedRules({ rules, text }: Pick<HbaRequest, "rules" | "text
 function requireAnyRule(rules: readonly HbaRule[], text: string): readonly HbaRule[] {
   if (rules.length > 0) return rules;
   const reason = text.trim() === "" ? "it is empty" : "it contains only comments";
-  throw invalidRules([
+  throw invalidRulesProblem([
     { field: "text", message: `${reason}. To let no application connect, send an empty list of rules` },
   ]);
 }
 
 /** Validates a rule like `checkRule`, and also refuses a rule whose secret is masked. */
-export function checkUnmasked(rule: HbaRule): Result<HbaRule, string> {
+export function checkUnmaskedRule(rule: HbaRule): Result<HbaRule, string> {
   const maskedOption = Object.entries(rule.options ?? {}).find(
     ([name, value]) => SECRET_OPTIONS.has(name) && value === MASK,
   );
@@ -87,12 +87,12 @@ export function canonicalMaps(maps: readonly IdentMap[], field: string): readonl
 
 function requestedMaps({ identMaps, identText }: HbaRequest): readonly IdentMap[] {
   if (identMaps !== undefined && identText !== undefined)
-    throw invalidRules([{ field: "identText", message: "cannot be combined with identMaps" }]);
+    throw invalidRulesProblem([{ field: "identText", message: "cannot be combined with identMaps" }]);
   if (identText === undefined) return canonicalMaps(identMaps ?? [], "identMaps");
   // A file with only comments is accepted, because `initdb` writes such a `pg_ident.conf`. An empty file is
   // refused.
   if (identText.trim() === "")
-    throw invalidRules([
+    throw invalidRulesProblem([
       { field: "identText", message: "it is empty. To remove all maps, send an empty list" },
     ]);
   return requireParsed(parseIdent(identText), "identText");
@@ -103,7 +103,9 @@ function requireParsed<T>(
   field: string,
 ): readonly T[] {
   if (parsed.ok) return parsed.value;
-  throw invalidRules(parsed.error.map(({ line, message }) => ({ field: `${field}:${line}`, message })));
+  throw invalidRulesProblem(
+    parsed.error.map(({ line, message }) => ({ field: `${field}:${line}`, message })),
+  );
 }
 
 function requireValidItems<I, O>(
@@ -117,6 +119,6 @@ function requireValidItems<I, O>(
     if (!result.ok) errors.push({ field: `${field}.${index + 1}`, message: result.error });
     return result.ok ? [result.value] : [];
   });
-  if (errors.length > 0) throw invalidRules(errors);
+  if (errors.length > 0) throw invalidRulesProblem(errors);
   return checked;
 }

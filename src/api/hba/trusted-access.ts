@@ -2,11 +2,11 @@
  * Records which `pg_hba.conf` rules were set without the scope `admin`. Such rules cannot admit superusers
  * without a password.
  */
-import { checkExposure, withUntrustedIndices } from "../../cluster/hba/access-trust.ts";
+import { checkPrivilegedRoleExposure, withUntrustedIndices } from "../../cluster/hba/access-trust.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import type { AccessSpec } from "../../cluster/hba/hba-rule.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type Caller, mayDo, scopesText } from "../http/access.ts";
+import { type Caller, includesScope, scopesText } from "../http/access.ts";
 import { lacksScope } from "../http/problem.ts";
 
 /** The feature level from which members know the field `untrusted` of `AccessSpec`. */
@@ -20,11 +20,11 @@ const UNTRUSTED_RULES_FEATURE_LEVEL = 5;
 export function withCallerTrust(state: ClusterState, caller: Caller, access: AccessSpec): AccessSpec {
   if (state.featureLevel < UNTRUSTED_RULES_FEATURE_LEVEL) return access;
   const currentAccess = accessInForce(state);
-  const isTrusted = mayDo(caller.scopes, "admin");
+  const isTrusted = includesScope(caller.scopes, "admin");
   const recordedAccess = withUntrustedIndices(currentAccess, access, isTrusted);
   const exposure = isTrusted
     ? null
-    : checkExposure(currentAccess, recordedAccess, state.powerfulRoles ?? null);
+    : checkPrivilegedRoleExposure(currentAccess, recordedAccess, state.powerfulRoles ?? null);
   if (exposure === null || exposure.ok) return recordedAccess;
   const { rule, cause } = exposure.error;
   throw lacksScope(

@@ -28,7 +28,7 @@ import type { HbaDocument } from "./access-documents.ts";
  * @throws {ApiProblem} 422 if a rule names an unknown member, a list is too long, or two items have the same
  * name.
  */
-export function accessOf(
+export function buildAccessSpec(
   state: ClusterState,
   hba: readonly HbaRule[],
   maps: readonly IdentMap[],
@@ -39,7 +39,7 @@ export function accessOf(
       .filter((name) => !memberNames.has(name) && !name.startsWith(OTHER_SITE_PREFIX))
       .map((name) => ({ field: `rules.${index + 1}`, message: `there is no member '${name}'` })),
   );
-  if (unknownMembers.length > 0) throw invalidRules(unknownMembers);
+  if (unknownMembers.length > 0) throw invalidRulesProblem(unknownMembers);
   requireValidList("rules", hba, RULES_MAX);
   requireValidList("identMaps", maps, IDENT_MAPS_MAX);
   return { revision: state.generation + 1, hba, ...(maps.length === 0 ? {} : { identMaps: maps }) };
@@ -49,13 +49,14 @@ export function accessOf(
 function requireValidList(field: string, items: readonly ListItem[], countMax: number): void {
   const duplicate = findDuplicateName(items);
   if (duplicate !== null)
-    throw invalidRules([
+    throw invalidRulesProblem([
       {
         field: `${field}.${duplicate.second}`,
         message: `number ${duplicate.first} already has the name '${duplicate.name}'`,
       },
     ]);
-  if (items.length > countMax) throw invalidRules([{ field, message: `there are more than ${countMax}` }]);
+  if (items.length > countMax)
+    throw invalidRulesProblem([{ field, message: `there are more than ${countMax}` }]);
 }
 
 /**
@@ -144,7 +145,7 @@ export interface FieldError {
 }
 
 /** Returns the 422 problem that lists the errors by field, for the caller to throw. */
-export function invalidRules(errors: readonly FieldError[]): ApiProblem {
+export function invalidRulesProblem(errors: readonly FieldError[]): ApiProblem {
   const [first] = errors;
   const more = errors.length > 1 ? `; and ${errors.length - 1} more` : "";
   return new ApiProblem({

@@ -5,15 +5,15 @@ import { read } from "../http/endpoint.ts";
 import { parseInstantOrDay, withZone } from "../http/instant.ts";
 import { invalidInput } from "../http/problem.ts";
 import { requireConsensus } from "../http/read-snapshot.ts";
-import { type Author, authorOf, describeAttempt, describeChange } from "./describe-audit.ts";
+import { type Author, authorOf, describeChange, describeLocalAuditEntry } from "./describe-audit.ts";
 import { AuditPageSchema, type AuditRecordDocument } from "./event-documents.ts";
 import { readMatchingEvents } from "./event-pages.ts";
-import type { RememberedAttempt, RememberedAttempts } from "./remembered-attempts.ts";
+import type { LocalAuditEntries, LocalAuditEntry } from "./remembered-attempts.ts";
 
 const RECORDS_PER_PAGE_MAX = 1000;
 
 /** Creates the endpoint of the audit trail, which lists committed changes and refused requests. */
-export function auditRoutes(rememberedAttempts: RememberedAttempts) {
+export function auditRoutes(rememberedAttempts: LocalAuditEntries) {
   return [
     read("GET /v1/audit", {
       scope: "admin",
@@ -40,7 +40,7 @@ export function auditRoutes(rememberedAttempts: RememberedAttempts) {
       async show({ ports, query }) {
         const consensus = requireConsensus(ports);
         const { after = "0.0", limit = 100, by, since } = query;
-        const filter = filterOf(by, since);
+        const filter = authorAndTimeFilterOf(by, since);
         const [changedAfter = 0, refusedAfter = 0] = after.split(".").map(Number);
         const changePage = await readMatchingEvents(
           consensus,
@@ -49,7 +49,7 @@ export function auditRoutes(rememberedAttempts: RememberedAttempts) {
           (event) => event.audit !== undefined && filter(authorOf(event), event.atMs),
         );
         const attempts = rememberedAttempts.after(refusedAfter);
-        const { records, nextChanged, nextRefused } = merge(
+        const { records, nextChanged, nextRefused } = mergeIntoAuditPage(
           changePage.events,
           attempts.filter((attempt) => filter(attempt, attempt.atMs)),
           limit,
@@ -71,7 +71,7 @@ export function auditRoutes(rememberedAttempts: RememberedAttempts) {
  * Returns a predicate for the query parameters `by` and `since`.
  * @throws {ApiProblem} 422 for an invalid time.
  */
-function filterOf(
+function authorAndTimeFilterOf(
   by: string | undefined,
   since: string | undefined,
 ): (author: Author, atMs: number) => boolean {
@@ -94,9 +94,9 @@ function parseSince(since: string): number {
  * Merges the changes and the attempts by time, up to `limit` records. `nextChanged` and `nextRefused` are the
  * cursors of the two lists. Each is null if all entries of its list are on the page.
  */
-function merge(
+function mergeIntoAuditPage(
   changeEvents: readonly StoredEvent[],
-  attempts: readonly RememberedAttempt[],
+  attempts: readonly LocalAuditEntry[],
   limit: number,
   { state, answeredBy }: { readonly state: ClusterState; readonly answeredBy: string },
 ): {
@@ -113,7 +113,7 @@ function merge(
       if (event !== undefined) records.push(describeChange(event, state));
       changeIndex += 1;
     } else {
-      records.push(describeAttempt(attempt, answeredBy));
+      records.push(describeLocalAuditEntry(attempt, answeredBy));
       attemptIndex += 1;
     }
   }

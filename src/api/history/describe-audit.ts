@@ -6,7 +6,7 @@ import { defaultHidingRule } from "../../cluster/spec/secrets.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
 import { toInstant } from "../http/instant.ts";
 import type { AuditRecordDocument } from "./event-documents.ts";
-import type { RememberedAttempt } from "./remembered-attempts.ts";
+import type { LocalAuditEntry } from "./remembered-attempts.ts";
 
 export interface Author {
   readonly by: string | null;
@@ -44,7 +44,7 @@ export function describeChange(event: StoredEvent, state: ClusterState): AuditRe
  * Describes an entry that only one member has, such as a refused request.
  * @param member the name of the member that received the request.
  */
-export function describeAttempt(attempt: RememberedAttempt, member: string): AuditRecordDocument {
+export function describeLocalAuditEntry(attempt: LocalAuditEntry, member: string): AuditRecordDocument {
   const { atMs, id, by, byName, address, request, named, status, code, why, change } = attempt;
   return {
     id: `attempt-${member}-${id}`,

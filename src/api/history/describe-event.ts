@@ -4,7 +4,13 @@ import type { ClusterEvent } from "../../cluster/command.ts";
 import type { StoredEvent } from "../../cluster/consensus.ts";
 import type { EventFields, EventName } from "../../cluster/history/event-fields.ts";
 import { toInstant } from "../http/instant.ts";
-import { codeText, formatByCode, listText, syncStandbysText, targetText } from "../http/phrases.ts";
+import {
+  formatByCode,
+  listText,
+  switchoverTargetText,
+  syncStandbysText,
+  unknownCodeText,
+} from "../http/phrases.ts";
 import type { EventDocument } from "./event-documents.ts";
 import { EVENT_SENTENCES } from "./event-sentences.ts";
 
@@ -19,7 +25,9 @@ export function describeEvent(event: StoredEvent): EventDocument {
 export function eventText({ name, message, fields }: ClusterEvent): string {
   const by = AUTHOR_TEXTS.get(fields["by"]);
   const readableFields = by === undefined ? fields : { ...fields, by };
-  return message ?? formatByCode<string>(EVENT_SENTENCES, name, readableFields) ?? codeText(name, fields);
+  return (
+    message ?? formatByCode<string>(EVENT_SENTENCES, name, readableFields) ?? unknownCodeText(name, fields)
+  );
 }
 
 const AUTHOR_TEXTS = new Map<unknown, string>(
@@ -35,7 +43,9 @@ function shownFields({ name, message }: ClusterEvent, fields: Fields): Fields {
 const syncStandbysAsText = (fields: EventFields["cohort.changed"]): Fields => ({
   cohort: syncStandbysText(fields),
 });
-const targetAsText = ({ to }: EventFields["switchover.scheduled"]): Fields => ({ to: targetText(to) });
+const targetAsText = ({ to }: EventFields["switchover.scheduled"]): Fields => ({
+  to: switchoverTargetText(to),
+});
 
 /**
  * For some events, the fields that the API adds or replaces with a readable text, as release 0.2.0 showed

@@ -1,8 +1,8 @@
 /** Builds the sentence that the API and the log show for each event. */
 import type { EventFields, EventName, SyncStandbysFields } from "../../cluster/history/event-fields.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
-import { LINE_SENTENCES } from "../http/line-sentences.ts";
-import { authorityText, listText, targetText } from "../http/phrases.ts";
+import { OPERATION_LOG_SENTENCES } from "../http/line-sentences.ts";
+import { authorityText, listText, switchoverTargetText } from "../http/phrases.ts";
 import { nameOfOperation } from "./operation-texts.ts";
 
 type Sentences = { readonly [Name in EventName]: (fields: EventFields[Name] & { by: string }) => string };
@@ -67,13 +67,13 @@ export const EVENT_SENTENCES: Sentences = {
     `${member} has new addresses: API ${apiAddress}, PostgreSQL ${postgresAddress}`,
   "member.tags": ({ member, by }) => `${by} changed the tags of ${member}`,
   "member.removing": ({ member, by }) => `${member} is being removed, at the request of ${by}`,
-  "member.removed": LINE_SENTENCES["member.removed"],
+  "member.removed": OPERATION_LOG_SENTENCES["member.removed"],
   "member.erased": ({ member }) => `${member} has erased the cluster's secrets from its disk`,
   "member.stopping": ({ member, by, reason, isHostAway }) =>
     `${by} ${isHostAway ? `takes the host of ${member} out of service` : `stops PostgreSQL on ${member}`}${reason === null ? "" : `: ${reason}`}`,
   "member.starting": ({ member, by }) => `${by} starts PostgreSQL on ${member}`,
   "host-operation.begun": (fields) =>
-    `${LINE_SENTENCES["host-operation.begun"](fields)}, started by ${fields.by}`,
+    `${OPERATION_LOG_SENTENCES["host-operation.begun"](fields)}, started by ${fields.by}`,
   "host-operation.cancelled": ({ member, kind, by }) =>
     `${by} cancelled the ${nameOfOperation({ kind })} on ${member}`,
   "join-token.created": ({ by }) => `${by} created a join token`,
@@ -83,26 +83,26 @@ export const EVENT_SENTENCES: Sentences = {
     `switchover from ${from} to ${to}, ${isScheduled ? "as scheduled by" : "started by"} ${by}`,
   "switchover.aborted": ({ reason }) => `the switchover was cancelled: ${reason}`,
   "switchover.scheduled": ({ from, to, by }) =>
-    `${by} scheduled a switchover from ${from} to ${targetText(to)}`,
+    `${by} scheduled a switchover from ${from} to ${switchoverTargetText(to)}`,
   "switchover.unscheduled": ({ from, to, by }) =>
-    `${by} cancelled the scheduled switchover from ${from} to ${targetText(to)}`,
+    `${by} cancelled the scheduled switchover from ${from} to ${switchoverTargetText(to)}`,
   "switchover.not-done": ({ from, to, reason }) =>
-    `the scheduled switchover from ${from} to ${targetText(to)} was not done: ${reason}`,
+    `the scheduled switchover from ${from} to ${switchoverTargetText(to)} was not done: ${reason}`,
   "operation.succeeded": ({ kind, detail }) => `the ${nameOfOperation({ kind })} succeeded: ${detail}`,
   "operation.failed": ({ kind, detail }) => `the ${nameOfOperation({ kind })} failed: ${detail}`,
   "restart.planned": ({ members, by }) => `${by} started a rolling restart of PostgreSQL on ${members}`,
-  "restart.member": LINE_SENTENCES["restart.member"],
+  "restart.member": OPERATION_LOG_SENTENCES["restart.member"],
   "restart.member-back": ({ detail }) => detail,
-  "restart.paused": LINE_SENTENCES["restart.paused"],
-  "restart.resumed": LINE_SENTENCES["restart.resumed"],
-  "restart.cancelled": LINE_SENTENCES["restart.cancelled"],
+  "restart.paused": OPERATION_LOG_SENTENCES["restart.paused"],
+  "restart.resumed": OPERATION_LOG_SENTENCES["restart.resumed"],
+  "restart.cancelled": OPERATION_LOG_SENTENCES["restart.cancelled"],
   "authority.replacing": ({ fingerprint }) =>
     `the cluster's CA is being replaced by ${authorityText(fingerprint)}`,
-  "authority.signing": LINE_SENTENCES["authority.signing"],
-  "authority.replaced": LINE_SENTENCES["authority.replaced"],
-  "authority.held": LINE_SENTENCES["authority.held"],
-  "authority.resumed": LINE_SENTENCES["authority.resumed"],
-  "authority.cancelled": LINE_SENTENCES["authority.cancelled"],
+  "authority.signing": OPERATION_LOG_SENTENCES["authority.signing"],
+  "authority.replaced": OPERATION_LOG_SENTENCES["authority.replaced"],
+  "authority.held": OPERATION_LOG_SENTENCES["authority.held"],
+  "authority.resumed": OPERATION_LOG_SENTENCES["authority.resumed"],
+  "authority.cancelled": OPERATION_LOG_SENTENCES["authority.cancelled"],
   "spec.changed": ({ by, generation }) => `${by} changed the settings (spec version ${generation})`,
   "spec.declared": ({ by, names, unnamed, generation }) =>
     `${by} changed or dropped managed roles or databases: ${listText(names, unnamed)} (spec version ${generation})`,

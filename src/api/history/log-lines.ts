@@ -10,7 +10,7 @@ import { renderDowntime, renderOtherLosses } from "../failover/failover-steps.ts
 import { describeAuthor } from "../http/describe-operation.ts";
 import { notificationOf } from "../monitoring/notification.ts";
 import { isFailover } from "../status/describe-recent-failover.ts";
-import { describeService } from "../status/describe-service.ts";
+import { describeAvailabilityProblems } from "../status/describe-service.ts";
 import { describeLostMajority } from "../status/warnings.ts";
 
 /** Matches the events that are logged as warnings, although no notification is sent for them by default. */
@@ -38,7 +38,7 @@ export function lineOfEvent(view: Parameters<typeof notificationOf>[1], event: S
  */
 export function lineOfLostMajority(snapshot: ClusterSnapshot): LogLine {
   const { text, hint } = leaderlessWarning(snapshot, describeLostMajority(snapshot));
-  const texts = [...describeService(snapshot, true).map((each) => each.text), text];
+  const texts = [...describeAvailabilityProblems(snapshot, true).map((each) => each.text), text];
   return { level: "error", event: "cluster.majority-lost", text: texts.join(" "), hint };
 }
 

@@ -4,7 +4,7 @@
  */
 import { renderBytes } from "../../base/byte-size.ts";
 import { formatDuration } from "../../base/duration.ts";
-import { OPERATIONS } from "../../cluster/history/operation-table.ts";
+import { OPERATION_RULES } from "../../cluster/history/operation-table.ts";
 import type { OperationDocument } from "../http/operation-document.ts";
 
 const RESULT_SENTENCES: ReadonlyMap<string, (member: string) => string> = new Map([
@@ -18,11 +18,11 @@ const RESULT_SENTENCES: ReadonlyMap<string, (member: string) => string> = new Ma
 
 /** Returns the name of an operation, for use in a sentence. */
 export function nameOfOperation({ kind }: { readonly kind: string }): string {
-  // `OPERATIONS` has other names for these two kinds. Those names cannot change, because they are stored as
+  // `OPERATION_RULES` has other names for these two kinds. Those names cannot change, because they are stored as
   // part of refusals.
   if (kind === "rehearsal" || kind === "handover")
     return kind === "handover" ? "site switchover" : "restore test";
-  return Object.entries(OPERATIONS).find(([known]) => known === kind)?.[1].name ?? kind;
+  return Object.entries(OPERATION_RULES).find(([known]) => known === kind)?.[1].name ?? kind;
 }
 
 /** Returns a sentence with the result of an operation that has succeeded. */

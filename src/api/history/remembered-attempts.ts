@@ -4,7 +4,7 @@
  */
 
 /** A refused request, a read of a secret, or a write whose audit entry could not be committed. */
-export interface RememberedAttempt {
+export interface LocalAuditEntry {
   readonly id: number;
   readonly atMs: number;
   /** The caller, as in `Caller.by`. Null if the caller is unknown. */
@@ -24,24 +24,24 @@ export interface RememberedAttempt {
   readonly change?: { readonly reason: string | null };
 }
 
-const ATTEMPTS_MAX = 1000;
+const LOCAL_ENTRIES_MAX = 1000;
 
 /** The latest attempts since this member started. The member's log has all of them. */
-export class RememberedAttempts {
-  readonly #attempts: RememberedAttempt[] = [];
+export class LocalAuditEntries {
+  readonly #attempts: LocalAuditEntry[] = [];
   #lastId = 0;
 
-  add(attempt: Omit<RememberedAttempt, "id">): RememberedAttempt {
+  add(attempt: Omit<LocalAuditEntry, "id">): LocalAuditEntry {
     // The id is based on the time, so that ids still increase after a restart.
     this.#lastId = Math.max(this.#lastId + 1, Math.floor(attempt.atMs));
     const remembered = { ...attempt, id: this.#lastId };
     this.#attempts.push(remembered);
-    if (this.#attempts.length > ATTEMPTS_MAX) this.#attempts.shift();
+    if (this.#attempts.length > LOCAL_ENTRIES_MAX) this.#attempts.shift();
     return remembered;
   }
 
   /** Returns the entries after `afterId`, oldest first. */
-  after(afterId: number): readonly RememberedAttempt[] {
+  after(afterId: number): readonly LocalAuditEntry[] {
     return this.#attempts.filter(({ id }) => id > afterId);
   }
 }

@@ -51,7 +51,7 @@ const INCLUDED_SCOPES: Readonly<Record<Scope, readonly Scope[]>> = {
 };
 
 /** Checks whether one of the scopes includes the required one. */
-export function mayDo(scopes: readonly Scope[], requirement: Scope): boolean {
+export function includesScope(scopes: readonly Scope[], requirement: Scope): boolean {
   // A scope that a later release has added is missing from the table, and allows nothing on this member.
   return scopes.some((scope) => (INCLUDED_SCOPES[scope] ?? []).includes(requirement));
 }
@@ -95,7 +95,7 @@ export function authorize(
     });
   }
   const caller = authenticatedCaller ?? identify(authorization, tokens, wallMs);
-  if (!mayDo(caller.scopes, requirement)) {
+  if (!includesScope(caller.scopes, requirement)) {
     throw new ApiProblem({
       status: 403,
       code: "scope-insufficient",

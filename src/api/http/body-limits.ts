@@ -2,7 +2,7 @@
  * The limits on the size of a request's body. They follow from the caller's scopes, so they are known before
  * any of the body is read.
  */
-import { type Caller, mayDo } from "./access.ts";
+import { type Caller, includesScope } from "./access.ts";
 import type { ApiProblem } from "./problem.ts";
 
 export interface BodyLimits {
@@ -34,5 +34,5 @@ export const BULK_LIMITS: BodyLimits = { bytes: 1024 * 1024, entries: 200_000 };
  * thousands, and they need the scope `access`.
  */
 export function maySendBulk({ scopes }: Caller): boolean {
-  return mayDo(scopes, "access");
+  return includesScope(scopes, "access");
 }

@@ -10,7 +10,7 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, outcomeProblem } from "./problem.ts";
 import { readSnapshot } from "./read-snapshot.ts";
-import { requireMatch } from "./spec-version.ts";
+import { requireSpecVersionMatch } from "./spec-version.ts";
 import {
   type ChangeRequest,
   dryRunChange,
@@ -31,7 +31,7 @@ export interface PreparedChange<Result = undefined> {
 }
 
 /** Returns the change that replaces the spec of the given state by `spec`. */
-export function toSpec({ generation }: ClusterState, spec: ClusterSpec): { readonly change: Change } {
+export function changeToSpec({ generation }: ClusterState, spec: ClusterSpec): { readonly change: Change } {
   return { change: { kind: "change-spec", generation, spec } };
 }
 
@@ -121,10 +121,10 @@ async function changeWithRetries<Result>(
   const untilMs = ports.clock.nowMs() + PROPOSE_DEADLINE_MS;
   for (let attempt = firstAttempt; ; attempt += 1) {
     const snapshot = readSnapshot(ports);
-    requireMatch(snapshot.state, ifMatch);
+    requireSpecVersionMatch(snapshot.state, ifMatch);
     const { change, result, reason } = await prepare(snapshot);
-    if (change !== null) requireOneCommand(withoutUnchangedRoles(snapshot.state, change));
-    const attemptRequest = withReason(attemptOf(request, attempt), reason);
+    if (change !== null) requireFitsInOneLogEntry(withoutUnchangedRoles(snapshot.state, change));
+    const attemptRequest = withReason(requestForAttempt(request, attempt), reason);
     try {
       if (isDryRun) {
         const dryRunState =
@@ -135,7 +135,7 @@ async function changeWithRetries<Result>(
       return { snapshot: readSnapshot(ports), result };
     } catch (error) {
       const isExhausted = attempt - firstAttempt >= ATTEMPTS_MAX || ports.clock.nowMs() >= untilMs;
-      if (!isUnconditional || isExhausted || !wasOvertaken(error)) throw error;
+      if (!isUnconditional || isExhausted || !isGenerationConflict(error)) throw error;
     }
   }
 }
@@ -144,7 +144,7 @@ async function changeWithRetries<Result>(
 const COMMAND_METADATA_BYTES = 8 * 1024;
 
 /** @throws {ApiProblem} 413 if the change is too large for one Raft log entry. */
-function requireOneCommand(change: Change): void {
+function requireFitsInOneLogEntry(change: Change): void {
   const bytes = Buffer.byteLength(JSON.stringify(change));
   if (bytes <= COMMAND_BYTES_MAX - COMMAND_METADATA_BYTES) return;
   throw new ApiProblem({
@@ -162,11 +162,11 @@ function withReason(request: ChangeRequest, reason: string | undefined): ChangeR
     : { ...request, caller: { ...caller, asked: { reason, ...caller.asked } } };
 }
 
-function wasOvertaken(error: unknown): boolean {
+function isGenerationConflict(error: unknown): boolean {
   return error instanceof ApiProblem && error.parts.code === "stale-generation";
 }
 
-function attemptOf(changeRequest: ChangeRequest, attempt: number): ChangeRequest {
+function requestForAttempt(changeRequest: ChangeRequest, attempt: number): ChangeRequest {
   return attempt === 1
     ? changeRequest
     : { ...changeRequest, commandId: `${changeRequest.commandId}-${attempt}` };
@@ -183,7 +183,7 @@ async function nextAttempt(
   isUnconditional: boolean,
 ): Promise<number | null> {
   for (let attempt = 1; ; attempt += 1) {
-    const outcome = await earlierOutcomeOf(ports, attemptOf(changeRequest, attempt));
+    const outcome = await earlierOutcomeOf(ports, requestForAttempt(changeRequest, attempt));
     if (outcome === null) return attempt;
     if (outcome.ok) return null;
     if (!isUnconditional || outcome.code !== "stale-generation") throw outcomeProblem(outcome);

@@ -23,7 +23,7 @@ export const CONSISTENCY = {
  * @throws {ApiProblem} 503 `no-leader` if no member can confirm the state in time, and the errors of
  * `readSnapshot`.
  */
-export async function readSnapshotWith(
+export async function readSnapshotWithConsistency(
   ports: ApiPorts,
   { consistency }: { readonly consistency?: unknown },
 ): Promise<ClusterSnapshot> {

@@ -4,7 +4,7 @@ import { operationById } from "../../cluster/history/operations.ts";
 import { type ClusterState, memberName, type Operation } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "./instant.ts";
-import { lineText } from "./line-sentences.ts";
+import { operationLineText } from "./line-sentences.ts";
 import type { OperationDocument } from "./operation-document.ts";
 import { notFound } from "./problem.ts";
 
@@ -20,9 +20,9 @@ export function describeOperation(snapshot: ClusterSnapshot, operation: Operatio
     ...describeAuthor(snapshot.state, operation.by),
     startedAt: toInstant(operation.startedAtMs),
     finishedAt: operation.finishedAtMs === null ? null : toInstant(operation.finishedAtMs),
-    log: operation.log.map((line) => ({ at: toInstant(line.atMs), message: lineText(line) })),
+    log: operation.log.map((line) => ({ at: toInstant(line.atMs), message: operationLineText(line) })),
     ...describeRestart(snapshot, operation),
-    ...describeErasure(snapshot.state, operation),
+    ...describeRemovedMemberErasure(snapshot.state, operation),
     ...describeOwnRemoval(snapshot, operation),
     work: !isRunning
       ? []
@@ -33,7 +33,10 @@ export function describeOperation(snapshot: ClusterSnapshot, operation: Operatio
   };
 }
 
-function describeErasure({ removed, featureLevel }: ClusterState, { kind, memberId }: Operation) {
+function describeRemovedMemberErasure(
+  { removed, featureLevel }: ClusterState,
+  { kind, memberId }: Operation,
+) {
   const removedMember =
     kind === "remove" && featureLevel >= 7 ? removed?.find(({ id }) => id === memberId) : undefined;
   return removedMember === undefined ? {} : { isErased: removedMember.isErased === true };

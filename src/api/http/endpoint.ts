@@ -26,9 +26,9 @@ import type { RequestedChange } from "../../decision/members/requested-change.ts
 import type { AccessRequirement, Caller } from "./access.ts";
 import type { BodyLimits } from "./body-limits.ts";
 import { changeSpec, type PreparedChange } from "./change-spec.ts";
-import { CONSISTENCY, readSnapshotWith } from "./consistency.ts";
+import { CONSISTENCY, readSnapshotWithConsistency } from "./consistency.ts";
 import { describeOperation } from "./describe-operation.ts";
-import type { Group } from "./groups.ts";
+import type { EndpointGroup } from "./groups.ts";
 import { findEarlierOperation, type HostWork, runOnHost } from "./host-operation.ts";
 import type { ImpactDocument } from "./impact-document.ts";
 import { type OperationDocument, OperationSchema } from "./operation-document.ts";
@@ -65,7 +65,7 @@ type None = Record<never, never>;
 interface Declaration<P extends Fields = Fields, Q extends Fields = Fields, B extends TSchema = TSchema> {
   readonly scope: AccessRequirement;
   /** The endpoint's group in the OpenAPI document. If null, the document omits the endpoint. */
-  readonly group: Group | null;
+  readonly group: EndpointGroup | null;
   readonly summary: string;
   readonly description?: string | undefined;
   /** The schemas of the path's variable parts. */
@@ -127,7 +127,7 @@ export interface ImpactPorts {
    * the change by throwing.
    * @param request is null for a dry run.
    */
-  announceChange(
+  noticesOnHarmfulEffects(
     ports: ApiPorts,
     snapshot: ClusterSnapshot,
     change: Change | null,
@@ -137,7 +137,7 @@ export interface ImpactPorts {
    * Returns a notice, with its impact, for each change that the cluster will make automatically because of
    * the new spec.
    */
-  announceUnattended(
+  noticesOnAutomaticChanges(
     ports: ApiPorts,
     before: ClusterState,
     after: ClusterSnapshot,
@@ -247,7 +247,7 @@ export function read<
     route,
     query: { ...CONSISTENCY, ...declaration.query },
     async handle(call: Call<P, Q & typeof CONSISTENCY, B>) {
-      const snapshot = await readSnapshotWith(call.ports, call.query);
+      const snapshot = await readSnapshotWithConsistency(call.ports, call.query);
       call.reply.etag = etagOf(snapshot.state);
       return declaration.show(withSnapshot(snapshot, call));
     },
@@ -412,7 +412,7 @@ export function specChange<
       const prepare = async (snapshot: ClusterSnapshot) => {
         const prepared = await declaration.change(withSnapshot(snapshot, call), sharedState);
         stateBefore = snapshot.state;
-        changeNotices = await impact.announceChange(
+        changeNotices = await impact.noticesOnHarmfulEffects(
           ports,
           snapshot,
           prepared.change,
@@ -426,7 +426,7 @@ export function specChange<
       });
       reply.etag = etagOf(outcome.snapshot.state);
       const { snapshot, tried: dryRunState = snapshot.state, result } = outcome;
-      const unattendedNotices = await impact.announceUnattended(ports, stateBefore ?? dryRunState, {
+      const unattendedNotices = await impact.noticesOnAutomaticChanges(ports, stateBefore ?? dryRunState, {
         ...snapshot,
         state: dryRunState,
       });

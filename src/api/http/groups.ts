@@ -2,7 +2,7 @@
  * The groups of endpoints in the OpenAPI document, with their descriptions, in the order in which users need
  * them.
  */
-export const GROUPS = {
+export const ENDPOINT_GROUPS = {
   cluster:
     "The state of the cluster: its primary and standbys, problems and their reasons, and the replication mode",
   failover: "Switchover and failover, predictions for the loss of hosts, and the failover history",
@@ -27,4 +27,4 @@ export const GROUPS = {
   health: "Health checks for load balancers and monitoring, on the same paths as Patroni's",
 } as const;
 
-export type Group = keyof typeof GROUPS;
+export type EndpointGroup = keyof typeof ENDPOINT_GROUPS;

@@ -8,7 +8,7 @@ import type { HostOperationKind } from "../../cluster/history/operation-kind.ts"
 import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { Operation } from "../../cluster/state.ts";
-import { lineText } from "./line-sentences.ts";
+import { operationLineText } from "./line-sentences.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, conflict } from "./problem.ts";
 import { readSnapshot } from "./read-snapshot.ts";
@@ -53,7 +53,7 @@ export async function findEarlierOperation(
   const lastLine = operation?.log.at(-1);
   throw conflict(
     "stale-operation",
-    `This request was made before, and ${lastLine === undefined ? "its operation is no longer stored" : `failed: ${lineText(lastLine)}`}.`,
+    `This request was made before, and ${lastLine === undefined ? "its operation is no longer stored" : `failed: ${operationLineText(lastLine)}`}.`,
     "To run it again, use another Idempotency-Key.",
   );
 }

@@ -8,7 +8,7 @@ import { t } from "elysia";
 import {
   CHANGE_KINDS,
   type ChangeImpact,
-  DOWNTIME_BASES,
+  DOWNTIME_ESTIMATE_SOURCES,
   describeImpact,
   describeKnownLosses,
   describeUnknownLosses,
@@ -49,7 +49,7 @@ export const ImpactSchema = t.Object(
     pause: t.Object(
       {
         ms: orNull(t.Number()),
-        basis: t.UnionEnum(DOWNTIME_BASES, { description: "`measured`: at the last switchover" }),
+        basis: t.UnionEnum(DOWNTIME_ESTIMATE_SOURCES, { description: "`measured`: at the last switchover" }),
         replay: orNull(
           t.Object(
             { member: t.String(), leftBytes: t.Number(), bytesPerSecond: orNull(t.Number()), ms: t.Number() },

@@ -4,8 +4,8 @@
  */
 import { err, ok, type Result } from "../../base/result.ts";
 
-const DAY = /^\d{4}-\d{2}-\d{2}$/;
-const INSTANT =
+const DATE_PATTERN = /^\d{4}-\d{2}-\d{2}$/;
+const INSTANT_PATTERN =
   /^(\d{4}-\d{2}-\d{2})[Tt ](\d{2}:\d{2})(:\d{2})?(\.\d{1,9})?(?: ?(Z|UTC|GMT)| ?([+-](?:[01]\d|2[0-3])):?([0-5]\d)?)?$/i;
 /** Matches a leading weekday, with which guacamole lists maintenance windows. */
 const WEEKDAY = /^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) /;
@@ -20,7 +20,7 @@ const FORMAT_HINT = "write it like 2027-01-31T03:00:00+01:00 or 2027-01-31T02:00
 export function parseInstant(text: string): Result<number, string> {
   const trimmed = text.trim().replace(WEEKDAY, "");
   const [, date, hoursAndMinutes, seconds = ":00", fraction = "", zulu, zoneHours, zoneMinutes = "00"] =
-    INSTANT.exec(trimmed) ?? [];
+    INSTANT_PATTERN.exec(trimmed) ?? [];
   if (date === undefined || hoursAndMinutes === undefined) return err(whyNotInstant(trimmed));
   if (zulu === undefined && zoneHours === undefined)
     return err(`has no time zone, so hosts could read it differently: ${FORMAT_HINT}`);
@@ -41,7 +41,7 @@ export function withZone(text: string): string {
 /** Like `parseInstant`, but also accepts a date, which means 00:00 UTC on that day. */
 export function parseInstantOrDay(text: string): Result<number, string> {
   const trimmed = text.trim();
-  return DAY.test(trimmed) && isValidDate(trimmed)
+  return DATE_PATTERN.test(trimmed) && isValidDate(trimmed)
     ? ok(Date.parse(`${trimmed}T00:00:00Z`))
     : parseInstant(trimmed);
 }
@@ -70,7 +70,7 @@ function whyNotInstant(text: string): string {
   const isAmbiguous = dayFirst.month !== undefined && monthFirst.month !== undefined && first !== second;
   if (isAmbiguous)
     return `could be ${dayFirst.day} ${dayFirst.month} or ${monthFirst.day} ${monthFirst.month} ${year}: ${FORMAT_HINT}`;
-  if (!DAY.test(text)) return `is not a time: ${FORMAT_HINT}`;
+  if (!DATE_PATTERN.test(text)) return `is not a time: ${FORMAT_HINT}`;
   return isValidDate(text) ? `has no time of day: ${FORMAT_HINT}` : "is not a valid date";
 }
 

@@ -19,7 +19,7 @@ const STRICT_POLICY = `${SAME_ORIGIN_POLICY}; style-src 'self'; img-src 'self'; 
  * Returns the response for a web page or one of its files, with a content security policy that lets the page
  * send no request to another host.
  */
-export function page(body: string | Blob, contentType: string, status = 200): Response {
+export function pageResponse(body: string | Blob, contentType: string, status = 200): Response {
   const headers = { "content-type": contentType, "content-security-policy": DEFAULT_POLICY };
   return new Response(body, { status, headers });
 }
@@ -28,7 +28,7 @@ export function page(body: string | Blob, contentType: string, status = 200): Re
  * Returns the response for a page that shows user-supplied text to somebody who is signed in, with the strict
  * content security policy.
  */
-export function strictPage(body: string, contentType: string): Response {
+export function strictPageResponse(body: string, contentType: string): Response {
   return new Response(body, {
     headers: { "content-type": contentType, "content-security-policy": STRICT_POLICY },
   });

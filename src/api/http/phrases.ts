@@ -29,7 +29,7 @@ export function listText(names: string, omittedCount: number): string {
 }
 
 /** Formats the target of a switchover. A null target means the best standby at the time of the switchover. */
-export function targetText(to: string | null): string {
+export function switchoverTargetText(to: string | null): string {
   return to ?? "the best standby at that time";
 }
 
@@ -42,7 +42,7 @@ export function authorityText(fingerprint: string): string {
  * Formats an event of a newer release, for which this release has no sentence: `primary.blessed (member: m1,
  * epoch: 3)`.
  */
-export function codeText(code: string, fields: Fields): string {
+export function unknownCodeText(code: string, fields: Fields): string {
   const pairs = Object.entries(fields).map(([name, value]) => `${name}: ${value}`);
   return pairs.length === 0 ? code : `${code} (${pairs.join(", ")})`;
 }

@@ -11,10 +11,10 @@ import type { CertificateAuthority } from "../../cluster/identity/authority-chan
 import type { DesiredPods } from "../../cluster/kubernetes/pod.ts";
 import type { Member, MemberTags } from "../../cluster/member.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
-import type { WalTimes } from "../../cluster/monitoring/wal-times.ts";
+import type { PrimaryLsnHistory } from "../../cluster/monitoring/wal-times.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import type { Balancing } from "../../cluster/status/balancing.ts";
+import type { LoadBalancerTags } from "../../cluster/status/balancing.ts";
 import type { Outage } from "../../cluster/status/writable.ts";
 import type { Route } from "../../system/http.ts";
 import type { FromBackupBody, FromBackupDocument } from "../backup/from-backup-documents.ts";
@@ -29,7 +29,7 @@ export interface ApiPorts {
   /** This member's name, from its configuration file. */
   readonly name: string;
   /** This host's tags for health checks, from its configuration file. */
-  readonly balancing: Balancing;
+  readonly balancing: LoadBalancerTags;
   /** The network route by which this host reaches the API of a linked site. */
   readonly siteRoute: Route;
   /** The version of the guacamole binary. */
@@ -98,7 +98,7 @@ export interface ApiPorts {
   /** Returns the LSN up to which this member, as leader, saw the primary write. See `ClusterSnapshot`. */
   seenLsn(): Lsn | null;
   /** Returns the times at which this member saw the primary at each WAL position. See `ClusterSnapshot`. */
-  walTimes(): WalTimes | null;
+  walTimes(): PrimaryLsnHistory | null;
   /**
    * Returns null unless the other members have notified this member that it was removed from the cluster. See
    * `ClusterSnapshot`.
@@ -115,7 +115,7 @@ export interface ApiPorts {
    * Asks Kubernetes which pods the Helm chart specifies. The value is null if no chart specifies pods. The
    * error is a clause.
    */
-  wantedPods(): Promise<Result<DesiredPods | null, string>>;
+  readDesiredPods(): Promise<Result<DesiredPods | null, string>>;
   /**
    * Returns this host's measurements within a second, or null until this member has formed or joined a
    * cluster.

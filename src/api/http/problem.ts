@@ -3,9 +3,9 @@
  * (RFC 9457).
  */
 import type { Log } from "../../base/log.ts";
-import { shortened } from "../../base/shortened.ts";
+import { shortenMessage } from "../../base/shortened.ts";
 import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
-import type { Decided } from "../../decision/refused.ts";
+import type { ChoiceOrRefusal } from "../../decision/refused.ts";
 import type { LossOfferDocument } from "../failover/failover-documents.ts";
 import type { ApiPorts, Refusal } from "./ports.ts";
 import type { ProblemCode } from "./problem-codes.ts";
@@ -57,7 +57,7 @@ const TITLES: Readonly<Record<number, string>> = {
   504: "The result is unknown",
 };
 
-interface ProblemParts {
+interface ProblemFields {
   readonly status: number;
   readonly code: ProblemCode;
   readonly detail: string;
@@ -81,9 +81,9 @@ interface ProblemParts {
  */
 export class ApiProblem extends Error {
   override readonly name = "ApiProblem";
-  readonly parts: ProblemParts;
+  readonly parts: ProblemFields;
 
-  constructor(parts: ProblemParts) {
+  constructor(parts: ProblemFields) {
     super(parts.detail);
     this.parts = parts;
   }
@@ -95,14 +95,14 @@ export class ApiProblem extends Error {
       title: TITLES[status] ?? "Problem",
       status,
       code,
-      detail: shortened(detail),
-      ...(hint == null ? {} : { hint: shortened(hint) }),
+      detail: shortenMessage(detail),
+      ...(hint == null ? {} : { hint: shortenMessage(hint) }),
       ...(errors === undefined
         ? {}
         : {
             errors: errors.map(({ field, message }) => ({
-              field: shortened(field),
-              message: shortened(message),
+              field: shortenMessage(field),
+              message: shortenMessage(message),
             })),
           }),
       ...(lossOffer === undefined ? {} : { lossOffer }),
@@ -123,7 +123,7 @@ export class ApiProblem extends Error {
  * Runs a request that has several steps. `steps` calls `onChange` after it has changed something, and any
  * `ApiProblem` that it throws afterwards gets `isPartlyDone`.
  */
-export async function inSteps<T>(steps: (onChange: () => void) => Promise<T>): Promise<T> {
+export async function withPartlyDoneFlag<T>(steps: (onChange: () => void) => Promise<T>): Promise<T> {
   let hasChanged = false;
   try {
     return await steps(() => {
@@ -166,7 +166,7 @@ export function refusalProblem({ status, code, message, hint }: Refusal): ApiPro
 }
 
 /** Returns the value of a decision. @throws {ApiProblem} 409 if the decision is a refusal. */
-export function requireGranted<Value>(decision: Decided<Value>): Value {
+export function requireGranted<Value>(decision: ChoiceOrRefusal<Value>): Value {
   if (decision.ok) return decision.value;
   throw new ApiProblem({ status: 409, ...decision.error });
 }

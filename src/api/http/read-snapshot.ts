@@ -8,7 +8,7 @@ import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import { type ClusterState, type EpochState, memberByName } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { refusedWithoutPrimary } from "../../decision/refused.ts";
-import type { Dispatcher } from "../../job-launch/dispatcher.ts";
+import type { JobLaunchPorts } from "../../job-launch/dispatcher.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, notReadyProblem, requireGranted } from "./problem.ts";
 
@@ -45,7 +45,7 @@ export function readSnapshot(ports: ApiPorts): ClusterSnapshot {
  * Returns the ports for launching the jobs that both an API request and a schedule can start, such as
  * backups.
  */
-export function dispatcherOf(ports: ApiPorts): Dispatcher {
+export function jobLaunchPortsOf(ports: ApiPorts): JobLaunchPorts {
   return { ...ports, snapshot: () => readSnapshot(ports) };
 }
 
@@ -88,7 +88,7 @@ export function requireFollowedEpochState(snapshot: ClusterSnapshot, purpose: st
  * Returns the member with the given name.
  * @throws {ApiProblem} `member-unknown`, with the given HTTP status.
  */
-export function namedMember(state: ClusterState, name: string, status: 404 | 409 = 409): Member {
+export function requireMemberNamed(state: ClusterState, name: string, status: 404 | 409 = 409): Member {
   const member = memberByName(state, name);
   if (member !== undefined) return member;
   throw new ApiProblem({

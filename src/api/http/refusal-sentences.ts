@@ -1,7 +1,7 @@
 /** The message and the hint for each code with which `apply()` can refuse a command. */
 import type { BlockingOperation, Outcome, RefusalCode } from "../../cluster/command.ts";
 import { describeBlockingOperation } from "../../cluster/history/admit.ts";
-import { OPERATIONS } from "../../cluster/history/operation-table.ts";
+import { OPERATION_RULES } from "../../cluster/history/operation-table.ts";
 
 interface MessageAndHint {
   readonly message: string;
@@ -278,7 +278,7 @@ export function refusalText({ code, message, hint, holder }: RefusedOutcome): Me
 /** Returns the text for a command that was refused because a conflicting operation is running. */
 function blockedByOperationText(holder: BlockingOperation): MessageAndHint {
   const { id, kind, member } = holder;
-  const remedy = (OPERATIONS[kind].wayOut ?? "It ends automatically.")
+  const remedy = (OPERATION_RULES[kind].wayOut ?? "It ends automatically.")
     .replace("MEMBER", member)
     .replace(/\bID\b/, id);
   return {

@@ -2,7 +2,7 @@
 import { t } from "elysia";
 
 /** Schema options that reject any property which the schema does not list. */
-export const closed = { additionalProperties: false } as const;
+export const NO_EXTRA_PROPERTIES = { additionalProperties: false } as const;
 
 /** The pattern of a text without control characters, which can be written to one line of a log. */
 export const ONE_LINE = "^[^\\u0000-\\u001f\\u007f]+$";
@@ -34,7 +34,10 @@ export const ScopeSchema = scopeUnion({
     "health: metrics. viewer: all reads except secrets and permissions. operator: the cluster. access: who may connect to PostgreSQL. dba: operator and access. admin: everything",
 });
 
-export const EmptyRequestSchema = t.Object({}, { ...closed, title: "EmptyRequest", examples: [{}] });
+export const EmptyRequestSchema = t.Object(
+  {},
+  { ...NO_EXTRA_PROPERTIES, title: "EmptyRequest", examples: [{}] },
+);
 
 /** The `name` parameter of the paths that refer to a member. */
 export const MEMBER_PARAM = { name: t.String({ description: "Name of a member", examples: ["m2"] }) };

@@ -10,8 +10,8 @@ export function etagOf({ generation }: ClusterState): string {
 }
 
 /** @throws {ApiProblem} 412 if `If-Match` names a version of the spec other than the current one. */
-export function requireMatch(state: ClusterState, ifMatch: string | null): void {
-  if (ifMatch === null || tagsIn(ifMatch).some((tag) => tag === "*" || tag === String(state.generation)))
+export function requireSpecVersionMatch(state: ClusterState, ifMatch: string | null): void {
+  if (ifMatch === null || etagsIn(ifMatch).some((tag) => tag === "*" || tag === String(state.generation)))
     return;
   throw new ApiProblem({
     status: 412,
@@ -25,6 +25,6 @@ export function requireMatch(state: ClusterState, ifMatch: string | null): void 
  * Parses an `If-Match` header, which by RFC 9110 is a list of quoted tags. An unquoted tag is accepted too,
  * because API documents show `generation` without quotes.
  */
-function tagsIn(header: string): readonly string[] {
+function etagsIn(header: string): readonly string[] {
   return header.split(",").map((tag) => tag.trim().replace(/^"(.*)"$/, "$1"));
 }

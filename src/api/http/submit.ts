@@ -10,8 +10,8 @@ import { apply } from "../../cluster/apply.ts";
 import type { Change, Command, Outcome, RequestOrigin } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
-import { holderOf, type RequestedOperation } from "../../cluster/history/admit.ts";
-import { CLAIMS_LEVEL, operationById } from "../../cluster/history/operations.ts";
+import { findBlockingOperation, type RequestedOperation } from "../../cluster/history/admit.ts";
+import { OPERATION_CLAIMS_LEVEL, operationById } from "../../cluster/history/operations.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Caller } from "./access.ts";
 import { hashSecret } from "./credential.ts";
@@ -149,24 +149,24 @@ async function checkedCommandOf(
     asked: caller.asked,
   };
   requireSupportedByAll(consensus.state, change);
-  await requireNewerRules(consensus, command);
+  await enforceRulesAboveFeatureLevel(consensus, command);
   return command;
 }
 
 /**
- * Below the feature level `CLAIMS_LEVEL`, `apply()` must follow the rules of older releases. So the API
+ * Below the feature level `OPERATION_CLAIMS_LEVEL`, `apply()` must follow the rules of older releases. So the API
  * itself enforces two newer rules: the table of operations that exclude each other, and the guard of the
  * members' password (`password-unshared`).
  * @throws {ApiProblem} 409
  */
-async function requireNewerRules(consensus: Consensus, command: Command): Promise<void> {
+async function enforceRulesAboveFeatureLevel(consensus: Consensus, command: Command): Promise<void> {
   const findRefusal = () => {
-    const { outcome } = apply({ ...consensus.state, featureLevel: CLAIMS_LEVEL }, command);
+    const { outcome } = apply({ ...consensus.state, featureLevel: OPERATION_CLAIMS_LEVEL }, command);
     if (outcome.ok) return null;
     const isBlocked = outcome.holder !== undefined && outcome.holder.id !== command.id;
     return isBlocked || outcome.code === "password-unshared" ? outcome : null;
   };
-  if (consensus.state.featureLevel >= CLAIMS_LEVEL || findRefusal() === null) return;
+  if (consensus.state.featureLevel >= OPERATION_CLAIMS_LEVEL || findRefusal() === null) return;
   // This member may not have learned yet that the conflicting operation has finished.
   await consensus.barrier(CATCH_UP_DEADLINE_MS);
   const refused = findRefusal();
@@ -179,7 +179,7 @@ async function requireNewerRules(consensus: Consensus, command: Command): Promis
  * @throws {ApiProblem} 409 `operation-running`
  */
 export function requireNoConflictingOperation(state: ClusterState, requested: RequestedOperation): void {
-  const holder = holderOf(state, requested);
+  const holder = findBlockingOperation(state, requested);
   if (holder !== null) throw outcomeProblem({ ok: false, code: "operation-running", holder });
 }
 

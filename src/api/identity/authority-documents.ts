@@ -2,7 +2,7 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { closed } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 
 const fingerprint = t.String({ description: "SHA-256 of a certificate (DER), hexadecimal" });
 
@@ -82,5 +82,5 @@ export const AuthorityRequestSchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "AuthorityRequest", examples: [{}, { hold: true }] },
+  { ...NO_EXTRA_PROPERTIES, title: "AuthorityRequest", examples: [{}, { hold: true }] },
 );

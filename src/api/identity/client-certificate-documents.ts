@@ -1,7 +1,7 @@
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { CERTIFICATE_ATTRIBUTES, type ClientCertificates } from "../../cluster/identity/identity.ts";
-import { closed, GrantedScopeSchema } from "../http/schema.ts";
+import { GrantedScopeSchema, NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 
 /** The API's schemas for the client certificates that it accepts in place of a token. */
 
@@ -29,7 +29,7 @@ const RuleSchema = t.Object(
     value: t.String({ minLength: 1, maxLength: 300, description: "The exact value" }),
     scope: GrantedScopeSchema,
   },
-  closed,
+  NO_EXTRA_PROPERTIES,
 );
 
 const settingsFields = {
@@ -59,7 +59,7 @@ export const CLIENT_CERTIFICATES_EXAMPLE = {
 };
 
 export const ClientCertificatesRequestSchema = t.Object(settingsFields, {
-  ...closed,
+  ...NO_EXTRA_PROPERTIES,
   title: "ClientCertificatesRequest",
   description: "The client certificates that the API accepts in place of a token",
   examples: [CLIENT_CERTIFICATES_EXAMPLE],

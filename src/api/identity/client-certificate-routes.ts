@@ -1,7 +1,7 @@
-import { type ClientCertificates, identityWith, providersOf } from "../../cluster/identity/identity.ts";
+import { type ClientCertificates, identitySpecOf, providersOf } from "../../cluster/identity/identity.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { changeSections } from "../spec/validate-spec.ts";
+import { prepareSectionChange } from "../spec/validate-spec.ts";
 import {
   type ClientCertificatesDocument,
   ClientCertificatesRequestSchema,
@@ -49,7 +49,7 @@ export const clientCertificateRoutes = [
 ];
 
 function setAcceptedCertificates(call: ClusterCall, certificates: ClientCertificates | undefined) {
-  return changeSections(call, { identity: identityWith(providersOf(call.state.spec), certificates) });
+  return prepareSectionChange(call, { identity: identitySpecOf(providersOf(call.state.spec), certificates) });
 }
 
 function describeAcceptedCertificates({ ports, state }: ClusterCall): ClientCertificatesDocument {

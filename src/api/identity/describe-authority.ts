@@ -5,15 +5,15 @@
 
 import { X509Certificate } from "node:crypto";
 import {
-  type AuthorityChange,
-  authorityPhase,
+  type CaRotation,
   type CertificateAuthority,
+  caRotationPhaseOf,
 } from "../../cluster/identity/authority-change.ts";
 import type { CertificatesStatus } from "../../cluster/identity/certificates-status.ts";
 import {
-  type AuthorityWait,
+  type RotationWaitReason,
   trustedAuthorities,
-  whyAuthorityWaits,
+  whyRotationWaitsForMember,
 } from "../../cluster/identity/trusted-authorities.ts";
 import { newestCertificates, type RoleCertificate } from "../../cluster/roles/role-certificate.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -21,7 +21,7 @@ import { certificateFingerprint } from "../http/credential.ts";
 import type { Warning } from "../status/warning.ts";
 import type { AuthorityDocument } from "./authority-documents.ts";
 
-const WAIT_REASON_TEXTS: Readonly<Record<AuthorityWait, string>> = {
+const WAIT_REASON_TEXTS: Readonly<Record<RotationWaitReason, string>> = {
   silent: "it is not responding",
   "old-release": "it has not reported yet which authorities it trusts",
   trust: "it does not trust both authorities yet",
@@ -68,7 +68,7 @@ export function describeAuthority(snapshot: ClusterSnapshot, wallMs: number): Au
 }
 
 /** Returns the fingerprint of the CA that members stop trusting when the replacement completes. */
-export function outgoingAuthority(change: AuthorityChange): string {
+export function outgoingAuthority(change: CaRotation): string {
   return change.step === "trust" ? change.fingerprint : change.otherFingerprint;
 }
 
@@ -76,7 +76,7 @@ export function outgoingAuthority(change: AuthorityChange): string {
  * Returns the CA that signs role certificates. The new CA signs them as soon as every member trusts it, so
  * that applications can get new certificates before the old ones stop working.
  */
-export function roleSigner(snapshot: ClusterSnapshot): CertificateAuthority {
+export function roleCertificateSigner(snapshot: ClusterSnapshot): CertificateAuthority {
   const { authority, authorityChange: change } = snapshot.state;
   if (change?.step !== "trust") return authority;
   const isTrustedByAll = describeChange(snapshot, change).members.every(({ waitsFor }) => waitsFor === null);
@@ -87,7 +87,7 @@ export function roleSigner(snapshot: ClusterSnapshot): CertificateAuthority {
  * Lists the valid role certificates that were signed by the CA that will be removed. Members renew their own
  * certificates automatically, but the owners of role certificates must request new ones.
  */
-function outgoingRoleCertificates({ state }: ClusterSnapshot, change: AuthorityChange, wallMs: number) {
+function outgoingRoleCertificates({ state }: ClusterSnapshot, change: CaRotation, wallMs: number) {
   const outgoingFingerprint = outgoingAuthority(change);
   return (state.roleCertificates ?? [])
     .filter(
@@ -105,7 +105,7 @@ type ChangeDocument = NonNullable<AuthorityDocument["change"]>;
 
 function describeChange(
   snapshot: ClusterSnapshot,
-  change: AuthorityChange,
+  change: CaRotation,
 ): Omit<ChangeDocument, "endingRoleCertificates"> {
   return {
     operation: change.operationId,
@@ -114,7 +114,7 @@ function describeChange(
     isGoingBack: change.cancelledBy !== undefined,
     members: snapshot.state.members.map(({ id, name }) => {
       const certificates = reportedCertificatesOf(snapshot, id);
-      const why = whyAuthorityWaits(change, certificates);
+      const why = whyRotationWaitsForMember(change, certificates);
       return {
         member: name,
         trusted: [...(certificates?.trusted ?? [])],
@@ -153,7 +153,7 @@ export function describeAuthorityChange(snapshot: ClusterSnapshot): Warning[] {
     {
       code: "authority-changing",
       reporters: [],
-      text: `The cluster's certificate authority is being replaced (phase: ${authorityPhase(change)})${waitClause}`,
+      text: `The cluster's certificate authority is being replaced (phase: ${caRotationPhaseOf(change)})${waitClause}`,
       hint: "'guacamole certificates show' shows each member. A member that stays down blocks the next step until it is removed.",
     },
   ];

@@ -6,7 +6,7 @@ import type { JSONWebKeySet, JWK } from "jose";
 import { parseJson, TOO_DEEP_MESSAGE, TooDeepError } from "../../base/nesting.ts";
 import { isRecord } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { type IdentityProvider, validateUrl } from "../../cluster/identity/identity.ts";
+import { type IdentityProvider, whyKeysUrlIsRefused } from "../../cluster/identity/identity.ts";
 import { http } from "../../system/http.ts";
 
 /** The timeout for each of the two requests: one for the discovery document, and one for the keys. */
@@ -43,7 +43,7 @@ async function discoverJwksUri(provider: IdentityProvider): Promise<Result<strin
   if (!answer.ok) return answer;
   const { issuer: reportedIssuer, jwks_uri: uri } = answer.value;
   if (reportedIssuer !== issuer) return err(`${discoveryUrl} is about another issuer`);
-  const problem = typeof uri === "string" ? validateUrl(uri) : "it is missing";
+  const problem = typeof uri === "string" ? whyKeysUrlIsRefused(uri) : "it is missing";
   return typeof uri === "string" && problem === null
     ? ok(uri)
     : err(`jwks_uri in ${discoveryUrl}: ${problem}`);

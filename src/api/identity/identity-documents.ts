@@ -1,7 +1,7 @@
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { IDENTITY_DEFAULTS, type IdentityProvider, PROVIDERS_MAX } from "../../cluster/identity/identity.ts";
-import { closed, GrantedScopeSchema, orNull, ScopeSchema } from "../http/schema.ts";
+import { GrantedScopeSchema, NO_EXTRA_PROPERTIES, orNull, ScopeSchema } from "../http/schema.ts";
 
 /** The API's schemas for the identity providers (OpenID Connect) whose tokens it accepts. */
 
@@ -84,7 +84,7 @@ const providerFields = {
         }),
         scope: GrantedScopeSchema,
       },
-      closed,
+      NO_EXTRA_PROPERTIES,
     ),
     {
       maxItems: LIST_ITEMS_MAX,
@@ -111,7 +111,7 @@ const EXAMPLE = {
 };
 
 const ProviderRequestSchema = t.Object(providerFields, {
-  ...closed,
+  ...NO_EXTRA_PROPERTIES,
   title: "IdentityProviderRequest",
   examples: [EXAMPLE],
 });
@@ -124,7 +124,7 @@ export const IdentityRequestSchema = t.Object(
       description: "The OpenID Connect providers whose tokens are accepted",
     }),
   },
-  { ...closed, title: "IdentityRequest", examples: [{ providers: [EXAMPLE] }] },
+  { ...NO_EXTRA_PROPERTIES, title: "IdentityRequest", examples: [{ providers: [EXAMPLE] }] },
 );
 
 export const IdentitySchema = t.Object(
@@ -152,7 +152,7 @@ export const IdentitySchema = t.Object(
 );
 export type IdentityDocument = Static<typeof IdentitySchema>;
 
-export const TokenQuestionSchema = t.Object(
+export const ExplainTokenRequestSchema = t.Object(
   {
     token: t.String({
       minLength: 1,
@@ -160,7 +160,11 @@ export const TokenQuestionSchema = t.Object(
       description: "A signed token (JWT). It is not stored",
     }),
   },
-  { ...closed, title: "TokenQuestion", examples: [{ token: "eyJhbGciOi….eyJpc3Mi….c2lnbmF0…" }] },
+  {
+    ...NO_EXTRA_PROPERTIES,
+    title: "TokenQuestion",
+    examples: [{ token: "eyJhbGciOi….eyJpc3Mi….c2lnbmF0…" }],
+  },
 );
 
 export const TokenExplanationSchema = t.Object(

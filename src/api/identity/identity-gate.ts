@@ -3,7 +3,7 @@ import { type IdentityProvider, providersOf } from "../../cluster/identity/ident
 import { bearerIn, type Caller, expiredToken, invalidToken } from "../http/access.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { identify, isSignedToken, type TokenIdentity, type TokenRefusal } from "./identity-token.ts";
+import { identifyByToken, isSignedToken, type TokenIdentity, type TokenRefusal } from "./identity-token.ts";
 import { IssuerKeys } from "./issuer-keys.ts";
 import { callerByCertificate, type PresentedCertificate } from "./presented-certificate.ts";
 
@@ -58,7 +58,7 @@ export class IdentityGate {
 
   /** Checks a token against the configured providers. */
   check(token: string): Promise<Result<TokenIdentity, TokenRefusal>> {
-    return identify(token, this.#providers(), this.keys, this.#ports.clock.wallMs());
+    return identifyByToken(token, this.#providers(), this.keys, this.#ports.clock.wallMs());
   }
 
   #providers(): readonly IdentityProvider[] {

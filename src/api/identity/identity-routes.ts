@@ -1,13 +1,13 @@
-import { identityWith, providersOf } from "../../cluster/identity/identity.ts";
+import { identitySpecOf, providersOf } from "../../cluster/identity/identity.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { changeSections } from "../spec/validate-spec.ts";
+import { prepareSectionChange } from "../spec/validate-spec.ts";
 import {
+  ExplainTokenRequestSchema,
   type IdentityDocument,
   IdentityRequestSchema,
   IdentitySchema,
   TokenExplanationSchema,
-  TokenQuestionSchema,
 } from "./identity-documents.ts";
 import type { IdentityGate } from "./identity-gate.ts";
 import { describeProvider, providersFrom } from "./identity-section.ts";
@@ -36,8 +36,8 @@ export function identityRoutes(gate: IdentityGate) {
       repeatAs: "identity-providers",
       change(call) {
         const certificates = call.state.spec.identity?.clientCertificates;
-        return changeSections(call, {
-          identity: identityWith(providersFrom(call.body.providers), certificates),
+        return prepareSectionChange(call, {
+          identity: identitySpecOf(providersFrom(call.body.providers), certificates),
         });
       },
       async show(call) {
@@ -51,7 +51,7 @@ export function identityRoutes(gate: IdentityGate) {
       group: "api-access",
       summary: "Show why a signed token is accepted or refused, and its scopes",
       description: "Other routes tell clients less. It changes nothing.",
-      body: TokenQuestionSchema,
+      body: ExplainTokenRequestSchema,
       answers: { 200: TokenExplanationSchema },
       async show({ body }) {
         const checkResult = await gate.check(body.token);

@@ -6,15 +6,15 @@ import { X509Certificate } from "node:crypto";
 import { t } from "elysia";
 import {
   type ClientCertificates,
+  extractPemCertificates,
   IDENTITY_DEFAULTS,
   type IdentityProvider,
-  identityWith,
+  identitySpecOf,
   PEM_CERTIFICATES,
-  plainCertificates,
   validateProviders,
 } from "../../cluster/identity/identity.ts";
 import { invalidField } from "../http/problem.ts";
-import { closed, orNull } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { section } from "../spec/section.ts";
 import {
   type ClientCertificatesRequest,
@@ -31,18 +31,21 @@ export const identity = section("identity", {
         clientCertificates: t.Optional(ClientCertificatesRequestSchema),
       },
       {
-        ...closed,
+        ...NO_EXTRA_PROPERTIES,
         description: "Identity providers and authorities whose tokens and certificates the API accepts",
       },
     ),
   ),
-  whileUnset: () => ({ providers: [] }),
+  defaultToShow: () => ({ providers: [] }),
   show: ({ providers, clientCertificates }) => ({
     providers: providers.map(describeProvider),
     ...(clientCertificates && { clientCertificates: describeClientCertificates(clientCertificates) }),
   }),
   read: ({ providers, clientCertificates }) =>
-    identityWith(providersFrom(providers), clientCertificates && clientCertificatesFrom(clientCertificates)),
+    identitySpecOf(
+      providersFrom(providers),
+      clientCertificates && clientCertificatesFrom(clientCertificates),
+    ),
 });
 
 /**
@@ -66,7 +69,7 @@ function asProvider(request: ProviderRequest): IdentityProvider {
     audiences: [...new Set(audiences)],
     algorithms: [...new Set(algorithms ?? IDENTITY_DEFAULTS.algorithms)],
     scopes,
-    ...(caCertificate === undefined ? {} : { caCertificate: plainCertificates(caCertificate) }),
+    ...(caCertificate === undefined ? {} : { caCertificate: extractPemCertificates(caCertificate) }),
     ...(blockedSubjects.length === 0 ? {} : { blockedSubjects: [...new Set(blockedSubjects)] }),
   };
 }
@@ -93,7 +96,7 @@ export function clientCertificatesFrom({
   scopes,
   blocked = [],
 }: ClientCertificatesRequest): ClientCertificates {
-  const authorities = plainCertificates(pems);
+  const authorities = extractPemCertificates(pems);
   const problem = validateAuthorities(authorities);
   if (problem !== null) throw invalidField("authorities", problem, "Nothing was changed.");
   return {

@@ -76,7 +76,7 @@ const VALID_SUBJECT = /^[\x20-\x7e]{1,255}$/;
  * @param keys the cache that fetches the issuer's keys if they are missing or too old.
  * @param wallMs the time by this member's wall clock.
  */
-export async function identify(
+export async function identifyByToken(
   jwt: string,
   providers: readonly IdentityProvider[],
   keys: IssuerKeys,

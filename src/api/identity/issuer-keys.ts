@@ -34,7 +34,7 @@ export interface KeysAge {
  * Decides how to get the keys for a token: `fetch` them first, `use` the cached keys, or refuse the token
  * because there are `none`.
  */
-export function decideKeysStep(age: KeysAge, isKeyKnown: boolean, nowMs: number): "fetch" | "use" | "none" {
+export function decideKeyFetch(age: KeysAge, isKeyKnown: boolean, nowMs: number): "fetch" | "use" | "none" {
   const { fetchedAtMs, triedAtMs } = age;
   const ageMs = fetchedAtMs === null ? Number.POSITIVE_INFINITY : nowMs - fetchedAtMs;
   const isFetchNeeded = !isKeyKnown || ageMs >= KEYS_FRESH_MS;
@@ -95,9 +95,9 @@ export class IssuerKeys {
     // The fetch that is already running may bring the missing key, or drop a withdrawn one. A token with a
     // known key does not wait for a provider whose last fetch has failed.
     if (cached.running !== null && (!hasKey() || (isStale && cached.problem === null))) await cached.running;
-    const step = decideKeysStep(cached, hasKey(), this.#clock.nowMs());
+    const step = decideKeyFetch(cached, hasKey(), this.#clock.nowMs());
     if (step === "fetch") await this.#fetch(provider, cached);
-    const isUsable = step === "use" || decideKeysStep(cached, true, this.#clock.nowMs()) === "use";
+    const isUsable = step === "use" || decideKeyFetch(cached, true, this.#clock.nowMs()) === "use";
     if (cached.getKey === null || !isUsable) return err(cached.problem ?? "they were not fetched yet");
     return ok(cached.getKey);
   }
@@ -109,7 +109,7 @@ export class IssuerKeys {
   async refresh(provider: IdentityProvider): Promise<KeysStatus> {
     const cached = this.#cacheEntryOf(provider);
     if (cached.running !== null) await cached.running;
-    else if (decideKeysStep(cached, false, this.#clock.nowMs()) === "fetch")
+    else if (decideKeyFetch(cached, false, this.#clock.nowMs()) === "fetch")
       await this.#fetch(provider, cached);
     return this.statusOf(provider);
   }

@@ -2,7 +2,7 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { closed, instant, orNull, ScopeSchema } from "../http/schema.ts";
+import { instant, NO_EXTRA_PROPERTIES, orNull, ScopeSchema } from "../http/schema.ts";
 
 export const SECONDS_PER_YEAR = 366 * 24 * 3600;
 
@@ -25,7 +25,7 @@ export const TokenRequestSchema = t.Object(
     expiresAt: t.Optional(instant),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "TokenRequest",
     examples: [
       { name: "grafana", scope: "health" },

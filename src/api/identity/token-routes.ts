@@ -7,10 +7,10 @@ import { parseInstant, toInstant } from "../http/instant.ts";
 import { invalidField } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { NewTokenSchema, type TokenDocument, TokenRequestSchema, TokenSchema } from "./token-documents.ts";
-import type { TokenUse } from "./token-use.ts";
+import type { TokenUseTracker } from "./token-use.ts";
 
 /** Builds the routes that list, create and revoke guacamole's own API tokens. */
-export function tokenRoutes(tokenUse: TokenUse) {
+export function tokenRoutes(tokenUse: TokenUseTracker) {
   const listTokens = ({ ports, state }: ClusterCall): TokenDocument[] =>
     state.tokens.map((token) => {
       const lastUsedAtMs = tokenUse.lastUsedAtMs(token);

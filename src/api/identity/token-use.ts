@@ -11,7 +11,7 @@ const RECORD_INTERVAL_MS = 3_600_000;
  * Tracks when each API token was last used. The time is exact for requests to this member. The cluster state
  * has the time to the hour, so that every member can list unused tokens.
  */
-export class TokenUse {
+export class TokenUseTracker {
   readonly #ports: ApiPorts;
   readonly #usedAtMs = new Map<string, number>();
   readonly #proposedAtMs = new Map<string, number>();

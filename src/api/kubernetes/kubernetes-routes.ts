@@ -1,5 +1,5 @@
 import { t } from "elysia";
-import { isSurplus } from "../../cluster/kubernetes/pod.ts";
+import { isSurplusPod } from "../../cluster/kubernetes/pod.ts";
 import { read } from "../http/endpoint.ts";
 import { ApiProblem } from "../http/problem.ts";
 
@@ -11,11 +11,11 @@ export const kubernetesRoutes = [
     description: "The member asks Kubernetes now. The Raft leader removes a member that is surplus.",
     answers: { 200: t.Object({ member: t.String(), isSurplus: t.Boolean() }) },
     async show({ ports }) {
-      const desiredPods = await ports.wantedPods();
+      const desiredPods = await ports.readDesiredPods();
       if (desiredPods.ok)
         return {
           member: ports.name,
-          isSurplus: desiredPods.value !== null && isSurplus(desiredPods.value, ports.name),
+          isSurplus: desiredPods.value !== null && isSurplusPod(desiredPods.value, ports.name),
         };
       throw new ApiProblem({
         status: 503,

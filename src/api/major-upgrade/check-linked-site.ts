@@ -3,11 +3,11 @@
  * request on the primary site, and the answer on the standby cluster.
  */
 
-import { CHECK_MAJOR } from "../../cluster/major-upgrade/calls.ts";
+import { CHECK_MAJOR_VERSION } from "../../cluster/major-upgrade/calls.ts";
 import { shouldRun } from "../../cluster/member.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { archiveOfMajor } from "../../cluster/site/apply-renewal.ts";
+import { archiveChangesForMajor } from "../../cluster/site/apply-renewal.ts";
 import { siteMessageOf } from "../../cluster/site/exchange.ts";
 import type { Readiness } from "../../cluster/site/readiness.ts";
 import { differingSiteDataOf, LINKED_UPGRADE_LEVEL } from "../../cluster/site/site-major.ts";
@@ -106,7 +106,7 @@ export async function readinessForMajor(ports: ApiPorts, major: number): Promise
     checkedMembers.map(async ({ id, name }) => {
       const layers = state.spec.postgres?.parameters;
       const parameters = { ...parametersOf(layers, id, "standby"), ...parametersOf(layers, id, "primary") };
-      const answer = await ports.ask(id, CHECK_MAJOR, { major, parameters });
+      const answer = await ports.ask(id, CHECK_MAJOR_VERSION, { major, parameters });
       return answer.ok ? [] : [`on ${name}: ${answer.error}`];
     }),
   );
@@ -115,7 +115,7 @@ export async function readinessForMajor(ports: ApiPorts, major: number): Promise
     ...hostObjections.flat(),
   ];
   const resetParameters = new Set(
-    leavesOf(archiveOfMajor(state, major)).flatMap(({ path, value }) =>
+    leavesOf(archiveChangesForMajor(state, major)).flatMap(({ path, value }) =>
       value === null || value === "off" ? path.slice(-1) : [],
     ),
   );

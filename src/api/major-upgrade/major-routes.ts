@@ -1,7 +1,7 @@
 /** The endpoints for a major upgrade of PostgreSQL, and for its rollback. */
 
 import { lostProtections } from "../../cluster/backup/protections.ts";
-import { CODE_AUTHORS } from "../../cluster/major-upgrade/calls.ts";
+import { LIST_CODE_AUTHORS } from "../../cluster/major-upgrade/calls.ts";
 import { specWithArchive } from "../../cluster/major-upgrade/commit-upgrade.ts";
 import type { RollbackWindow } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
@@ -10,7 +10,7 @@ import { testResultOf } from "../../cluster/parameters/server-settings.ts";
 import { standbySiteRollbackWindowOf, upgradedSiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
-import { announceEndedProtections, PROTECTION_TEXTS } from "../backup/announce-ended-protections.ts";
+import { announceDisabledProtections, PROTECTION_TEXTS } from "../backup/announce-ended-protections.ts";
 import { runBeforeSwitchoverHook } from "../failover/switchover-routes.ts";
 import { command, operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
@@ -45,7 +45,7 @@ export const majorRoutes = [
     answers: { 200: CodeAuthorsSchema },
     async show({ ports, snapshot }) {
       const { reign } = snapshot.state;
-      const answer = reign === null ? null : await ports.ask(reign.primaryId, CODE_AUTHORS, null);
+      const answer = reign === null ? null : await ports.ask(reign.primaryId, LIST_CODE_AUTHORS, null);
       return { roles: answer?.ok === true ? [...answer.value] : null };
     },
   }),
@@ -60,7 +60,11 @@ export const majorRoutes = [
     async change({ ports, snapshot, state, body, request }, operationId) {
       const { plan, notes } = planUpgrade(snapshot, body);
       const spec = specWithArchive(state, plan.archive ?? {});
-      const protectionNotes = announceEndedProtections(state, spec, plan.goal === "upgrade" ? request : null);
+      const protectionNotes = announceDisabledProtections(
+        state,
+        spec,
+        plan.goal === "upgrade" ? request : null,
+      );
       const primary = memberName(snapshot.state, plan.primaryId);
       const isUnchecked = body.clone?.includes(state.link?.other?.name ?? "") === true;
       const siteNotes = await checkLinkedSite(ports, snapshot, plan.to, isUnchecked);
@@ -121,8 +125,8 @@ export const majorRoutes = [
           `${memberName(state, wayBack.memberId)} does not report the final data of PostgreSQL ${wayBack.from}, which a rollback needs. Nothing was changed.`,
           "'guacamole status' shows its state.",
         );
-      await requireParametersFit(ports, state, wayBack);
-      announceEndedProtections(
+      await requireOldMajorAcceptsParameters(ports, state, wayBack);
+      announceDisabledProtections(
         state,
         specWithArchive(state, wayBack.archive),
         body.acceptLoss === true ? request : null,
@@ -143,7 +147,7 @@ export const majorRoutes = [
  * changed for the new version.
  * @throws {ApiProblem} 409
  */
-async function requireParametersFit(
+async function requireOldMajorAcceptsParameters(
   ports: ApiPorts,
   state: ClusterState,
   wayBack: RollbackWindow,

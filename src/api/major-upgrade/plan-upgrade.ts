@@ -1,6 +1,6 @@
 /** Validates an API request for a major upgrade, and turns it into an `UpgradePlan`. */
 
-import { archiveDirectoryOf, directoryCommands } from "../../cluster/backup/archive-setting.ts";
+import { archiveDirectoryOf, directoryArchiveCommands } from "../../cluster/backup/archive-setting.ts";
 import { unusedArchiveDirectoryOf } from "../../cluster/major-upgrade/former-archives.ts";
 import type { UpgradePlan } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { whyUntested } from "../../cluster/members/tested-majors.ts";
@@ -13,7 +13,7 @@ import { draftUpgrade } from "../../decision/major-upgrade/draft-upgrade.ts";
 import { archiveDirectoryFrom, requireWalCommand } from "../backup/archive-setting.ts";
 import { archiveChecksOf } from "../backup/describe-restorable.ts";
 import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
-import { namedMember, requireEpochState } from "../http/read-snapshot.ts";
+import { requireEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { requireNoConflictingOperation } from "../http/submit.ts";
 import { DEFAULT_ROLLBACK_WINDOW_SECONDS, type UpgradeRequest } from "./upgrade-documents.ts";
 
@@ -41,7 +41,7 @@ export function planUpgrade(
   requireNoConflictingOperation(state, { kind: "upgrade", memberId: reign.primaryId, phase: "checking" });
   const clonedMembers = [...new Set(request.clone ?? [])]
     .filter((name) => name !== site?.name || state.members.some((each) => each.name === name))
-    .map((name) => namedMember(state, name));
+    .map((name) => requireMemberNamed(state, name));
   if (clonedMembers.some(({ id, kind }) => id === reign.primaryId || kind !== "data"))
     throw invalidField("clone", "names the primary, or a witness");
   const archive = newArchiveCommandsOf(state, request);
@@ -106,7 +106,7 @@ function newArchiveCommandsOf(state: ClusterState, request: UpgradeRequest): Par
   const {
     archive_command: archiveCommand = request.archiveCommand,
     restore_command: restoreCommand = request.restoreCommand,
-  } = directory === null ? {} : directoryCommands(directory);
+  } = directory === null ? {} : directoryArchiveCommands(directory);
   if (archiveCommand === undefined && restoreCommand === undefined) {
     // With `archive_mode` off, the hosts' checks do not see the `archive_command`, so it is checked here.
     if (cluster["archive_command"] && /^(off|false|no|0)$/i.test(cluster["archive_mode"] ?? ""))

@@ -1,7 +1,7 @@
 /** The request and response schemas of the endpoints for a major upgrade. */
 import { type Static, t } from "elysia";
 import { archiveDirectorySchema } from "../backup/archive-setting.ts";
-import { closed, instant, memberName, ONE_LINE, orNull } from "../http/schema.ts";
+import { instant, memberName, NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
 
 export const DEFAULT_ROLLBACK_WINDOW_SECONDS = 600;
 
@@ -45,7 +45,7 @@ export const UpgradeRequestSchema = t.Object(
     allowUntested: flagField("Upgrade to a major version that this release of guacamole is not tested with"),
     interrupt: flagField("Continue if transactions outlast the poolers' pause; those transactions fail"),
   },
-  { ...closed, title: "UpgradeRequest", examples: [{ to: 18, dryRun: true }] },
+  { ...NO_EXTRA_PROPERTIES, title: "UpgradeRequest", examples: [{ to: 18, dryRun: true }] },
 );
 
 export type UpgradeRequest = Static<typeof UpgradeRequestSchema>;
@@ -56,7 +56,7 @@ export const RollbackRequestSchema = t.Object(
       "Accept the loss of every commit since the upgrade. Without it, the response reports the data loss",
     ),
   },
-  { ...closed, title: "RollbackRequest", examples: [{ acceptLoss: true }] },
+  { ...NO_EXTRA_PROPERTIES, title: "RollbackRequest", examples: [{ acceptLoss: true }] },
 );
 
 export const CodeAuthorsSchema = t.Object(

@@ -1,7 +1,7 @@
 /** The spec's section `consensus`, which sets the maximum number of Raft voters. */
 import { t } from "elysia";
 import { DEFAULT_SPEC, votersMaxOf } from "../../cluster/spec/spec.ts";
-import { closed, orNull } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { section } from "../spec/section.ts";
 
 const votersMax = t.Union([t.Literal(1), t.Literal(3), t.Literal(5), t.Literal(7)], {
@@ -10,8 +10,8 @@ const votersMax = t.Union([t.Literal(1), t.Literal(3), t.Literal(5), t.Literal(7
 
 export const consensus = section("consensus", {
   scope: "admin",
-  schema: orNull(t.Object({ votersMax }, { ...closed, description: "The Raft group" })),
-  whileUnset: () => ({ votersMax: votersMaxOf(DEFAULT_SPEC) }),
+  schema: orNull(t.Object({ votersMax }, { ...NO_EXTRA_PROPERTIES, description: "The Raft group" })),
+  defaultToShow: () => ({ votersMax: votersMaxOf(DEFAULT_SPEC) }),
   show: (stored) => ({ votersMax: stored.votersMax as typeof votersMax.static }),
   read: (sent) => sent,
 });

@@ -15,7 +15,7 @@ import type { Warning } from "../status/warning.ts";
  * Returns the upgrade of guacamole that waits to be finished. Returns null if there is none, or if not every
  * member is known to be upgraded yet.
  */
-export function upgradeOf(snapshot: ClusterSnapshot): PendingUpgrade | null {
+export function finishableUpgradeOf(snapshot: ClusterSnapshot): PendingUpgrade | null {
   return pendingUpgrade(snapshot.state, (id) => statusIfReachable(snapshot, id));
 }
 
@@ -31,11 +31,11 @@ export function describeReleases(snapshot: ClusterSnapshot): Warning[] {
   return [
     ...describeMemberReleases(snapshot),
     ...describeSupervisorReleases(snapshot),
-    ...describeHostFiles(snapshot),
+    ...describeHostConfigProblems(snapshot),
   ];
 }
 
-function describeHostFiles(snapshot: ClusterSnapshot): Warning[] {
+function describeHostConfigProblems(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap(({ id, name }) => {
     const { notInForce, keysInData } = statusIfReachable(snapshot, id) ?? {};
     const warnings: Warning[] = [];

@@ -14,7 +14,7 @@ export function describeRetainedData(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap((member) => {
     const status = statusOf(snapshot, member.id);
     if (status === null || member.data === "replace") return [];
-    if (status.reason === "delayed-data-kept") return [describeDelayed(member, status)];
+    if (status.reason === "delayed-data-kept") return [describeRetainedDelayedData(member, status)];
     const found = status.foundRestore ?? replacedDataOf(snapshot, member, status);
     return found === null ? [] : [describeReplacedData(snapshot, member, found)];
   });
@@ -70,7 +70,7 @@ function describeReplacedData(
   };
 }
 
-function describeDelayed({ name }: Member, { detail }: MemberStatus): Warning {
+function describeRetainedDelayedData({ name }: Member, { detail }: MemberStatus): Warning {
   return {
     code: "delayed-data-kept",
     member: name,

@@ -2,11 +2,11 @@ import { type Static, t } from "elysia";
 import { formerMemberNames } from "../../cluster/members/apply-former.ts";
 import { command } from "../http/endpoint.ts";
 import { conflict, invalidInput, outcomeProblem } from "../http/problem.ts";
-import { closed } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 
 const ConfirmationRequestSchema = t.Object(
   { cluster: t.String({ maxLength: 200, description: "This cluster's name" }) },
-  { ...closed, title: "ConfirmationRequest", examples: [{ cluster: "orders" }] },
+  { ...NO_EXTRA_PROPERTIES, title: "ConfirmationRequest", examples: [{ cluster: "orders" }] },
 );
 
 const ConfirmationSchema = t.Object(

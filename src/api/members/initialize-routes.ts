@@ -4,16 +4,16 @@
  */
 import type { Member } from "../../cluster/member.ts";
 import { initialParameters, type Workload } from "../../cluster/parameters/suggest-parameters.ts";
-import { whyWalTooSmall } from "../../cluster/parameters/wal-sizes.ts";
+import { whyWalSizesTooSmall } from "../../cluster/parameters/wal-sizes.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { requireUsableDataDirectories } from "../adopt/check-data-directories.ts";
 import { prepareAdoption } from "../adopt/existing-server.ts";
 import { operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidInput } from "../http/problem.ts";
-import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
-import { askMachines } from "../parameters/ask-machines.ts";
-import { contradiction } from "../spec/section.ts";
+import { readSnapshot, requireMemberNamed } from "../http/read-snapshot.ts";
+import { readHardwareOfMembers } from "../parameters/ask-machines.ts";
+import { conflictingValueProblem } from "../spec/section.ts";
 import { DEFAULT_WAL_SEGMENT_MB, InitializeRequestSchema } from "../status/cluster-documents.ts";
 
 export const initializeRoutes = [
@@ -29,16 +29,19 @@ export const initializeRoutes = [
       const member =
         body.primary === undefined
           ? defaultFirstPrimary(state, snapshot.selfId)
-          : namedMember(state, body.primary);
+          : requireMemberNamed(state, body.primary);
       const isNew = state.initialization === null;
       const isExisting = body.method === "existing";
       if (!isExisting && body.durability !== undefined)
-        throw contradiction(
+        throw conflictingValueProblem(
           "durability",
           "is accepted only with the method 'existing'; for a new cluster, use 'guacamole topology set'",
         );
       if (isExisting && body.tune !== undefined)
-        throw contradiction("tune", "is only for new data; after a takeover, use 'guacamole config suggest'");
+        throw conflictingValueProblem(
+          "tune",
+          "is only for new data; after a takeover, use 'guacamole config suggest'",
+        );
       if (isNew && member.kind === "data") await requireUsableDataDirectories(ports, member.id, isExisting);
       const plan = isNew && isExisting ? await prepareAdoption(ports, caller, member, body) : null;
       const formerSlots = plan?.formerSlots ?? [];
@@ -54,7 +57,8 @@ export const initializeRoutes = [
         ...(isExisting ? { isExisting } : {}),
         ...(formerSlots.length === 0 ? {} : { formerSlots }),
       };
-      const walSizeProblem = isNew && !isExisting ? whyWalTooSmall(state.spec, options.walSegmentMb) : null;
+      const walSizeProblem =
+        isNew && !isExisting ? whyWalSizesTooSmall(state.spec, options.walSegmentMb) : null;
       if (walSizeProblem !== null)
         throw invalidInput(
           `${walSizeProblem.cause}. Nothing was initialized.`,
@@ -71,7 +75,7 @@ export const initializeRoutes = [
  * not answer may be the smallest.
  */
 async function tunedOptionsOf(ports: ApiPorts, state: ClusterState, tune: Workload, segmentMb: number) {
-  const { weakest, machines, unseen } = await askMachines(ports, state);
+  const { weakest, machines, unseen } = await readHardwareOfMembers(ports, state);
   // An older supervisor would run `initdb` without the parameters, and does not report whether it shares its
   // host with another member.
   const olderMachines = machines.filter(({ memoryId }) => memoryId === undefined);

@@ -3,7 +3,7 @@ import { formatDuration, parseDuration } from "../../base/duration.ts";
 import type { MaintenanceSpec } from "../../cluster/members/window.ts";
 import { requireSchedule, requireTimeZone } from "../backup/backups-section.ts";
 import { orNull } from "../http/schema.ts";
-import { contradiction, section } from "../spec/section.ts";
+import { conflictingValueProblem, section } from "../spec/section.ts";
 import { type Maintenance, MaintenanceSchema } from "./window-documents.ts";
 
 const DURATION_MS_MIN = 1_000;
@@ -34,9 +34,9 @@ export function maintenanceFrom({
   requireSchedule("maintenance.schedule", schedule);
   if (timeZone !== undefined) requireTimeZone("maintenance.timeZone", timeZone);
   const parsed = parseDuration(duration);
-  if (!parsed.ok) throw contradiction("maintenance.duration", parsed.error);
+  if (!parsed.ok) throw conflictingValueProblem("maintenance.duration", parsed.error);
   if (parsed.value < DURATION_MS_MIN || parsed.value > DURATION_MS_MAX)
-    throw contradiction("maintenance.duration", "it must be from 1s to 7d");
+    throw conflictingValueProblem("maintenance.duration", "it must be from 1s to 7d");
   return {
     schedule,
     durationMs: parsed.value,

@@ -2,9 +2,9 @@
 
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
-import { type MemberTags, ZONE } from "../../cluster/member.ts";
+import { type MemberTags, ZONE_NAME_PATTERN } from "../../cluster/member.ts";
 import { WorkSchema } from "../http/operation-document.ts";
-import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+import { instant, NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
 import { MemberPoolerSchema } from "../pooler/pooler-documents.ts";
 
 export const HookResultSchema = t.Object(
@@ -46,7 +46,7 @@ export const BALANCING_TAGS = {
   ),
   custom: t.Optional(
     t.Record(t.String({ pattern: "^[\\w.-]{1,60}$" }), t.String({ pattern: "^[\\w.:-]{1,60}$" }), {
-      ...closed,
+      ...NO_EXTRA_PROPERTIES,
       maxProperties: 100,
       description: "Custom tags, for `?tag_NAME=VALUE` in health checks. A change replaces all of them",
       examples: [{ dc: "ams" }],
@@ -252,7 +252,7 @@ export const TAG_CHANGES = {
   zone: t.Optional(
     orNull(
       t.String({
-        pattern: ZONE.source,
+        pattern: ZONE_NAME_PATTERN.source,
         description: "The member's failure domain, such as a rack or a data centre. Null: none",
       }),
     ),
@@ -269,7 +269,12 @@ export const MemberChangeSchema = t.Object(
       }),
     ),
   } satisfies Record<keyof MemberTags | "voting", TSchema>,
-  { ...closed, minProperties: 1, title: "MemberChange", examples: [{ zone: "a", isNoSync: true }] },
+  {
+    ...NO_EXTRA_PROPERTIES,
+    minProperties: 1,
+    title: "MemberChange",
+    examples: [{ zone: "a", isNoSync: true }],
+  },
 );
 
 export const DivergedWalSchema = t.Object(
@@ -323,7 +328,11 @@ export const StopRequestSchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "StopRequest", examples: [{}, { reason: "more memory", isHostAway: true }] },
+  {
+    ...NO_EXTRA_PROPERTIES,
+    title: "StopRequest",
+    examples: [{}, { reason: "more memory", isHostAway: true }],
+  },
 );
 
 export const ReinitializeRequestSchema = t.Object(
@@ -335,7 +344,7 @@ export const ReinitializeRequestSchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "ReinitializeRequest", examples: [{}, { from: "backup" }] },
+  { ...NO_EXTRA_PROPERTIES, title: "ReinitializeRequest", examples: [{}, { from: "backup" }] },
 );
 
 export const VotingRequestSchema = t.Object(
@@ -344,5 +353,5 @@ export const VotingRequestSchema = t.Object(
       description: "`auto`: the member votes if that makes the group safer",
     }),
   },
-  { ...closed, title: "VotingRequest", examples: [{ voting: "auto" }] },
+  { ...NO_EXTRA_PROPERTIES, title: "VotingRequest", examples: [{ voting: "auto" }] },
 );

@@ -11,7 +11,7 @@ import { action, command, operation, read, withNotices } from "../http/endpoint.
 import { DRY_RUN_QUERY } from "../http/impact-document.ts";
 import { toInstant } from "../http/instant.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
-import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
+import { readSnapshot, requireMemberNamed } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { describeMember } from "./describe-member.ts";
 import {
@@ -52,7 +52,7 @@ export const memberRoutes = [
         tokenId: id,
         secretHash: hashSecret(secret),
         expiresAtMs,
-        ...(body.replaces === undefined ? {} : { replaces: namedMember(state, body.replaces).id }),
+        ...(body.replaces === undefined ? {} : { replaces: requireMemberNamed(state, body.replaces).id }),
       });
       const caFingerprint = certificateFingerprint(state.authority.certificatePem);
       const token = formatJoinToken({ id, secret, caFingerprint });
@@ -82,7 +82,7 @@ export const memberRoutes = [
     params: MEMBER_PARAM,
     answers: { 200: t.Array(DivergedWalSchema) },
     async show({ ports, state, params }) {
-      const { id, name } = namedMember(state, params.name);
+      const { id, name } = requireMemberNamed(state, params.name);
       const divergedWal = await ports.ask(id, LIST_DIVERGED_WAL, null);
       if (divergedWal.ok) return divergedWal.value.map(describeDivergedWal);
       throw new ApiProblem({
@@ -105,7 +105,7 @@ export const memberRoutes = [
     takesKey: true,
     async run({ ports, params: { name }, body: { voting, zone, ...otherTags }, onChange, reply }, commit) {
       const before = readSnapshot(ports).state;
-      const memberId = namedMember(before, name).id;
+      const memberId = requireMemberNamed(before, name).id;
       // The cluster state stores "no zone" as an empty string.
       const tags = zone === undefined ? otherTags : { ...otherTags, zone: zone ?? "" };
       // The change of the vote can be refused, so it is committed before the tags. A refused request then
@@ -133,11 +133,14 @@ export const memberRoutes = [
     params: MEMBER_PARAM,
     query: DRY_RUN_QUERY,
     body: EmptyRequestSchema,
-    price: ({ state, params }) => ({ change: "remove", memberIds: [namedMember(state, params.name).id] }),
+    price: ({ state, params }) => ({
+      change: "remove",
+      memberIds: [requireMemberNamed(state, params.name).id],
+    }),
     repeatAs: ({ params }) => `remove ${params.name}`,
     change: ({ state, params }, operationId) => ({
       kind: "remove-member",
-      memberId: namedMember(state, params.name).id,
+      memberId: requireMemberNamed(state, params.name).id,
       operationId,
     }),
   }),
@@ -153,7 +156,7 @@ export const memberRoutes = [
     repeatAs: ({ params }) => `voter ${params.name}`,
     change: ({ state, params, body }) => ({
       kind: "set-member-voting",
-      memberId: namedMember(state, params.name).id,
+      memberId: requireMemberNamed(state, params.name).id,
       voting: body.voting,
     }),
     show: ({ snapshot, params }) => showMember(snapshot, params.name),
@@ -167,7 +170,7 @@ export const memberRoutes = [
     body: ReinitializeRequestSchema,
     repeatAs: ({ params }) => `reinitialize ${params.name}`,
     change({ snapshot, state, params, body }, operationId) {
-      const member = namedMember(state, params.name);
+      const member = requireMemberNamed(state, params.name);
       if (state.reign?.primaryId === member.id)
         throw conflict(
           "member-unsuitable",
@@ -209,5 +212,5 @@ function describeDivergedWal(divergedWal: DivergedWal): DivergedWalDocument {
 
 /** @throws {ApiProblem} 404 if no member has this name. */
 function showMember(snapshot: ClusterSnapshot, name: string): MemberDocument {
-  return describeMember(snapshot, namedMember(snapshot.state, name, 404));
+  return describeMember(snapshot, requireMemberNamed(snapshot.state, name, 404));
 }

@@ -6,7 +6,7 @@ import { type Static, t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
 import { type MemberTags, type TagChange, withTags } from "../../cluster/member.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { closed } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 import { TAG_CHANGES } from "./member-documents.ts";
 
 export const members = {
@@ -14,7 +14,7 @@ export const members = {
   scope: "operator",
   schema: t.Record(
     t.String(),
-    t.Object(TAG_CHANGES, { ...closed, description: "Tags that are omitted are unchanged" }),
+    t.Object(TAG_CHANGES, { ...NO_EXTRA_PROPERTIES, description: "Tags that are omitted are unchanged" }),
     {
       maxProperties: 1_000,
       description:
@@ -49,7 +49,7 @@ interface TagChanges {
  * the same spec file is used while a host is replaced, and before a host is added. Such a name gets a notice
  * each time.
  */
-export function readTags(state: ClusterState, sent: SentTags = {}): TagChanges {
+export function tagChangesOf(state: ClusterState, sent: SentTags = {}): TagChanges {
   const tags: TagChange[] = [];
   const updatedMembers = state.members.map((member) => {
     if (!Object.hasOwn(sent, member.name)) return member;

@@ -19,7 +19,7 @@ const JOIN_DEADLINE_MS = 30_000;
  * How long a request is repeated while the other member answers that it is starting. A busy member may do so
  * for a while.
  */
-const STARTING_MS_MAX = 10_000;
+const RETRY_WHILE_STARTING_MS_MAX = 10_000;
 
 export interface AdmissionRequest {
   /** The `host:port` of the API of any member. */
@@ -119,7 +119,7 @@ export async function fetchCa(
 
 /** Sends the request, and repeats it for a limited time while the member answers that it is starting. */
 async function sendWithRetries(request: HttpRequest): Promise<Result<HttpAnswer, HttpFailure>> {
-  const retryWait = new RetryWindow(STARTING_MS_MAX);
+  const retryWait = new RetryWindow(RETRY_WHILE_STARTING_MS_MAX);
   let answer = await http(request);
   while (answer.ok && isTemporaryRefusal(answer.value) && (await retryWait.wait()))
     answer = await http(request);

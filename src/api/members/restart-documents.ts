@@ -1,13 +1,13 @@
 /** Schemas of planned restarts. */
 
 import { t } from "elysia";
-import { closed, memberName } from "../http/schema.ts";
+import { memberName, NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 
 const strategy = t.Union([t.Literal("auto"), t.Literal("in-place"), t.Literal("switchover")], {
   description:
     "How the primary is restarted: `auto` by a switchover if a standby can take over, no shared limit is lowered, and no rows of unlogged tables or slots would be lost; otherwise in place",
 });
-const sharedFields = {
+const commonRestartFields = {
   onlyIfPending: t.Optional(
     t.Boolean({ description: "Only members with a pending restart. If there are none: 409 `not-pending`" }),
   ),
@@ -35,9 +35,13 @@ export const RestartRequestSchema = t.Object(
       }),
     ),
     strategy: t.Optional(strategy),
-    ...sharedFields,
+    ...commonRestartFields,
   },
-  { ...closed, title: "RestartRequest", examples: [{ onlyIfPending: true }, { members: ["m2", "m3"] }] },
+  {
+    ...NO_EXTRA_PROPERTIES,
+    title: "RestartRequest",
+    examples: [{ onlyIfPending: true }, { members: ["m2", "m3"] }],
+  },
 );
 
 export const MemberRestartRequestSchema = t.Object(
@@ -48,7 +52,11 @@ export const MemberRestartRequestSchema = t.Object(
         description: "Only if the member has this role. Otherwise: 409 `condition-not-met`",
       }),
     ),
-    ...sharedFields,
+    ...commonRestartFields,
   },
-  { ...closed, title: "MemberRestartRequest", examples: [{}, { onlyIfPending: true, ifRole: "standby" }] },
+  {
+    ...NO_EXTRA_PROPERTIES,
+    title: "MemberRestartRequest",
+    examples: [{}, { onlyIfPending: true, ifRole: "standby" }],
+  },
 );

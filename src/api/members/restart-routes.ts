@@ -1,6 +1,6 @@
 import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
-import { OPERATIONS } from "../../cluster/history/operation-table.ts";
+import { OPERATION_RULES } from "../../cluster/history/operation-table.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { RELOAD } from "../../cluster/members/calls.ts";
 import { RESTART_TIMEOUT_MS, type RestartStrategy } from "../../cluster/members/restart.ts";
@@ -22,7 +22,7 @@ import { DRY_RUN_QUERY } from "../http/impact-document.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireFollowedEpochState } from "../http/read-snapshot.ts";
+import { readSnapshot, requireFollowedEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { awaitStandbys } from "./await-standbys.ts";
 import { describeMember } from "./describe-member.ts";
@@ -47,14 +47,14 @@ export const restartRoutes = [
     price: ({ state, body }) => ({
       ...body,
       change: "restart",
-      memberIds: body.members?.map((name) => namedMember(state, name).id),
+      memberIds: body.members?.map((name) => requireMemberNamed(state, name).id),
     }),
     repeatAs: "restart",
     change({ ports, state, body }, operationId) {
       const members =
         body.members === undefined
           ? state.members.filter((member) => member.kind === "data" && shouldRun(member))
-          : body.members.map((name) => namedMember(state, name));
+          : body.members.map((name) => requireMemberNamed(state, name));
       return planRestart(ports, operationId, { strategy: "auto", ...body, members });
     },
   }),
@@ -70,11 +70,11 @@ export const restartRoutes = [
     price: ({ state, params, body: { strategy = "in-place" } }) => ({
       change: "restart",
       strategy,
-      memberIds: [namedMember(state, params.name).id],
+      memberIds: [requireMemberNamed(state, params.name).id],
     }),
     repeatAs: ({ params }) => `restart ${params.name}`,
     change({ ports, snapshot, state, params, body }, operationId) {
-      const member = namedMember(state, params.name);
+      const member = requireMemberNamed(state, params.name);
       requireRole(snapshot, member, body.ifRole);
       return planRestart(ports, operationId, { strategy: "in-place", ...body, members: [member] });
     },
@@ -90,8 +90,8 @@ export const restartRoutes = [
     answers: { 200: MemberSchema },
     takesKey: false,
     async run({ ports, params }) {
-      const member = namedMember(readSnapshot(ports).state, params.name);
-      if (member.kind === "witness") throw unsuitableProblem(`${member.name} has no PostgreSQL`);
+      const member = requireMemberNamed(readSnapshot(ports).state, params.name);
+      if (member.kind === "witness") throw unsuitableMemberProblem(`${member.name} has no PostgreSQL`);
       const reloaded = await ports.ask(member.id, RELOAD, null);
       if (reloaded.ok) return describeMember(readSnapshot(ports), member);
       throw new ApiProblem({
@@ -151,7 +151,7 @@ function controlChangeOf(
   const { switchover, reign, operations } = snapshot.state;
   if (
     control === "cancel" &&
-    operations.some(({ id, kind }) => id === operationId && OPERATIONS[kind].isCancellableWork)
+    operations.some(({ id, kind }) => id === operationId && OPERATION_RULES[kind].isCancellableWork)
   )
     return { kind: "cancel-host-operation", operationId };
   const by = caller.name ?? snapshot.state.tokens.find(({ id }) => id === caller.by)?.name ?? caller.by;
@@ -188,7 +188,7 @@ async function planRestart(ports: ApiPorts, operationId: string, options: Restar
   const snapshot = await awaitStandbys(
     ports,
     allowStall ? [] : members,
-    (current, member) => whyStallWithout(current, member) !== null,
+    (current, member) => whyCommitsStallWithout(current, member) !== null,
   );
   const reign = requireFollowedEpochState(snapshot, "to restart");
   const membersToRestart = onlyIfPending
@@ -203,7 +203,10 @@ async function planRestart(ports: ApiPorts, operationId: string, options: Restar
   if (onlyIfPending) requireRestartHasEffect(snapshot, reign, membersToRestart);
   // The targets include members without a pending restart. They may not have noticed a changed parameter yet,
   // so each is checked again when it is next in line.
-  const targets = members.map((member) => ({ memberId: member.id, instance: instanceOf(snapshot, member) }));
+  const targets = members.map((member) => ({
+    memberId: member.id,
+    instance: requireServerInstanceId(snapshot, member),
+  }));
   if (!allowStall) for (const member of membersToRestart) requireEnoughStandbys(snapshot, member);
   return {
     kind: "plan-restart",
@@ -224,17 +227,17 @@ function hasPendingRestart(snapshot: ClusterSnapshot, { id }: Member): boolean {
  * Returns the id of the member's running PostgreSQL instance.
  * @throws {ApiProblem} 409 if the member has no server that can be restarted now.
  */
-function instanceOf(snapshot: ClusterSnapshot, member: Member): string {
-  if (member.kind === "witness") throw unsuitableProblem(`${member.name} has no PostgreSQL`);
-  if (member.isLeaving) throw unsuitableProblem(`${member.name} is being removed`);
+function requireServerInstanceId(snapshot: ClusterSnapshot, member: Member): string {
+  if (member.kind === "witness") throw unsuitableMemberProblem(`${member.name} has no PostgreSQL`);
+  if (member.isLeaving) throw unsuitableMemberProblem(`${member.name} is being removed`);
   if (member.stopped !== undefined)
-    throw unsuitableProblem(`An operator stopped PostgreSQL on ${member.name}`);
+    throw unsuitableMemberProblem(`An operator stopped PostgreSQL on ${member.name}`);
   const instance = isUnreachable(snapshot, member.id) ? undefined : statusOf(snapshot, member.id)?.instance;
   if (instance !== undefined) return instance;
-  throw unsuitableProblem(`PostgreSQL on ${member.name} does not run, or the member does not answer`);
+  throw unsuitableMemberProblem(`PostgreSQL on ${member.name} does not run, or the member does not answer`);
 }
 
-function unsuitableProblem(why: string): ApiProblem {
+function unsuitableMemberProblem(why: string): ApiProblem {
   return conflict(
     "member-unsuitable",
     `${why}. Nothing was restarted.`,
@@ -262,7 +265,7 @@ function requireRestartHasEffect(
  * Returns why commits would wait while this member restarts. Returns null if they would not, or if no primary
  * is seen.
  */
-function whyStallWithout(snapshot: ClusterSnapshot, member: Member): string | null {
+function whyCommitsStallWithout(snapshot: ClusterSnapshot, member: Member): string | null {
   const [reign, primary] = [snapshot.state.reign, reachablePrimaryOf(snapshot)];
   if (reign === null || primary === null) return null;
   return whyCommitsWouldStall(snapshot.state, reign, member, {
@@ -276,7 +279,7 @@ function whyStallWithout(snapshot: ClusterSnapshot, member: Member): string | nu
  * @throws {ApiProblem} 409 `restart-would-stall`.
  */
 function requireEnoughStandbys(snapshot: ClusterSnapshot, member: Member): void {
-  const why = whyStallWithout(snapshot, member);
+  const why = whyCommitsStallWithout(snapshot, member);
   if (why === null) return;
   throw conflict(
     "restart-would-stall",

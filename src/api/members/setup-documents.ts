@@ -2,8 +2,8 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { ZONE } from "../../cluster/member.ts";
-import { closed, instant, memberName } from "../http/schema.ts";
+import { ZONE_NAME_PATTERN } from "../../cluster/member.ts";
+import { instant, memberName, NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 
 export const JoinTokenRequestSchema = t.Object(
   {
@@ -23,7 +23,7 @@ export const JoinTokenRequestSchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "JoinTokenRequest", examples: [{}, { replaces: "m3" }] },
+  { ...NO_EXTRA_PROPERTIES, title: "JoinTokenRequest", examples: [{}, { replaces: "m3" }] },
 );
 
 export const JoinTokenSchema = t.Object(
@@ -55,7 +55,7 @@ export const FormRequestSchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "FormRequest", examples: [{ name: "orders", requireTls: true }] },
+  { ...NO_EXTRA_PROPERTIES, title: "FormRequest", examples: [{ name: "orders", requireTls: true }] },
 );
 
 export const FormedSchema = t.Object(
@@ -87,7 +87,7 @@ export const JoinRequestSchema = t.Object(
       t.String({ maxLength: 63, description: "If given, the cluster must have this name" }),
     ),
   },
-  { ...closed, title: "JoinRequest", examples: [{ address: "10.0.0.1:8008", token: "…" }] },
+  { ...NO_EXTRA_PROPERTIES, title: "JoinRequest", examples: [{ address: "10.0.0.1:8008", token: "…" }] },
 );
 
 export const JoinedSchema = t.Object(
@@ -102,7 +102,10 @@ export const AdmitRequestSchema = t.Object(
     csrPem: t.String({ maxLength: 20_000 }),
     name: memberName,
     hosts: t.Array(t.String({ pattern: "^[A-Za-z0-9.:_-]{1,255}$" }), { maxItems: 32 }),
-    addresses: t.Object({ api: address, peer: address, postgres: t.Union([address, t.Literal("")]) }, closed),
+    addresses: t.Object(
+      { api: address, peer: address, postgres: t.Union([address, t.Literal("")]) },
+      NO_EXTRA_PROPERTIES,
+    ),
     kind: t.Union([t.Literal("data"), t.Literal("witness")]),
     tags: t.Object(
       {
@@ -110,12 +113,12 @@ export const AdmitRequestSchema = t.Object(
         isNoFailover: t.Boolean(),
         isNoSync: t.Optional(t.Boolean()),
         isCloneSource: t.Optional(t.Boolean()),
-        zone: t.Optional(t.String({ pattern: ZONE.source })),
+        zone: t.Optional(t.String({ pattern: ZONE_NAME_PATTERN.source })),
       },
-      closed,
+      NO_EXTRA_PROPERTIES,
     ),
   },
-  { ...closed, title: "AdmitRequest" },
+  { ...NO_EXTRA_PROPERTIES, title: "AdmitRequest" },
 );
 
 export type AdmitRequestDocument = Static<typeof AdmitRequestSchema>;

@@ -110,7 +110,7 @@ export const setupRoutes = [
           headers: { "www-authenticate": 'Bearer realm="guacamole"' },
         });
       }
-      if (!(featureLevel >= state.featureLevel)) throw tooOldProblem(ports.version);
+      if (!(featureLevel >= state.featureLevel)) throw releaseTooOldProblem(ports.version);
       const tags = { ...DEFAULT_TAGS, ...body.tags };
       const admission = await ports.admit({
         tokenId,
@@ -133,7 +133,7 @@ export const setupRoutes = [
  * Returns the refusal for a joining member whose release could not read the Raft log. The release is checked
  * before the join token is used up.
  */
-function tooOldProblem(version: string): ApiProblem {
+function releaseTooOldProblem(version: string): ApiProblem {
   return conflict(
     "release-too-old",
     "The joining member's release is too old for this cluster; it was refused.",

@@ -1,17 +1,17 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
-import { mayDegrade } from "../../cluster/spec/spec.ts";
+import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
 import {
   type ClusterSnapshot,
   reachablePrimaryOf,
   standbysAbleToAcknowledge,
 } from "../../decision/cluster-snapshot.ts";
-import { awaitTarget } from "../failover/switchover-target.ts";
+import { awaitSwitchoverTarget } from "../failover/switchover-target.ts";
 import { operation } from "../http/endpoint.ts";
 import { DRY_RUN_QUERY } from "../http/impact-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict } from "../http/problem.ts";
-import { namedMember, readSnapshot, requireFollowedEpochState } from "../http/read-snapshot.ts";
+import { readSnapshot, requireFollowedEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { awaitStandbys } from "./await-standbys.ts";
 import { StopRequestSchema } from "./member-documents.ts";
@@ -28,10 +28,13 @@ export const stopRoutes = [
     params: MEMBER_PARAM,
     query: DRY_RUN_QUERY,
     body: StopRequestSchema,
-    price: ({ state, params }) => ({ change: "stop", memberIds: [namedMember(state, params.name).id] }),
+    price: ({ state, params }) => ({
+      change: "stop",
+      memberIds: [requireMemberNamed(state, params.name).id],
+    }),
     repeatAs: ({ params }) => `stop ${params.name}`,
     async change({ ports, snapshot, state, params, body: { reason, isHostAway, ifRole } }, operationId) {
-      const member = namedMember(state, params.name);
+      const member = requireMemberNamed(state, params.name);
       requireRole(snapshot, member, ifRole);
       await requireStoppable(ports, member);
       return {
@@ -54,7 +57,7 @@ export const stopRoutes = [
     repeatAs: ({ params }) => `start ${params.name}`,
     change: ({ state, params }, operationId) => ({
       kind: "start-member",
-      memberId: namedMember(state, params.name).id,
+      memberId: requireMemberNamed(state, params.name).id,
       operationId,
     }),
   }),
@@ -74,7 +77,7 @@ async function requireStoppable(ports: ApiPorts, member: Member): Promise<void> 
       `${name} has no PostgreSQL. Its host can be switched off as long as a majority of the voters keeps running.`,
     );
   const reign = requireFollowedEpochState(readSnapshot(ports), "to stop");
-  if (reign.primaryId === id && stopped === undefined) await awaitTarget(ports, "needed");
+  if (reign.primaryId === id && stopped === undefined) await awaitSwitchoverTarget(ports, "needed");
   const snapshot = await awaitStandbys(
     ports,
     [member],
@@ -96,7 +99,7 @@ async function requireStoppable(ports: ApiPorts, member: Member): Promise<void> 
 function standbyShortageWithout(snapshot: ClusterSnapshot, id: MemberId): { readonly k: number } | null {
   const { state } = snapshot;
   const [reign, primary] = [state.reign, reachablePrimaryOf(snapshot)];
-  if (reign === null || primary === null || mayDegrade(state.spec)) return null;
+  if (reign === null || primary === null || mayDegradeQuorum(state.spec)) return null;
   const { primaryId, cohort } = reign;
   if (primaryId !== id && !cohort.standbyIds.includes(id)) return null;
   const remainingIds = standbysAbleToAcknowledge(snapshot, reign, primary).filter((each) => each !== id);

@@ -4,7 +4,7 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { conflict } from "../http/problem.ts";
-import { statusIfReachable, upgradeOf } from "./describe-releases.ts";
+import { finishableUpgradeOf, statusIfReachable } from "./describe-releases.ts";
 
 const UpgradeSchema = t.Object(
   {
@@ -50,7 +50,7 @@ export const upgradeRoutes = [
 ];
 
 function describeUpgrade(snapshot: ClusterSnapshot): UpgradeDocument {
-  const upgrade = upgradeOf(snapshot);
+  const upgrade = finishableUpgradeOf(snapshot);
   return {
     members: snapshot.state.members.map(({ id, name }) => {
       const status = statusIfReachable(snapshot, id);
@@ -66,7 +66,7 @@ function describeUpgrade(snapshot: ClusterSnapshot): UpgradeDocument {
  * @throws {ApiProblem} 409 `upgrade-not-pending` if there is none.
  */
 function requirePendingUpgrade(snapshot: ClusterSnapshot): PendingUpgrade {
-  const upgrade = upgradeOf(snapshot);
+  const upgrade = finishableUpgradeOf(snapshot);
   if (upgrade !== null) return upgrade;
   const unreachableMembers = snapshot.state.members.filter(
     ({ id }) => statusIfReachable(snapshot, id) === null,

@@ -1,18 +1,18 @@
 /** Schemas of the maintenance window. */
 import { type Static, t } from "elysia";
-import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+import { instant, NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
 
 const oneLineText = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 200, description });
 
-const fields = {
+const windowFields = {
   schedule: oneLineText("When a window opens: a crontab expression, or `every 6h`"),
   duration: oneLineText("How long it stays open, such as `2h`: from 1s to 7d"),
   timeZone: t.Optional(oneLineText("Time zone of the schedule, such as `Europe/Berlin`. Default: UTC")),
   restartPending: t.Boolean({ description: "Pending restarts run automatically in the window" }),
 };
 
-export const MaintenanceSchema = t.Object(fields, {
-  ...closed,
+export const MaintenanceSchema = t.Object(windowFields, {
+  ...NO_EXTRA_PROPERTIES,
   title: "Maintenance",
   description: "The maintenance window",
 });
@@ -20,13 +20,13 @@ export type Maintenance = Static<typeof MaintenanceSchema>;
 
 export const WindowChangeSchema = t.Object(
   {
-    ...fields,
-    schedule: t.Optional(fields.schedule),
-    duration: t.Optional(fields.duration),
-    restartPending: t.Optional(fields.restartPending),
+    ...windowFields,
+    schedule: t.Optional(windowFields.schedule),
+    duration: t.Optional(windowFields.duration),
+    restartPending: t.Optional(windowFields.restartPending),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     minProperties: 1,
     title: "MaintenanceWindowChange",
     examples: [{ schedule: "0 3 * * sun", duration: "2h", timeZone: "Europe/Berlin", restartPending: true }],

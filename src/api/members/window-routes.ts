@@ -1,7 +1,7 @@
 import type { MaintenanceSpec } from "../../cluster/members/window.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
-import { contradiction } from "../spec/section.ts";
-import { changeSections } from "../spec/validate-spec.ts";
+import { conflictingValueProblem } from "../spec/section.ts";
+import { prepareSectionChange } from "../spec/validate-spec.ts";
 import { describeWindow } from "./describe-window.ts";
 import { describeMaintenance, maintenanceFrom } from "./maintenance-section.ts";
 import { type WindowChange, WindowChangeSchema, WindowSchema } from "./window-documents.ts";
@@ -13,7 +13,7 @@ export const windowRoutes = [
     group: "postgres",
     summary: "Show the maintenance window, and its next times",
     answers: { 200: WindowSchema },
-    show,
+    show: showWindow,
   }),
   specChange("PATCH /v1/maintenance-window", {
     scope: "operator",
@@ -25,8 +25,8 @@ export const windowRoutes = [
     answers: { 200: WindowSchema },
     repeatAs: "maintenance-window",
     change: (call) =>
-      changeSections(call, { maintenance: changedWindowOf(call.state.spec.maintenance, call.body) }),
-    show,
+      prepareSectionChange(call, { maintenance: changedWindowOf(call.state.spec.maintenance, call.body) }),
+    show: showWindow,
   }),
   specChange("DELETE /v1/maintenance-window", {
     scope: "operator",
@@ -35,12 +35,12 @@ export const windowRoutes = [
     description: "A restart that the window has begun ends when the member in progress is back.",
     answers: { 200: WindowSchema },
     repeatAs: "maintenance-window",
-    change: (call) => changeSections(call, { maintenance: null }),
-    show,
+    change: (call) => prepareSectionChange(call, { maintenance: null }),
+    show: showWindow,
   }),
 ];
 
-function show({ state, ports }: ClusterCall) {
+function showWindow({ state, ports }: ClusterCall) {
   return describeWindow(state, ports.clock.wallMs());
 }
 
@@ -52,6 +52,6 @@ function changedWindowOf(current: MaintenanceSpec | undefined, change: WindowCha
   const merged = { restartPending: true, ...(current && describeMaintenance(current)), ...change };
   const { schedule, duration } = merged;
   if (schedule === undefined || duration === undefined)
-    throw contradiction("maintenance", "a new window needs a schedule and a duration");
+    throw conflictingValueProblem("maintenance", "a new window needs a schedule and a duration");
   return maintenanceFrom({ ...merged, schedule, duration });
 }

@@ -2,7 +2,7 @@ import { t } from "elysia";
 import { isUnconfirmed } from "../../cluster/monitoring/apply-unconfirmed.ts";
 import { CONFIRMABLE_SUBJECTS } from "../../cluster/monitoring/unconfirmed.ts";
 import { command } from "../http/endpoint.ts";
-import { closed } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 
 const SubjectSchema = t.Union(CONFIRMABLE_SUBJECTS.map((subject) => t.Literal(subject)));
 
@@ -16,7 +16,7 @@ export const confirmationRoutes = [
       "The warning's hint names its subject. A subject without a warning changes nothing: nothing is confirmed in advance.",
     body: t.Object(
       { subjects: t.Array(SubjectSchema, { minItems: 1, maxItems: CONFIRMABLE_SUBJECTS.length }) },
-      { ...closed, title: "ConfirmSubjects", examples: [{ subjects: ["retention"] }] },
+      { ...NO_EXTRA_PROPERTIES, title: "ConfirmSubjects", examples: [{ subjects: ["retention"] }] },
     ),
     answers: {
       200: t.Object(

@@ -1,7 +1,7 @@
 /** Describes the warnings that remain until somebody runs `guacamole confirm`. */
-import type { Unconfirmed } from "../../cluster/monitoring/unconfirmed.ts";
+import type { UnconfirmedWarning } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { describeEndedProtection } from "../backup/describe-protections.ts";
+import { describeDisabledProtection } from "../backup/describe-protections.ts";
 import { describePausedRetention, describeRecoveredTokens } from "../backup/describe-recovered.ts";
 import { toInstant } from "../http/instant.ts";
 import type { Warning } from "../status/warning.ts";
@@ -17,12 +17,12 @@ export function describeUnconfirmed(state: ClusterState): Warning[] {
 }
 
 /** Returns null if the warning's cause is gone, or if another file describes the warning. */
-function warningOf(state: ClusterState, { subject, atMs, by }: Unconfirmed): Warning | null {
+function warningOf(state: ClusterState, { subject, atMs, by }: UnconfirmedWarning): Warning | null {
   // These warnings also need the members' statuses, so `describe-deallocate.ts`, `describe-leftover-slots.ts` and
   // `describe-site.ts` describe them.
   if (subject === "lost-commits" || subject === "left-slots" || subject === "unlinked-site") return null;
   if (subject === "recovered-tokens") return describeRecoveredTokens(state, atMs);
   if (subject === "recovered-retention") return describePausedRetention(state);
   const callerName = state.tokens.find(({ id }) => id === by)?.name ?? by;
-  return describeEndedProtection(state, subject, `by ${callerName} at ${toInstant(atMs)}`);
+  return describeDisabledProtection(state, subject, `by ${callerName} at ${toInstant(atMs)}`);
 }

@@ -42,11 +42,11 @@ interface MetricsView extends MeasuredSnapshot {
 }
 
 /** A sample's value. Null or undefined means unknown: the sample is then omitted, and never shown as 0. */
-type Value = number | boolean | null | undefined;
-type Row = readonly [...labels: string[], value: Value];
+type SampleValue = number | boolean | null | undefined;
+type SampleRow = readonly [...labels: string[], value: SampleValue];
 
 interface Metric extends MetricFamily {
-  readonly rows: (view: MetricsView) => readonly Row[];
+  readonly rows: (view: MetricsView) => readonly SampleRow[];
 }
 
 const RAFT_ROLE_VALUES = { follower: 0, "pre-candidate": 1, candidate: 2, leader: 3 } as const;
@@ -64,7 +64,7 @@ const labelledMetric = (
   rows,
 });
 
-const singleMetric = (name: string, help: string, value: (view: MetricsView) => Value): Metric =>
+const singleMetric = (name: string, help: string, value: (view: MetricsView) => SampleValue): Metric =>
   labelledMetric(name, [], help, (view) => [[value(view)]]);
 
 type MemberReader<T> = (view: MetricsView, member: Member, status: MemberStatus | null) => T;
@@ -73,15 +73,15 @@ const labelledMemberMetric = (
   name: string,
   labels: readonly string[],
   help: string,
-  rows: MemberReader<readonly Row[]>,
+  rows: MemberReader<readonly SampleRow[]>,
 ) =>
   labelledMetric(name, ["member", ...labels], help, (view) =>
     view.state.members.flatMap((member) =>
-      rows(view, member, statusOf(view, member.id)).map((row): Row => [member.name, ...row]),
+      rows(view, member, statusOf(view, member.id)).map((row): SampleRow => [member.name, ...row]),
     ),
   );
 
-const memberMetric = (name: string, help: string, value: MemberReader<Value>): Metric =>
+const memberMetric = (name: string, help: string, value: MemberReader<SampleValue>): Metric =>
   labelledMemberMetric(name, [], help, (...args) => [[value(...args)]]);
 
 /**
@@ -91,7 +91,7 @@ const memberMetric = (name: string, help: string, value: MemberReader<Value>): M
 const reachableMemberMetric = (
   name: string,
   help: string,
-  value: (view: MetricsView, status: MemberStatus) => Value,
+  value: (view: MetricsView, status: MemberStatus) => SampleValue,
 ): Metric =>
   memberMetric(name, help, (view, { id }, status) =>
     status === null || isUnreachable(view, id) ? null : value(view, status),
@@ -100,7 +100,7 @@ const reachableMemberMetric = (
 const diskMetric = (
   name: string,
   help: string,
-  value: (disk: HostMeasures["disks"][number]) => Value,
+  value: (disk: HostMeasures["disks"][number]) => SampleValue,
 ): Metric =>
   labelledMetric(name, ["member", "path", "holds"], help, ({ host, ports }) =>
     host.disks.map((disk) => [ports.name, disk.path, disk.places.join(","), value(disk)]),
@@ -109,13 +109,13 @@ const diskMetric = (
 const slotMetric = (
   name: string,
   help: string,
-  value: (slot: HostMeasures["slots"][number]) => Value,
+  value: (slot: HostMeasures["slots"][number]) => SampleValue,
 ): Metric =>
   labelledMetric(name, ["member", "slot"], help, ({ host, ports }) =>
     host.slots.map((slot) => [ports.name, slot.name, value(slot)]),
   );
 
-const workMetric = (name: string, help: string, field: "doneBytes" | "totalBytes"): Metric =>
+const operationProgressMetric = (name: string, help: string, field: "doneBytes" | "totalBytes"): Metric =>
   labelledMemberMetric(name, ["kind"], help, (_view, _member, status) =>
     status?.work == null ? [] : [[status.work.kind, status.work[field]]],
   );
@@ -129,7 +129,7 @@ const poolerMetric = (name: string, help: string, field: "clients" | "waiting"):
 const localPoolerMetric = (name: string, help: string, count: keyof PoolerReport["counts"]): Metric =>
   labelledMetric(name, ["member"], help, ({ pooler, ports }) => [[ports.name, pooler?.counts[count]]]);
 
-const poolMetric = (name: string, help: string, value: (pool: Pool) => Value): Metric =>
+const poolMetric = (name: string, help: string, value: (pool: Pool) => SampleValue): Metric =>
   labelledMetric(name, ["member", "database", "role"], help, ({ pooler, ports }) =>
     (pooler?.pools ?? []).map((pool) => [ports.name, pool.database, pool.role, value(pool)]),
   );
@@ -141,7 +141,7 @@ function statusOfPrimary(view: MetricsView): MemberStatus | null {
 
 const siteOf = (view: MetricsView) => describeSite(view, view.ports.clock.wallMs());
 
-const seconds = (ms: number | null | undefined): Value => (ms == null ? null : Math.floor(ms / 1000));
+const seconds = (ms: number | null | undefined): SampleValue => (ms == null ? null : Math.floor(ms / 1000));
 
 const BUILD_INFO: MetricFamily = {
   name: "guacamole_build_info",
@@ -150,7 +150,7 @@ const BUILD_INFO: MetricFamily = {
   help: "Version of this member's binary.",
 };
 
-const FORMED: MetricFamily = {
+const CLUSTER_FORMED_METRIC: MetricFamily = {
   name: "guacamole_formed",
   type: "gauge",
   labels: [],
@@ -278,8 +278,12 @@ const CLUSTER_METRICS: readonly Metric[] = [
       ["postgres", seconds(status?.certificates?.postgres?.shown?.endsAtMs)],
     ],
   ),
-  workMetric("work_done_bytes", "Progress of long-running work on a member, such as a clone.", "doneBytes"),
-  workMetric("work_total_bytes", "Total size of long-running work on a member.", "totalBytes"),
+  operationProgressMetric(
+    "work_done_bytes",
+    "Progress of long-running work on a member, such as a clone.",
+    "doneBytes",
+  ),
+  operationProgressMetric("work_total_bytes", "Total size of long-running work on a member.", "totalBytes"),
 
   singleMetric(
     "primary_written_lsn_bytes",
@@ -417,7 +421,7 @@ const CLUSTER_METRICS: readonly Metric[] = [
   singleMetric("raft_voters", "Voters in the Raft configuration.", ({ raft }) => raft.voterIds.length),
 ];
 
-export const METRICS: readonly MetricFamily[] = [BUILD_INFO, FORMED, ...CLUSTER_METRICS];
+export const METRICS: readonly MetricFamily[] = [BUILD_INFO, CLUSTER_FORMED_METRIC, ...CLUSTER_METRICS];
 
 /**
  * Renders all metrics in Prometheus' text format. The snapshot is null if this member belongs to no cluster
@@ -426,7 +430,7 @@ export const METRICS: readonly MetricFamily[] = [BUILD_INFO, FORMED, ...CLUSTER_
 export function renderMetrics(ports: ApiPorts, measured: MeasuredSnapshot | null): string {
   const families = [
     renderFamily(BUILD_INFO, [{ labels: [ports.name, ports.version], value: 1 }]),
-    renderFamily(FORMED, [{ labels: [], value: Number(measured !== null) }]),
+    renderFamily(CLUSTER_FORMED_METRIC, [{ labels: [], value: Number(measured !== null) }]),
   ];
   if (measured === null) return families.join("");
   const viewWithPorts = { ...measured, ports };
@@ -437,7 +441,7 @@ export function renderMetrics(ports: ApiPorts, measured: MeasuredSnapshot | null
 }
 
 /** Returns the row as a sample, or no sample if its value is unknown. */
-function samplesOf(row: Row): readonly Sample[] {
+function samplesOf(row: SampleRow): readonly Sample[] {
   const value = row.at(-1);
   return value == null ? [] : [{ labels: row.slice(0, -1).map(String), value: Number(value) }];
 }

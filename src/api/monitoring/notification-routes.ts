@@ -4,8 +4,8 @@ import { TEST_RECEIVERS } from "../../cluster/monitoring/calls.ts";
 import { currentStatusOf } from "../../cluster/monitoring/current-status.ts";
 import { NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
 import { action } from "../http/endpoint.ts";
-import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
-import { closed, memberName, orNull } from "../http/schema.ts";
+import { readSnapshot, requireMemberNamed } from "../http/read-snapshot.ts";
+import { memberName, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 
 const TestResultsSchema = t.Object(
   {
@@ -34,7 +34,7 @@ export const notificationRoutes = [
     summary: "Send a test notification from each host",
     description:
       "To the webhook and the hook on-event that the host's guacamole.toml names. It is sent once, whatever [notify] chooses.",
-    body: t.Object({ member: t.Optional(memberName) }, closed),
+    body: t.Object({ member: t.Optional(memberName) }, NO_EXTRA_PROPERTIES),
     answers: { 200: TestResultsSchema },
     takesKey: false,
     async run({ ports, body }) {
@@ -52,7 +52,7 @@ export const notificationRoutes = [
           ];
         return answer.value.map((result) => ({ member, ...result }));
       };
-      const members = body.member === undefined ? state.members : [namedMember(state, body.member)];
+      const members = body.member === undefined ? state.members : [requireMemberNamed(state, body.member)];
       const resultsByMember = await Promise.all(members.map(testReceiversOf));
       return { trials: resultsByMember.flat(), sendsEvents: state.featureLevel >= NOTIFYING_LEVEL };
     },

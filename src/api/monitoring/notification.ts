@@ -46,7 +46,7 @@ const DEFAULT_EVENT_SEVERITIES: ReadonlyMap<string, Severity> = new Map<EventNam
 ]);
 
 /** Checks whether a pattern from `NotificationFilter.events` matches an event's name. */
-export function matchesName(pattern: string, name: string): boolean {
+export function matchesEventName(pattern: string, name: string): boolean {
   return pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern;
 }
 
@@ -59,7 +59,7 @@ export function isChosen({ events, minSeverity }: NotificationFilter, event: Clu
   const isNameSelected =
     events.length === 0
       ? isWarning(event) || DEFAULT_EVENT_SEVERITIES.has(name)
-      : events.some((each) => matchesName(each, name));
+      : events.some((each) => matchesEventName(each, name));
   return (
     audit === undefined &&
     isNameSelected &&
@@ -82,7 +82,7 @@ export function notificationOf(
   const { name, at, message, fields } = describeEvent({ ...event, id: 0 });
   const { text: _text, hint: hintField, ...otherFields } = fields;
   const severity = severityOf(event);
-  const code = codeOf(event);
+  const code = warningCodeOf(event);
   const hint = typeof hintField === "string" ? hintField : null;
   const link = code === null || sender === undefined ? null : remedyLink(sender.apiAddress, code);
   const lines =
@@ -101,7 +101,7 @@ function isWarning({ name }: ClusterEvent): boolean {
  * Returns the code of a warning event. Returns null for other events, and for a code that only a newer
  * release knows.
  */
-function codeOf(event: ClusterEvent): WarningCode | null {
+function warningCodeOf(event: ClusterEvent): WarningCode | null {
   const code = String(event.fields["code"]);
   return isWarning(event) && Object.hasOwn(WARNINGS, code) ? (code as WarningCode) : null;
 }
@@ -112,7 +112,7 @@ function codeOf(event: ClusterEvent): WarningCode | null {
  */
 function severityOf(event: ClusterEvent): Severity {
   const { name, fields } = event;
-  const code = codeOf(event);
+  const code = warningCodeOf(event);
   if (code !== null) return WARNINGS[code].severity;
   if (isWarning(event) || name === "notifications.lost") return "warning";
   if (name === "primary.fenced" && fields["reason"] === "switchover") return "info";

@@ -1,6 +1,6 @@
 /** Renders metrics under Patroni's names, for dashboards and alerts that were written for Patroni. */
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
-import { describeForMonitoring, PATRONI_VERSION } from "../status/compatible-reads.ts";
+import { describeSelfForMonitoring, PATRONI_VERSION } from "../status/compatible-reads.ts";
 import { renderFamily } from "./prometheus-text.ts";
 
 /** The path of these metrics on the API's port. It needs no token. */
@@ -15,7 +15,7 @@ export function renderPatroniMetrics(
   version: string,
   wallMs: number,
 ): string {
-  const status = describeForMonitoring(snapshot, name, version, wallMs);
+  const status = describeSelfForMonitoring(snapshot, name, version, wallMs);
   const xlog = (status["xlog"] ?? {}) as Readonly<Record<string, unknown>>;
   const [isPrimary, isReplica] = ["primary", "replica"].map((role) => status["role"] === role);
   const toNumber = (value: unknown) => (typeof value === "number" ? value : Number(value === true));

@@ -1,5 +1,5 @@
 import { PROBLEM_DEFINITIONS } from "../../cluster/monitoring/warning-codes.ts";
-import { page } from "../http/page.ts";
+import { pageResponse } from "../http/page.ts";
 
 /**
  * Returns the HTML page that explains each warning and alert, with its remedy. The page is the same for every
@@ -36,5 +36,5 @@ ${sections.join("\n")}
 </body>
 </html>
 `;
-  return page(html, "text/html; charset=utf-8");
+  return pageResponse(html, "text/html; charset=utf-8");
 }

@@ -4,7 +4,7 @@ import { SUPPORT_FILE } from "../../cluster/monitoring/calls.ts";
 import { type MemberFiles, SUPPORT_FILES, type SupportFile } from "../../cluster/monitoring/support-files.ts";
 import { plain } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
+import { readSnapshot, requireMemberNamed } from "../http/read-snapshot.ts";
 
 const MemberFilesSchema = t.Object({
   member: t.String(),
@@ -35,7 +35,7 @@ export const supportRoutes = [
     answers: { 200: MemberFilesSchema },
     isSecret: true,
     handle: ({ ports, query }) =>
-      collectMemberFiles(ports, namedMember(readSnapshot(ports).state, query.member, 404)),
+      collectMemberFiles(ports, requireMemberNamed(readSnapshot(ports).state, query.member, 404)),
   }),
 ];
 

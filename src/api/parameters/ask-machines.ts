@@ -15,7 +15,11 @@ import { ApiProblem } from "../http/problem.ts";
  * share its host.
  * @throws {ApiProblem} 503 if no member reports its hardware.
  */
-export async function askMachines(ports: ApiPorts, state: ClusterState, onlyMember: Member | null = null) {
+export async function readHardwareOfMembers(
+  ports: ApiPorts,
+  state: ClusterState,
+  onlyMember: Member | null = null,
+) {
   const members = new Set(stayingDataMembers(state).concat(onlyMember ?? []));
   const answers = await Promise.all(
     [...members].map(async ({ id, name }) => ({

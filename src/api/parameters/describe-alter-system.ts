@@ -2,7 +2,7 @@
  * Warns of ALTER SYSTEM values that differ between members. `postgresql.auto.conf` is not replicated through
  * WAL, so a failover or switchover changes these values.
  */
-import { isCustom } from "../../cluster/parameters/check-parameters.ts";
+import { isCustomParameter } from "../../cluster/parameters/check-parameters.ts";
 import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
@@ -36,10 +36,10 @@ export function adviceOnAlterSystem(snapshot: ClusterSnapshot): ClusterDocument[
     const value = membersWithValue[0]?.values.get(name) ?? "";
     return {
       place: `${name} (${membersWithValue.map((each) => each.name).join(", ")})`,
-      assignment: `${quoteShellArgument(name)}=${QUOTABLE_VALUE.test(value) && !isCustom(name) ? value : "VALUE"}`,
+      assignment: `${quoteShellArgument(name)}=${QUOTABLE_VALUE.test(value) && !isCustomParameter(name) ? value : "VALUE"}`,
     };
   });
-  const declareOption = differingNames.slice(0, NAMES_LISTED_MAX).some(isCustom) ? " --declare" : "";
+  const declareOption = differingNames.slice(0, NAMES_LISTED_MAX).some(isCustomParameter) ? " --declare" : "";
   const moreText =
     differingNames.length > NAMES_LISTED_MAX ? `, and ${differingNames.length - NAMES_LISTED_MAX} more` : "";
   return [

@@ -9,7 +9,11 @@ import {
 } from "../../cluster/parameters/check-parameters.ts";
 import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
 import { whyManagedByGuacamole } from "../../cluster/parameters/parameter-rules.ts";
-import { normalizeValue, rangeOf, showValue } from "../../cluster/parameters/parameter-value.ts";
+import {
+  describeAllowedValues,
+  normalizeValue,
+  showValue,
+} from "../../cluster/parameters/parameter-value.ts";
 import {
   type DesiredParameter,
   desiredParameters,
@@ -124,7 +128,7 @@ export function describeParameters(view: ParametersView): ParametersDocument {
  * Lists the members whose status shows that they have not applied the current spec generation, each with its
  * reason.
  */
-export function describeUnapplied(snapshot: ClusterSnapshot): ParametersDocument["unapplied"] {
+export function describeMembersBehindSpec(snapshot: ClusterSnapshot): ParametersDocument["unapplied"] {
   return stayingDataMembers(snapshot.state).flatMap(({ id, name }) => {
     const status = statusOf(snapshot, id);
     if (status === null || (status.spec?.generation ?? 0) >= snapshot.state.generation) return [];
@@ -200,11 +204,11 @@ function describeDefinition(
     name: setting?.name ?? name,
     description: setting?.description ?? "",
     unit: setting?.unit ?? null,
-    allowed: setting === null ? "" : rangeOf(setting),
+    allowed: setting === null ? "" : describeAllowedValues(setting),
     // A parameter that no server knows takes effect at a reload, which stores the value for the application
     // or library that will read it. While a change of the preloaded libraries is pending, it needs the
     // restart.
-    takesEffect: setting === null ? (awaitsLibraries ? "restart" : "reload") : takesEffect(setting),
+    takesEffect: setting === null ? (awaitsLibraries ? "restart" : "reload") : whenChangeTakesEffect(setting),
     needs: whyManagedByGuacamole(name) !== null ? "nobody" : needsAdmin(layers, name) ? "admin" : "operator",
   };
 }
@@ -224,7 +228,7 @@ function describeOverrides(
   };
 }
 
-function takesEffect({ context }: ServerSetting): ParameterDocument["takesEffect"] {
+function whenChangeTakesEffect({ context }: ServerSetting): ParameterDocument["takesEffect"] {
   if (context === "internal") return "never";
   if (context === "postmaster") return "restart";
   return context === "backend" || context === "superuser-backend" ? "new-connections" : "reload";

@@ -2,15 +2,15 @@
  * Decides which parameter values are masked for a caller. `admin` sees more than the general rule of
  * `defaultHidingRule` allows.
  */
-import { seemsToHoldKey } from "../../cluster/parameters/judge-commands.ts";
+import { seemsToContainSecret } from "../../cluster/parameters/judge-commands.ts";
 import {
   defaultHidingRule,
   type HidingRule,
   isCommandOrConninfo,
-  isSecretIn,
   isSecretParameter,
+  isSecretSetting,
 } from "../../cluster/spec/secrets.ts";
-import { mayDo } from "../http/access.ts";
+import { includesScope } from "../http/access.ts";
 import type { ClusterCall } from "../http/endpoint.ts";
 
 type Reader = Pick<ClusterCall, "caller" | "state">;
@@ -21,7 +21,7 @@ type Reader = Pick<ClusterCall, "caller" | "state">;
  */
 export function hidingRuleForCaller({ caller, state }: Reader, asExport?: string): HidingRule {
   if (asExport === "true") return hidingRuleForExport({ caller, state });
-  return mayDo(caller.scopes, "admin") ? isSecretParameter : defaultHidingRule(state);
+  return includesScope(caller.scopes, "admin") ? isSecretParameter : defaultHidingRule(state);
 }
 
 /**
@@ -29,7 +29,7 @@ export function hidingRuleForCaller({ caller, state }: Reader, asExport?: string
  * commands and connection strings that do not appear to contain a key, but no secrets.
  */
 export function hidingRuleForExport({ caller, state }: Reader): HidingRule {
-  if (!mayDo(caller.scopes, "admin")) return defaultHidingRule(state);
+  if (!includesScope(caller.scopes, "admin")) return defaultHidingRule(state);
   return (name, value) =>
-    isSecretIn(state, name) || (isCommandOrConninfo(name) && seemsToHoldKey(String(value)));
+    isSecretSetting(state, name) || (isCommandOrConninfo(name) && seemsToContainSecret(String(value)));
 }

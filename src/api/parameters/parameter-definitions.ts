@@ -1,7 +1,7 @@
 /** Finds out which values parameters accept, in a cluster that has no running PostgreSQL yet. */
 import { err, ok, type Result } from "../../base/result.ts";
 import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
-import { isCustom } from "../../cluster/parameters/check-parameters.ts";
+import { isCustomParameter } from "../../cluster/parameters/check-parameters.ts";
 import {
   type ServerSettings,
   type SettingDefinition,
@@ -26,7 +26,7 @@ export async function readParameterDefinitions(
   );
   const askedMember = reachableMembers.find(({ id }) => id === snapshot.selfId) ?? reachableMembers[0];
   if (askedMember === undefined) return err("no member with PostgreSQL can be reached");
-  const builtInNames = names.filter((name) => !isCustom(name));
+  const builtInNames = names.filter((name) => !isCustomParameter(name));
   if (builtInNames.length === 0) return ok(withoutValues([]));
   const result = testResultOf(
     await ports.ask(askedMember.id, TRY_PARAMETERS, { parameters: {}, names: builtInNames }),

@@ -1,7 +1,7 @@
 /** The API schemas for PostgreSQL's parameters. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { closed, orNull } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { RestartWindowSchema } from "../members/window-documents.ts";
 
 /** The changes to one layer of parameters. */
@@ -35,7 +35,7 @@ export const ParametersChangeSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     minProperties: 1,
     title: "ParametersChange",
     examples: [

@@ -7,19 +7,19 @@ import { namesOf } from "../../cluster/parameters/parameters.ts";
 import {
   defaultHidingRule,
   type HidingRule,
-  isSecretIn,
   isSecretParameter,
+  isSecretSetting,
 } from "../../cluster/spec/secrets.ts";
 import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type Caller, mayDo } from "../http/access.ts";
-import { toSpec } from "../http/change-spec.ts";
+import { type Caller, includesScope } from "../http/access.ts";
+import { changeToSpec } from "../http/change-spec.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { queryFlag } from "../http/schema.ts";
 import { describeRestartWindow } from "../members/describe-window.ts";
 import { withSections } from "../spec/section.ts";
-import { describeParameters, describeUnapplied } from "./describe-parameters.ts";
+import { describeMembersBehindSpec, describeParameters } from "./describe-parameters.ts";
 import { ParametersChangeSchema, type ParametersDocument, ParametersSchema } from "./parameter-documents.ts";
 import { parseChange, parseNames } from "./requested-parameters.ts";
 import { readSettingsOfAllMembers, validateParameters } from "./validate-parameters.ts";
@@ -91,7 +91,7 @@ export const parameterRoutes = [
         hashJson(postgresWithoutDefaults(currentSection?.parameters, currentSection?.drift))
       )
         return { change: null, result };
-      return { ...toSpec(state, withSections(state.spec, { postgres })), result };
+      return { ...changeToSpec(state, withSections(state.spec, { postgres })), result };
     },
     show(call, notices) {
       const names = namesOf(parseChange(call.state, call.body));
@@ -113,7 +113,7 @@ async function showParameters(
   { names, asked: namesToQuery, notices }: ShowOptions,
 ): Promise<ParametersDocument> {
   const answers = await readSettingsOfAllMembers(ports, snapshot, namesToQuery);
-  const unapplied = describeUnapplied(readSnapshot(ports));
+  const unapplied = describeMembersBehindSpec(readSnapshot(ports));
   return {
     ...describeParameters({
       state,
@@ -132,13 +132,13 @@ async function showParameters(
  * and connection strings that it may set.
  */
 function hidingRuleForParameters({ scopes }: Caller, state: ClusterState): HidingRule | null {
-  if (mayDo(scopes, "admin")) return null;
-  if (!mayDo(scopes, "operator")) return defaultHidingRule(state);
+  if (includesScope(scopes, "admin")) return null;
+  if (!includesScope(scopes, "operator")) return defaultHidingRule(state);
   const [hides, layers] = [defaultHidingRule(state), state.spec.postgres?.parameters ?? {}];
   // Some of PostgreSQL's built-in parameters, such as `enable_parallel_hash`, have names that only look like
   // those of secrets.
   const isSecret = (name: string) =>
-    isSecretIn(state, name) && (name.includes(".") || !isSecretParameter(name));
+    isSecretSetting(state, name) && (name.includes(".") || !isSecretParameter(name));
   return (name) =>
     isSecret(name) || (hides(name) && (needsAdmin(layers, name) || whyManagedByGuacamole(name) !== null));
 }

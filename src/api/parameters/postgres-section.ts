@@ -2,13 +2,13 @@
 import { t } from "elysia";
 import { mapValues, ownProperty } from "../../base/records.ts";
 import { hasBothArchivers, withArchiveKept } from "../../cluster/parameters/keep-archive.ts";
-import { changedLayers, isSameParameters, layersChange } from "../../cluster/parameters/parameters.ts";
+import { changedLayers, diffLayers, isSameParameters } from "../../cluster/parameters/parameters.ts";
 import { maskedSetting } from "../../cluster/spec/secrets.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { closed, orNull } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { unmaskedValues } from "../spec/masked-values.ts";
-import { contradiction, section, withSections } from "../spec/section.ts";
+import { conflictingValueProblem, section, withSections } from "../spec/section.ts";
 import { describeLayers } from "./describe-parameters.ts";
 import { DriftSchema } from "./parameter-documents.ts";
 import { parseChange } from "./requested-parameters.ts";
@@ -37,7 +37,10 @@ const LayersSchema = t.Object(
       }),
     ),
   },
-  { ...closed, description: "A member's value overrides its role's value, which overrides the cluster's" },
+  {
+    ...NO_EXTRA_PROPERTIES,
+    description: "A member's value overrides its role's value, which overrides the cluster's",
+  },
 );
 
 export const postgres = section("postgres", {
@@ -45,10 +48,10 @@ export const postgres = section("postgres", {
   schema: orNull(
     t.Object(
       { parameters: LayersSchema, drift: t.Optional(DriftSchema) },
-      { ...closed, description: "PostgreSQL's parameters" },
+      { ...NO_EXTRA_PROPERTIES, description: "PostgreSQL's parameters" },
     ),
   ),
-  whileUnset: () => ({}),
+  defaultToShow: () => ({}),
   show: ({ parameters = {}, drift }, state, hides) => ({
     parameters: describeLayers(state, parameters, (value, name) => maskedSetting(name, value, hides)),
     drift: drift ?? ("correct" as const),
@@ -76,7 +79,7 @@ export const postgres = section("postgres", {
     const wantedLayers = changedLayers(parameters, {}, ids);
     if (isSameParameters(currentLayers, wantedLayers))
       return { stored: postgresWithoutDefaults(stored, drift) };
-    const change = layersChange(currentLayers, wantedLayers);
+    const change = diffLayers(currentLayers, wantedLayers);
     const { after, notices } = await validateParameters(ports, snapshot, caller, change, declaresSettings);
     return { stored: postgresWithoutDefaults(after, drift), notices };
   },
@@ -91,7 +94,7 @@ export function withCurrentArchiving({ spec, members }: ClusterState, sent: Clus
   const target = withSections(sent, { postgres: withArchiveKept(spec.postgres, sent.postgres) });
   const ids = members.map(({ id }) => id);
   if (hasBothArchivers(target.postgres, ids) && !hasBothArchivers(spec.postgres, ids))
-    throw contradiction(
+    throw conflictingValueProblem(
       "postgres.parameters",
       "a server would have both archive_command and archive_library. Set one of them to ''",
     );

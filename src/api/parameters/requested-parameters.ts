@@ -8,7 +8,7 @@ import {
 } from "../../cluster/parameters/parameters.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { conflict, invalidInput } from "../http/problem.ts";
-import { namedMember } from "../http/read-snapshot.ts";
+import { requireMemberNamed } from "../http/read-snapshot.ts";
 import type { ParametersChange } from "./parameter-documents.ts";
 
 /**
@@ -34,7 +34,7 @@ function requireName(text: string): string {
 export function parseChange(state: ClusterState, body: ParametersChange): ParameterLayersChange {
   const { cluster, primary, standby, members } = body;
   const byId = Object.entries(members ?? {}).map(([name, changes]) => {
-    const member = namedMember(state, name);
+    const member = requireMemberNamed(state, name);
     if (member.kind === "data") return [member.id, parseChanges(changes)] as const;
     throw conflict("member-unsuitable", `${member.name} has no PostgreSQL. Nothing was changed.`);
   });

@@ -16,9 +16,9 @@ import {
 } from "../../cluster/parameters/suggest-parameters.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { read } from "../http/endpoint.ts";
-import { namedMember, requireEpochState } from "../http/read-snapshot.ts";
+import { requireEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { orNull } from "../http/schema.ts";
-import { askMachines } from "./ask-machines.ts";
+import { readHardwareOfMembers } from "./ask-machines.ts";
 import { roleIn } from "./describe-parameters.ts";
 
 const workloads = WORKLOADS.map((each) => t.Literal(each));
@@ -75,8 +75,8 @@ export const suggestRoutes = [
     answers: { 200: SuggestionsSchema },
     async show({ ports, snapshot, query }) {
       const { workload: workloadKind = "mixed", connections = DEFAULT_CONNECTIONS[workloadKind] } = query;
-      const onlyMember = query.member === undefined ? null : namedMember(snapshot.state, query.member);
-      const { weakest, machines, unseen } = await askMachines(ports, snapshot.state, onlyMember);
+      const onlyMember = query.member === undefined ? null : requireMemberNamed(snapshot.state, query.member);
+      const { weakest, machines, unseen } = await readHardwareOfMembers(ports, snapshot.state, onlyMember);
       const [comparedMember] = onlyMember === null ? primaryOf(snapshot) : [onlyMember];
       // The limits that standbys share with the primary must be equal on all members, so they are not
       // suggested for a single member.

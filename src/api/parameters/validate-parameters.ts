@@ -11,15 +11,15 @@
 import type { MemberId } from "../../base/ids.ts";
 import { didYouMean } from "../../base/nearest.ts";
 import { err } from "../../base/result.ts";
-import { whyFormerArchive } from "../../cluster/major-upgrade/former-archives.ts";
+import { whyMayReuseFormerArchive } from "../../cluster/major-upgrade/former-archives.ts";
 import type { Member } from "../../cluster/member.ts";
 import { READ_SETTINGS, TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import {
   checkAgainstServers,
   checkNames,
-  isCustom,
-  namesForLibraries,
-  noticesOf,
+  delayedEffectNoticesOf,
+  isCustomParameter,
+  namesOnlyLibrariesCanCheck,
   type ParameterIssue,
   type ServerAnswer,
   SHARED_PRELOAD_LIBRARIES,
@@ -35,7 +35,7 @@ import {
   type ParameterRole,
   parametersOf,
 } from "../../cluster/parameters/parameters.ts";
-import { PREPARED_LIMIT_PARAMETER, whyTooFewPrepared } from "../../cluster/parameters/prepared-limit.ts";
+import { PREPARED_LIMIT_PARAMETER, whyPreparedLimitTooLow } from "../../cluster/parameters/prepared-limit.ts";
 import { testResultOf } from "../../cluster/parameters/server-settings.ts";
 import { defaultHidingRule, hasMask, MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -46,7 +46,7 @@ import {
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
-import { type Caller, mayDo, scopesText } from "../http/access.ts";
+import { type Caller, includesScope, scopesText } from "../http/access.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.ts";
 import { describeSiteLimitNotices } from "../site/describe-limits.ts";
@@ -69,10 +69,10 @@ export async function validateParameters(
   allowsCustomSettings = false,
 ): Promise<{ readonly after: ParameterLayers; readonly notices: readonly string[] }> {
   const { state } = snapshot;
-  refuseMasks(state, change);
-  refuseUnlessAllowed(caller, state.spec.postgres?.parameters ?? {}, change);
+  refuseMaskedValues(state, change);
+  requireScopeForChange(caller, state.spec.postgres?.parameters ?? {}, change);
   await refuseIssues(ports, snapshot, checkNames(change));
-  refuseFormerArchive(state, change);
+  refusePreUpgradeArchive(state, change);
   // A change of only the `drift` policy names no parameter, so it needs no PostgreSQL.
   const isBeforeFirstStart = state.reign === null && state.following == null && namesOf(change).length > 0;
   if (isBeforeFirstStart) refuseDuringFirstStart(snapshot);
@@ -83,15 +83,15 @@ export async function validateParameters(
     : await readSettingsOfAllMembers(ports, snapshot, [...namesOf(change), SHARED_PRELOAD_LIBRARIES]);
   const servers = serversThatAnswered(state, answers);
   const setsValues = valuesIn(change).some(([, value]) => value !== null);
-  const requiredIds = setsValues ? requireServers(state, change, servers, answers) : [];
+  const requiredIds = setsValues ? requireAnswersFromServers(state, change, servers, answers) : [];
   const configuredNames = new Set(namesOf(state.spec.postgres?.parameters ?? {}));
   const mayBeCustomSetting = (name: string) => allowsCustomSettings || configuredNames.has(name);
   await refuseIssues(
     ports,
     snapshot,
-    checkAgainstServers(change, after, servers, mayBeCustomSetting, (name) => !isCustom(name)),
+    checkAgainstServers(change, after, servers, mayBeCustomSetting, (name) => !isCustomParameter(name)),
   );
-  refuseTooFewPrepared(change, after, servers);
+  refuseLowPreparedLimit(change, after, servers);
   // Every server tests the configuration, which shows whether it has the libraries. Only the required servers
   // also query the libraries for their parameters.
   const { tried, untried } = await testOnAllServers(
@@ -101,17 +101,17 @@ export async function validateParameters(
     setsValues ? servers : [],
     (server) =>
       requiredIds.includes(server.memberId)
-        ? namesForLibraries(change, after, server, mayBeCustomSetting)
+        ? namesOnlyLibrariesCanCheck(change, after, server, mayBeCustomSetting)
         : [],
   );
   const requiredServers = tried.filter(({ memberId }) => requiredIds.includes(memberId));
   await refuseIssues(
     ports,
     snapshot,
-    checkAgainstServers(change, after, requiredServers, mayBeCustomSetting, isCustom),
+    checkAgainstServers(change, after, requiredServers, mayBeCustomSetting, isCustomParameter),
   );
   const notices = [
-    ...noticesOf(
+    ...delayedEffectNoticesOf(
       change,
       setsValues ? tried : servers,
       state.spec.postgres?.drift === "report",
@@ -119,7 +119,7 @@ export async function validateParameters(
     ),
     ...describeKeysInCommands(valuesIn(change)),
     ...describeSiteLimitNotices(snapshot, change),
-    ...unaskedNotices(state, answers),
+    ...noticesOfUnansweringMembers(state, answers),
     ...untried.map(
       ({ member, why }) =>
         `${member}: it was not checked whether PostgreSQL starts with these parameters (${why}).`,
@@ -134,7 +134,7 @@ function valuesIn({ cluster, primary, standby, members }: ParameterLayersChange)
 }
 
 /** Refuses a value that was masked in an API answer and then sent back. @throws {ApiProblem} 422 */
-function refuseMasks(state: ClusterState, change: ParameterLayersChange): void {
+function refuseMaskedValues(state: ClusterState, change: ParameterLayersChange): void {
   const maskedEntry = valuesIn(change).find(([name, value]) =>
     value === MASK ? defaultHidingRule(state)(name) : hasMask(value ?? ""),
   );
@@ -149,12 +149,12 @@ function refuseMasks(state: ClusterState, change: ParameterLayersChange): void {
  * Refuses a change that would mix the cluster's WAL with that of an archive from before a major upgrade.
  * @throws {ApiProblem} 422
  */
-function refuseFormerArchive(
+function refusePreUpgradeArchive(
   state: ClusterState,
   { cluster, primary, standby, members }: ParameterLayersChange,
 ): void {
   for (const layer of [cluster, primary, standby, ...Object.values(members ?? {})]) {
-    const why = whyFormerArchive(state, layer ?? {}, layer === cluster);
+    const why = whyMayReuseFormerArchive(state, layer ?? {}, layer === cluster);
     if (why === null) continue;
     throw new ApiProblem({
       status: 422,
@@ -166,7 +166,7 @@ function refuseFormerArchive(
 }
 
 /** Refuses a change that needs the scope `admin` if the caller lacks it. @throws {ApiProblem} 403 */
-function refuseUnlessAllowed(
+function requireScopeForChange(
   caller: Caller,
   currentLayers: ParameterLayers,
   change: ParameterLayersChange,
@@ -176,7 +176,7 @@ function refuseUnlessAllowed(
       valuesIn(change).flatMap(([name, value]) => (needsAdmin(currentLayers, name, value) ? [name] : [])),
     ),
   ];
-  if (adminOnlyNames.length === 0 || mayDo(caller.scopes, "admin")) return;
+  if (adminOnlyNames.length === 0 || includesScope(caller.scopes, "admin")) return;
   throw lacksScope(
     `${adminOnlyNames.join(", ")}: this can stop WAL archiving, run programs, load code, open files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
   );
@@ -197,7 +197,10 @@ async function refuseIssues(ports: ApiPorts, snapshot: ClusterSnapshot, issues: 
     hint:
       unknownNameIssue === undefined
         ? `'guacamole config show ${first.name}' shows its active value and its type or range.`
-        : hintOnUnknown(unknownNameIssue.name, await readSettingsOfAllMembers(ports, snapshot, null)),
+        : hintOnUnknownParameter(
+            unknownNameIssue.name,
+            await readSettingsOfAllMembers(ports, snapshot, null),
+          ),
   });
 }
 
@@ -205,7 +208,7 @@ async function refuseIssues(ports: ApiPorts, snapshot: ClusterSnapshot, issues: 
  * Returns a hint with the most similar known name. A library's parameter is compared only with parameters of
  * the same library, because PostgreSQL may have a built-in parameter of the same name.
  */
-function hintOnUnknown(name: string, answers: SettingsAnswers): string {
+function hintOnUnknownParameter(name: string, answers: SettingsAnswers): string {
   const prefix = name.slice(0, name.indexOf(".") + 1);
   const knownSettings = [...answers.values()].flatMap((each) => (each.ok ? each.value.settings : []));
   const names = knownSettings
@@ -219,7 +222,7 @@ function hintOnUnknown(name: string, answers: SettingsAnswers): string {
  * this alone, because it sees only the transactions that a checkpoint has written to disk.
  * @throws {ApiProblem} 422
  */
-function refuseTooFewPrepared(
+function refuseLowPreparedLimit(
   change: ParameterLayersChange,
   after: ParameterLayers,
   servers: readonly ServerAnswer[],
@@ -229,7 +232,7 @@ function refuseTooFewPrepared(
     const wanted = Number(
       parametersOf(after, memberId, isPrimary ? "primary" : "standby")?.[PREPARED_LIMIT_PARAMETER],
     );
-    const why = whyTooFewPrepared(wanted, settingNamed(answer, PREPARED_LIMIT_PARAMETER)?.inUse);
+    const why = whyPreparedLimitTooLow(wanted, settingNamed(answer, PREPARED_LIMIT_PARAMETER)?.inUse);
     if (why !== null)
       throw new ApiProblem({
         status: 422,
@@ -310,14 +313,14 @@ function serversThatAnswered(state: ClusterState, answers: SettingsAnswers): rea
  * @returns the ids of the required members.
  * @throws {ApiProblem} 503 if a required member has not answered.
  */
-function requireServers(
+function requireAnswersFromServers(
   state: ClusterState,
   { cluster, primary, standby, members }: ParameterLayersChange,
   servers: readonly ServerAnswer[],
   answers: SettingsAnswers,
 ): readonly MemberId[] {
   const changesSharedLayer = cluster !== undefined || primary !== undefined || standby !== undefined;
-  const decidingId = decidingMemberOf(state, servers);
+  const decidingId = memberThatMustValidate(state, servers);
   const requiredMembers = stayingDataMembers(state).filter(
     ({ id }) => (changesSharedLayer && decidingId === id) || members?.[id] !== undefined,
   );
@@ -332,7 +335,7 @@ function requireServers(
   });
 }
 
-function decidingMemberOf(state: ClusterState, servers: readonly ServerAnswer[]): MemberId | undefined {
+function memberThatMustValidate(state: ClusterState, servers: readonly ServerAnswer[]): MemberId | undefined {
   return (
     state.reign?.primaryId ??
     state.following?.headId ??
@@ -346,7 +349,7 @@ function whyNoAnswer(answers: SettingsAnswers, { id }: Member): string {
   return answer === undefined || answer.ok ? "it was not asked" : answer.error;
 }
 
-function unaskedNotices(state: ClusterState, answers: SettingsAnswers): readonly string[] {
+function noticesOfUnansweringMembers(state: ClusterState, answers: SettingsAnswers): readonly string[] {
   return stayingDataMembers(state).flatMap((member) =>
     answers.get(member.id)?.ok === true
       ? []

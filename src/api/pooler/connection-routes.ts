@@ -16,18 +16,18 @@ import { loginName } from "../../cluster/roles/login-pair.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
-import { mayDo } from "../http/access.ts";
+import { includesScope } from "../http/access.ts";
 import { askPoolerAdmission } from "../http/ask-primary.ts";
 import { action } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { invalidField, lacksScope, notFound } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
-import { closed, EmptyRequestSchema, orNull } from "../http/schema.ts";
+import { EmptyRequestSchema, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { ROLE_PARAM } from "../roles/role-documents.ts";
 
 const NOTHING_CHANGED = "Nothing was changed.";
 
-const EndedSchema = t.Object(
+const ClosedConnectionsSchema = t.Object(
   {
     member: t.String(),
     ended: orNull(t.Integer({ description: "Connections that are gone. Null, here and below: not known" })),
@@ -36,11 +36,11 @@ const EndedSchema = t.Object(
   },
   { title: "EndedConnections" },
 );
-export type EndedDocument = Static<typeof EndedSchema>;
+export type ClosedConnectionsDocument = Static<typeof ClosedConnectionsSchema>;
 
 const ReconnectedSchema = t.Object(
   {
-    poolers: t.Array(EndedSchema, {
+    poolers: t.Array(ClosedConnectionsSchema, {
       description:
         "Their server connections. Those that are `left` close when their transaction or session ends",
     }),
@@ -51,8 +51,8 @@ const ReconnectedSchema = t.Object(
 const DisconnectedSchema = t.Object(
   {
     logins: t.Array(t.String(), { description: "The role, and its two logins if its password is rotated" }),
-    poolers: t.Array(EndedSchema, { description: "Their clients" }),
-    servers: t.Array(EndedSchema, { description: "Their sessions, also those of poolers" }),
+    poolers: t.Array(ClosedConnectionsSchema, { description: "Their clients" }),
+    servers: t.Array(ClosedConnectionsSchema, { description: "Their sessions, also those of poolers" }),
   },
   { title: "Disconnected" },
 );
@@ -66,7 +66,7 @@ export const connectionRoutes = [
       "Clients stay connected, and no transaction is interrupted. A host with a `problem` may still use its old connections.",
     body: t.Object(
       { database: t.Optional(t.String({ maxLength: 200, description: "Only this one, with `NAME_ro`" })) },
-      closed,
+      NO_EXTRA_PROPERTIES,
     ),
     answers: { 200: ReconnectedSchema },
     takesKey: false,
@@ -74,7 +74,9 @@ export const connectionRoutes = [
       const problem = database === null ? null : validateName(database);
       if (problem !== null) throw invalidField("database", problem, NOTHING_CHANGED);
       const hosts = poolerHosts(readSnapshot(ports));
-      return { poolers: await closeOnEach(hosts, (id) => ports.ask(id, RECONNECT_POOLER, { database })) };
+      return {
+        poolers: await closeConnectionsOnHosts(hosts, (id) => ports.ask(id, RECONNECT_POOLER, { database })),
+      };
     },
   }),
   action("POST /v1/access/roles/:name/disconnect", {
@@ -93,14 +95,14 @@ export const connectionRoutes = [
       const snapshot = readSnapshot(ports);
       const { state } = snapshot;
       const roles = loginsOf(state, name);
-      if (!mayDo(caller.scopes, "admin")) await requireUnprivileged(ports, snapshot, name, roles);
+      if (!includesScope(caller.scopes, "admin")) await requireUnprivileged(ports, snapshot, name, roles);
       // The poolers' clients are disconnected first, because they would otherwise open new sessions on the
       // servers.
-      const poolers = await closeOnEach(poolerHosts(snapshot), (id) =>
+      const poolers = await closeConnectionsOnHosts(poolerHosts(snapshot), (id) =>
         ports.ask(id, END_POOLED_CLIENTS, { roles }),
       );
       const roleExistsByMember = new Map<MemberId, boolean>();
-      const servers = await closeOnEach(dataMembers(state), async (id) => {
+      const servers = await closeConnectionsOnHosts(dataMembers(state), async (id) => {
         const answer = await ports.ask(id, END_SESSIONS, { roles });
         if (answer.ok && answer.value.isKnown !== null) roleExistsByMember.set(id, answer.value.isKnown);
         return answer;
@@ -151,10 +153,10 @@ function poolerHosts(snapshot: ClusterSnapshot): readonly Member[] {
   });
 }
 
-function closeOnEach(
+function closeConnectionsOnHosts(
   members: readonly Member[],
   closeConnections: (id: MemberId) => Promise<Result<DisconnectResult, string>>,
-): Promise<EndedDocument[]> {
+): Promise<ClosedConnectionsDocument[]> {
   return Promise.all(
     members.map(async ({ id, name: member }) => {
       const answer = await closeConnections(id);

@@ -5,7 +5,7 @@
 import { failedDeallocates } from "../../cluster/pooler/apply-deallocate.ts";
 import { type FailedDeallocate, roleOfLogin } from "../../cluster/pooler/failed-deallocate.ts";
 import { DRIVER_WORKAROUNDS } from "../../cluster/pooler/mode-notices.ts";
-import { CHOICE_FEATURE_LEVEL, modeOf, poolerSpecByLogin } from "../../cluster/pooler/pooler-spec.ts";
+import { MODE_CHOICE_FEATURE_LEVEL, modeOf, poolerSpecByLogin } from "../../cluster/pooler/pooler-spec.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import {
@@ -90,12 +90,12 @@ function describeCurrentRisk(snapshot: ClusterSnapshot, { role, excess, isMoved 
  * Returns advice if failures cannot be detected in PostgreSQL's log. This is not a warning, because the log
  * may be configured that way on purpose.
  */
-export function adviceOnUnwatched(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
+export function adviceOnUndetectableFailures(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
   const { state } = snapshot;
   if (state.reign === null || !hasTransactionPooledWriters(snapshot)) return [];
   const text =
     "With transaction pooling a failed DEALLOCATE can lose commits of PHP and Perl clients, and guacamole may not notice it";
-  if (state.featureLevel < CHOICE_FEATURE_LEVEL)
+  if (state.featureLevel < MODE_CHOICE_FEATURE_LEVEL)
     return [
       { text: `${text} until the upgrade is finished.`, hint: "'guacamole upgrade' says what is missing." },
     ];

@@ -4,7 +4,7 @@
  */
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import { describeModeChange, TRANSACTION_POOLING_CAVEATS } from "../../cluster/pooler/mode-notices.ts";
-import { ownModesOf, poolerOf, poolerSpecByLogin } from "../../cluster/pooler/pooler-spec.ts";
+import { poolerOf, poolerSpecByLogin, roleModeOverridesOf } from "../../cluster/pooler/pooler-spec.ts";
 import { RESET_OFF_NOTICE, resetsConnections } from "../../cluster/pooler/reset-default.ts";
 import { lacksChosenMode } from "../../cluster/pooler/unchosen-mode.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
@@ -40,7 +40,7 @@ export async function modeNoticesOf(
  * drops those settings, and a host keeps that supervisor until its long-running work has ended.
  */
 export function describeIgnoredRoleModes(snapshot: ClusterSnapshot): string[] {
-  if (ownModesOf(poolerOf(snapshot.state.spec)).length === 0) return [];
+  if (roleModeOverridesOf(poolerOf(snapshot.state.spec)).length === 0) return [];
   return snapshot.state.members.flatMap(({ id, name }) => {
     const { pooler, supervisor } = statusOf(snapshot, id) ?? {};
     if (pooler?.spec === undefined || pooler.spec.roles !== undefined || supervisor?.whyKept === undefined)

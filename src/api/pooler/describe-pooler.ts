@@ -5,7 +5,7 @@ import { isSameJson } from "../../base/json-hash.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import { type PoolerReport, type PoolerStatus, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import {
-  CHOICE_FEATURE_LEVEL,
+  MODE_CHOICE_FEATURE_LEVEL,
   POOLER_FEATURE_LEVEL,
   poolerOf,
   poolerSpecForSupervisor,
@@ -73,8 +73,10 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
   return {
     settings: {
       ...describePoolerSpec(poolerOf(spec), snapshot.state),
-      // Below `CHOICE_FEATURE_LEVEL` the field is omitted, so that responses are those of release 0.4.0.
-      ...(featureLevel < CHOICE_FEATURE_LEVEL || resetsConnections(snapshot.state) ? {} : { reset: false }),
+      // Below `MODE_CHOICE_FEATURE_LEVEL` the field is omitted, so that responses are those of release 0.4.0.
+      ...(featureLevel < MODE_CHOICE_FEATURE_LEVEL || resetsConnections(snapshot.state)
+        ? {}
+        : { reset: false }),
     },
     budget,
     hosts: described,

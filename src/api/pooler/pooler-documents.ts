@@ -2,7 +2,7 @@
 
 import type { TSchema } from "@sinclair/typebox";
 import { type Static, t } from "elysia";
-import { closed, ONE_LINE, orNull } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
 
 export const POOLED_ROLES_MAX = 1_000;
 
@@ -39,7 +39,7 @@ export const PoolerSpecSchema = t.Object(
       }),
     ),
     roles: byRole(
-      t.Object({ mode: t.Optional(roleMode), admit: t.Optional(admit) }, closed),
+      t.Object({ mode: t.Optional(roleMode), admit: t.Optional(admit) }, NO_EXTRA_PROPERTIES),
       "Settings for individual roles, by name",
     ),
     poolSize: t.Optional(
@@ -80,7 +80,7 @@ export const PoolerSpecSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "PoolerSpec",
     description: "Connection pooler settings, for the hosts with `[pooler]` in their files",
   },
@@ -179,12 +179,12 @@ export const PoolerChangeSchema = t.Object(
       orNull(t.Integer({ ...reserve, description: `${reserve.description}. Null: that default` })),
     ),
     roles: byRole(
-      orNull(t.Object({ mode: t.Optional(orNull(roleMode)), admit: t.Optional(admit) }, closed)),
+      orNull(t.Object({ mode: t.Optional(orNull(roleMode)), admit: t.Optional(admit) }, NO_EXTRA_PROPERTIES)),
       "Only the roles and fields that are sent change. Null takes back a role's mode, or all its settings",
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     minProperties: 1,
     title: "PoolerChange",
     examples: [

@@ -1,5 +1,5 @@
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
-import { changeSections } from "../spec/validate-spec.ts";
+import { prepareSectionChange } from "../spec/validate-spec.ts";
 import { describePoolers } from "./describe-pooler.ts";
 import { PoolerChangeSchema, PoolerSchema } from "./pooler-documents.ts";
 import { changedPoolerSpec } from "./pooler-section.ts";
@@ -22,7 +22,7 @@ export const poolerRoutes = [
     body: PoolerChangeSchema,
     answers: { 200: PoolerSchema },
     repeatAs: "pooler",
-    change: (call) => changeSections(call, { pooler: changedPoolerSpec(call.body, call.state) }),
+    change: (call) => prepareSectionChange(call, { pooler: changedPoolerSpec(call.body, call.state) }),
     async show(call, notices = []) {
       const shown = await show(call);
       return { ...shown, notices: [...new Set([...notices, ...shown.notices])] };

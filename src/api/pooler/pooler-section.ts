@@ -4,24 +4,24 @@ import { formatDuration, parseDuration } from "../../base/duration.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import { PGBOUNCER_NAME_PATTERN } from "../../cluster/pooler/pooler.ts";
 import {
-  CHOICE_FEATURE_LEVEL,
   DEFAULT_POOLER,
   isModeChosen,
-  ownModesOf,
+  MODE_CHOICE_FEATURE_LEVEL,
   PAUSE_TIMEOUT_MS_MAX,
   type PooledRole,
   type PoolerSpec,
   pooledRoleOf,
   poolerOf,
+  roleModeOverridesOf,
 } from "../../cluster/pooler/pooler-spec.ts";
 import { admittedNames } from "../../cluster/pooler/refusals.ts";
 import { type PooledCluster, resetsByDefault } from "../../cluster/pooler/reset-default.ts";
 import { validateRoleName } from "../../cluster/roles/check-role.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
-import { mayDo, scopesText } from "../http/access.ts";
+import { includesScope, scopesText } from "../http/access.ts";
 import { lacksScope } from "../http/problem.ts";
 import { orNull } from "../http/schema.ts";
-import { contradiction, type SpecCall, section } from "../spec/section.ts";
+import { conflictingValueProblem, type SpecCall, section } from "../spec/section.ts";
 import { modeNoticesOf } from "./describe-modes.ts";
 import {
   POOLED_ROLES_MAX,
@@ -52,7 +52,7 @@ export function describePoolerSpec(
   { featureLevel }: PooledCluster,
 ): PoolerDocument["settings"] {
   const { mode, isChosen, roles, pauseTimeoutMs, ...rest } = spec;
-  const mayBeUnchosen = mode === "transaction" && featureLevel >= CHOICE_FEATURE_LEVEL;
+  const mayBeUnchosen = mode === "transaction" && featureLevel >= MODE_CHOICE_FEATURE_LEVEL;
   return {
     mode,
     ...(mayBeUnchosen ? { isModeChosen: isModeChosen(spec) } : {}),
@@ -71,12 +71,12 @@ function sentPoolerSpec(sent: PoolerSpecBody, state: PooledCluster): PoolerSpec 
   const current = poolerOf(state.spec);
   // An old export may overwrite session pooling with `transaction`. That is not treated as a choice, so the
   // warning about an unchosen mode comes back.
-  const isChosen = isChoice(sent, state.spec.pooler === undefined || current.isChosen === true);
+  const isChosen = choosesPoolMode(sent, state.spec.pooler === undefined || current.isChosen === true);
   if (sent.mode === "session" || (sent.mode !== undefined && isChosen))
     return poolerSpecFrom(sent, true, state);
   const {
     mode = current.mode,
-    roles = Object.fromEntries(ownModesOf(current).map(([role, mode]) => [role, { mode }])),
+    roles = Object.fromEntries(roleModeOverridesOf(current).map(([role, mode]) => [role, { mode }])),
   } = sent;
   const staysChosen = sent.mode === undefined && (sent.isModeChosen ?? isModeChosen(current));
   return poolerSpecFrom({ ...sent, mode, roles }, staysChosen, state);
@@ -96,7 +96,7 @@ export function changedPoolerSpec(change: PoolerChange, state: PooledCluster): P
   const isChosen =
     change.mode === undefined
       ? (change.isModeChosen ?? isModeChosen(current))
-      : isChoice(change, isModeChosen(current));
+      : choosesPoolMode(change, isModeChosen(current));
   const { reserve, ...rest } = { ...describePoolerSpec(current, state), ...change, roles };
   return poolerSpecFrom({ ...rest, ...(reserve == null ? {} : { reserve }) }, isChosen, state);
 }
@@ -108,7 +108,10 @@ export function changedPoolerSpec(change: PoolerChange, state: PooledCluster): P
  *
  * @param isChoiceIfComplete whether a section with all four fields is a choice, if it has no `isModeChosen`.
  */
-function isChoice(sent: Omit<PoolerSpecBody, "roles" | "reserve">, isChoiceIfComplete: boolean): boolean {
+function choosesPoolMode(
+  sent: Omit<PoolerSpecBody, "roles" | "reserve">,
+  isChoiceIfComplete: boolean,
+): boolean {
   const { mode, poolSize, maxClients, pauseTimeout } = sent;
   const isComplete = ![poolSize, maxClients, pauseTimeout].includes(undefined);
   return sent.isModeChosen ?? (mode !== undefined && (!isComplete || isChoiceIfComplete));
@@ -116,16 +119,17 @@ function isChoice(sent: Omit<PoolerSpecBody, "roles" | "reserve">, isChoiceIfCom
 
 /**
  * Validates a section and returns its stored form, or null if it has only default values. Below
- * `CHOICE_FEATURE_LEVEL`, `transaction` is stored without `isChosen`, as release 0.4.0 stores it.
+ * `MODE_CHOICE_FEATURE_LEVEL`, `transaction` is stored without `isChosen`, as release 0.4.0 stores it.
  */
 function poolerSpecFrom(sent: PoolerSpecBody, isChosen: boolean, state: PooledCluster): PoolerSpec | null {
   const { pauseTimeout, isModeChosen: _, roles: sentRoles = {}, reset, readFallback, ...rest } = sent;
   const parsed = parseDuration(pauseTimeout ?? formatDuration(DEFAULT_POOLER.pauseTimeoutMs));
-  if (!parsed.ok) throw contradiction("pooler.pauseTimeout", parsed.error);
+  if (!parsed.ok) throw conflictingValueProblem("pooler.pauseTimeout", parsed.error);
   if (parsed.value < PAUSE_TIMEOUT_MS_MIN || parsed.value > PAUSE_TIMEOUT_MS_MAX)
-    throw contradiction("pooler.pauseTimeout", "it must be from 100ms to 30s");
+    throw conflictingValueProblem("pooler.pauseTimeout", "it must be from 100ms to 30s");
   const roles = pooledRolesFrom(sentRoles);
-  const shouldStoreChoice = isChosen && rest.mode !== "session" && state.featureLevel >= CHOICE_FEATURE_LEVEL;
+  const shouldStoreChoice =
+    isChosen && rest.mode !== "session" && state.featureLevel >= MODE_CHOICE_FEATURE_LEVEL;
   const spec: PoolerSpec = {
     ...DEFAULT_POOLER,
     ...rest,
@@ -146,16 +150,19 @@ function pooledRolesFrom(sent: NonNullable<PoolerSpecBody["roles"]>): (readonly 
       ...(admit === true ? { admit } : {}),
     };
     if (Object.keys(role).length === 0) return [];
-    const problem = validateRoleName(name) ?? (mode === undefined ? null : whyNoOwnMode(name));
-    if (problem !== null) throw contradiction(`pooler.roles: ${JSON.stringify(name)}`, problem);
+    const problem = validateRoleName(name) ?? (mode === undefined ? null : whyRoleCannotHaveMode(name));
+    if (problem !== null) throw conflictingValueProblem(`pooler.roles: ${JSON.stringify(name)}`, problem);
     return [[name, role] as const];
   });
   if (roles.length > POOLED_ROLES_MAX)
-    throw contradiction("pooler.roles", `at most ${POOLED_ROLES_MAX} roles have settings of their own`);
+    throw conflictingValueProblem(
+      "pooler.roles",
+      `at most ${POOLED_ROLES_MAX} roles have settings of their own`,
+    );
   return roles;
 }
 
-function whyNoOwnMode(role: string): string | null {
+function whyRoleCannotHaveMode(role: string): string | null {
   if (role === "pgbouncer") return "PgBouncer's console has this name, so the role has the cluster's mode";
   return new RegExp(PGBOUNCER_NAME_PATTERN).test(role)
     ? null
@@ -169,7 +176,7 @@ function whyNoOwnMode(role: string): string | null {
  */
 function requireAdminToAdmit(target: ClusterSpec, { state, caller }: SpecCall): void {
   const admittedIn = ({ pooler }: ClusterSpec) => admittedNames(pooler === undefined ? {} : { pooler });
-  if (mayDo(caller.scopes, "admin") || isSameJson(admittedIn(state.spec), admittedIn(target))) return;
+  if (includesScope(caller.scopes, "admin") || isSameJson(admittedIn(state.spec), admittedIn(target))) return;
   throw lacksScope(
     `Changing 'admit' in pooler.roles needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
   );

@@ -31,7 +31,7 @@ export async function announcePublications(
   change: Change | null,
 ): Promise<readonly string[]> {
   const { reign } = snapshot.state;
-  const changes = changesIn(snapshot.state, change);
+  const changes = publicationChangesByDatabase(snapshot.state, change);
   if (reign === null || Object.keys(changes).length === 0) return [];
   const answer = isUnreachable(snapshot, reign.primaryId)
     ? null
@@ -43,9 +43,12 @@ export async function announcePublications(
   const sentences = [
     ...answer.value
       .filter(({ count }) => count > 0)
-      .map((each) => `After this change ${describeRefusingTables(each)} ${describeIdentityRemedies(each)}`),
+      .map(
+        (each) =>
+          `After this change ${describeTablesRefusingUpdates(each)} ${describeReplicaIdentityRemedies(each)}`,
+      ),
     ...answer.value.flatMap(({ database, widenings }) =>
-      widenings.map((each) => describeWidening(database, each)),
+      widenings.map((each) => describeNewlyPublishedData(database, each)),
     ),
   ];
   const omittedCount = sentences.length - SENTENCES_MAX;
@@ -61,7 +64,7 @@ export async function announcePublications(
  * Returns the changes of publications by database, for the databases in which a publication is created or
  * altered.
  */
-function changesIn(
+function publicationChangesByDatabase(
   { spec }: ClusterState,
   change: Change | null,
 ): Readonly<Record<string, PublicationChanges>> {
@@ -84,14 +87,14 @@ function changesIn(
 }
 
 /** Describes the tables on which UPDATE or DELETE is refused, in a sentence that starts with "PostgreSQL". */
-export function describeRefusingTables({ database, tables, count }: IdentityMismatches): string {
+export function describeTablesRefusingUpdates({ database, tables, count }: IdentityMismatches): string {
   const refused = new Set(tables.flatMap(({ operations }) => operations.map((each) => each.toUpperCase())));
-  const tableTexts = tables.map((each) => `${each.schema}.${each.table} (${whyRefused(each)})`);
+  const tableTexts = tables.map((each) => `${each.schema}.${each.table} (${whyTableRefusesUpdates(each)})`);
   const moreSuffix = count > tables.length ? `, and of ${count - tables.length} more tables` : "";
   return `PostgreSQL REFUSES each ${[...refused].join(" and ")} of ${tableTexts.join(", ")}${moreSuffix} in ${database}.`;
 }
 
-function whyRefused({ publication, flaw, columns }: IdentityMismatch): string {
+function whyTableRefusesUpdates({ publication, flaw, columns }: IdentityMismatch): string {
   const names = columns.join(", ");
   return {
     keyless: `it is in the publication ${publication}, and has no replica identity`,
@@ -103,7 +106,7 @@ function whyRefused({ publication, flaw, columns }: IdentityMismatch): string {
 }
 
 /** Describes the remedies for tables on which UPDATE or DELETE is refused, in complete sentences. */
-export function describeIdentityRemedies({ database, tables }: IdentityMismatches): string {
+export function describeReplicaIdentityRemedies({ database, tables }: IdentityMismatches): string {
   const statements = tables.flatMap(({ schema, table, cure }) => {
     if (cure === null) return [];
     const identity = typeof cure === "string" ? cure : `USING INDEX ${sqlName(cure.index)}`;
@@ -122,7 +125,7 @@ export function describeIdentityRemedies({ database, tables }: IdentityMismatche
   ].join(" ");
 }
 
-function describeWidening(
+function describeNewlyPublishedData(
   database: string,
   { publication, rows, columns, operations }: PublicationWidening,
 ): string {

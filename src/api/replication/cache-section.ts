@@ -4,13 +4,16 @@
  */
 import { t } from "elysia";
 import { warmStandbys } from "../failover/policy-documents.ts";
-import { closed, orNull } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { section } from "../spec/section.ts";
 
 export const cache = section("cache", {
   scope: "operator",
   schema: orNull(
-    t.Object({ warmStandbys: t.Optional(warmStandbys) }, { ...closed, description: "Warm standbys" }),
+    t.Object(
+      { warmStandbys: t.Optional(warmStandbys) },
+      { ...NO_EXTRA_PROPERTIES, description: "Warm standbys" },
+    ),
   ),
   show: (stored) => stored,
   read: ({ warmStandbys }) => (warmStandbys === true ? { warmStandbys } : null),

@@ -28,7 +28,7 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
       ),
       isActive: slot.isActive,
       members: standbyStates,
-      problem: problemOf(slot, primary?.logical?.problem ?? null),
+      problem: slotProblemOf(slot, primary?.logical?.problem ?? null),
     };
   });
   const missingSlots = declaredSlots.filter(
@@ -56,7 +56,7 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
 export const INVALIDATED_SLOT_PROBLEM =
   "PostgreSQL has invalidated the slot, so its consumer must resynchronize from scratch";
 
-function problemOf({ isLost, isKept }: LogicalSlot, whyNoCopies: string | null): string | null {
+function slotProblemOf({ isLost, isKept }: LogicalSlot, whyNoCopies: string | null): string | null {
   if (isLost) return INVALIDATED_SLOT_PROBLEM;
   if (whyNoCopies !== null) return `a failover or switchover loses it: ${whyNoCopies}`;
   return isKept ? null : "a failover or switchover loses it: it was created without failover = true";
@@ -66,7 +66,7 @@ function problemOf({ isLost, isKept }: LogicalSlot, whyNoCopies: string | null):
  * Returns, for each standby, the slots whose consumers could not continue if that standby became primary.
  * Standbys without such slots are left out.
  */
-export function describeStrandedConsumers(
+export function describeConsumersLostByFailover(
   snapshot: ClusterSnapshot,
 ): { readonly member: string; readonly slots: string[] }[] {
   const consumers = describeConsumers(snapshot).filter(({ members }) => members.length > 0);

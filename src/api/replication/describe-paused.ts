@@ -11,7 +11,7 @@ import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.
 import type { Warning } from "../status/warning.ts";
 
 const NAMES_LISTED_MAX = 10;
-const CAUSES = {
+const PAUSE_CAUSES = {
   restore: {
     what: "restore or a promotion with data loss",
     why: "the publisher does not resend the changes that were in the discarded commits",
@@ -30,7 +30,7 @@ const CAUSES = {
   },
 } as const;
 
-const causeOf = ({ state }: ClusterSnapshot) => CAUSES[state.restorePause?.reason ?? "restore"];
+const pauseCauseOf = ({ state }: ClusterSnapshot) => PAUSE_CAUSES[state.restorePause?.reason ?? "restore"];
 
 /**
  * Returns all paused subscriptions: the declared ones from the cluster state, and any others that the primary
@@ -49,7 +49,7 @@ export function pausedSubscriptions(snapshot: ClusterSnapshot): readonly Subscri
 
 /** Returns the `reason` that the API shows for a paused subscription. */
 export function whyPaused(snapshot: ClusterSnapshot, subscription: SubscriptionRef): string {
-  const { what, why } = causeOf(snapshot);
+  const { what, why } = pauseCauseOf(snapshot);
   return `Paused by a ${what}: ${why}. ${describeRemedies(snapshot, subscription)}`;
 }
 
@@ -61,7 +61,7 @@ export function describePausedSubscriptions(snapshot: ClusterSnapshot): Warning[
   // A disaster recovery drill gets no warning, because each remedy would act on the slot of the real
   // subscriber, which is still running.
   if (snapshot.state.isDrill === true) return [];
-  const { what, why } = causeOf(snapshot);
+  const { what, why } = pauseCauseOf(snapshot);
   const groups = Map.groupBy(pausedSubscriptions(snapshot), (subscription) =>
     isListedInClusterState(snapshot, subscription),
   );

@@ -13,7 +13,7 @@ import type { Warning } from "../status/warning.ts";
  * Returns the warnings about the standbys' replay. A pause gets a warning, because the operator may have
  * forgotten it. A query that blocks replay gets none as long as WAL still arrives.
  */
-export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
+export function describeReplayProblems(snapshot: ClusterSnapshot): Warning[] {
   const { members, reign } = snapshot.state;
   const primary = reign === null ? null : statusOf(snapshot, reign.primaryId);
   return members.flatMap((member): Warning[] => {
@@ -23,7 +23,7 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
     // A delayed standby with a target time gets no warning, because an operator has asked for that pause.
     if (status === null || postgres?.kind !== "standby" || postgres.late?.untilMs != null) return [];
     if (postgres.isPaused === true)
-      return [describePause(name, postgres, limitBelowPrimary(status, primary))];
+      return [describePause(name, postgres, parameterLowerThanOnPrimary(status, primary))];
     if (postgres.damagedAtLsn !== undefined)
       return [
         {
@@ -87,7 +87,10 @@ function isReceiving({ walReceiver }: StandbyStatus): boolean {
  * Returns a parameter of `STANDBY_LIMITS` that is lower on the standby than on the primary. PostgreSQL pauses
  * replay by itself when it reaches WAL from a primary with a higher value.
  */
-function limitBelowPrimary({ limits }: MemberStatus, primary: MemberStatus | null): string | undefined {
+function parameterLowerThanOnPrimary(
+  { limits }: MemberStatus,
+  primary: MemberStatus | null,
+): string | undefined {
   const primaryLimits = primary?.limits;
   if (limits === undefined || primaryLimits === undefined) return undefined;
   return STANDBY_LIMITS.find((limit) => limits[limit].running < primaryLimits[limit].running);

@@ -15,7 +15,7 @@ import type { Warning } from "../status/warning.ts";
 const STOPPED_LAG_WARNING_BYTES = 2 ** 30;
 
 /** The WAL that the member `keeper` retains for another member that is far behind. */
-interface Retention extends RetainedWal, LaggingMember {
+interface WalRetainedForMember extends RetainedWal, LaggingMember {
   readonly keeper: Member;
 }
 
@@ -28,7 +28,7 @@ export function describeRetainedWal(snapshot: ClusterSnapshot): Warning[] {
   const isPrimary = ({ id }: Member) => id === reign?.primaryId;
   const retentions = members
     .toSorted((a, b) => Number(isPrimary(b)) - Number(isPrimary(a)))
-    .flatMap((keeper): Retention[] => {
+    .flatMap((keeper): WalRetainedForMember[] => {
       const retention = isUnreachable(snapshot, keeper.id)
         ? undefined
         : statusOf(snapshot, keeper.id)?.keptWal;
@@ -62,7 +62,7 @@ export function describeRetainedWal(snapshot: ClusterSnapshot): Warning[] {
 
 function warningTextOf(
   { name, stopped }: Member,
-  retention: Retention,
+  retention: WalRetainedForMember,
   startCommand: string,
 ): Pick<Warning, "text" | "hint"> {
   const keeper = retention.keeper.name;

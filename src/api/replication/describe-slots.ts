@@ -10,8 +10,8 @@ import {
   type SlotStatus,
 } from "../../cluster/replication/replication-slots.ts";
 import {
+  membersWithRetentionSlots,
   neededWalStartOf,
-  retainingMembers,
   retentionSlotOf,
 } from "../../cluster/replication/retention-slots.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -43,7 +43,7 @@ export function describeSlots(snapshot: ClusterSnapshot): SlotsDocument {
  * but one that was created while the member was down may start at too late an LSN.
  */
 function describeRetentionSlots(snapshot: ClusterSnapshot): SlotsDocument {
-  const members = retainingMembers(snapshot.state);
+  const members = membersWithRetentionSlots(snapshot.state);
   return members.map((owner) => {
     const name = retentionSlotOf(owner.id);
     const neededLsn = neededWalStartOf(snapshot.state, statusOf(snapshot, owner.id) ?? undefined);

@@ -1,6 +1,6 @@
 /** The API's schemas for publications, subscriptions and logical replication slots. */
 import { type Static, t } from "elysia";
-import { closed, orNull } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { DeclaredStateSchema } from "../roles/role-documents.ts";
 
 const nameSchema = (description: string) => t.String({ minLength: 1, maxLength: 200, description });
@@ -17,7 +17,7 @@ const PublishedTableSchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "PublishedTable" },
+  { ...NO_EXTRA_PROPERTIES, title: "PublishedTable" },
 );
 
 export const PublicationRequestSchema = t.Object(
@@ -44,7 +44,7 @@ export const PublicationRequestSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "PublicationRequest",
     examples: [
       { tables: { public: { orders: {}, customers: { columns: ["id", "name"], where: "id > 1000" } } } },
@@ -80,7 +80,7 @@ export const SubscriptionRequestSchema = t.Object(
           }),
         ),
       },
-      { ...closed, description: "Where the changes come from" },
+      { ...NO_EXTRA_PROPERTIES, description: "Where the changes come from" },
     ),
     password: t.Optional(
       t.String({
@@ -101,7 +101,7 @@ export const SubscriptionRequestSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "SubscriptionRequest",
     examples: [
       {
@@ -123,22 +123,22 @@ export const LogicalSlotRequestSchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "LogicalSlotRequest" },
+  { ...NO_EXTRA_PROPERTIES, title: "LogicalSlotRequest" },
 );
 
-const recordDescription = (what: string) => `By name. Null: the ${what} is dropped`;
+const byNameDescription = (what: string) => `By name. Null: the ${what} is dropped`;
 const entriesSchema = <S extends Parameters<typeof t.Union>[0][number]>(schema: S, what: string) =>
-  t.Optional(t.Record(t.String(), t.Union([schema, t.Null()]), { description: recordDescription(what) }));
+  t.Optional(t.Record(t.String(), t.Union([schema, t.Null()]), { description: byNameDescription(what) }));
 
 /** The fields of a declared database that are about logical replication. */
-export const logicalFields = {
+export const logicalReplicationFields = {
   publications: entriesSchema(PublicationRequestSchema, "publication"),
   subscriptions: entriesSchema(SubscriptionRequestSchema, "subscription"),
   logicalSlots: entriesSchema(LogicalSlotRequestSchema, "slot"),
 };
 
 /** The fields that show whether a declaration is in effect on the primary. */
-const stateFields = {
+const declarationStateFields = {
   state: DeclaredStateSchema,
   reason: orNull(t.String()),
   generation: t.Number({ description: "The version of the configuration that last changed its database" }),
@@ -148,7 +148,7 @@ export const PublicationSchema = t.Object(
   {
     database: t.String(),
     name: t.String(),
-    ...stateFields,
+    ...declarationStateFields,
     wish: orNull(PublicationRequestSchema),
     notices: t.Optional(
       t.Array(t.String(), {
@@ -164,7 +164,7 @@ export const SubscriptionSchema = t.Object(
   {
     database: t.String(),
     name: t.String(),
-    ...stateFields,
+    ...declarationStateFields,
     wish: orNull(SubscriptionRequestSchema),
     isPausedByRestore: t.Optional(
       t.Boolean({ description: "It waits for an operator, whatever `wish` says. Absent: it does not" }),
@@ -212,8 +212,8 @@ export const LogicalSlotSchema = t.Object(
     isDeclared: t.Boolean({
       description: "false: it is being dropped, or guacamole leaves a slot of this name alone",
     }),
-    state: stateFields.state,
-    reason: stateFields.reason,
+    state: declarationStateFields.state,
+    reason: declarationStateFields.reason,
   },
   { title: "LogicalSlot" },
 );

@@ -24,7 +24,7 @@ import { type ApiProblem, conflict, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
 import type { DatabaseRequest } from "../roles/database-documents.ts";
 import { requestedDatabases } from "../roles/database-requests.ts";
-import { declare } from "../roles/declare.ts";
+import { prepareDeclaredChange } from "../roles/declare.ts";
 import { askDeclaredReport, type DeclarationState } from "../roles/declared-state.ts";
 import { describeDatabaseSpec } from "../roles/describe-declared.ts";
 import { describeConsumers } from "./describe-consumers.ts";
@@ -85,7 +85,7 @@ export const publicationRoutes = [
     query: { dryRun: queryFlag("Say what it would do to writers and subscribers, and change nothing") },
     body: PublicationRequestSchema,
     answers: { 200: PublicationSchema },
-    ...entryChange("publications", "set"),
+    ...entryChangeEndpoint("publications", "set"),
     show(call) {
       if (call.query.dryRun !== "true") return showPublication(call);
       const dryRunState = {
@@ -102,7 +102,7 @@ export const publicationRoutes = [
     summary: "Drop a publication, and keep it dropped",
     params: ENTRY_PARAMS,
     answers: { 200: t.Array(PublicationSchema) },
-    ...entryChange("publications", "drop"),
+    ...entryChangeEndpoint("publications", "drop"),
     show: ({ ports, snapshot }) => describeEntries(ports, snapshot, "publications"),
   }),
 ];
@@ -132,7 +132,7 @@ export const subscriptionRoutes = [
     params: ENTRY_PARAMS,
     body: SubscriptionRequestSchema,
     answers: { 200: SubscriptionSchema },
-    ...entryChange("subscriptions", "set"),
+    ...entryChangeEndpoint("subscriptions", "set"),
     show: showSubscription,
   }),
   specChange("POST /v1/replication/subscriptions/:database/:name/resume", {
@@ -143,7 +143,7 @@ export const subscriptionRoutes = [
       "What the publisher sent between the recovery target and the restore stays missing. To resynchronize, drop the subscription, truncate its tables, and create it again.",
     params: ENTRY_PARAMS,
     answers: { 200: SubscriptionSchema },
-    change: resume,
+    change: resumeSubscription,
     show: showSubscription,
   }),
   specChange("DELETE /v1/replication/subscriptions/:database/:name", {
@@ -154,7 +154,7 @@ export const subscriptionRoutes = [
       "The tables and their rows stay. If the publisher does not answer, its replication slot is dropped later, and is the warning `publisher-keeps-slot` until then.",
     params: ENTRY_PARAMS,
     answers: { 200: t.Array(SubscriptionSchema) },
-    ...entryChange("subscriptions", "drop"),
+    ...entryChangeEndpoint("subscriptions", "drop"),
     show: ({ ports, snapshot }) => describeSubscriptions(ports, snapshot),
   }),
 ];
@@ -177,7 +177,7 @@ export const consumerRoutes = [
       const spec = databaseSpecOf(state.spec.declared, database);
       if (spec === null || !Object.hasOwn(spec.logicalSlots ?? {}, name))
         return { database, name, isDeclared: false, state: "in-force" as const, reason: null };
-      const found = entryState(
+      const found = declarationStateOf(
         await askDeclaredReport(ports, snapshot),
         database,
         spec,
@@ -195,7 +195,7 @@ export const consumerRoutes = [
     params: ENTRY_PARAMS,
     body: LogicalSlotRequestSchema,
     answers: { 200: t.Array(ConsumerSchema) },
-    ...entryChange("logicalSlots", "set"),
+    ...entryChangeEndpoint("logicalSlots", "set"),
     show: ({ snapshot }) => describeConsumers(snapshot),
   }),
   specChange("DELETE /v1/replication/consumers/:database/:name", {
@@ -204,7 +204,7 @@ export const consumerRoutes = [
     summary: "Drop a logical replication slot",
     params: ENTRY_PARAMS,
     answers: { 200: t.Array(ConsumerSchema) },
-    ...entryChange("logicalSlots", "drop"),
+    ...entryChangeEndpoint("logicalSlots", "drop"),
     show: ({ snapshot }) => describeConsumers(snapshot),
   }),
 ];
@@ -214,7 +214,7 @@ export const consumerRoutes = [
 /**
  * Returns the part of an endpoint's declaration that sets an entry to the request's body, or drops the entry.
  */
-function entryChange(field: EntryField, action: "set" | "drop") {
+function entryChangeEndpoint(field: EntryField, action: "set" | "drop") {
   return {
     repeatAs: ({ params }: Call<typeof ENTRY_PARAMS>) =>
       `${field} ${params.database} ${params.name} ${action === "drop"}`,
@@ -235,14 +235,19 @@ async function changeEntry(
   if (databaseSpec === null) await requireDatabase(ports, snapshot, database);
   const request = { [field]: { [name]: declaration } } as DatabaseRequest;
   const databases = await requestedDatabases(ports, caller, state, { [database]: request }, false);
-  return declare(ports, snapshot, { databases });
+  return prepareDeclaredChange(ports, snapshot, { databases });
 }
 
 /**
  * Resumes a subscription that a restore has paused. The subscription is declared again, so that the primary
  * treats the difference as a requested change, and not as drift.
  */
-function resume({ ports, snapshot, state, params: entryParams }: EntryCall): Promise<PreparedChange> {
+function resumeSubscription({
+  ports,
+  snapshot,
+  state,
+  params: entryParams,
+}: EntryCall): Promise<PreparedChange> {
   const { database, name } = entryParams;
   const databaseSpec = databaseSpecOf(state.spec.declared, database);
   const spec = databaseSpec?.subscriptions?.[name];
@@ -265,7 +270,7 @@ function resume({ ports, snapshot, state, params: entryParams }: EntryCall): Pro
   const { since: _, ...databaseFields } = databaseSpec;
   const enabledSpec = spec.isEnabled === false ? { ...spec, isEnabled: true } : spec;
   const subscriptions = { ...databaseSpec.subscriptions, [name]: enabledSpec };
-  return declare(ports, snapshot, {
+  return prepareDeclaredChange(ports, snapshot, {
     databases: { [database]: { ...databaseFields, subscriptions } },
     resumes: { database, name },
   });
@@ -276,7 +281,7 @@ function resume({ ports, snapshot, state, params: entryParams }: EntryCall): Pro
  * guacamole would then create. A mistyped name must not create a database.
  */
 async function requireDatabase(ports: ApiPorts, snapshot: ClusterSnapshot, database: string): Promise<void> {
-  const report = await askReplication(ports, snapshot);
+  const report = await fetchReplicationReport(ports, snapshot);
   const shortName = database.slice(0, 80);
   if (report?.ok !== true)
     throw conflict(
@@ -297,7 +302,7 @@ async function requireDatabase(ports: ApiPorts, snapshot: ClusterSnapshot, datab
  * Asks the primary for its report on logical replication. Returns null if there is no primary, or the primary
  * cannot be reached.
  */
-async function askReplication(
+async function fetchReplicationReport(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
 ): Promise<Result<ReplicationReport, string> | null> {
@@ -322,12 +327,12 @@ async function describeSubscriptions(
 ): Promise<SubscriptionDocument[]> {
   const [entries, report] = await Promise.all([
     describeEntries(ports, snapshot, "subscriptions"),
-    askReplication(ports, snapshot),
+    fetchReplicationReport(ports, snapshot),
   ]);
   const pausedEntries = subscriptionsToKeepPaused(snapshot.state.restorePause, pausedSubscriptions(snapshot));
   const stalls = subscriptionProblems(snapshot).filter(({ kind }) => kind === "stalled");
   return entries.map((entry) => {
-    const now = report?.ok === true ? stateOf(report.value, entry) : undefined;
+    const now = report?.ok === true ? subscriptionStateOf(report.value, entry) : undefined;
     const whyUnknown = report?.ok === false ? `Its present state is unknown: ${report.error}.` : null;
     const stall = stalls.find((each) => includesSubscription([each], entry))?.detail;
     const stallReason = stall === undefined ? null : `It makes no progress: ${stall}.`;
@@ -353,7 +358,7 @@ async function describeEntries(
   return databases.flatMap(([database, spec]) => {
     const declarations = describeDatabaseSpec(spec, defaultHidingRule(snapshot.state))[field] ?? {};
     return Object.entries(declarations).flatMap(([name, wish]) => {
-      const state = entryState(report, database, spec, `${NOUNS[field]} ${name}`);
+      const state = declarationStateOf(report, database, spec, `${NOUNS[field]} ${name}`);
       // A dropped entry is listed until the primary has removed it.
       if (wish === null && state.state === "in-force") return [];
       return [{ database, name, ...state, generation: spec.since, wish }] as PublicationDocument[];
@@ -361,7 +366,7 @@ async function describeEntries(
   });
 }
 
-function entryState(
+function declarationStateOf(
   report: Result<DeclaredReport, string>,
   database: string,
   { since }: DatabaseSpec,
@@ -378,7 +383,7 @@ function entryState(
     : { state: found.state, reason: found.reason };
 }
 
-function stateOf(
+function subscriptionStateOf(
   { subscriptions }: ReplicationReport,
   entryParams: EntryParams,
 ): Omit<SubscriptionState, "database" | "name"> | undefined {

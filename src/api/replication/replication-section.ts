@@ -5,9 +5,9 @@
 import { type Static, t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
 import { isCascaded, isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
-import { delayOf, hasReplayedPast, whyNotDelays } from "../../cluster/replication/delays.ts";
+import { delayOf, hasReplayedPast, whyDelaysAreRefused } from "../../cluster/replication/delays.ts";
 import { isMemberSlot, MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
-import { whyNotUpstreams } from "../../cluster/replication/upstreams.ts";
+import { whyUpstreamsAreRefused } from "../../cluster/replication/upstreams.ts";
 import {
   type ClusterSpec,
   type Delay,
@@ -28,8 +28,8 @@ import {
   upstreamsSchemaOf,
 } from "../failover/policy-documents.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
-import { closed, orNull } from "../http/schema.ts";
-import { contradiction, section } from "../spec/section.ts";
+import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
+import { conflictingValueProblem, section } from "../spec/section.ts";
 import { slotNames } from "./slot-documents.ts";
 
 export const replication = section("replication", {
@@ -43,10 +43,13 @@ export const replication = section("replication", {
         delays: t.Optional(delaysSchemaOf(DelaySchema)),
         cloneRateMax: t.Optional(cloneRateMax),
       },
-      { ...closed, description: "Replication slots, cascading replication and delayed standbys" },
+      {
+        ...NO_EXTRA_PROPERTIES,
+        description: "Replication slots, cascading replication and delayed standbys",
+      },
     ),
   ),
-  whileUnset: () => ({}),
+  defaultToShow: () => ({}),
   show: ({ slots = [], memberSlots, upstreams, cloneRateMax, delays }) => ({
     slots: [...slots],
     ...(memberSlots === undefined ? {} : { memberSlots }),
@@ -61,8 +64,8 @@ export const replication = section("replication", {
       delays: requestedDelays(requested.delays),
     }),
   check(target, { snapshot, state }) {
-    if (changesUpstreamsOrDelays(state, target)) requireReplication(snapshot, target);
-    requireFreeSlotNames(target.replication?.slots ?? []);
+    if (changesUpstreamsOrDelays(state, target)) requireValidUpstreamsAndDelays(snapshot, target);
+    requireUnreservedSlotNames(target.replication?.slots ?? []);
   },
 });
 
@@ -72,7 +75,7 @@ export const replication = section("replication", {
  */
 function changesUpstreamsOrDelays(state: ClusterState, target: ClusterSpec): boolean {
   const upstreamsAndDelaysOf = ({ upstreams = {}, delays = {} }: ReplicationSpec = {}) => [upstreams, delays];
-  return [state.spec.replication, changedReplication(state, {})].every(
+  return [state.spec.replication, replicationSpecAfterChange(state, {})].every(
     (present) => !isSameJson(upstreamsAndDelaysOf(present), upstreamsAndDelaysOf(target.replication)),
   );
 }
@@ -94,7 +97,7 @@ type Changes<T> = Readonly<Record<string, T | null>>;
  * Returns the section `replication` after a change. A null value removes an entry, and the entries of removed
  * members are dropped.
  */
-export function changedReplication(
+export function replicationSpecAfterChange(
   { spec: { replication = {} }, members, featureLevel }: ClusterState,
   change: Pick<TopologyChange, "upstreams" | "delays" | "cloneRateMax" | "memberSlots">,
 ): ReplicationSpec {
@@ -138,7 +141,7 @@ function requestedDelays<T extends DelayRequest | null>(
       const { ms, until } = delay;
       if (until === undefined) return [name, { ms }];
       const wallMs = parseInstant(until);
-      if (!wallMs.ok) throw contradiction(`delays.${name}.until`, `it ${wallMs.error}`);
+      if (!wallMs.ok) throw conflictingValueProblem(`delays.${name}.until`, `it ${wallMs.error}`);
       return [name, { ms, untilMs: wallMs.value }];
     }),
   );
@@ -158,13 +161,16 @@ export function describeDelays(delays: Delays = {}): Record<string, DelayRequest
  * @throws {ApiProblem} 422 if the members cannot replicate in that way, or if commits would have to wait for
  * a standby that does not acknowledge them.
  */
-function requireReplication(snapshot: ClusterSnapshot, newSpec: ClusterSpec): void {
+function requireValidUpstreamsAndDelays(snapshot: ClusterSnapshot, newSpec: ClusterSpec): void {
   const { state } = snapshot;
   const { upstreams = {} } = newSpec.replication ?? {};
   const after = { ...state, spec: newSpec };
-  const [whyNoDelays, whyNoUpstreams] = [whyNotDelays(state, newSpec), whyNotUpstreams(after, upstreams)];
-  if (whyNoDelays !== null) throw contradiction("delays", whyNoDelays);
-  if (whyNoUpstreams !== null) throw contradiction("upstreams", whyNoUpstreams);
+  const [whyNoDelays, whyNoUpstreams] = [
+    whyDelaysAreRefused(state, newSpec),
+    whyUpstreamsAreRefused(after, upstreams),
+  ];
+  if (whyNoDelays !== null) throw conflictingValueProblem("delays", whyNoDelays);
+  if (whyNoUpstreams !== null) throw conflictingValueProblem("upstreams", whyNoUpstreams);
   requireEnoughSyncCandidates(after, Object.keys(upstreams).length > 0 ? "upstreams" : "delays");
   requireTargetTimesAhead(snapshot, newSpec);
 }
@@ -180,7 +186,7 @@ function requireTargetTimesAhead(snapshot: ClusterSnapshot, newSpec: ClusterSpec
     const postgres = statusOf(snapshot, id)?.postgres;
     const late = postgres?.kind === "standby" ? postgres.late : undefined;
     if (late?.replayedAtMs == null || !hasReplayedPast(late, untilMs)) continue;
-    throw contradiction(
+    throw conflictingValueProblem(
       `delays.${name}.until`,
       `${name} has replayed up to ${toInstant(late.replayedAtMs)} already, and cannot go back. Choose a later time, or restore a backup (docs/guide/backups.md)`,
     );
@@ -208,10 +214,10 @@ export function requireStandbysForRaisedQuorum(state: ClusterState, newSpec: Clu
  * @throws {ApiProblem} 422 if a name has the prefix of the members' slots. The members would treat such a
  * slot as theirs, and drop it.
  */
-function requireFreeSlotNames(names: readonly string[]): void {
+function requireUnreservedSlotNames(names: readonly string[]): void {
   const reservedName = names.find(isMemberSlot);
   if (reservedName !== undefined)
-    throw contradiction(
+    throw conflictingValueProblem(
       `slots.${reservedName}`,
       `names that begin with '${MEMBER_SLOT_PREFIX}' are reserved for the members' own slots: choose another name`,
     );
@@ -232,7 +238,7 @@ function requireEnoughSyncCandidates(after: ClusterState, field: string): void {
   );
   const neededCount = synchronousStandbysOf(spec);
   if (syncCandidates.length >= Math.min(neededCount, standbys.length)) return;
-  throw contradiction(
+  throw conflictingValueProblem(
     field,
     `a commit waits for ${neededCount} ${neededCount === 1 ? "standby" : "standbys"}, and only ${syncCandidates.length} would stream from the primary directly and without delay. Add a standby, or require fewer ('guacamole topology set --synchronous-standbys N')`,
   );

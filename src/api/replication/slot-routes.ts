@@ -5,7 +5,7 @@ import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { type ApiProblem, conflict, notFound } from "../http/problem.ts";
 import { refuseInStandbyCluster } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
-import { changeSections } from "../spec/validate-spec.ts";
+import { prepareSectionChange } from "../spec/validate-spec.ts";
 import { describeSlots } from "./describe-slots.ts";
 import { SlotsSchema, slotName } from "./slot-documents.ts";
 
@@ -65,7 +65,7 @@ export const slotRoutes = [
 
 function changeSlots(call: ClusterCall, slots: readonly string[]) {
   const replication = replicationWithoutDefaults({ ...call.state.spec.replication, slots });
-  return changeSections(call, { replication });
+  return prepareSectionChange(call, { replication });
 }
 
 function tooManySlots(): ApiProblem {

@@ -2,7 +2,7 @@
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
 import { APPROVALS_MAX, POLICY_DURATION_MS_MAX } from "../../cluster/roles/break-glass.ts";
-import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+import { instant, NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
 
 const SECONDS_MAX = POLICY_DURATION_MS_MAX / 1_000;
 const reason = t.String({
@@ -28,7 +28,7 @@ export const BreakGlassRequestSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "BreakGlassRequest",
     examples: [{ reason: "INC-4711: orders are stuck", address: "10.0.0.7", durationSeconds: 1800 }],
   },
@@ -42,7 +42,7 @@ export const BreakGlassExtensionSchema = t.Object(
       description: "How much longer the access lasts",
     }),
   },
-  { ...closed, title: "BreakGlassExtension", examples: [{ durationSeconds: 1800 }] },
+  { ...NO_EXTRA_PROPERTIES, title: "BreakGlassExtension", examples: [{ durationSeconds: 1800 }] },
 );
 
 const authorAndTime = { by: t.String({ description: "A token's id, or `local`" }), at: instant };
@@ -120,7 +120,7 @@ export const BreakGlassPolicySchema = t.Object(
 export type BreakGlassPolicyDocument = Static<typeof BreakGlassPolicySchema>;
 
 export const BreakGlassPolicyChangeSchema = t.Partial(t.Object(policyFields), {
-  ...closed,
+  ...NO_EXTRA_PROPERTIES,
   title: "BreakGlassPolicyChange",
   description: "Fields that are not sent stay as they are. Changes apply to later requests",
   examples: [{ approvals: 1, maxSeconds: 14_400 }],

@@ -9,7 +9,7 @@ import { action, type ClusterCall, command, read, specChange } from "../http/end
 import { toInstant } from "../http/instant.ts";
 import { invalidInput, notFound } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
-import { changeSections } from "../spec/validate-spec.ts";
+import { prepareSectionChange } from "../spec/validate-spec.ts";
 import {
   type BreakGlassDocument,
   BreakGlassExtensionSchema,
@@ -116,7 +116,7 @@ export const breakGlassRoutes = [
     repeatAs: "break-glass-policy",
     change(call) {
       const present = describePolicy(breakGlassPolicyOf(call.state.spec));
-      return changeSections(call, { breakGlass: policyFrom({ ...present, ...call.body }) });
+      return prepareSectionChange(call, { breakGlass: policyFrom({ ...present, ...call.body }) });
     },
     show: showPolicy,
   }),

@@ -1,7 +1,7 @@
 /** The schemas of the API's requests and answers for declared databases. */
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
-import { type DatabaseField, DECLARED_MAX } from "../../cluster/roles/declared.ts";
+import { type DatabaseField, DECLARATIONS_MAX } from "../../cluster/roles/declared.ts";
 import {
   COLUMN_PRIVILEGES,
   FUNCTION_PRIVILEGES,
@@ -10,8 +10,8 @@ import {
   TABLE_PRIVILEGES,
   TYPE_PRIVILEGES,
 } from "../../cluster/roles/grants.ts";
-import { closed } from "../http/schema.ts";
-import { logicalFields } from "../replication/logical-documents.ts";
+import { NO_EXTRA_PROPERTIES } from "../http/schema.ts";
+import { logicalReplicationFields } from "../replication/logical-documents.ts";
 import { DeclaredStateSchema, SettingsSchema } from "./role-documents.ts";
 
 const optionalName = (description: string) =>
@@ -22,7 +22,7 @@ const ExtensionSpecSchema = t.Object(
     schema: optionalName("The schema of its objects"),
     version: optionalName("Absent: the host's default version. An installed extension keeps its version"),
   },
-  { ...closed, title: "ExtensionWish" },
+  { ...NO_EXTRA_PROPERTIES, title: "ExtensionWish" },
 );
 
 /**
@@ -58,7 +58,7 @@ const defaultPrivilegesField = (where: string) =>
           functions: t.Optional(GRANT_SCHEMAS.functions),
           types: t.Optional(GRANT_SCHEMAS.types),
         },
-        { ...closed, title: "DefaultPrivileges" },
+        { ...NO_EXTRA_PROPERTIES, title: "DefaultPrivileges" },
       ),
       { description: `Default privileges for new objects ${where}, by the role that creates them` },
     ),
@@ -97,7 +97,7 @@ const SchemaSpecSchema = t.Object(
     ),
     defaultPrivileges: defaultPrivilegesField("in this schema, in addition to those for all schemas"),
   },
-  closed,
+  NO_EXTRA_PROPERTIES,
 );
 
 const databaseFields = {
@@ -131,11 +131,11 @@ const databaseFields = {
     ),
   ),
   defaultPrivileges: defaultPrivilegesField("in all schemas"),
-  ...logicalFields,
+  ...logicalReplicationFields,
 } satisfies Record<"state" | DatabaseField, TSchema>;
 
 export const DatabaseRequestSchema = t.Object(databaseFields, {
-  ...closed,
+  ...NO_EXTRA_PROPERTIES,
   title: "DatabaseRequest",
   description: "Fields that are not sent stay as they are on the server.",
   examples: [
@@ -167,7 +167,11 @@ export const DatabasesRequestSchema = t.Object(
       description: "By name. Null: the database is no longer managed, and stays as it is on the server",
     }),
   },
-  { ...closed, title: "DatabasesRequest", examples: [{ databases: { sales: { owner: "sales" } } }] },
+  {
+    ...NO_EXTRA_PROPERTIES,
+    title: "DatabasesRequest",
+    examples: [{ databases: { sales: { owner: "sales" } } }],
+  },
 );
 
 export const DatabaseSchema = t.Object(
@@ -185,7 +189,7 @@ export const DatabasesSchema = t.Object({
   generation: t.Number(),
   drift: t.Union([t.Literal("correct"), t.Literal("report")]),
   detail: t.Union([t.String(), t.Null()], { description: "Why the state on the primary is unknown" }),
-  databases: t.Array(DatabaseSchema, { maxItems: DECLARED_MAX }),
+  databases: t.Array(DatabaseSchema, { maxItems: DECLARATIONS_MAX }),
   corrected: t.Array(t.Object({ name: t.String(), what: t.String(), at: t.String() }), {
     description: "Manual changes that were reverted since this server became primary",
   }),

@@ -5,18 +5,18 @@ import { namedTables } from "../../cluster/replication/publications.ts";
 import {
   adminOnlyDatabaseParts,
   mergedDatabase,
-  mergedPasswords,
   validateDatabase,
   validateDatabaseName,
+  withSubscriptionPasswords,
 } from "../../cluster/roles/check-database.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
 import { defaultHidingRule, type HidingRule } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type Caller, mayDo } from "../http/access.ts";
+import { type Caller, includesScope } from "../http/access.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { unmaskedValues } from "../spec/masked-values.ts";
 import type { DatabaseRequest } from "./database-documents.ts";
-import { invalidSpec, needsAdminProblem, settingsAsTexts } from "./declare.ts";
+import { invalidDeclarationProblem, needsAdminProblem, settingsAsTexts } from "./declare.ts";
 
 type DatabaseFields = Omit<DatabaseSpec, "since">;
 
@@ -46,7 +46,7 @@ function requestedDatabase(
   request: DatabaseRequest | null,
 ): DatabaseFields | null {
   const badName = validateDatabaseName(name);
-  if (badName !== null) throw invalidSpec("database", name, badName);
+  if (badName !== null) throw invalidDeclarationProblem("database", name, badName);
   if (request === null) return null;
   const present = databaseSpecOf(state.spec.declared, name);
   const fields = databaseFieldsOf(request, present, defaultHidingRule(state));
@@ -55,11 +55,11 @@ function requestedDatabase(
     ...fields,
     ...(subscriptions === undefined
       ? {}
-      : { subscriptions: mergedPasswords(present?.subscriptions, subscriptions) }),
+      : { subscriptions: withSubscriptionPasswords(present?.subscriptions, subscriptions) }),
   };
   const { since: _, ...spec } = mergedDatabase(isReplaced ? null : present, withPasswords) as DatabaseSpec;
-  requireDatabase(caller, state, name, spec);
-  return mayDo(caller.scopes, "admin") ? { ...spec, isTrusted: true } : spec;
+  requireValidDatabase(caller, state, name, spec);
+  return includesScope(caller.scopes, "admin") ? { ...spec, isTrusted: true } : spec;
 }
 
 /**
@@ -79,23 +79,23 @@ export function databaseFieldsOf(
 }
 
 /** @throws {ApiProblem} 422 if PostgreSQL cannot have such a database, 403 if the change needs `admin`. */
-export function requireDatabase(
+export function requireValidDatabase(
   caller: Caller,
   state: ClusterState,
   name: string,
   database: DatabaseFields,
 ): void {
   const flaw = validateDatabaseName(name) ?? validateDatabase(name, database);
-  if (flaw !== null) throw invalidSpec("database", name, flaw);
+  if (flaw !== null) throw invalidDeclarationProblem("database", name, flaw);
   // A member of release 0.3.0 would refuse every later change of a database with such a row filter.
   if (state.featureLevel < 6 && hasMultilineRowFilter(database))
-    throw invalidSpec(
+    throw invalidDeclarationProblem(
       "database",
       name,
       "a row filter must be one line without tabs until the guacamole upgrade is finished",
     );
   const adminOnlyParts = adminOnlyDatabaseParts(name, database, databaseSpecOf(state.spec.declared, name));
-  if (adminOnlyParts.length > 0 && !mayDo(caller.scopes, "admin"))
+  if (adminOnlyParts.length > 0 && !includesScope(caller.scopes, "admin"))
     throw needsAdminProblem(name, adminOnlyParts, caller);
 }
 

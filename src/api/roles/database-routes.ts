@@ -51,7 +51,7 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
       "Without `drop` the database stays as it is on the server. A drop ends only the idle connections of poolers: it waits until nobody else is connected, and its `reason` says so.",
     ],
   },
-  dropText:
+  dropDescription:
     "Drop the database with everything in it, once nobody is connected: the spec then lists it as absent",
   specsOf: requestedDatabases,
   describe: describeDatabase,

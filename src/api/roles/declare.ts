@@ -24,14 +24,14 @@ import { readParameterDefinitions } from "../parameters/parameter-definitions.ts
  * Checks changes of declared roles and databases, and returns the `declare` change to propose.
  * @throws {ApiProblem} 409 or 422 if the changes are refused.
  */
-export async function declare(
+export async function prepareDeclaredChange(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   changes: DeclaredChanges,
 ): Promise<PreparedChange> {
   refuseInStandbyCluster(snapshot, "to apply this change");
   requireUniqueNames(snapshot.state, changes);
-  await requireSettings(ports, snapshot, changes);
+  await requireValidSessionSettings(ports, snapshot, changes);
   return { change: { kind: "declare", generation: snapshot.state.generation, changes } };
 }
 
@@ -66,7 +66,7 @@ export function requireUniqueNames({ spec, generation }: ClusterState, changes: 
  *
  * @throws {ApiProblem} 422 with the parameter, the reason and the accepted values.
  */
-export async function requireSettings(
+export async function requireValidSessionSettings(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   changes: DeclaredChanges | null,
@@ -82,7 +82,8 @@ export async function requireSettings(
   if (!answer.ok) return;
   for (const setting of wanted) {
     const flaw = validateSessionSetting(setting, answer.value);
-    if (flaw !== null) throw invalidSpec(setting.kind, setting.owner, `settings: ${setting.name} ${flaw}`);
+    if (flaw !== null)
+      throw invalidDeclarationProblem(setting.kind, setting.owner, `settings: ${setting.name} ${flaw}`);
   }
 }
 
@@ -96,7 +97,7 @@ export function settingsAsTexts(
 }
 
 /** Returns the 422 error for a role or database that PostgreSQL cannot have. */
-export function invalidSpec(kind: "role" | "database", name: string, flaw: string): ApiProblem {
+export function invalidDeclarationProblem(kind: "role" | "database", name: string, flaw: string): ApiProblem {
   return new ApiProblem({
     status: 422,
     code: "invalid-request",

@@ -18,7 +18,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
 import { hidingRuleForCaller } from "../parameters/hiding-rules.ts";
-import { declare } from "./declare.ts";
+import { prepareDeclaredChange } from "./declare.ts";
 import { askDeclaredReport, type DeclarationState, stateLookupOf } from "./declared-state.ts";
 
 type CollectionKey = "roles" | "databases";
@@ -29,7 +29,7 @@ type RouteText = readonly [summary: string, description?: string];
 type Schemas = Readonly<Record<"request" | "manyRequest" | "one" | "many", TSchema>>;
 type ReadCall = Pick<ClusterCall, "ports" | "caller" | "snapshot" | "state">;
 type DriftPolicy = "correct" | "report";
-type Absence = Pick<RoleSpec, "isAbsent" | "isOnce">;
+type DropFlags = Pick<RoleSpec, "isAbsent" | "isOnce">;
 /**
  * What an answer depends on besides the cluster state: which settings are masked for the caller, and the
  * present time.
@@ -47,7 +47,7 @@ export interface DeclaredKind<K extends CollectionKey, S extends Schemas> {
     Record<"list" | "patchMany" | "putMany" | "show" | "put" | "patch" | "delete", RouteText>
   >;
   /** The description of `?drop=true`. */
-  readonly dropText: string;
+  readonly dropDescription: string;
   /**
    * Returns the declarations that result from the requests.
    * @throws {ApiProblem} 422 for something that PostgreSQL cannot have, 403 if the caller's scopes are not
@@ -95,12 +95,12 @@ export function declaredRoutes<K extends CollectionKey, S extends Schemas>(kind:
   });
   const listRoute = {
     answers: { 200: schemas.many },
-    show: (call: ReadCall) => describeAll(call, kind),
+    show: (call: ReadCall) => describeDeclarations(call, kind),
   };
   const itemRoute = {
     params: name,
     answers: { 200: schemas.one },
-    show: (call: ClusterCall<typeof name>) => describeOne(call, kind, call.params.name),
+    show: (call: ClusterCall<typeof name>) => describeDeclaration(call, kind, call.params.name),
   };
   const changeMany = (call: ClusterCall, isCompleteList: boolean) => {
     const { [key]: requests = {}, drift } = call.body as Partial<Record<CollectionKey, Requests<Request>>> & {
@@ -144,7 +144,7 @@ export function declaredRoutes<K extends CollectionKey, S extends Schemas>(kind:
       ...metadataOf("access", texts.delete),
       ...listRoute,
       params: name,
-      query: { drop: queryFlag(kind.dropText) },
+      query: { drop: queryFlag(kind.dropDescription) },
       repeatAs: ({ params, query }) => `${noun}-delete ${params.name} ${query.drop === "true"}`,
       change(call) {
         const { state, params, query } = call;
@@ -167,9 +167,9 @@ async function declareAll<K extends CollectionKey, S extends Schemas>(
     drift,
   }: DeclareOptions<Static<S["request"]>>,
 ): Promise<PreparedChange> {
-  const present: Readonly<Record<string, Absence>> = state.spec.declared?.[kind.key] ?? {};
+  const present: Readonly<Record<string, DropFlags>> = state.spec.declared?.[kind.key] ?? {};
   const specs = await kind.specsOf(ports, caller, state, requests, isReplaced);
-  const entries = Object.entries<Absence | null>(specs).flatMap(([name, spec]) => {
+  const entries = Object.entries<DropFlags | null>(specs).flatMap(([name, spec]) => {
     const isPermanentlyAbsent = present[name]?.isAbsent === true && present[name].isOnce !== true;
     // Tools send their declarations again and again. A repeated `state: absent` is no new request to drop
     // whatever has the name now.
@@ -181,14 +181,14 @@ async function declareAll<K extends CollectionKey, S extends Schemas>(
   });
   const omittedNames = Object.keys(present).filter((name) => !Object.hasOwn(requests, name));
   const removals = isCompleteList ? Object.fromEntries(omittedNames.map((name) => [name, null])) : {};
-  return declare(ports, snapshot, {
+  return prepareDeclaredChange(ports, snapshot, {
     [kind.key]: { ...removals, ...Object.fromEntries(entries) },
     ...(drift === undefined ? {} : { drift }),
     ...(isOrder && state.featureLevel >= DROP_TARGETS_LEVEL ? { isOrder } : {}),
   });
 }
 
-async function describeAll<K extends CollectionKey, S extends Schemas>(
+async function describeDeclarations<K extends CollectionKey, S extends Schemas>(
   call: ReadCall,
   kind: DeclaredKind<K, S>,
 ): Promise<Static<S["many"]>> {
@@ -210,7 +210,7 @@ async function describeAll<K extends CollectionKey, S extends Schemas>(
 }
 
 /** Describes one declared role or database. @throws {ApiProblem} 404 if the name is not declared. */
-export async function describeOne<K extends CollectionKey, S extends Schemas>(
+export async function describeDeclaration<K extends CollectionKey, S extends Schemas>(
   call: ReadCall,
   kind: DeclaredKind<K, S>,
   name: string,
@@ -234,11 +234,15 @@ function requireDeclared<K extends CollectionKey, S extends Schemas>(
 ): SpecOf<K> {
   const specs = (spec.declared?.[key] ?? {}) as Readonly<Record<string, SpecOf<K>>>;
   const found = Object.hasOwn(specs, name) ? specs[name] : undefined;
-  if (found === undefined) throw notDeclared(noun, name, specs);
+  if (found === undefined) throw notDeclaredProblem(noun, name, specs);
   return found;
 }
 
-export function notDeclared(noun: "role" | "database", name: string, declared: object = {}): ApiProblem {
+export function notDeclaredProblem(
+  noun: "role" | "database",
+  name: string,
+  declared: object = {},
+): ApiProblem {
   return notFound(
     `${noun}-unknown`,
     `guacamole does not manage a ${noun} named '${name.slice(0, 80)}'.${didYouMean(name, Object.keys(declared))}`,

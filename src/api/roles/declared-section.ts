@@ -3,32 +3,37 @@ import { t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
 import { mapValues, ownProperty } from "../../base/records.ts";
 import { isScramVerifier } from "../../base/scram.ts";
-import { mergedPasswords } from "../../cluster/roles/check-database.ts";
+import { withSubscriptionPasswords } from "../../cluster/roles/check-database.ts";
 import {
   type DatabaseSpec,
-  DECLARED_MAX,
+  DECLARATIONS_MAX,
   type DeclaredChanges,
   type DeclaredSpec,
   databaseSpecOf,
   type RoleSpec,
   roleSpecOf,
 } from "../../cluster/roles/declared.ts";
-import { declaredDrops, holdsData, objectKeyOfDrop, parseDropKey } from "../../cluster/roles/drop-targets.ts";
-import { withLogins } from "../../cluster/roles/login-pair.ts";
+import {
+  declaredDrops,
+  mayDestroyData,
+  objectKeyOfDrop,
+  parseDropKey,
+} from "../../cluster/roles/drop-targets.ts";
+import { withRotationStateCarriedOver } from "../../cluster/roles/login-pair.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { mayDo } from "../http/access.ts";
+import { includesScope } from "../http/access.ts";
 import { outcomeProblem } from "../http/problem.ts";
-import { closed, orNull } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { maskWithoutValueProblem } from "../spec/masked-values.ts";
 import { section } from "../spec/section.ts";
 import { type DatabaseRequest, DatabaseRequestSchema } from "./database-documents.ts";
-import { databaseFieldsOf, requireDatabase } from "./database-requests.ts";
-import { invalidSpec, requireSettings, requireUniqueNames } from "./declare.ts";
+import { databaseFieldsOf, requireValidDatabase } from "./database-requests.ts";
+import { invalidDeclarationProblem, requireUniqueNames, requireValidSessionSettings } from "./declare.ts";
 import { describeDatabaseSpec, describeRoleSpec } from "./describe-declared.ts";
 import { type RoleRequest, RoleRequestSchema } from "./role-documents.ts";
-import { requireRole, roleFieldsOf } from "./role-requests.ts";
+import { requireValidRole, roleFieldsOf } from "./role-requests.ts";
 
 export const declared = section("declared", {
   scope: "access",
@@ -47,13 +52,13 @@ export const declared = section("declared", {
         ),
       },
       {
-        ...closed,
+        ...NO_EXTRA_PROPERTIES,
         description:
           "The desired state of roles and databases. Those that are removed from it stay on the server unchanged",
       },
     ),
   ),
-  whileUnset: () => null,
+  defaultToShow: () => null,
   show: ({ drift, roles = {}, databases = {} }, _state, hides) => ({
     drift: drift ?? ("correct" as const),
     roles: mapValues(splitOneTimeDrops(roles).lasting, (role) => describeRoleSpec(role, hides)),
@@ -62,11 +67,11 @@ export const declared = section("declared", {
   read({ drift, roles = {}, databases = {} }, { state, caller, hasPasswords = false }) {
     // The state machine enforces this limit too, but only after every declaration was converted and checked,
     // and not in a dry run.
-    if (Object.keys(roles).length + Object.keys(databases).length > DECLARED_MAX)
+    if (Object.keys(roles).length + Object.keys(databases).length > DECLARATIONS_MAX)
       throw outcomeProblem({ ok: false, code: "too-many-declared" });
     const present = state.spec.declared;
     const since = state.generation + 1;
-    const author = { since, ...(mayDo(caller.scopes, "admin") ? { isTrusted: true as const } : {}) };
+    const author = { since, ...(includesScope(caller.scopes, "admin") ? { isTrusted: true as const } : {}) };
     return {
       revision: since,
       ...((drift ?? defaultDriftPolicy(state)) === "report" ? { drift: "report" as const } : {}),
@@ -87,20 +92,20 @@ export const declared = section("declared", {
   check(target, { state, caller }) {
     const changes = declaredChanges(state.spec.declared, target.declared) ?? {};
     for (const [name, role] of Object.entries(changes.roles ?? {}))
-      if (role !== null) requireRole(caller, name, role);
+      if (role !== null) requireValidRole(caller, name, role);
     for (const [name, database] of Object.entries(changes.databases ?? {}))
-      if (database !== null) requireDatabase(caller, state, name, database);
+      if (database !== null) requireValidDatabase(caller, state, name, database);
     requireUniqueNames(state, changes);
   },
   async checkOnServers(target, { ports, snapshot, state }) {
-    await requireSettings(ports, snapshot, declaredChanges(state.spec.declared, target.declared));
+    await requireValidSessionSettings(ports, snapshot, declaredChanges(state.spec.declared, target.declared));
     const knownDrops = [
       ...Object.keys(state.dropTargets ?? {}).map(parseDropKey),
       ...declaredDrops(state.spec.declared),
     ];
     const knownDropKeys = new Set(knownDrops.map(objectKeyOfDrop));
     const notices = declaredDrops(target.declared)
-      .filter((drop) => holdsData(drop) && !knownDropKeys.has(objectKeyOfDrop(drop)))
+      .filter((drop) => mayDestroyData(drop) && !knownDropKeys.has(objectKeyOfDrop(drop)))
       .map(
         ({ sort, name, inside }) =>
           `This drops the ${sort} ${name}${inside === null ? "" : ` in ${inside}`} with its data, if it exists.`,
@@ -133,10 +138,10 @@ function splitOneTimeDrops(roles: DeclaredSpec["roles"] = {}) {
  * Returns an earlier version of the spec with the present logins of rotated roles, and with the present
  * one-time drops of roles. A rollback must neither bring back an expired password nor repeat a drop.
  */
-export function withPresentLogins(earlier: ClusterSpec, present: ClusterSpec): ClusterSpec {
+export function withPresentRotationsAndDrops(earlier: ClusterSpec, present: ClusterSpec): ClusterSpec {
   if (earlier.declared?.roles === undefined) return earlier;
   const roles = mapValues(splitOneTimeDrops(earlier.declared.roles).lasting, (role, name) => ({
-    ...withLogins(roleSpecOf(present.declared, name), role),
+    ...withRotationStateCarriedOver(roleSpecOf(present.declared, name), role),
     since: role.since,
   }));
   const { orders } = splitOneTimeDrops(present.declared?.roles);
@@ -153,7 +158,7 @@ export function withoutPastDrops(
 ): { readonly target: ClusterSpec; readonly notices: readonly string[] } {
   const presentDropKeys = new Set(declaredDrops(present.declared).map(objectKeyOfDrop));
   const pastDrops = declaredDrops(earlier.declared).filter(
-    (drop) => holdsData(drop) && !presentDropKeys.has(objectKeyOfDrop(drop)),
+    (drop) => mayDestroyData(drop) && !presentDropKeys.has(objectKeyOfDrop(drop)),
   );
   if (earlier.declared === undefined || pastDrops.length === 0) return { target: earlier, notices: [] };
   let { databases = {} } = earlier.declared;
@@ -193,7 +198,7 @@ function withEntry<T>(
 
 function roleFrom(name: string, request: RoleRequest, before: RoleSpec | null) {
   const { password } = request;
-  return withLogins(before, {
+  return withRotationStateCarriedOver(before, {
     ...roleFieldsOf(name, request, before),
     ...(password === undefined ? {} : { password: verifierOf(name, password, before) }),
   });
@@ -210,7 +215,7 @@ function databaseFrom(
   return {
     ...fields,
     ...(subscriptions && {
-      subscriptions: mergedPasswords(
+      subscriptions: withSubscriptionPasswords(
         before?.subscriptions,
         hasPasswords ? subscriptions : requireNoPasswords(name, subscriptions),
       ),
@@ -234,7 +239,7 @@ function keepIfUnchanged<Spec extends RoleSpec | DatabaseSpec>(before: Spec | nu
 function verifierOf(name: string, password: string | null, before: RoleSpec | null): string | null {
   if (password === null || isScramVerifier(password)) return password;
   if (password !== MASK)
-    throw invalidSpec(
+    throw invalidDeclarationProblem(
       "role",
       name,
       "a file cannot contain a password: use {file: PATH}, *** for the current one, or a SCRAM-SHA-256 verifier; 'guacamole role password ROLE' sets one",
@@ -254,7 +259,7 @@ function requireNoPasswords(database: string, subscriptions: Subscriptions): Sub
     ([, each]) => each?.password !== undefined && each.password !== MASK,
   );
   if (withPlainPassword === undefined) return subscriptions;
-  throw invalidSpec(
+  throw invalidDeclarationProblem(
     "database",
     database,
     `subscriptions: ${withPlainPassword[0]}: a file cannot contain a password: use {file: PATH}, or *** for the current one; 'guacamole subscription password DATABASE SUBSCRIPTION' sets one`,

@@ -10,7 +10,7 @@ import { newestCertificates } from "../../cluster/roles/role-certificate.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Warning } from "../status/warning.ts";
 
-export function describeLockouts(state: ClusterState, wallMs: number): Warning[] {
+export function describeRotationLockouts(state: ClusterState, wallMs: number): Warning[] {
   const rules = state.spec.access?.hba ?? [];
   const ruleWarnings = Object.entries(state.spec.declared?.roles ?? {}).flatMap(
     ([role, { logins, isAbsent }]) => {

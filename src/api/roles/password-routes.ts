@@ -6,10 +6,10 @@ import { t } from "elysia";
 import { isScramVerifier } from "../../base/scram.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { invalidInput } from "../http/problem.ts";
-import { closed, orNull } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { isSameText } from "../http/text-signature.ts";
-import { declare } from "./declare.ts";
-import { describeOne } from "./declared-routes.ts";
+import { prepareDeclaredChange } from "./declare.ts";
+import { describeDeclaration } from "./declared-routes.ts";
 import { ROLE_PARAM, RoleSchema } from "./role-documents.ts";
 import { requestedRoles } from "./role-requests.ts";
 import { ROLES } from "./role-routes.ts";
@@ -39,7 +39,7 @@ const PasswordRequestSchema = t.Object(
     withPresentSalt: verifierField("The same password's verifier with the present salt and iterations"),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "PasswordRequest",
     examples: [{ verifier: EXAMPLE_VERIFIER, withPresentSalt: EXAMPLE_VERIFIER }],
   },
@@ -81,9 +81,9 @@ export const passwordRoutes = [
         saltOf(present) === saltOf(body.withPresentSalt) && !isSameText(present, body.withPresentSalt);
       const password = isOtherPassword ? body.verifier : body.withPresentSalt;
       const roles = await requestedRoles(ports, caller, state, { [params.name]: { password } }, false);
-      return declare(ports, snapshot, { roles });
+      return prepareDeclaredChange(ports, snapshot, { roles });
     },
-    show: (call) => describeOne(call, ROLES, call.params.name),
+    show: (call) => describeDeclaration(call, ROLES, call.params.name),
   }),
 ];
 

@@ -1,7 +1,7 @@
 /** The schemas of the API's requests and answers for the client certificates of roles. */
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { closed, instant } from "../http/schema.ts";
+import { instant, NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 
 export const CERTIFICATE_SECONDS_DEFAULT = 90 * 86_400;
 const SECONDS_MAX = 366 * 86_400;
@@ -33,7 +33,7 @@ export const RoleCertificateRequestSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "RoleCertificateRequest",
     examples: [
       {

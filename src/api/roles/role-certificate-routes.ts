@@ -5,16 +5,16 @@ import { roleSpecOf } from "../../cluster/roles/declared.ts";
 import type { RoleCertificate } from "../../cluster/roles/role-certificate.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { type Caller, mayDo, scopesText } from "../http/access.ts";
+import { type Caller, includesScope, scopesText } from "../http/access.ts";
 import { action, command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidField, lacksScope } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
-import { outgoingAuthority, roleSigner } from "../identity/describe-authority.ts";
+import { outgoingAuthority, roleCertificateSigner } from "../identity/describe-authority.ts";
 import { userCertificateIssuers } from "../identity/describe-own-tls.ts";
-import { invalidSpec } from "./declare.ts";
-import { notDeclared } from "./declared-routes.ts";
+import { invalidDeclarationProblem } from "./declare.ts";
+import { notDeclaredProblem } from "./declared-routes.ts";
 import { askDeclaredReport, stateLookupOf } from "./declared-state.ts";
 import {
   CERTIFICATE_SECONDS_DEFAULT,
@@ -24,7 +24,7 @@ import {
   RoleCertificatesSchema,
 } from "./role-certificate-documents.ts";
 import { ROLE_PARAM } from "./role-documents.ts";
-import { requireRole } from "./role-requests.ts";
+import { requireValidRole } from "./role-requests.ts";
 
 const REVOKE_DESCRIPTION =
   "Each member's PostgreSQL refuses it within seconds, without a restart; `pendingOn` names members that may still accept it. This is final: issue a new one if needed.";
@@ -54,8 +54,8 @@ export const roleCertificateRoutes = [
     answers: { 201: RoleCertificateSchema },
     takesKey: false,
     async run({ ports, caller, params: { name: role }, body }, commit) {
-      await requireMayIssue(ports, readSnapshot(ports), caller, role);
-      const signer = roleSigner(readSnapshot(ports));
+      await requireMayIssueCertificate(ports, readSnapshot(ports), caller, role);
+      const signer = roleCertificateSigner(readSnapshot(ports));
       const untilMs = ports.clock.wallMs() + (body.forSeconds ?? CERTIFICATE_SECONDS_DEFAULT) * 1_000;
       const signed = await ports.signRole(signer, { csrPem: body.csrPem, role, expiresAtMs: untilMs });
       if (!signed.ok) throw invalidField("csrPem", signed.error, "Nothing was issued.");
@@ -160,19 +160,19 @@ function describeRoleCertificates(
  * @throws {ApiProblem} 422 for an invalid name, 404 for a role that is not declared, 403 if the caller's
  * scopes are not enough, and 409 if the role's rights are unknown.
  */
-async function requireMayIssue(
+async function requireMayIssueCertificate(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   caller: Caller,
   name: string,
 ): Promise<void> {
   const flaw = validateRoleName(name);
-  if (flaw !== null) throw invalidSpec("role", name, flaw);
+  if (flaw !== null) throw invalidDeclarationProblem("role", name, flaw);
   const role = roleSpecOf(snapshot.state.spec.declared, name);
-  if (role?.isAbsent === true) throw notDeclared("role", name);
-  if (mayDo(caller.scopes, "admin")) return;
-  if (role === null) throw notDeclared("role", name);
-  requireRole(caller, name, role);
+  if (role?.isAbsent === true) throw notDeclaredProblem("role", name);
+  if (includesScope(caller.scopes, "admin")) return;
+  if (role === null) throw notDeclaredProblem("role", name);
+  requireValidRole(caller, name, role);
   if (role.isTrusted === true) {
     throw lacksScope(
       `The role ${name.slice(0, 80)} was last set with a token of scope 'admin', so it may have the rights of a superuser. Its certificates need a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was issued.`,

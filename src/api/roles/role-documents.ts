@@ -1,9 +1,9 @@
 /** The schemas of the API's requests and answers for declared roles. */
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
-import { DECLARED_MAX, type ROLE_FLAGS, type RoleField } from "../../cluster/roles/declared.ts";
+import { DECLARATIONS_MAX, type ROLE_FLAGS, type RoleField } from "../../cluster/roles/declared.ts";
 import { OVERLAP_SECONDS_DEFAULT, OVERLAP_SECONDS_MAX } from "../../cluster/roles/login-pair.ts";
-import { closed } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 
 const nullable = <T extends Parameters<typeof t.Union>[0][number]>(schema: T, description: string) =>
   t.Optional(t.Union([schema, t.Null()], { description }));
@@ -62,7 +62,7 @@ const roleFields = {
         }),
       },
       {
-        ...closed,
+        ...NO_EXTRA_PROPERTIES,
         description:
           "Set by the first password rotation: the role has two logins, which alternate. If a request that replaces the role leaves this out, rotation ends and the logins stay on the server",
       },
@@ -83,7 +83,7 @@ export const RoleRequestSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "RoleRequest",
     description: "Fields that are not sent stay as they are on the server.",
     examples: [
@@ -112,7 +112,7 @@ export const RolesRequestSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "RolesRequest",
     minProperties: 1,
     examples: [{ roles: { app: { login: true, memberOf: { sales_read: "member" } }, sales_read: {} } }],
@@ -170,7 +170,7 @@ export const RolesSchema = t.Object(
     generation: t.Number(),
     drift: t.Union([t.Literal("correct"), t.Literal("report")]),
     detail: t.Union([t.String(), t.Null()], { description: "Why the state on the primary is unknown" }),
-    roles: t.Array(RoleSchema, { maxItems: DECLARED_MAX }),
+    roles: t.Array(RoleSchema, { maxItems: DECLARATIONS_MAX }),
     corrected: t.Array(t.Object({ name: t.String(), what: t.String(), at: t.String() }), {
       description: "Manual changes that were reverted since this server became primary",
     }),
@@ -202,7 +202,7 @@ export const RotationRequestSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "RotationRequest",
     examples: [{ password: "a long one of your own", overlapSeconds: OVERLAP_SECONDS_DEFAULT }],
   },
@@ -216,10 +216,10 @@ export const OverlapRequestSchema = t.Object(
       description: "From now on. 0: the previous password ends at once",
     }),
   },
-  { ...closed, title: "OverlapRequest", examples: [{ overlapSeconds: 43_200 }] },
+  { ...NO_EXTRA_PROPERTIES, title: "OverlapRequest", examples: [{ overlapSeconds: 43_200 }] },
 );
 
-export const RotatedSchema = t.Object(
+export const RotationResultSchema = t.Object(
   {
     login: t.String({ description: "The login with the new password" }),
     role: RoleSchema,
@@ -228,7 +228,7 @@ export const RotatedSchema = t.Object(
   { title: "Rotated" },
 );
 
-export type RotatedDocument = Static<typeof RotatedSchema>;
+export type RotationResultDocument = Static<typeof RotationResultSchema>;
 export type RoleRequest = Static<typeof RoleRequestSchema>;
 export type RoleDocument = Static<typeof RoleSchema>;
 export type RolesDocument = Static<typeof RolesSchema>;

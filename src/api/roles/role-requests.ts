@@ -13,17 +13,17 @@ import {
   validateRoleName,
 } from "../../cluster/roles/check-role.ts";
 import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
-import { validateRotation, withLogins } from "../../cluster/roles/login-pair.ts";
+import { validateRotation, withRotationStateCarriedOver } from "../../cluster/roles/login-pair.ts";
 import { defaultHidingRule, type HidingRule, MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type Caller, mayDo, scopesText } from "../http/access.ts";
+import { type Caller, includesScope, scopesText } from "../http/access.ts";
 import type { ClusterCall } from "../http/endpoint.ts";
 import { parseInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { lacksScope } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { unmaskedValues } from "../spec/masked-values.ts";
-import { invalidSpec, needsAdminProblem, settingsAsTexts } from "./declare.ts";
+import { invalidDeclarationProblem, needsAdminProblem, settingsAsTexts } from "./declare.ts";
 import type { RoleRequest } from "./role-documents.ts";
 import { presentVerifiers, reusableVerifier } from "./same-password.ts";
 
@@ -41,7 +41,7 @@ export async function requestedRoles(
   const specs: (readonly [string, RoleFields | null])[] = [];
   for (const [name, request] of entries) {
     const badName = validateRoleName(name);
-    if (badName !== null) throw invalidSpec("role", name, `${badName}`);
+    if (badName !== null) throw invalidDeclarationProblem("role", name, `${badName}`);
     if (request === null) {
       specs.push([name, null]);
       continue;
@@ -50,9 +50,9 @@ export async function requestedRoles(
     const verifier = password === undefined ? {} : { password };
     const present = roleSpecOf(state.spec.declared, name);
     const change = { ...roleFieldsOf(name, request, present, defaultHidingRule(state)), ...verifier };
-    const merged = withLogins(present, mergedRole(isReplaced ? null : present, change));
-    requireRole(caller, name, merged);
-    specs.push([name, mayDo(caller.scopes, "admin") ? { ...merged, isTrusted: true } : merged]);
+    const merged = withRotationStateCarriedOver(present, mergedRole(isReplaced ? null : present, change));
+    requireValidRole(caller, name, merged);
+    specs.push([name, includesScope(caller.scopes, "admin") ? { ...merged, isTrusted: true } : merged]);
   }
   return Object.fromEntries(specs);
 }
@@ -64,7 +64,7 @@ export async function withVerifiers<Body extends { readonly declared?: DeclaredB
 ): Promise<Body> {
   // The scope is checked first, because hashing is slow on purpose, and because the result reveals whether a
   // password is the present one.
-  if (!mayDo(caller.scopes, "access"))
+  if (!includesScope(caller.scopes, "access"))
     throw lacksScope(`Passwords need a token of scope 'access'; this one has ${scopesText(caller)}.`);
   const { roles } = body.declared ?? {};
   if (roles === undefined) return body;
@@ -110,11 +110,11 @@ async function verifiersOf(
 }
 
 /** @throws {ApiProblem} 422 if PostgreSQL cannot have such a role, 403 if the change needs `admin`. */
-export function requireRole(caller: Caller, name: string, role: RoleFields): void {
+export function requireValidRole(caller: Caller, name: string, role: RoleFields): void {
   const flaw = validateRoleName(name) ?? validateRole(role) ?? validateRotation(name, role);
-  if (flaw !== null) throw invalidSpec("role", name, flaw);
+  if (flaw !== null) throw invalidDeclarationProblem("role", name, flaw);
   const adminOnlyParts = adminOnlyRoleParts(role);
-  if (adminOnlyParts.length > 0 && !mayDo(caller.scopes, "admin"))
+  if (adminOnlyParts.length > 0 && !includesScope(caller.scopes, "admin"))
     throw needsAdminProblem(name, adminOnlyParts, caller);
 }
 
@@ -165,13 +165,17 @@ async function asVerifier<P extends string | null>(
 ): Promise<P | string> {
   if (!isPlainPassword(password)) return password;
   if (/^md5[0-9a-f]{32}$/.test(password))
-    throw invalidSpec(
+    throw invalidDeclarationProblem(
       "role",
       name,
       "this is an MD5 hash, from which no SCRAM verifier can be computed: send the password, or a verifier (SCRAM-SHA-256$…)",
     );
   if (password.includes("\u0000"))
-    throw invalidSpec("role", name, "the password contains a NUL character, which no client can send");
+    throw invalidDeclarationProblem(
+      "role",
+      name,
+      "the password contains a NUL character, which no client can send",
+    );
   return scramVerifier(password, ports.newSalt(SCRAM_SALT_BYTES), iterations);
 }
 
@@ -187,6 +191,6 @@ async function scramIterations(ports: ApiPorts, { reign }: ClusterState): Promis
 
 function parseValidUntil(name: string, text: string): string {
   const at = parseInstant(text);
-  if (!at.ok) throw invalidSpec("role", name, `validUntil ${at.error}`);
+  if (!at.ok) throw invalidDeclarationProblem("role", name, `validUntil ${at.error}`);
   return new Date(at.value).toISOString();
 }

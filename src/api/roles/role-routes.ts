@@ -52,7 +52,7 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
       "Without `drop` the role stays as it is on the server. A role that owns objects is not dropped: its `reason` says what to do.",
     ],
   },
-  dropText: "Drop the role once: a later role of this name stays. `state: absent` drops that one too",
+  dropDescription: "Drop the role once: a later role of this name stays. `state: absent` drops that one too",
   specsOf: requestedRoles,
   describe: describeRole,
 };

@@ -8,23 +8,23 @@ import {
   withOverlapEndingAt,
   withRotatedPassword,
 } from "../../cluster/roles/login-pair.ts";
-import { type Caller, mayDo } from "../http/access.ts";
+import { type Caller, includesScope } from "../http/access.ts";
 import type { PreparedChange } from "../http/change-spec.ts";
 import { type ClusterCall, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { type ApiProblem, conflict } from "../http/problem.ts";
-import { declare } from "./declare.ts";
-import { describeOne, notDeclared } from "./declared-routes.ts";
+import { prepareDeclaredChange } from "./declare.ts";
+import { describeDeclaration, notDeclaredProblem } from "./declared-routes.ts";
 import { rulesMissingLogin } from "./describe-lockouts.ts";
 import {
   OverlapRequestSchema,
   ROLE_PARAM,
   type RoleDocument,
   RoleSchema,
-  RotatedSchema,
   RotationRequestSchema,
+  RotationResultSchema,
 } from "./role-documents.ts";
-import { requireRole, verifierOf } from "./role-requests.ts";
+import { requireValidRole, verifierOf } from "./role-requests.ts";
 import { ROLES } from "./role-routes.ts";
 
 /**
@@ -40,7 +40,7 @@ export const rotationRoutes = [
       "Two logins alternate: app_a and app_b are members of app, and start their sessions as app. The answer names the login for the new password. The old login is locked when its time ends.",
     params: ROLE_PARAM,
     body: RotationRequestSchema,
-    answers: { 200: RotatedSchema },
+    answers: { 200: RotationResultSchema },
     repeatAs: ({ params }) => `rotate ${params.name}`,
     change: (call) => changeRole(call, (role) => rotate(call, role)),
     async show(call) {
@@ -93,7 +93,7 @@ type RoleFields = Omit<RoleSpec, "since">;
 type RoleCall = ClusterCall<typeof ROLE_PARAM>;
 
 function showRole(call: RoleCall): Promise<RoleDocument> {
-  return describeOne(call, ROLES, call.params.name);
+  return describeDeclaration(call, ROLES, call.params.name);
 }
 
 async function changeRole(
@@ -101,11 +101,12 @@ async function changeRole(
   applyChange: (role: RoleFields) => RoleFields | Promise<RoleFields>,
 ): Promise<PreparedChange> {
   const found = roleSpecOf(state.spec.declared, name);
-  if (found === null || found.isAbsent === true) throw notDeclared("role", name, state.spec.declared?.roles);
+  if (found === null || found.isAbsent === true)
+    throw notDeclaredProblem("role", name, state.spec.declared?.roles);
   const { since: _, isTrusted: __, ...spec } = found;
   const after = await applyChange(spec);
-  requireRole(caller, name, after);
-  return declare(ports, snapshot, { roles: { [name]: trustedIfAdmin(caller, after) } });
+  requireValidRole(caller, name, after);
+  return prepareDeclaredChange(ports, snapshot, { roles: { [name]: trustedIfAdmin(caller, after) } });
 }
 
 async function rotate(
@@ -131,7 +132,7 @@ async function rotate(
 }
 
 function trustedIfAdmin(caller: Caller, role: RoleFields): RoleFields {
-  return mayDo(caller.scopes, "admin") ? { ...role, isTrusted: true } : role;
+  return includesScope(caller.scopes, "admin") ? { ...role, isTrusted: true } : role;
 }
 
 /**

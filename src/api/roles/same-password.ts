@@ -9,7 +9,7 @@ import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
 import { adminOnlyRoleParts } from "../../cluster/roles/check-role.ts";
 import { roleSpecOf } from "../../cluster/roles/declared.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
-import { type Caller, mayDo } from "../http/access.ts";
+import { type Caller, includesScope } from "../http/access.ts";
 import { askPoolerAdmission } from "../http/ask-primary.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { isSameText } from "../http/text-signature.ts";
@@ -46,7 +46,7 @@ export async function presentVerifiers(
         serverRole?.refusal === "own" ||
         Object.hasOwn(state.powerfulRoles ?? {}, name) ||
         adminOnlyRoleParts(declared ?? {}).length > 0;
-      if (isAdminOnly && !mayDo(caller.scopes, "admin")) return [];
+      if (isAdminOnly && !includesScope(caller.scopes, "admin")) return [];
       const verifier = serverRole?.password ?? declared?.password ?? "";
       const salt = saltOf(verifier);
       return salt === null || salt.iterations > ITERATIONS_MAX

@@ -34,7 +34,7 @@ export class AwaitedPort {
   #server: Closable | null = null;
   #problem: string | null = null;
   #runningCheck: Promise<void> | null = null;
-  #isOurs = false;
+  #isPermanentlyOpen = false;
 
   constructor(claim: PortClaim, open: () => Promise<Result<Closable, string>>) {
     this.#claim = claim;
@@ -50,8 +50,8 @@ export class AwaitedPort {
    * Whether the port is open and will not be given back. Only then may the supervisor, which outlives this
    * process, share the port.
    */
-  get isOurs(): boolean {
-    return this.#isOurs;
+  get isPermanentlyOpen(): boolean {
+    return this.#isPermanentlyOpen;
   }
 
   async stop(): Promise<void> {
@@ -75,7 +75,7 @@ export class AwaitedPort {
       if (opened.ok || problem !== this.#problem) this.#claim.onChange(opened.ok, problem);
       this.#problem = problem;
     }
-    this.#isOurs = owner === "ours" && this.#server !== null;
-    if (this.#isOurs) clearInterval(this.#timer);
+    this.#isPermanentlyOpen = owner === "ours" && this.#server !== null;
+    if (this.#isPermanentlyOpen) clearInterval(this.#timer);
   }
 }

@@ -6,7 +6,7 @@
 import { hashJson } from "../../base/json-hash.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import { isTicket } from "../console/ticket.ts";
-import { requireOpenToTicket, TicketGate } from "../console/ticket-gate.ts";
+import { requireEndpointAllowsTicket, TicketAuthenticator } from "../console/ticket-gate.ts";
 import { ANONYMOUS_CALLER, authorize, bearerIn, type Caller, type Origin } from "../http/access.ts";
 import {
   type BodyLimits,
@@ -21,14 +21,14 @@ import { ApiProblem, invalidField, startingProblem, tlsRequired, toProblem } fro
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
 import { IdentityGate } from "../identity/identity-gate.ts";
 import type { PresentedCertificate } from "../identity/presented-certificate.ts";
-import { TokenUse } from "../identity/token-use.ts";
+import { TokenUseTracker } from "../identity/token-use.ts";
 import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
-import { describeForMonitoring } from "../status/compatible-reads.ts";
+import { describeSelfForMonitoring } from "../status/compatible-reads.ts";
 import { HealthObserver } from "../status/health-observer.ts";
 import { isHealthCheck } from "../status/probe-routes.ts";
 import { endpointsOf } from "./endpoints.ts";
 import { openApiRoute } from "./openapi.ts";
-import { Attempt, RequestAuditor } from "./request-auditor.ts";
+import { AuditedRequest, RequestAuditor } from "./request-auditor.ts";
 import { readBodyWithDeadline } from "./request-body.ts";
 import { RouteTable } from "./route-table.ts";
 import { AuthorizedRequest, createRouter } from "./router.ts";
@@ -76,10 +76,10 @@ export interface Api {
  * document.
  */
 export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
-  const tokenUse = new TokenUse(ports);
+  const tokenUse = new TokenUseTracker(ports);
   const auditor = new RequestAuditor(ports);
   const gate = new IdentityGate(ports);
-  const tickets = new TicketGate(ports);
+  const tickets = new TicketAuthenticator(ports);
   const observer = new HealthObserver(ports);
   const documentedEndpoints = endpointsOf({ tokenUse, auditor, gate, tickets, observer });
   const endpoints = [...documentedEndpoints, openApiRoute(documentedEndpoints)];
@@ -91,7 +91,7 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
    * Returns the caller that a web console ticket identifies, or null if the request has no ticket.
    * @throws {ApiProblem} 401 or 403 unless the ticket gives access to the endpoint.
    */
-  function callerByTicket(request: Request, endpoint: Endpoint, attempt: Attempt): Caller | null {
+  function callerByTicket(request: Request, endpoint: Endpoint, attempt: AuditedRequest): Caller | null {
     const bearer = bearerIn(request.headers.get("authorization"));
     if (bearer === null || !isTicket(bearer)) return null;
     // The console is named in the request's text, because members of earlier releases store that text
@@ -99,14 +99,14 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     attempt.request += " (console)";
     const caller = tickets.authenticate(bearer);
     attempt.byName = caller.name ?? null;
-    requireOpenToTicket(caller, endpoint, request);
+    requireEndpointAllowsTicket(caller, endpoint, request);
     return caller;
   }
 
   async function answer(
     request: Request,
     origin: Origin,
-    attempt: Attempt,
+    attempt: AuditedRequest,
     clientCertificate: PresentedCertificate | null,
   ): Promise<Response> {
     const { method } = request;
@@ -152,7 +152,7 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     if (attempt.isWrite) refuseUnknownDryRun(endpoint, attempt.target);
     const headers = new Headers(request.headers);
     const body = attempt.isWrite
-      ? await readBodyWithDeadline(ports, request, { takes, limits: limitsOf(ports, endpoint, caller) })
+      ? await readBodyWithDeadline(ports, request, { takes, limits: bodyLimitsOf(ports, endpoint, caller) })
       : null;
     attempt.body = body?.value ?? null;
     if (body !== null) checkBody?.(body.value);
@@ -196,7 +196,7 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     addressOf: () => string | null,
     clientCertificate: PresentedCertificate | null,
   ): Promise<Response> {
-    const attempt = new Attempt(request, addressOf);
+    const attempt = new AuditedRequest(request, addressOf);
     let response: Response;
     try {
       response = await answer(request, origin, attempt, clientCertificate);
@@ -247,13 +247,18 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     health: () => ({
       view: observer.view(),
       get body() {
-        return describeForMonitoring(tryReadSnapshot(ports), ports.name, ports.version, ports.clock.wallMs());
+        return describeSelfForMonitoring(
+          tryReadSnapshot(ports),
+          ports.name,
+          ports.version,
+          ports.clock.wallMs(),
+        );
       },
     }),
   };
 }
 
-function limitsOf(ports: ApiPorts, endpoint: Endpoint, caller: Caller): BodyLimits {
+function bodyLimitsOf(ports: ApiPorts, endpoint: Endpoint, caller: Caller): BodyLimits {
   if (endpoint.limits !== undefined) return endpoint.limits(ports, caller);
   if (endpoint.scope === "none")
     return endpoint.authenticate === undefined ? UNAUTHENTICATED_LIMITS : BULK_LIMITS;

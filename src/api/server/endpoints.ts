@@ -11,7 +11,7 @@ import { searchAndCopyRoutes } from "../backup/search-and-copy-routes.ts";
 import { stateKeyRoutes } from "../backup/state-key-routes.ts";
 import { consolePageRoutes } from "../console/page-routes.ts";
 import { sessionRoutes } from "../console/session-routes.ts";
-import type { TicketGate } from "../console/ticket-gate.ts";
+import type { TicketAuthenticator } from "../console/ticket-gate.ts";
 import { failoverRoutes } from "../failover/failover-routes.ts";
 import { policyRoutes } from "../failover/policy-routes.ts";
 import { switchoverRoutes } from "../failover/switchover-routes.ts";
@@ -25,7 +25,7 @@ import { clientCertificateRoutes } from "../identity/client-certificate-routes.t
 import type { IdentityGate } from "../identity/identity-gate.ts";
 import { identityRoutes } from "../identity/identity-routes.ts";
 import { tokenRoutes } from "../identity/token-routes.ts";
-import type { TokenUse } from "../identity/token-use.ts";
+import type { TokenUseTracker } from "../identity/token-use.ts";
 import { kubernetesRoutes } from "../kubernetes/kubernetes-routes.ts";
 import { majorRoutes } from "../major-upgrade/major-routes.ts";
 import { consensusRoutes } from "../members/consensus-routes.ts";
@@ -72,10 +72,10 @@ import { swaggerRoutes } from "./swagger-routes.ts";
 
 /** The stateful parts of a running API that endpoints use in addition to `ApiPorts`. */
 export interface Services {
-  readonly tokenUse: TokenUse;
+  readonly tokenUse: TokenUseTracker;
   readonly auditor: RequestAuditor;
   readonly gate: IdentityGate;
-  readonly tickets: TicketGate;
+  readonly tickets: TicketAuthenticator;
   readonly observer: HealthObserver;
 }
 
@@ -102,7 +102,7 @@ export function endpointsOf({ tokenUse, auditor, gate, tickets, observer }: Serv
     adoptionCompletionRoutes,
     historyRoutes,
     notificationRoutes,
-    auditRoutes(auditor.remembered),
+    auditRoutes(auditor.localAuditTrail),
     restartRoutes,
     majorRoutes,
     windowRoutes,

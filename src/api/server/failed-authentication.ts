@@ -34,7 +34,7 @@ export function countFailure(
  * Counts failures by address, in bounded memory. An IPv6 /64 network is treated as one address, because one
  * host usually owns the whole network.
  */
-export class FailedAuthentication {
+export class AuthFailureLimiter {
   readonly #failures = new Map<string, Failures>();
 
   /** Counts one more failure. Returns null if the address is not over the limit. */
@@ -58,7 +58,7 @@ export class FailedAuthentication {
 }
 
 /** Removes the prefix `::ffff:`, which a dual-stack socket adds to an IPv4 address. */
-export function plainAddress(address: string): string {
+export function withoutIpv4MappedPrefix(address: string): string {
   return /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1] ?? address;
 }
 

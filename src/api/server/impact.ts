@@ -2,20 +2,20 @@
  * Combines the functions with which the API's subjects describe the consequences of a change, so that every
  * endpoint can use them.
  */
-import { announceEndedProtections } from "../backup/announce-ended-protections.ts";
+import { announceDisabledProtections } from "../backup/announce-ended-protections.ts";
 import { announceUnattendedChanges, lookUpImpact, startImpactLookup } from "../failover/look-up-impact.ts";
 import type { ImpactPorts } from "../http/endpoint.ts";
 import { announceLockouts } from "../pooler/announce-lockouts.ts";
 import { announcePublications } from "../replication/announce-publications.ts";
 
-export const IMPACT: ImpactPorts = {
+export const IMPACT_PORTS: ImpactPorts = {
   lookUpImpact,
   startImpactLookup,
-  announceUnattended: announceUnattendedChanges,
-  async announceChange(ports, snapshot, change, request) {
+  noticesOnAutomaticChanges: announceUnattendedChanges,
+  async noticesOnHarmfulEffects(ports, snapshot, change, request) {
     const spec = change?.kind === "change-spec" ? change.spec : snapshot.state.spec;
     const lockoutWarnings = await announceLockouts(ports, snapshot, change);
     const publicationWarnings = await announcePublications(ports, snapshot, change);
-    return announceEndedProtections(snapshot.state, spec, request, lockoutWarnings, publicationWarnings);
+    return announceDisabledProtections(snapshot.state, spec, request, lockoutWarnings, publicationWarnings);
   },
 };

@@ -114,7 +114,8 @@ export async function listenApi(api: Api, options: ListenOptions): Promise<Resul
     health === null || healthClaim === undefined
       ? null
       : new AwaitedPort(healthClaim, () => openHealth(health));
-  const plainHealthAddress = () => (awaitedHealthPort === null || awaitedHealthPort.isOurs ? health : null);
+  const plainHealthAddress = () =>
+    awaitedHealthPort === null || awaitedHealthPort.isPermanentlyOpen ? health : null;
   const plainHealthServer =
     health === null || awaitedHealthPort !== null ? ok(null) : await openHealth(health);
   if (!plainHealthServer.ok) {
@@ -219,7 +220,7 @@ async function listenIfPortFree<Listening>(
   try {
     void Bun.serve({ hostname, port, reusePort: false, fetch: () => new Response() }).stop(true);
   } catch (error) {
-    return err(explainListen(error, hostname, port, key));
+    return err(explainListenError(error, hostname, port, key));
   }
   return listen();
 }
@@ -254,7 +255,7 @@ function listenTcp(api: Api, hostname: string, port: number, tls: TlsMaterial): 
       stop: (isAbrupt) => server.stop(isAbrupt),
     });
   } catch (error) {
-    return err(explainListen(error, hostname, port, "listen"));
+    return err(explainListenError(error, hostname, port, "listen"));
   }
 }
 
@@ -270,7 +271,7 @@ function listenWithoutTls(api: Api, hostname: string, port: number): Result<Serv
       }),
     );
   } catch (error) {
-    return err(explainListen(error, hostname, port, "health-listen"));
+    return err(explainListenError(error, hostname, port, "health-listen"));
   }
 }
 
@@ -316,7 +317,7 @@ export const PATRONI_PORT_HINT =
 
 type ListenKey = "listen" | "health-listen";
 
-function explainListen(error: unknown, hostname: string, port: number, key: ListenKey): string {
+function explainListenError(error: unknown, hostname: string, port: number, key: ListenKey): string {
   const variable = `GUACAMOLE_API_${key.replace("-", "_").toUpperCase()}`;
   const code = codeOf(error);
   if (code === "EADDRINUSE") {

@@ -33,7 +33,7 @@ const ONLY_NULL: Schema = { type: "string", nullable: true, enum: [null] };
  * Translates schemas, and collects those that have a title. The OpenAPI document contains each of them once,
  * under its title.
  */
-export class Components {
+export class SchemaComponents {
   readonly #byTitle = new Map<string, Schema>();
 
   /**

@@ -6,11 +6,11 @@ import { t } from "elysia";
 import { LossOfferSchema } from "../failover/failover-documents.ts";
 import type { AccessRequirement } from "../http/access.ts";
 import { type Endpoint, plain } from "../http/endpoint.ts";
-import { GROUPS } from "../http/groups.ts";
+import { ENDPOINT_GROUPS } from "../http/groups.ts";
 import { KEEP_PROTECTIONS_HEADER } from "../http/keep-protections.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import { conflict } from "../http/problem.ts";
-import { Components } from "./openapi-schema.ts";
+import { SchemaComponents } from "./openapi-schema.ts";
 import { splitRoute } from "./route-table.ts";
 import { hasEtag } from "./router.ts";
 
@@ -81,7 +81,7 @@ export function openApiRoute(endpoints: readonly Endpoint[]): Endpoint {
 }
 
 function describeApi(endpoints: readonly Endpoint[], version: string): object {
-  const schemas = new Components();
+  const schemas = new SchemaComponents();
   const paths: Record<string, object> = {};
   for (const endpoint of endpoints.filter(({ group }) => group !== null)) {
     const { scope, group, summary, description, body } = endpoint;
@@ -104,7 +104,7 @@ function describeApi(endpoints: readonly Endpoint[], version: string): object {
     openapi: "3.0.3",
     info: { title: "guacamole", version, description: INTRODUCTION, license: LICENSE },
     servers: [{ url: "/", description: "The member that serves this document" }],
-    tags: Object.entries(GROUPS).map(([name, description]) => ({ name, description })),
+    tags: Object.entries(ENDPOINT_GROUPS).map(([name, description]) => ({ name, description })),
     security: [{ token: [] }],
     paths,
     components: {
@@ -132,7 +132,10 @@ function scopeSentence(scope: AccessRequirement): string {
   return `*Needs a token with the scope* \`${scope}\`.`;
 }
 
-function parametersOf({ kind, takesKey, headers, params = {}, query = {} }: Endpoint, schemas: Components) {
+function parametersOf(
+  { kind, takesKey, headers, params = {}, query = {} }: Endpoint,
+  schemas: SchemaComponents,
+) {
   const header = {
     ...(takesKey && IDEMPOTENCY_KEY_HEADER),
     ...(kind === "specChange" && SPEC_CHANGE_HEADERS),
@@ -152,7 +155,7 @@ function parametersOf({ kind, takesKey, headers, params = {}, query = {} }: Endp
   });
 }
 
-function requestBodyOf(body: TSchema, { takes, needsBody }: Endpoint, schemas: Components) {
+function requestBodyOf(body: TSchema, { takes, needsBody }: Endpoint, schemas: SchemaComponents) {
   return {
     // An empty body is treated as `{}`, so by default a body is required only if `{}` is invalid.
     required: needsBody ?? !Value.Check(body, {}),
@@ -177,7 +180,7 @@ function namedExamplesOf(examples: readonly unknown[] = []): object | undefined 
   return Object.fromEntries(named);
 }
 
-function answersOf(endpoint: Endpoint, all: readonly Endpoint[], schemas: Components): object {
+function answersOf(endpoint: Endpoint, all: readonly Endpoint[], schemas: SchemaComponents): object {
   const { answers = { 200: undefined }, produces } = endpoint;
   const format = produces === "application/octet-stream" ? "binary" : undefined;
   const responses = Object.entries(answers).map(([status, schema]) => {
@@ -197,7 +200,7 @@ function answersOf(endpoint: Endpoint, all: readonly Endpoint[], schemas: Compon
  * Returns the error responses that follow from an endpoint's declaration. `default` covers all other errors,
  * which have the same form.
  */
-function problemsOf({ scope, kind }: Endpoint, schemas: Components): object {
+function problemsOf({ scope, kind }: Endpoint, schemas: SchemaComponents): object {
   const content = { "application/problem+json": { schema: schemas.translate(ProblemSchema) } };
   const problem = (description: string) => ({ description, content });
   return {

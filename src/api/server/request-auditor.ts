@@ -3,21 +3,21 @@
  * send invalid tokens.
  */
 import { parseJson } from "../../base/nesting.ts";
-import { describeAttempt } from "../history/describe-audit.ts";
-import { type RememberedAttempt, RememberedAttempts } from "../history/remembered-attempts.ts";
+import { describeLocalAuditEntry } from "../history/describe-audit.ts";
+import { LocalAuditEntries, type LocalAuditEntry } from "../history/remembered-attempts.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, type ProblemDocument } from "../http/problem.ts";
 import type { Author } from "../http/submit.ts";
-import { FailedAuthentication, plainAddress } from "./failed-authentication.ts";
+import { AuthFailureLimiter, withoutIpv4MappedPrefix } from "./failed-authentication.ts";
 
 const REQUEST_CHARACTERS_MAX = 200;
 
 /** The limits on the number and the length of the field names that are recorded for a request. */
-const NAMES_MAX = 20;
+const FIELD_NAMES_MAX = 20;
 const NAME_CHARACTERS_MAX = 100;
 
 /** What is known about a request while it is being answered, for the audit trail. */
-export class Attempt {
+export class AuditedRequest {
   readonly target: URL;
   /**
    * The method and the path, without the query. If the request has a console ticket, `(console)` is appended.
@@ -45,7 +45,7 @@ export class Attempt {
   #address: string | null | undefined = undefined;
 
   constructor({ method, url }: Request, addressOf: () => string | null) {
-    this.target = targetOf(url);
+    this.target = parseRequestUrl(url);
     this.request = `${method} ${this.target.pathname}`.slice(0, REQUEST_CHARACTERS_MAX);
     this.isWrite = method !== "GET" && method !== "HEAD" && method !== "OPTIONS";
     this.#addressOf = addressOf;
@@ -63,14 +63,17 @@ export class Attempt {
   captureAddress(): string | null {
     if (this.#address === undefined) {
       const address = this.#addressOf();
-      this.#address = address === null ? null : plainAddress(address);
+      this.#address = address === null ? null : withoutIpv4MappedPrefix(address);
     }
     return this.#address;
   }
 }
 
 /** The fields of an attempt that are recorded. */
-type RecordedAttempt = Pick<Attempt, "address" | "request" | "isWrite" | "by" | "byName" | "why" | "body">;
+type RecordedAttempt = Pick<
+  AuditedRequest,
+  "address" | "request" | "isWrite" | "by" | "byName" | "why" | "body"
+>;
 
 const REFUSED_EVENT = "audit.refused";
 /** The text that is recorded in place of a request if the connection failed before it sent one. */
@@ -100,9 +103,9 @@ const STALE_TICKET_CODES: ReadonlySet<string> = new Set(["ticket-expired", "sess
  */
 export class RequestAuditor {
   readonly #ports: ApiPorts;
-  readonly #invalidTokens = new FailedAuthentication();
-  readonly #anonymousRefusals = new FailedAuthentication();
-  readonly remembered = new RememberedAttempts();
+  readonly #invalidTokens = new AuthFailureLimiter();
+  readonly #anonymousRefusals = new AuthFailureLimiter();
+  readonly localAuditTrail = new LocalAuditEntries();
 
   constructor(ports: ApiPorts) {
     this.#ports = ports;
@@ -112,7 +115,7 @@ export class RequestAuditor {
    * Audits a request and its response. Returns the response to send, which is `answer`, or 429 after too many
    * attempts.
    */
-  async audit(attempt: Attempt, answer: Response): Promise<Response> {
+  async audit(attempt: AuditedRequest, answer: Response): Promise<Response> {
     const { status } = answer;
     if (status < 400) {
       if (attempt.isWrite && !attempt.isRoutine) this.#log("audit.change", attempt, status, null);
@@ -122,7 +125,7 @@ export class RequestAuditor {
     if ((!attempt.isWrite || attempt.isRoutine) && status !== 401 && status !== 403) return answer;
     const code = await codeOf(answer);
     if (code === null || UNKNOWN_ROUTE_CODES.has(code)) return answer;
-    const limited = this.#countGuess(attempt, code);
+    const limited = this.#countTokenGuess(attempt, code);
     const by = STALE_TICKET_CODES.has(code) ? null : attempt.by;
     if (limited === null && this.#isWorthRecording({ by, address: attempt.address }))
       this.#recordAndLog(REFUSED_EVENT, attempt, status, code);
@@ -137,7 +140,7 @@ export class RequestAuditor {
    * other unauthenticated clients.
    */
   recordRejectedConnection(from: string, why: () => string): void {
-    const address = plainAddress(from);
+    const address = withoutIpv4MappedPrefix(from);
     const attempt = {
       address,
       request: HANDSHAKE,
@@ -164,7 +167,7 @@ export class RequestAuditor {
     this.#ports.log.warn("audit.not-recorded", { request, by, byName, address, why: cause });
   }
 
-  #countGuess({ address }: Attempt, code: string) {
+  #countTokenGuess({ address }: AuditedRequest, code: string) {
     if (address === null || !TOKEN_GUESS_CODES.has(code)) return null;
     return this.#invalidTokens.record(address, this.#ports.clock.nowMs());
   }
@@ -185,9 +188,9 @@ export class RequestAuditor {
     this.#log(event, attempt, status, code);
   }
 
-  #record(record: Omit<RememberedAttempt, "id" | "atMs">): void {
-    const remembered = this.remembered.add({ ...record, atMs: this.#ports.clock.wallMs() });
-    this.#ports.onAttempt?.(describeAttempt(remembered, this.#ports.name));
+  #record(record: Omit<LocalAuditEntry, "id" | "atMs">): void {
+    const remembered = this.localAuditTrail.add({ ...record, atMs: this.#ports.clock.wallMs() });
+    this.#ports.onAttempt?.(describeLocalAuditEntry(remembered, this.#ports.name));
   }
 
   #log(event: string, attempt: RecordedAttempt, status: number | null, code: string | null): void {
@@ -220,7 +223,7 @@ function tooManyAttempts(retryAfterMs: number): ApiProblem {
 
 /** Returns the paths of the fields in a body. The values are left out, because they may be secrets. */
 function fieldPathsIn(body: object | null): readonly string[] {
-  const names = pathsIn(body, "").take(NAMES_MAX).toArray();
+  const names = pathsIn(body, "").take(FIELD_NAMES_MAX).toArray();
   return names.map((name) => name.slice(0, NAME_CHARACTERS_MAX));
 }
 
@@ -250,6 +253,6 @@ function* childrenOf(value: unknown, path: string): Generator<readonly [string, 
  * The host is ignored, and may be missing, because load balancers use HTTP/1.0 without a `Host` header. Bun's
  * `url` is only a path in that case, and it is invalid if the header is invalid.
  */
-export function targetOf(url: string): URL {
+export function parseRequestUrl(url: string): URL {
   return new URL(`http://localhost/${url.replace(/^[a-z]+:\/\/[^/?#]*/i, "").replace(/^\//, "")}`);
 }

@@ -1,5 +1,5 @@
 import type { Clock } from "../../base/clock.ts";
-import { countEntries, parseJson, TOO_DEEP_MESSAGE, TooDeepError } from "../../base/nesting.ts";
+import { countJsonEntries, parseJson, TOO_DEEP_MESSAGE, TooDeepError } from "../../base/nesting.ts";
 import { decodeText } from "../../base/plain-text.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import type { BodyLimits } from "../http/body-limits.ts";
@@ -78,7 +78,7 @@ async function readJsonBody(request: Request, { takes, limits }: AcceptedBody): 
  */
 function parseBody(text: string, limits: BodyLimits): unknown {
   try {
-    if (countEntries(text) <= limits.entries) return parseJson(text);
+    if (countJsonEntries(text) <= limits.entries) return parseJson(text);
   } catch (error) {
     if (!(error instanceof TooDeepError))
       throw new ApiProblem({ status: 400, code: "bad-json", detail: "The body is not valid JSON." });

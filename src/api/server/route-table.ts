@@ -23,7 +23,7 @@ export function splitRoute(route: string): { readonly method: string; readonly p
 export class RouteTable {
   readonly #routes: readonly RouteEntry[];
   /** The routes that have no path parameter. Most requests use one of them. */
-  readonly #fixed: ReadonlyMap<string, RouteEntry>;
+  readonly #parameterlessRoutes: ReadonlyMap<string, RouteEntry>;
 
   constructor(endpoints: readonly Endpoint[]) {
     this.#routes = endpoints.map((endpoint) => {
@@ -39,7 +39,7 @@ export class RouteTable {
       };
     });
     const fixed = this.#routes.filter(({ endpoint }) => !endpoint.route.includes(":"));
-    this.#fixed = new Map(fixed.map((entry) => [entry.endpoint.route, entry]));
+    this.#parameterlessRoutes = new Map(fixed.map((entry) => [entry.endpoint.route, entry]));
   }
 
   /**
@@ -48,7 +48,7 @@ export class RouteTable {
    */
   find(method: string, path: string): RouteEntry {
     // Fixed paths take precedence, so that /v1/members/join is not taken for a member called "join".
-    const fixed = this.#fixed.get(`${method} ${path}`);
+    const fixed = this.#parameterlessRoutes.get(`${method} ${path}`);
     if (fixed !== undefined) return fixed;
     const candidates = this.#routes.filter(({ pattern }) => pattern.test(path));
     const route = candidates.find((candidate) => candidate.method === method);

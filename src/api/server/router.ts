@@ -4,9 +4,9 @@ import { TransformDecode, TransformDecodeError } from "@sinclair/typebox/value";
 import { Elysia, t, ValidationError } from "elysia";
 import type { Call, Endpoint, Reply } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { type ApiProblem, inSteps, toProblem } from "../http/problem.ts";
+import { type ApiProblem, toProblem, withPartlyDoneFlag } from "../http/problem.ts";
 import type { RequestCaller } from "../http/submit.ts";
-import { IMPACT } from "./impact.ts";
+import { IMPACT_PORTS } from "./impact.ts";
 import { explainInvalid, invalidRequest } from "./invalid-request.ts";
 import { splitRoute } from "./route-table.ts";
 
@@ -64,7 +64,7 @@ function appOf(
       const reply: Reply = { headers: {} };
       const call: Omit<Call, "onChange"> = {
         ports,
-        impact: IMPACT,
+        impact: IMPACT_PORTS,
         caller: request.caller,
         request,
         params,
@@ -73,7 +73,7 @@ function appOf(
         reply,
         onUncommitted,
       };
-      const answer = await inSteps(async (onChange) => endpoint.handle({ ...call, onChange }));
+      const answer = await withPartlyDoneFlag(async (onChange) => endpoint.handle({ ...call, onChange }));
       if (answer instanceof Response) return answer;
       set.status = reply.status ?? defaultStatus;
       Object.assign(set.headers, reply.headers, sendsEtag ? { etag: reply.etag } : {});
@@ -81,7 +81,7 @@ function appOf(
     },
     {
       ...schemas,
-      ...(endpoint.answers && { response: copiesOf(endpoint.answers) }),
+      ...(endpoint.answers && { response: copyResponseSchemas(endpoint.answers) }),
       error({ error, params, query, body }: Pick<Call, "params" | "query" | "body"> & { error: unknown }) {
         if (!(error instanceof ValidationError)) return toProblem(ports.log, error).toResponse();
         const rangeProblem =
@@ -139,7 +139,7 @@ function explainOutOfRange(
  * Copies the response schemas. Elysia sets `additionalProperties` to false in a schema at its first use, and
  * other routes and the OpenAPI document share the same schema object.
  */
-function copiesOf<Answers extends object>(answers: Answers): Answers {
+function copyResponseSchemas<Answers extends object>(answers: Answers): Answers {
   const copies = Object.entries(answers).map(([status, schema]) => [status, schema && { ...schema }]);
   return Object.fromEntries(copies);
 }

@@ -1,7 +1,7 @@
 import swaggerStyle from "swagger-ui-dist/swagger-ui.css" with { type: "file" };
 import swaggerScript from "swagger-ui-dist/swagger-ui-bundle.js" with { type: "file" };
 import { plain } from "../http/endpoint.ts";
-import { page } from "../http/page.ts";
+import { pageResponse } from "../http/page.ts";
 
 const EXTRA_HEAD_HTML = `<link rel="icon" href="/swagger/icon.svg">
 <style>
@@ -89,6 +89,6 @@ function staticFileRoute(path: string, content: string | Blob | (() => Promise<s
     scope: "none",
     group: null,
     summary: "Swagger UI",
-    handle: async () => page(typeof content === "function" ? await content() : content, type),
+    handle: async () => pageResponse(typeof content === "function" ? await content() : content, type),
   });
 }

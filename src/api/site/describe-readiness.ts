@@ -73,7 +73,12 @@ export function describeReadinessTest(
 }
 
 /** Returns the sentences about everything that is not known to be ready. */
-export function readinessDoubtsIn({ state, checks, text, triedAgoMs }: ReadinessDocument): readonly string[] {
+export function describeUnreadyChecks({
+  state,
+  checks,
+  text,
+  triedAgoMs,
+}: ReadinessDocument): readonly string[] {
   if (state === "ready") return [];
   const isStale = triedAgoMs === null || triedAgoMs > READINESS_AGE_MS_MAX;
   const doubts = checks.filter((each) => each.state === "lacking" || (each.state === "untried" && !isStale));

@@ -3,7 +3,7 @@
  */
 
 import { renderBytes } from "../../base/byte-size.ts";
-import { describeCompareRemedy, describeUncomparedWal } from "../../cluster/site/judge-source.ts";
+import { describeMissingWalReadGrants, describeWalReadGrantRemedy } from "../../cluster/site/judge-source.ts";
 import type { Link } from "../../cluster/site/link.ts";
 import { differingSiteDataOf } from "../../cluster/site/site-major.ts";
 import { sourceOf } from "../../cluster/site/source-epoch.ts";
@@ -134,13 +134,13 @@ function describeAsPrimarySite(snapshot: ClusterSnapshot, link: Link): SiteDocum
 /** Returns the warnings about the source, the linked site, and the sites that were unlinked. */
 export function describeSiteWarnings(snapshot: ClusterSnapshot, wallMs: number): Warning[] {
   return [
-    ...describeRivals(snapshot),
-    ...describeStream(snapshot, wallMs),
-    ...describeUncomparedSource(snapshot),
+    ...describeWritingUnlinkedSites(snapshot),
+    ...describeStreamWarnings(snapshot, wallMs),
+    ...describeUnreadableSourceWal(snapshot),
   ];
 }
 
-function describeRivals(snapshot: ClusterSnapshot): Warning[] {
+function describeWritingUnlinkedSites(snapshot: ClusterSnapshot): Warning[] {
   const { leaderId } = snapshot.raft;
   const rivals = (leaderId === null ? null : statusOf(snapshot, leaderId))?.rivalSites ?? [];
   return removedLinksOf(snapshot.state).flatMap(({ link: { id, other } }) => {
@@ -164,15 +164,20 @@ function describeRivals(snapshot: ClusterSnapshot): Warning[] {
  * Warns if the login may not read the source's WAL files. Such a login is refused for a new standby cluster,
  * but this cluster may be older than that check, or the grant may have been revoked.
  */
-function describeUncomparedSource(snapshot: ClusterSnapshot): Warning[] {
+function describeUnreadableSourceWal(snapshot: ClusterSnapshot): Warning[] {
   const { following } = snapshot.state;
   if (following?.source == null) return [];
   const primary = statusOf(snapshot, following.headId)?.source?.primary;
   if (primary?.hidesWal !== true) return [];
   const { user } = following.source;
-  const text = `${describeUncomparedWal(user)}. Replication continues.`;
+  const text = `${describeMissingWalReadGrants(user)}. Replication continues.`;
   return [
-    { code: "source-uncompared", reporters: [], text, hint: describeCompareRemedy(user, primary.address) },
+    {
+      code: "source-uncompared",
+      reporters: [],
+      text,
+      hint: describeWalReadGrantRemedy(user, primary.address),
+    },
   ];
 }
 
@@ -180,7 +185,7 @@ function describeUncomparedSource(snapshot: ClusterSnapshot): Warning[] {
  * Warns if the standby cluster is not streaming or the link has a problem, because such a site is no reliable
  * copy.
  */
-function describeStream(snapshot: ClusterSnapshot, wallMs: number): Warning[] {
+function describeStreamWarnings(snapshot: ClusterSnapshot, wallMs: number): Warning[] {
   const site = describeSite(snapshot, wallMs);
   const { operations, link } = snapshot.state;
   const isChanging = operations.some(

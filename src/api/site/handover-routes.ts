@@ -128,7 +128,7 @@ interface HandoverCheck extends Readiness {
   readonly mark: string | null;
   readonly slotTransfer: SlotTransfer;
   /** The slot positions that the copies were compared with. Null until the primary has reported them. */
-  readonly goals: readonly PositionedSlot[] | null;
+  readonly targetSlotPositions: readonly PositionedSlot[] | null;
 }
 
 /**
@@ -145,7 +145,7 @@ async function checkUntilReady(ports: ApiPorts, mayAbandonSlots: boolean): Promi
       result.objections.length > 0 ? OBJECTIONS_WAIT_MS_MAX : awaitsSlots ? SLOTS_WAIT_MS_MAX : 0;
     if (waitMsMax === 0 || ports.clock.nowMs() - sinceMs >= waitMsMax) return result;
     await ports.clock.sleep(POLL_MS);
-    result = await checkHandover(ports, result.goals, false);
+    result = await checkHandover(ports, result.targetSlotPositions, false);
   }
 }
 
@@ -195,24 +195,24 @@ async function checkHandover(
   const slotsAnswer = await slotsToTransfer(ports, snapshot.state, reign.primaryId);
   const slots = slotsAnswer.ok ? slotsAnswer.value : [];
   const goals = givenGoals ?? (slotsAnswer.ok ? positionedSlotsOf(slots) : null);
-  const { copies, ...readiness }: Answer =
+  const { copies, ...readiness }: ReadinessAnswer =
     typeof needs === "string"
       ? notReady(needs)
       : !slotsAnswer.ok
         ? notReady(slotsAnswer.error)
-        : await askOtherSite(ports, link, other, needs, shouldRetest);
+        : await askOtherSiteForReadiness(ports, link, other, needs, shouldRetest);
   return {
     snapshot,
     reign,
     other,
     ...readiness,
     slotTransfer: decideSlotTransfer(slots, goals ?? [], copies),
-    goals,
+    targetSlotPositions: goals,
     mark: typeof needs === "string" ? null : needs.history.mark,
   };
 }
 
-interface Answer extends Readiness {
+interface ReadinessAnswer extends Readiness {
   readonly copies?: SiteSlotCopies | undefined;
 }
 
@@ -224,19 +224,19 @@ function notReady(why: string): Readiness {
  * Asks all members of the other site in parallel. The first answer stands for the whole site, because that
  * member has asked its leader.
  */
-async function askOtherSite(
+async function askOtherSiteForReadiness(
   ports: ApiPorts,
   link: Link,
   other: OtherSite,
   needs: HandoverRequirements,
   shouldRetest: boolean,
-): Promise<Answer> {
+): Promise<ReadinessAnswer> {
   const message = siteMessageOf(requireConsensus(ports));
   if (message === null) return notReady("the link was removed");
   const request = { ...message, needs, ...(shouldRetest ? ({ wantsTrial: true } as const) : {}) };
   const deadlineMs = shouldRetest ? FRESH_TEST_MS_MAX + ANSWER_MS_MAX / 2 : ANSWER_MS_MAX;
   const failures: string[] = [];
-  const firstAnswer = Promise.withResolvers<Answer>();
+  const firstAnswer = Promise.withResolvers<ReadinessAnswer>();
   const requests = other.apiAddresses.map(async (address) => {
     const answer = await exchangeWith(ports.siteRoute, link, address, request, deadlineMs);
     if (answer.ok) {

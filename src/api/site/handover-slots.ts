@@ -6,12 +6,12 @@ import type { MemberId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { LOGICAL_SLOTS } from "../../cluster/replication/calls.ts";
 import { type LogicalSlot, whyNoSlotSync } from "../../cluster/replication/logical-slots.ts";
-import { carriesSlots } from "../../cluster/site/carried-slots.ts";
+import { syncsSlotsBetweenSites } from "../../cluster/site/carried-slots.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { slotsCopiedToOtherSite } from "../../decision/failover/impact.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { describeStrandedConsumers } from "../replication/describe-consumers.ts";
+import { describeConsumersLostByFailover } from "../replication/describe-consumers.ts";
 import type { Warning } from "../status/warning.ts";
 
 /**
@@ -23,7 +23,7 @@ export async function slotsToTransfer(
   state: ClusterState,
   primaryId: MemberId,
 ): Promise<Result<readonly LogicalSlot[], string>> {
-  if (!carriesSlots(state)) return ok([]);
+  if (!syncsSlotsBetweenSites(state)) return ok([]);
   const answer = await ports.ask(primaryId, LOGICAL_SLOTS, null);
   if (!answer.ok) return err(`this site's primary did not report its logical slots (${answer.error})`);
   const { version, logical } = answer.value;
@@ -37,9 +37,9 @@ export async function slotsToTransfer(
 export function describeUnsynchronizedSlots(snapshot: ClusterSnapshot): Warning[] {
   const { state } = snapshot;
   const logical = state.reign === null ? undefined : statusOf(snapshot, state.reign.primaryId)?.logical;
-  if (logical === undefined || logical.problem !== undefined || !carriesSlots(state)) return [];
+  if (logical === undefined || logical.problem !== undefined || !syncsSlotsBetweenSites(state)) return [];
   const copies = slotsCopiedToOtherSite(snapshot);
-  const stranded = describeStrandedConsumers(snapshot);
+  const stranded = describeConsumersLostByFailover(snapshot);
   return logical.slots.flatMap(({ name, isKept, isActive }) => {
     const locations = [
       ...stranded.filter(({ slots }) => slots.includes(name)).map(({ member }) => member),

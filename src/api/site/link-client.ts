@@ -76,7 +76,7 @@ export async function callSite<Answer>(call: SiteCall): Promise<Result<Answer, C
 }
 
 /**
- * Sends a message to the other site, as the `Exchange` of `LinkLoop`. If the request has `needs`, the answer
+ * Sends a message to the other site, as the `SendSiteRequest` of `LinkLoop`. If the request has `needs`, the answer
  * includes that site's `Readiness`.
  */
 export async function exchangeWith(

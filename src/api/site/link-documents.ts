@@ -7,16 +7,16 @@
 import { t } from "elysia";
 import { IDENT_MAPS_MAX, NAMES_MAX, RULES_MAX } from "../../cluster/hba/hba-rule.ts";
 import { SLOT_NAME_PATTERN } from "../../cluster/replication/replication-slots.ts";
-import { DECLARED_MAX } from "../../cluster/roles/declared.ts";
-import { CARRIED_SLOTS_MAX } from "../../cluster/site/carried-slots.ts";
+import { DECLARATIONS_MAX } from "../../cluster/roles/declared.ts";
+import { REPORTED_LOGICAL_SLOTS_MAX } from "../../cluster/site/carried-slots.ts";
 import { ImpactSchema } from "../http/impact-document.ts";
-import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
+import { instant, NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
 import { ReadinessSchema } from "./site-documents.ts";
 
 const count = t.Number({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER, multipleOf: 1 });
 /** Milliseconds since 1970, up to the largest value that a `Date` can hold. */
 const time = t.Number({ minimum: 0, maximum: 8.64e15 });
-const line = (maxLength: number) => t.String({ maxLength, pattern: ONE_LINE });
+const singleLineText = (maxLength: number) => t.String({ maxLength, pattern: ONE_LINE });
 const identifier = t.String({ pattern: "^[A-Za-z0-9-]{1,128}$" });
 const address = t.String({
   pattern: "^([A-Za-z0-9_.-]{1,253}|\\[[0-9A-Fa-f:.]{2,45}\\]):[0-9]{1,5}$",
@@ -40,7 +40,7 @@ export const LinkRequestSchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "LinkRequest", examples: [{ ttlSeconds: 600 }] },
+  { ...NO_EXTRA_PROPERTIES, title: "LinkRequest", examples: [{ ttlSeconds: 600 }] },
 );
 
 export const LinkTokenSchema = t.Object(
@@ -63,7 +63,7 @@ export const FollowSiteRequestSchema = t.Object(
     token: t.String({ maxLength: 400, description: "From `POST /v1/site/link` on the primary cluster" }),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "FollowSiteRequest",
     examples: [{ address: "10.0.0.1:8008", token: "gcm_link.ID.SECRET.FINGERPRINT" }],
   },
@@ -83,7 +83,7 @@ export const HandoverRequestSchema = t.Object(
     ),
     leaveSlots: t.Optional(t.Boolean({ default: false, description: LEAVE_SLOTS_DESCRIPTION })),
   },
-  { ...closed, title: "HandoverRequest", examples: [{}] },
+  { ...NO_EXTRA_PROPERTIES, title: "HandoverRequest", examples: [{}] },
 );
 
 const notices = t.Array(t.String(), { description: "What would work less well, a sentence each" });
@@ -105,32 +105,32 @@ export const HandoverCheckSchema = t.Object(
 const history = t.Object({
   timeline: count,
   ancestors: t.Array(t.Object({ timeline: count, endLsn: count }), { maxItems: 10_000 }),
-  mark: orNull(line(200)),
+  mark: orNull(singleLineText(200)),
 });
 
 const slotName = t.String({ pattern: SLOT_NAME_PATTERN.source });
-const system = { systemIdentifier: identifier, major: count };
+const databaseSystemFields = { systemIdentifier: identifier, major: count };
 
-const data = t.Object({
-  ...system,
+const siteDataSchema = t.Object({
+  ...databaseSystemFields,
   step: count,
-  upgradedFrom: t.Optional(t.Object({ ...system, history, endLsn: count, atMs: time })),
+  upgradedFrom: t.Optional(t.Object({ ...databaseSystemFields, history, endLsn: count, atMs: time })),
   wayBackUntilMs: t.Optional(time),
 });
 
 const report = t.Object({
-  data: t.Optional(data),
+  data: t.Optional(siteDataSchema),
   tookAt: count,
   wasOffered: t.Boolean(),
   tookFrom: orNull(count),
-  tookMarks: t.Optional(t.Array(t.Object({ timeline: count, mark: line(200) }), { maxItems: 100 })),
+  tookMarks: t.Optional(t.Array(t.Object({ timeline: count, mark: singleLineText(200) }), { maxItems: 100 })),
   refused: count,
   offer: orNull(
     t.Object({
       term: count,
       history,
       lsn: count,
-      slots: t.Optional(t.Array(slotName, { maxItems: CARRIED_SLOTS_MAX })),
+      slots: t.Optional(t.Array(slotName, { maxItems: REPORTED_LOGICAL_SLOTS_MAX })),
     }),
   ),
   servedAt: count,
@@ -138,7 +138,7 @@ const report = t.Object({
 
 const site = t.Object({
   clusterId: identifier,
-  name: line(63),
+  name: singleLineText(63),
   apiAddresses: t.Array(address, { minItems: 1, maxItems: 200 }),
   postgresAddresses: t.Array(address, { maxItems: 200 }),
   trustedPem: t.String({ maxLength: 16_000, pattern: "^-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\\s-]+$" }),
@@ -166,7 +166,7 @@ export const IntroductionSchema = t.Object({
 /**
  * The primary site's answer to an introduction. Unless that was a dry run, `secret` is the link's new secret.
  */
-export const WelcomeSchema = t.Object({ site, report, secret: identifier, ...searchResultFields });
+export const IntroductionAnswerSchema = t.Object({ site, report, secret: identifier, ...searchResultFields });
 
 const messageFields = {
   report,
@@ -189,9 +189,9 @@ const messageFields = {
           name: slotName,
           reach: t.Object({ confirmedLsn: count, restartLsn: count, catalogXmin: count }),
         }),
-        { maxItems: CARRIED_SLOTS_MAX },
+        { maxItems: REPORTED_LOGICAL_SLOTS_MAX },
       ),
-      problem: t.Optional(line(1_000)),
+      problem: t.Optional(singleLineText(1_000)),
     }),
   ),
   isUpgrading: t.Optional(t.Literal(true)),
@@ -213,14 +213,14 @@ const messageFields = {
   featureLevel: t.Optional(count),
 };
 
-const needs = t.Object({
+const handoverRequirementsSchema = t.Object({
   systemIdentifier: identifier,
   major: orNull(count),
   history,
   lsn: count,
   limits,
   wantedLimits: t.Optional(limits),
-  libraries: t.Array(line(1_000), { maxItems: 200 }),
+  libraries: t.Array(singleLineText(1_000), { maxItems: 200 }),
   troubles: t.Array(t.String({ maxLength: 2_000 }), { maxItems: 100 }),
   mirrorHash: identifier,
   isLogical: t.Optional(t.Boolean()),
@@ -233,9 +233,9 @@ const needs = t.Object({
   certificates: t.Optional(
     t.Object({
       root: orNull(t.Object({ name: freeText, keyId: orNull(freeText) })),
-      names: t.Array(line(300), { maxItems: 200 }),
+      names: t.Array(singleLineText(300), { maxItems: 200 }),
       isHostNamed: t.Boolean(),
-      clientAuthorities: t.Array(line(200), { maxItems: 1_000 }),
+      clientAuthorities: t.Array(singleLineText(200), { maxItems: 1_000 }),
     }),
   ),
 });
@@ -244,7 +244,7 @@ export const SiteRequestSchema = t.Object({
   ...messageFields,
   wantsMirror: t.Optional(t.Literal(true)),
   /** Asks whether the receiving site could become the primary site, given these requirements. */
-  needs: t.Optional(needs),
+  needs: t.Optional(handoverRequirementsSchema),
   /** Asks whether the receiving site could clone this major version after an upgrade. */
   upgradeTo: t.Optional(t.Integer({ minimum: 1, maximum: 99 })),
   wantsTrial: t.Optional(t.Literal(true)),
@@ -252,21 +252,23 @@ export const SiteRequestSchema = t.Object({
   seeks: t.Optional(testFiles),
 });
 
-const names = t.Array(line(1_000), { minItems: 1, maxItems: NAMES_MAX });
+const names = t.Array(singleLineText(1_000), { minItems: 1, maxItems: NAMES_MAX });
 const ruleIndices = t.Array(count, { maxItems: RULES_MAX });
 /**
  * Declarations are not validated in detail here, because the catalog loop quotes everything that it sends,
  * and checks each declaration against the server.
  */
-const declarations = t.Record(t.String(), t.Record(t.String(), t.Unknown()), { maxProperties: DECLARED_MAX });
+const declarations = t.Record(t.String(), t.Record(t.String(), t.Unknown()), {
+  maxProperties: DECLARATIONS_MAX,
+});
 
 const rule = t.Object({
-  name: t.Optional(line(40)),
-  type: line(20),
+  name: t.Optional(singleLineText(40)),
+  type: singleLineText(20),
   databases: names,
   users: names,
-  address: t.Optional(line(300)),
-  method: line(40),
+  address: t.Optional(singleLineText(300)),
+  method: singleLineText(40),
   options: t.Optional(t.Record(t.String(), t.String())),
   comment: t.Optional(t.String()),
   roles: t.Optional(names),
@@ -274,7 +276,7 @@ const rule = t.Object({
 });
 
 const identMap = t.Object({
-  name: t.Optional(line(40)),
+  name: t.Optional(singleLineText(40)),
   map: t.String(),
   systemUser: t.String(),
   databaseUser: t.String(),
@@ -293,13 +295,13 @@ const mirror = t.Object({
     }),
   ),
   requiresTls: t.Boolean(),
-  powerfulRoles: orNull(t.Record(t.String(), t.Array(t.String()), { maxProperties: DECLARED_MAX })),
+  powerfulRoles: orNull(t.Record(t.String(), t.Array(t.String()), { maxProperties: DECLARATIONS_MAX })),
 });
 
 export const SiteAnswerSchema = t.Object({
   ...messageFields,
   mirror: t.Optional(mirror),
-  needs: t.Optional(needs),
+  needs: t.Optional(handoverRequirementsSchema),
   ...searchResultFields,
   /** The objections in answer to `needs`, or to `upgradeTo`. */
   objections: t.Optional(t.Array(t.String({ maxLength: 1_000 }), { maxItems: 50 })),

@@ -7,11 +7,11 @@ import { Value } from "@sinclair/typebox/value";
 import type { TSchema } from "elysia";
 import { TEST_SITE_READINESS } from "../../cluster/site/calls.ts";
 import {
-  authorOf,
   changesFromMessage,
+  describeOwnSite,
   type SiteRequest,
+  siteAuthorOf,
   siteMessageOf,
-  siteOf,
   storableSite,
 } from "../../cluster/site/exchange.ts";
 import type { Link, OtherSite } from "../../cluster/site/link.ts";
@@ -36,7 +36,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, outcomeProblem } from "../http/problem.ts";
 import { readSnapshot, requireConsensus } from "../http/read-snapshot.ts";
 import { readinessForMajor } from "../major-upgrade/check-linked-site.ts";
-import { describeReadinessTest, readinessDoubtsIn } from "./describe-readiness.ts";
+import { describeReadinessTest, describeUnreadyChecks } from "./describe-readiness.ts";
 import { handoverRequirementsOf, searchArchiveForTestFiles } from "./handover-requirements.ts";
 import { sanitizedText } from "./link-client.ts";
 import { requireOtherSite, requireUnusedLinkToken } from "./link-credential.ts";
@@ -71,7 +71,7 @@ export const linkExchangeRoutes = [
       if (!isTrial) await commit({ kind: "update-link", linkId: link.id, other, secret });
       const { state } = readSnapshot(ports);
       return Response.json({
-        site: siteOf(state),
+        site: describeOwnSite(state),
         report: siteReportOf(state),
         secret,
         ...(await answerReadinessTest(ports, testRequest)),
@@ -133,7 +133,7 @@ async function commitMessage(ports: ApiPorts, link: Link, message: SiteRequest):
   const consensus = requireConsensus(ports);
   for (const change of changesFromMessage(link, message, consensus.state.featureLevel))
     await consensus.propose(
-      { id: ports.newId(), atMs: ports.clock.wallMs(), by: authorOf(link), change },
+      { id: ports.newId(), atMs: ports.clock.wallMs(), by: siteAuthorOf(link), change },
       COMMIT_MS_MAX,
     );
 }
@@ -163,7 +163,7 @@ async function readinessFor(
   ];
   return {
     objections: objections.slice(0, OBJECTIONS_MAX).map(sanitizedText),
-    notices: readinessDoubtsIn(describeReadinessTest(state.name, trial)).map(sanitizedText),
+    notices: describeUnreadyChecks(describeReadinessTest(state.name, trial)).map(sanitizedText),
     ...(trial && { trial }),
   };
 }

@@ -7,9 +7,9 @@ import type { MemberId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok } from "../../base/result.ts";
 import type { Change } from "../../cluster/command.ts";
-import { isPasswordAsked } from "../../cluster/identity/custom-tls.ts";
+import { isReplicationPasswordRequired } from "../../cluster/identity/custom-tls.ts";
 import { SURVEY_SOURCE } from "../../cluster/site/calls.ts";
-import { siteOf, storableSite } from "../../cluster/site/exchange.ts";
+import { describeOwnSite, storableSite } from "../../cluster/site/exchange.ts";
 import { LINK_ROLE, type OtherSite, type SiteReport } from "../../cluster/site/link.ts";
 import { UPGRADE_BOTH_SITES_CLAUSE } from "../../cluster/site/member-login.ts";
 import type { ReadinessTestAnswer } from "../../cluster/site/readiness.ts";
@@ -28,8 +28,8 @@ import { defaultFirstPrimary } from "../members/initialize-routes.ts";
 import { fetchCa } from "../members/request-admission.ts";
 import { callSite } from "./link-client.ts";
 import { credentialOf, parseLinkToken } from "./link-credential.ts";
-import { WelcomeSchema } from "./link-documents.ts";
-import { requireFollowable } from "./source-routes.ts";
+import { IntroductionAnswerSchema } from "./link-documents.ts";
+import { requireUsableSource } from "./source-routes.ts";
 
 const INTRODUCTION_MS_MAX = 15_000;
 /**
@@ -38,9 +38,9 @@ const INTRODUCTION_MS_MAX = 15_000;
  */
 const LOGIN_WAIT_MS_MAX = 10_000;
 const LOGIN_POLL_MS = 250;
-const BARRIER_MS = 2_000;
+const READ_BARRIER_MS_MAX = 2_000;
 
-interface Welcome extends ReadinessTestAnswer {
+interface IntroductionAnswer extends ReadinessTestAnswer {
   readonly site: OtherSite;
   readonly report: SiteReport;
   readonly secret: string;
@@ -67,7 +67,7 @@ export async function followSite(
   const welcome = await introduce(true);
   requireSharedPassword(readSnapshot(ports).state, welcome.site);
   const tokenSource = await awaitLogin(ports, headId, welcome);
-  const { primary } = await requireFollowable(ports, readSnapshot(ports), headId, tokenSource);
+  const { primary } = await requireUsableSource(ports, readSnapshot(ports), headId, tokenSource);
   await requireSeparateArchive(ports, welcome.site.name, (files) => introduce(true, files));
   await requireNewCluster(ports, token.value);
   const { site: other, report: theirs, secret } = await introduce(false);
@@ -104,7 +104,7 @@ export async function spentSecretsOfSpecFile(
  * @returns the member that will be the standby leader, and clone the primary site.
  */
 async function requireNewCluster(ports: ApiPorts, token: JoinTokenParts): Promise<MemberId> {
-  if ((await requireConsensus(ports).barrier(BARRIER_MS)).kind !== "reached")
+  if ((await requireConsensus(ports).barrier(READ_BARRIER_MS_MAX)).kind !== "reached")
     throw new ApiProblem({
       status: 503,
       code: "no-leader",
@@ -135,7 +135,7 @@ async function requireNewCluster(ports: ApiPorts, token: JoinTokenParts): Promis
  * maintain.
  */
 export function requireSharedPassword(state: ClusterState, primarySite: OtherSite): void {
-  if (primarySite.sharesPassword === true || !isPasswordAsked(state)) return;
+  if (primarySite.sharesPassword === true || !isReplicationPasswordRequired(state)) return;
   throw conflict(
     "source-unfit",
     `This cluster cannot replicate from the site ${primarySite.name}. With your own certificates for PostgreSQL, members authenticate to each other with a password, and ${UPGRADE_BOTH_SITES_CLAUSE}.`,
@@ -194,15 +194,15 @@ interface Introduction {
 async function sendIntroduction(
   ports: ApiPorts,
   { address, caPem, token, isTrial, seeks }: Introduction,
-): Promise<Welcome> {
-  const answer = await callSite<Welcome>({
+): Promise<IntroductionAnswer> {
+  const answer = await callSite<IntroductionAnswer>({
     route: ports.siteRoute,
     address,
     path: "/v1/site/introduction",
     trustedPem: caPem,
     credential: credentialOf(token, false),
-    body: { site: siteOf(readSnapshot(ports).state), isTrial, seeks },
-    answer: WelcomeSchema,
+    body: { site: describeOwnSite(readSnapshot(ports).state), isTrial, seeks },
+    answer: IntroductionAnswerSchema,
     deadlineMs: INTRODUCTION_MS_MAX,
   });
   if (answer.ok)
@@ -224,7 +224,11 @@ async function sendIntroduction(
  * Waits until the standby leader can log in to the primary site with this secret, for at most
  * `LOGIN_WAIT_MS_MAX`. Returns the source either way.
  */
-async function awaitLogin(ports: ApiPorts, headId: MemberId, { site, secret }: Welcome): Promise<Source> {
+async function awaitLogin(
+  ports: ApiPorts,
+  headId: MemberId,
+  { site, secret }: IntroductionAnswer,
+): Promise<Source> {
   const source = { hosts: site.postgresAddresses, user: LINK_ROLE, password: secret, tls: "bound" } as const;
   const untilMs = ports.clock.nowMs() + LOGIN_WAIT_MS_MAX;
   for (;;) {

@@ -19,7 +19,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
 import { hasValidSignature, textSignatureOf } from "../http/text-signature.ts";
 import { describeDatabaseProblems } from "../status/describe-server-problems.ts";
-import { describeLastReadinessTest, readinessDoubtsIn } from "./describe-readiness.ts";
+import { describeLastReadinessTest, describeUnreadyChecks } from "./describe-readiness.ts";
 
 export interface PromotionPlan {
   /**
@@ -78,7 +78,7 @@ async function planStandbyClusterPromotion(
   const { member, position, isShutdown } = furthest;
   const survey = await ports.ask(member.id, SURVEY_SOURCE, { source });
   const { hosts = [], primary = null } = survey.ok ? survey.value : {};
-  const majorLoss = lossOfOtherMajor(state, position, primary);
+  const majorLoss = describeLossFromMajorMismatch(state, position, primary);
   if (majorLoss !== null) {
     const findings = [
       `This site has WAL up to ${formatPosition(position)}.`,
@@ -130,7 +130,7 @@ async function planStandbyClusterPromotion(
  * Describes the loss if the linked site has data of another major version. Null if there is no evidence of
  * such data.
  */
-function lossOfOtherMajor(
+function describeLossFromMajorMismatch(
   state: ClusterState,
   walEnd: Position,
   primary: SourcePrimary | null,
@@ -167,7 +167,7 @@ function readinessFindingsOf(snapshot: ClusterSnapshot): readonly string[] {
   if (readiness === null) return [];
   const databaseProblems = readiness.triedAgoMs === null ? describeDatabaseProblems(snapshot) : [];
   return [
-    ...new Set([readiness.text, ...readinessDoubtsIn(readiness)]),
+    ...new Set([readiness.text, ...describeUnreadyChecks(readiness)]),
     ...databaseProblems.map(({ text, hint }) => `${text} ${hint}`),
   ];
 }
@@ -219,13 +219,13 @@ function describeHost({ address, state, problem, position }: SourceHost): string
 }
 
 /** How long an operator may accept a loss after it was shown. */
-export const LOSS_TOKEN_MS = 300_000;
+export const LOSS_TOKEN_LIFETIME_MS = 300_000;
 
 /**
  * Creates the token with which an operator accepts a loss. The token is signed and names the plan and an
  * expiry, so nobody can accept a loss that was not shown.
  */
-export function lossToken(
+export function createLossAcceptanceToken(
   { authority }: ClusterState,
   { number, position }: PromotionPlan,
   expiresAtMs: number,
@@ -235,7 +235,7 @@ export function lossToken(
 }
 
 /**
- * Verifies a token from `lossToken`.
+ * Verifies a token from `createLossAcceptanceToken`.
  * @throws {ApiProblem} 422 if the token is not genuine, or 409 if it has expired, is for another epoch or
  * offer, or the site has less WAL than was shown.
  */

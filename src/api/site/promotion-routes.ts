@@ -3,7 +3,12 @@ import { operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { conflict } from "../http/problem.ts";
 import { describeLastReadinessTest } from "./describe-readiness.ts";
-import { LOSS_TOKEN_MS, lossToken, planPromotion, requireValidLossToken } from "./plan-promotion.ts";
+import {
+  createLossAcceptanceToken,
+  LOSS_TOKEN_LIFETIME_MS,
+  planPromotion,
+  requireValidLossToken,
+} from "./plan-promotion.ts";
 import { PromotionRequestSchema, PromotionSchema } from "./site-documents.ts";
 
 /** The routes that promote a site without the other site's cooperation. */
@@ -15,14 +20,14 @@ export const promotionRoutes = [
     answers: { 200: PromotionSchema },
     async show({ ports, snapshot, state }) {
       const plan = await planPromotion(ports, snapshot);
-      const expiresAtMs = ports.clock.wallMs() + LOSS_TOKEN_MS;
+      const expiresAtMs = ports.clock.wallMs() + LOSS_TOKEN_LIFETIME_MS;
       const readiness = state.following == null ? null : describeLastReadinessTest(snapshot);
       return {
         ...(readiness && { readiness }),
         position: formatPosition(plan.position),
         findings: [...plan.findings],
         wouldLose: plan.loss,
-        token: plan.loss === null ? null : lossToken(state, plan, expiresAtMs),
+        token: plan.loss === null ? null : createLossAcceptanceToken(state, plan, expiresAtMs),
         expiresAt: plan.loss === null ? null : toInstant(expiresAtMs),
       };
     },

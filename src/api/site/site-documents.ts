@@ -1,6 +1,6 @@
 /** Defines the API schemas for a standby cluster, and for a cluster that has a linked site. */
 import { type Static, t } from "elysia";
-import { closed, instant, memberName, ONE_LINE, orNull } from "../http/schema.ts";
+import { instant, memberName, NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
 import { slotName } from "../replication/slot-documents.ts";
 
 export const SourceSchema = t.Object(
@@ -38,7 +38,7 @@ export const SourceSchema = t.Object(
     ),
     slot: t.Optional(slotName),
   },
-  { ...closed, title: "Source", description: "A PostgreSQL primary that is not this cluster's" },
+  { ...NO_EXTRA_PROPERTIES, title: "Source", description: "A PostgreSQL primary that is not this cluster's" },
 );
 
 export type SourceBody = Static<typeof SourceSchema>;
@@ -47,7 +47,7 @@ const SOURCE_EXAMPLE = { hosts: ["10.1.0.1:5432", "10.1.0.2:5432"], password: "o
 
 export const FollowRequestSchema = t.Object(
   { source: SourceSchema, head: t.Optional(memberName) },
-  { ...closed, title: "FollowRequest", examples: [{ source: SOURCE_EXAMPLE }] },
+  { ...NO_EXTRA_PROPERTIES, title: "FollowRequest", examples: [{ source: SOURCE_EXAMPLE }] },
 );
 
 export const SourceChangeSchema = t.Object(
@@ -59,7 +59,7 @@ export const SourceChangeSchema = t.Object(
       }),
     ),
   },
-  { ...closed, minProperties: 1, title: "SourceChange", examples: [{ source: SOURCE_EXAMPLE }] },
+  { ...NO_EXTRA_PROPERTIES, minProperties: 1, title: "SourceChange", examples: [{ source: SOURCE_EXAMPLE }] },
 );
 
 const checkState = t.Union([t.Literal("ready"), t.Literal("lacking"), t.Literal("untried")], {
@@ -131,5 +131,5 @@ export const PromotionRequestSchema = t.Object(
       t.String({ maxLength: 400, description: "The token of `GET /v1/site/promotion`" }),
     ),
   },
-  { ...closed, title: "PromotionRequest", examples: [{}] },
+  { ...NO_EXTRA_PROPERTIES, title: "PromotionRequest", examples: [{}] },
 );

@@ -11,7 +11,7 @@ import { SECTIONS, type SpecBody, targetSpecOf } from "../spec/spec-body.ts";
  * On a linked standby cluster, returns the spec without the sections `access` and `declared`, with a notice
  * if they differ from what this site has.
  */
-export function skipMirrored(
+export function skipMirroredSections(
   call: SpecCall,
   sentBody: SpecBody,
 ): { readonly body: SpecBody; readonly notices: readonly string[] } {
@@ -19,8 +19,8 @@ export function skipMirrored(
   if (link == null || following == null) return { body: sentBody, notices: [] };
   const { access, declared, ...body } = sentBody;
   const differingSections = [
-    ...(access !== undefined && differs(call, { access }) ? ["access"] : []),
-    ...(declared !== undefined && differs(call, { declared }) ? ["declared"] : []),
+    ...(access !== undefined && differsFromCurrentSpec(call, { access }) ? ["access"] : []),
+    ...(declared !== undefined && differsFromCurrentSpec(call, { declared }) ? ["declared"] : []),
   ];
   if (differingSections.length === 0) return { body, notices: [] };
   const other = link.other?.name ?? "the other site";
@@ -32,7 +32,7 @@ export function skipMirrored(
   };
 }
 
-function differs(call: SpecCall, body: SpecBody): boolean {
+function differsFromCurrentSpec(call: SpecCall, body: SpecBody): boolean {
   try {
     const target = targetSpecOf(call, body);
     return SECTIONS.some(({ key, isSame = isSameJson }) => !isSame(call.state.spec[key], target[key]));

@@ -20,7 +20,7 @@ import { requireUsableDataDirectories } from "../adopt/check-data-directories.ts
 import { command, operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
-import { namedMember } from "../http/read-snapshot.ts";
+import { requireMemberNamed } from "../http/read-snapshot.ts";
 import { defaultFirstPrimary } from "../members/initialize-routes.ts";
 import { describeSite } from "./describe-site.ts";
 import { FollowRequestSchema, SiteSchema, type SourceBody, SourceChangeSchema } from "./site-documents.ts";
@@ -37,10 +37,12 @@ export const sourceRoutes = [
       if (state.initialization !== null) throw outcomeProblem({ ok: false, code: "already-initialized" });
       const source = parseSource(body.source);
       const standbyLeader =
-        body.head === undefined ? defaultFirstPrimary(state, snapshot.selfId) : namedMember(state, body.head);
+        body.head === undefined
+          ? defaultFirstPrimary(state, snapshot.selfId)
+          : requireMemberNamed(state, body.head);
       if (standbyLeader.kind !== "data") throw outcomeProblem({ ok: false, code: "member-unsuitable" });
       await requireUsableDataDirectories(ports, standbyLeader.id);
-      const { primary, notices } = await requireFollowable(ports, snapshot, standbyLeader.id, source);
+      const { primary, notices } = await requireUsableSource(ports, snapshot, standbyLeader.id, source);
       const { address, systemIdentifier, timeline, ancestors, mark } = primary;
       return {
         kind: "follow",
@@ -67,7 +69,7 @@ export const sourceRoutes = [
       const other = differingSiteDataOf(snapshot.state);
       if (other !== null && body.anew === true) return planMajorReclone(ports, snapshot, following, other);
       const source = body.source === undefined ? following.source : parseSource(body.source);
-      if (source !== null) await requireFollowable(ports, snapshot, following.headId, source);
+      if (source !== null) await requireUsableSource(ports, snapshot, following.headId, source);
       return { kind: "change-source", source, ...(body.anew === true ? { isAnew: true } : {}) };
     },
     show({ ports, snapshot }) {
@@ -142,7 +144,7 @@ function parseSource({
  * them.
  * @throws {ApiProblem} 409 `source-unfit`, with every reason.
  */
-export async function requireFollowable(
+export async function requireUsableSource(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   headId: MemberId,

@@ -1,7 +1,7 @@
 /** Describes the versions of the spec for the API: their changes, and who last set each value. */
 
 import { isRecord } from "../../base/records.ts";
-import { type HidingRule, maskedAt } from "../../cluster/spec/secrets.ts";
+import { type HidingRule, maskedAtSpecPath } from "../../cluster/spec/secrets.ts";
 import { blame, leavesOf } from "../../cluster/spec/spec-history.ts";
 import type { SpecChange, SpecVersion } from "../../cluster/spec/spec-version.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -42,7 +42,7 @@ export function describeChanges(
 ): SpecChangeDocument[] {
   return changes
     .flatMap((change) => describeChange(change, hides))
-    .filter(({ path }) => !isBookkeeping(path))
+    .filter(({ path }) => !isBookkeepingPath(path))
     .map(({ path, ...rest }) => ({ ...rest, path: pathText(withMemberName(state, path)) }));
 }
 
@@ -50,7 +50,7 @@ export function describeChanges(
  * Checks whether a path leads to a field that guacamole adds itself, to record the generation of a change or
  * whether `admin` made it.
  */
-function isBookkeeping([section, part, , last]: readonly string[]): boolean {
+function isBookkeepingPath([section, part, , last]: readonly string[]): boolean {
   if (section !== "access" && section !== "declared") return false;
   return part === "revision" || part === "untrusted" || last === "since" || last === "isTrusted";
 }
@@ -77,8 +77,8 @@ function describeChange({ path, at, before, after }: SpecChange, hides: HidingRu
     const shown = {
       path: valuePath,
       at: listIndex,
-      before: maskedAt(valuePath, oldValue, hides),
-      after: maskedAt(valuePath, newValue, hides),
+      before: maskedAtSpecPath(valuePath, oldValue, hides),
+      after: maskedAtSpecPath(valuePath, newValue, hides),
     };
     if (valuePath[0] !== "declared" || newValue != null) return shown;
     return { ...shown, absence: newValue === null ? "removed" : "undeclared" };
@@ -104,7 +104,7 @@ function withoutBookkeeping(value: unknown, path: readonly string[]): unknown {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
   const parts = Object.entries(value).flatMap(([key, part]) => {
     const partPath = [...path, key];
-    return isBookkeeping(partPath) ? [] : [[key, withoutBookkeeping(part, partPath)] as const];
+    return isBookkeepingPath(partPath) ? [] : [[key, withoutBookkeeping(part, partPath)] as const];
   });
   return Object.fromEntries(parts);
 }
@@ -116,12 +116,12 @@ function isEmptyObject(value: unknown): boolean {
 /** Describes which version and author last set each value whose path starts with `prefix`. */
 export function describeBlame(state: ClusterState, prefix: string, hides: HidingRule): SpecBlameDocument {
   const entries = blame(state)
-    .filter(({ path }) => !isBookkeeping(path))
+    .filter(({ path }) => !isBookkeepingPath(path))
     .map((each) => ({ ...each, keys: each.path, path: pathText(withMemberName(state, each.path)) }))
     .filter(({ path }) => path.startsWith(prefix));
   const values = entries.slice(0, BLAME_VALUES_MAX).map(({ path, keys, value, version }) => ({
     path,
-    value: maskedAt(keys, value, hides),
+    value: maskedAtSpecPath(keys, value, hides),
     generation: version?.generation ?? null,
     at: version === null ? null : toInstant(version.atMs),
     by: version === null ? null : (version.byName ?? version.by),

@@ -3,11 +3,11 @@
  * whatever their names are.
  */
 import { parseParameterName } from "../../cluster/parameters/parameters.ts";
-import { fromFilesFieldOf, isSecretIn } from "../../cluster/spec/secrets.ts";
-import { mayDo } from "../http/access.ts";
-import { contradiction, type SpecCall } from "./section.ts";
+import { fromFilesFieldOf, isSecretSetting } from "../../cluster/spec/secrets.ts";
+import { includesScope } from "../http/access.ts";
+import { conflictingValueProblem, type SpecCall } from "./section.ts";
 
-const NAMES_MAX = 1_000;
+const SETTINGS_FROM_FILES_MAX = 1_000;
 
 /**
  * Reads the query parameter `fromFiles`. Returns the field to add to the Raft command (`change`), the
@@ -16,14 +16,17 @@ const NAMES_MAX = 1_000;
  */
 export function parseFromFilesQuery({ state, caller: { scopes } }: SpecCall, sent = "") {
   const sentNames = new Set(sent.split(",").flatMap((name) => parseParameterName(name) ?? []));
-  const newNames = [...sentNames].filter((name) => !isSecretIn(state, name));
+  const newNames = [...sentNames].filter((name) => !isSecretSetting(state, name));
   const allNames = [...(state.fromFiles ?? []), ...newNames];
   // A caller with only the scope `viewer` may send a spec for comparison, but must not change the list of
   // secrets.
-  if (newNames.length === 0 || !(mayDo(scopes, "operator") || mayDo(scopes, "access")))
+  if (newNames.length === 0 || !(includesScope(scopes, "operator") || includesScope(scopes, "access")))
     return { change: {}, all: allNames, notices: [] };
-  if (allNames.length > NAMES_MAX)
-    throw contradiction(newNames.join(", "), `at most ${NAMES_MAX} names can have values from files`);
+  if (allNames.length > SETTINGS_FROM_FILES_MAX)
+    throw conflictingValueProblem(
+      newNames.join(", "),
+      `at most ${SETTINGS_FROM_FILES_MAX} names can have values from files`,
+    );
   const change = fromFilesFieldOf(state, newNames);
   const notice =
     change.fromFiles === undefined

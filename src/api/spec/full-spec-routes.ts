@@ -1,6 +1,6 @@
 /** The endpoint that returns everything needed to rebuild the cluster, for `guacamole spec export --full`. */
 import { type Static, t } from "elysia";
-import { READ_ORIGIN } from "../../cluster/members/calls.ts";
+import { READ_INITDB_OPTIONS } from "../../cluster/members/calls.ts";
 import type { DataOrigin } from "../../cluster/members/data-origin.ts";
 import { accessWithSitesSwapped } from "../../cluster/site/mirror.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
@@ -82,7 +82,7 @@ export const fullSpecRoutes = [
         },
         link: describeLink(state),
         source: describeSource(state),
-        notices: [...noticesOf(state, origin?.isWhole ?? true)],
+        notices: [...exportNoticesOf(state, origin?.isWhole ?? true)],
       };
     },
   }),
@@ -99,7 +99,7 @@ async function fetchDataOrigin(ports: ApiPorts, snapshot: ClusterSnapshot): Prom
   if (state.initialization === null) return null;
   const failures: string[] = [];
   for (const { id, name } of stayingDataMembers(state)) {
-    const answer = isUnreachable(snapshot, id) ? null : await ports.ask(id, READ_ORIGIN, null);
+    const answer = isUnreachable(snapshot, id) ? null : await ports.ask(id, READ_INITDB_OPTIONS, null);
     if (answer?.ok) return answer.value;
     failures.push(`${name}: ${answer?.error ?? "it cannot be reached"}`);
   }
@@ -142,7 +142,7 @@ function describeSource({ following }: ClusterState): FullSpecDocument["source"]
   };
 }
 
-function* noticesOf({ members, spec, requiresTls }: ClusterState, isLocaleExportable: boolean) {
+function* exportNoticesOf({ members, spec, requiresTls }: ClusterState, isLocaleExportable: boolean) {
   if (!isLocaleExportable)
     yield "The data has another provider of locales than libc, or another lc_ctype, which 'initialize' cannot say. A new cluster would sort or compare text differently.";
   if (requiresTls === true) yield "This cluster was formed with --require-tls.";

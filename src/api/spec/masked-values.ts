@@ -7,7 +7,7 @@ import { ownProperty } from "../../base/records.ts";
 import { type HidingRule, MASK, unmasked } from "../../cluster/spec/secrets.ts";
 import { ApiProblem } from "../http/problem.ts";
 
-type Values = Readonly<Record<string, string | null>>;
+type SettingValues = Readonly<Record<string, string | null>>;
 
 /**
  * Returns the sent parameters or settings, with each mask replaced by the present value.
@@ -16,10 +16,10 @@ type Values = Readonly<Record<string, string | null>>;
  * @throws {ApiProblem} 422 for a mask without a present value.
  */
 export function unmaskedValues(
-  sent: Values = {},
-  present: Values = {},
+  sent: SettingValues = {},
+  present: SettingValues = {},
   hides: HidingRule = () => true,
-): Values {
+): SettingValues {
   return Object.fromEntries(
     Object.entries(sent).map(([name, sentValue]) => {
       if (sentValue === null || (sentValue === MASK && !hides(name))) return [name, sentValue];

@@ -1,7 +1,7 @@
 /**
  * Defines how a section of the spec is declared for the API. Each section has one declaration in its
  * subject's folder, and one line in `spec-body.ts`. That makes the section part of the export, of `PUT
- * /v1/spec` and of a rollback. The section's own routes get the same checks by calling `changeSections`.
+ * /v1/spec` and of a rollback. The section's own routes get the same checks by calling `prepareSectionChange`.
  */
 import type { Static, TSchema } from "@sinclair/typebox";
 import type { HidingRule } from "../../cluster/spec/secrets.ts";
@@ -48,7 +48,7 @@ export interface Section<Key extends SectionKey = SectionKey, Schema extends TSc
    * Returns the value to show while the section is not set. A newly introduced section must not have this
    * function, so that an upgrade of guacamole does not change the export.
    */
-  readonly whileUnset?: (spec: ClusterSpec) => StoredSection<Key> | null;
+  readonly defaultToShow?: (spec: ClusterSpec) => StoredSection<Key> | null;
   /**
    * Converts the stored section to the form of a request, with masked secrets. `state.spec` is the spec that
    * is shown, which may be an earlier version.
@@ -105,6 +105,6 @@ export function withSections(spec: ClusterSpec, values: SectionValues): ClusterS
 }
 
 /** Creates the 422 error for a value that conflicts with the other settings or with the cluster. */
-export function contradiction(field: string, what: string): ApiProblem {
+export function conflictingValueProblem(field: string, what: string): ApiProblem {
   return invalidInput(`${field}: ${what}. Nothing was changed.`);
 }

@@ -13,7 +13,7 @@ import { withoutArchiveCommands } from "../backup/archive-setting.ts";
 import { backups } from "../backup/backups-section.ts";
 import { durability, failover, placement, timing } from "../failover/policy-sections.ts";
 import { access } from "../hba/access-section.ts";
-import { closed } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 import { identity } from "../identity/identity-section.ts";
 import { consensus } from "../members/consensus-section.ts";
 import { maintenance } from "../members/maintenance-section.ts";
@@ -54,14 +54,14 @@ export const DOCUMENT_SECTIONS: readonly (Pick<Section, "scope" | "schema"> & { 
   ...SECTIONS,
 ];
 
-type Schemas = { [Key in SectionKey]: TOptional<(typeof SECTIONS_BY_KEY)[Key]["schema"]> } & {
+type SectionSchemas = { [Key in SectionKey]: TOptional<(typeof SECTIONS_BY_KEY)[Key]["schema"]> } & {
   members: TOptional<typeof members.schema>;
 };
 
 export const SpecBodySchema = t.Object(
-  Object.fromEntries(DOCUMENT_SECTIONS.map(({ key, schema }) => [key, t.Optional(schema)])) as Schemas,
+  Object.fromEntries(DOCUMENT_SECTIONS.map(({ key, schema }) => [key, t.Optional(schema)])) as SectionSchemas,
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     minProperties: 1,
     title: "SpecBody",
     description:
@@ -91,7 +91,7 @@ export type SpecBody = Static<typeof SpecBodySchema>;
 /** Describes the present spec or an earlier version, with secrets and hidden parameters masked. */
 export function describeSpec(state: ClusterState, spec: ClusterSpec, hides: HidingRule): SpecBody {
   const [archive, rest] = [archiveSettingOf(spec), withoutArchiveCommands(spec)];
-  const shownSections = SECTIONS.flatMap(({ key, whileUnset, show }) => {
+  const shownSections = SECTIONS.flatMap(({ key, defaultToShow: whileUnset, show }) => {
     const stored = rest[key] ?? whileUnset?.(spec);
     return stored === undefined ? [] : [[key, stored && show(stored, { ...state, spec }, hides)]];
   });

@@ -5,7 +5,7 @@
 import { t } from "elysia";
 import type { ProblemDocument } from "../http/problem.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { closed, ONE_LINE } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, ONE_LINE } from "../http/schema.ts";
 import { bodyCheck } from "../server/body-check.ts";
 import { SourceSchema } from "../site/site-documents.ts";
 import { InitializeRequestSchema } from "../status/cluster-documents.ts";
@@ -15,7 +15,7 @@ const singleLineString = (description: string) =>
   t.String({ maxLength: 4096, pattern: ONE_LINE, description });
 const fileReference = t.Object(
   { file: singleLineString("a path") },
-  { ...closed, description: "{file: PATH}" },
+  { ...NO_EXTRA_PROPERTIES, description: "{file: PATH}" },
 );
 const { hosts, slot } = SourceSchema.properties;
 const { encoding, locale, walSegmentMb, primary, tune } = InitializeRequestSchema.properties;
@@ -23,7 +23,7 @@ const { encoding, locale, walSegmentMb, primary, tune } = InitializeRequestSchem
 const SiteSchema = t.Object(
   {
     ...SpecBodySchema.properties,
-    initialize: t.Optional(t.Object({ encoding, locale, walSegmentMb, primary, tune }, closed)),
+    initialize: t.Optional(t.Object({ encoding, locale, walSegmentMb, primary, tune }, NO_EXTRA_PROPERTIES)),
     follow: t.Optional(
       t.Union(
         [
@@ -33,33 +33,33 @@ const SiteSchema = t.Object(
               hosts: { ...hosts, description: "the hosts of its API" },
               secret: fileReference,
             },
-            closed,
+            NO_EXTRA_PROPERTIES,
           ),
           t.Object(
             { source: singleLineString("a connection string"), password: t.Optional(fileReference), slot },
-            closed,
+            NO_EXTRA_PROPERTIES,
           ),
         ],
         { description: "either site, hosts and secret, or source, password and slot" },
       ),
     ),
   },
-  closed,
+  NO_EXTRA_PROPERTIES,
 );
 
 /** The schema and the validator for the part of a spec file that applies to one site. */
-export interface SpecForm {
+export interface SpecFileValidator {
   /** The schema, as JSON Schema. */
   readonly schema: object;
   /** Returns the schema violations in a site's settings. The messages never quote a value. */
-  flawsIn(site: object): NonNullable<ProblemDocument["errors"]>;
+  schemaErrorsIn(site: object): NonNullable<ProblemDocument["errors"]>;
 }
 
 const checkSite = bodyCheck(SiteSchema);
 
-export const SPEC_FORM: SpecForm = {
+export const SPEC_FILE_VALIDATOR: SpecFileValidator = {
   schema: SiteSchema,
-  flawsIn(site) {
+  schemaErrorsIn(site) {
     try {
       checkSite(site);
       return [];

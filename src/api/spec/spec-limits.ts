@@ -3,7 +3,7 @@
  * change, and the amount that a caller may change is limited. So a far larger spec is refused by its size,
  * before any work is spent on it.
  */
-import { countEntries } from "../../base/nesting.ts";
+import { countJsonEntries } from "../../base/nesting.ts";
 import { isSecretParameter } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -25,7 +25,7 @@ const EXPANSION_FACTORS = { bytes: 10, entries: 4 } as const;
  */
 const cachedAllowances = new WeakMap<ClusterSpec, BodyLimits>();
 
-export function specLimits(ports: ApiPorts, caller: Caller): BodyLimits {
+export function specBodyLimits(ports: ApiPorts, caller: Caller): BodyLimits {
   const state = ports.consensus()?.state;
   const allowance = state === undefined ? { bytes: 0, entries: 0 } : allowanceForPresentSpec(state);
   if (maySendBulk(caller)) return { bytes: SPEC_BYTES_MAX, entries: allowance.entries + BULK_LIMITS.entries };
@@ -47,7 +47,7 @@ function allowanceForPresentSpec(state: ClusterState): BodyLimits {
   const text = JSON.stringify(describeSpec(state, state.spec, isSecretParameter));
   const allowance = {
     bytes: EXPANSION_FACTORS.bytes * Buffer.byteLength(text),
-    entries: EXPANSION_FACTORS.entries * countEntries(text),
+    entries: EXPANSION_FACTORS.entries * countJsonEntries(text),
   };
   cachedAllowances.set(state.spec, allowance);
   return allowance;

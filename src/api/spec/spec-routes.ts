@@ -1,7 +1,7 @@
 import { t } from "elysia";
 import { defaultHidingRule } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
-import { changesBetween, specAt, versionsOf } from "../../cluster/spec/spec-history.ts";
+import { changesBetween, specAtGeneration, verifiedVersionsOf } from "../../cluster/spec/spec-history.ts";
 import type { SpecVersion } from "../../cluster/spec/spec-version.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -9,12 +9,12 @@ import { withArchiveSetting } from "../backup/archive-setting.ts";
 import { read, specChange } from "../http/endpoint.ts";
 import { ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
-import { describeTags, members, readTags } from "../members/members-section.ts";
+import { describeTags, members, tagChangesOf } from "../members/members-section.ts";
 import { hidingRuleForCaller, hidingRuleForExport } from "../parameters/hiding-rules.ts";
 import { withCurrentArchiving } from "../parameters/postgres-section.ts";
-import { withoutPastDrops, withPresentLogins } from "../roles/declared-section.ts";
+import { withoutPastDrops, withPresentRotationsAndDrops } from "../roles/declared-section.ts";
 import { withVerifiers } from "../roles/role-requests.ts";
-import { skipMirrored } from "../site/skip-mirrored.ts";
+import { skipMirroredSections } from "../site/skip-mirrored.ts";
 import { describeBlame, describeChanges, describeVersion } from "./describe-versions.ts";
 import { parseFromFilesQuery } from "./from-files.ts";
 import { SECTION_SCOPES } from "./section.ts";
@@ -28,7 +28,7 @@ import {
   SpecHistorySchema,
   SpecSchema,
 } from "./spec-documents.ts";
-import { specLimits } from "./spec-limits.ts";
+import { specBodyLimits } from "./spec-limits.ts";
 import { validateSpec } from "./validate-spec.ts";
 
 const generationSchema = (description: string) => t.Integer({ minimum: 1, description, examples: [1] });
@@ -82,7 +82,7 @@ export const specRoutes = [
       ),
     },
     body: SpecBodySchema,
-    limits: specLimits,
+    limits: specBodyLimits,
     answers: { 200: SpecAppliedSchema },
     repeatAs: "spec",
     async change(originalCall) {
@@ -90,13 +90,13 @@ export const specRoutes = [
       const bodyWithVerifiers = hasPasswords
         ? await withVerifiers(originalCall, originalCall.body)
         : originalCall.body;
-      const { body, notices: skipNotices } = skipMirrored(
+      const { body, notices: skipNotices } = skipMirroredSections(
         { ...originalCall, hasPasswords },
         bodyWithVerifiers,
       );
       // The state that is passed on already has the sent tags, so that the other sections are checked against
       // the new tags.
-      const { tags, state, notices: tagNotices } = readTags(originalCall.state, body.members);
+      const { tags, state, notices: tagNotices } = tagChangesOf(originalCall.state, body.members);
       const call = { ...originalCall, state, snapshot: { ...originalCall.snapshot, state } };
       const { query } = call;
       const files = parseFromFilesQuery(call, query.fromFiles);
@@ -205,7 +205,7 @@ export const specRoutes = [
     repeatAs: ({ params }) => `spec-rollback ${params.generation}`,
     async change(call) {
       const { generation } = call.params;
-      const earlier = withPresentLogins(requireVersion(call.state, generation), call.state.spec);
+      const earlier = withPresentRotationsAndDrops(requireVersion(call.state, generation), call.state.spec);
       const { target, notices: dropNotices } = withoutPastDrops(earlier, call.state.spec);
       // The parameters of an earlier version were accepted at that time, so an unknown name is not a typing
       // error.
@@ -232,7 +232,7 @@ export const specRoutes = [
  * @throws {ApiProblem} 500 if the checksums do not match.
  */
 function requireVerifiedVersions(state: ClusterState): readonly SpecVersion[] {
-  const versions = versionsOf(state);
+  const versions = verifiedVersionsOf(state);
   if (versions.ok) return versions.value;
   throw new ApiProblem({
     status: 500,
@@ -266,7 +266,7 @@ function describeAppliedVersions(snapshot: ClusterSnapshot): SpecDocument["membe
  * @throws {ApiProblem} 404 if the version is not stored, 500 if the checksums do not match.
  */
 function requireVersion(state: ClusterState, generation: number): ClusterSpec {
-  const spec = specAt(state, generation);
+  const spec = specAtGeneration(state, generation);
   if (spec.ok) return spec.value;
   if (spec.error === "chain-broken") {
     throw new ApiProblem({

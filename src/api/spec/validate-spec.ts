@@ -6,8 +6,8 @@ import { changedDeclaration, type DeclaredChanges } from "../../cluster/roles/de
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { requireSafeForDrill } from "../backup/describe-recovered.ts";
 import type { HbaDocument } from "../hba/access-documents.ts";
-import { type Caller, mayDo, scopesText } from "../http/access.ts";
-import { type PreparedChange, toSpec } from "../http/change-spec.ts";
+import { type Caller, includesScope, scopesText } from "../http/access.ts";
+import { changeToSpec, type PreparedChange } from "../http/change-spec.ts";
 import { lacksScope } from "../http/problem.ts";
 import { members } from "../members/members-section.ts";
 import { declaredChanges } from "../roles/declared-section.ts";
@@ -71,13 +71,13 @@ export async function validateSpec(
  * Prepares the change for a section's own route, with the same checks as for a whole spec. It returns a
  * change even if nothing differs, which increases the generation. The route's result is the list of notices.
  */
-export async function changeSections(
+export async function prepareSectionChange(
   call: SpecCall,
   values: SectionValues,
 ): Promise<PreparedChange<string[]>> {
   const { state } = call;
   const { change, notices } = await validateSpec(call, withSections(state.spec, values));
-  return { ...(change === null ? toSpec(state, state.spec) : { change }), result: notices };
+  return { ...(change === null ? changeToSpec(state, state.spec) : { change }), result: notices };
 }
 
 function buildChange(
@@ -104,7 +104,7 @@ function requireScopes(
   caller: Caller,
   sections: readonly { readonly key: string; readonly scope: Section["scope"] }[],
 ): void {
-  const missingScopeTexts = SECTION_SCOPES.filter((scope) => !mayDo(caller.scopes, scope))
+  const missingScopeTexts = SECTION_SCOPES.filter((scope) => !includesScope(caller.scopes, scope))
     .flatMap((lacking) => sections.filter(({ scope }) => scope === lacking))
     .map(({ key, scope }) => `${key} needs a token of scope '${scope}'`);
   if (missingScopeTexts.length === 0) return;

@@ -10,7 +10,7 @@ import { ArchiveSchema } from "../backup/archive-documents.ts";
 import { JobSchema } from "../backup/job-documents.ts";
 import { DurabilitySchema, SyncStandbysSchema, zoneName } from "../failover/policy-documents.ts";
 import { ImpactSchema } from "../http/impact-document.ts";
-import { closed, instant, memberName, orNull } from "../http/schema.ts";
+import { instant, memberName, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { MemberSchema } from "../members/member-documents.ts";
 import { RestartWindowSchema } from "../members/window-documents.ts";
 import { SiteSchema } from "../site/site-documents.ts";
@@ -209,7 +209,11 @@ export const InitializeRequestSchema = t.Object(
       ),
     ),
   },
-  { ...closed, title: "InitializeRequest", examples: [{}, { primary: "m1", locale: "en_US.UTF-8" }] },
+  {
+    ...NO_EXTRA_PROPERTIES,
+    title: "InitializeRequest",
+    examples: [{}, { primary: "m1", locale: "en_US.UTF-8" }],
+  },
 );
 
 export const SwitchoverRequestSchema = t.Object(
@@ -230,7 +234,7 @@ export const SwitchoverRequestSchema = t.Object(
     ),
   },
   {
-    ...closed,
+    ...NO_EXTRA_PROPERTIES,
     title: "SwitchoverRequest",
     examples: [{ to: "m2" }, { zone: "a" }, { to: "m2", at: "2027-01-31T03:00:00+01:00" }],
   },

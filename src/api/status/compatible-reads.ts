@@ -18,7 +18,7 @@ import { describeScheduledSwitchover } from "./describe-cluster.ts";
  */
 export const PATRONI_VERSION = "4.1.0";
 
-export function describeForMonitoring(
+export function describeSelfForMonitoring(
   snapshot: ClusterSnapshot | null,
   name: string,
   version: string,

@@ -18,7 +18,7 @@ import { isStanzaPending } from "../backup/describe-stanza.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { describeMember } from "../members/describe-member.ts";
-import { upgradeOf } from "../members/describe-releases.ts";
+import { finishableUpgradeOf } from "../members/describe-releases.ts";
 import { describeRestartWindow } from "../members/describe-window.ts";
 import { describeSite } from "../site/describe-site.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "./cluster-documents.ts";
@@ -36,7 +36,7 @@ export function describeCluster(
   const { reign, switchover } = state;
   const { isWritable, reason } = writability(snapshot);
   const outage = isWritable ? null : ports.outage();
-  const upgrade = upgradeOf(snapshot);
+  const upgrade = finishableUpgradeOf(snapshot);
   const site = describeSite(snapshot, clock.wallMs());
   return {
     clusterId: state.clusterId,

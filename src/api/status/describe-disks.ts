@@ -58,7 +58,7 @@ export function describeDisks(snapshot: ClusterSnapshot): Warning[] {
  * Returns the unreachable members whose last status showed that the disk with guacamole's own files was full,
  * or almost full.
  */
-export function unreachableWithFullDisk(snapshot: ClusterSnapshot): readonly string[] {
+export function unreachableMembersWithFullDisk(snapshot: ClusterSnapshot): readonly string[] {
   return snapshot.state.members
     .filter(({ id }) => isUnreachable(snapshot, id))
     .filter(({ id }) => statusOf(snapshot, id)?.lowDisks?.some(isMemberDiskExhausted))
@@ -92,9 +92,9 @@ function describeDisk(name: string, status: MemberStatus, disk: LowDisk, isOutda
     ({ by, amount }) => `${CONSUMER_LABELS[by] ?? by} ${lacks === "bytes" ? renderBytes(amount) : amount}`,
   );
   const sentences = [
-    `The disk of ${name} with ${joinTextsFor(places, CONTENT_LABELS, ", ")} (${path}) ${state}: ${freeText}.`,
+    `The disk of ${name} with ${joinDiskRoleTexts(places, CONTENT_LABELS, ", ")} (${path}) ${state}: ${freeText}.`,
     ...(consumerTexts.length === 0 ? [] : [`Used by: ${consumerTexts.join(", ")}.`]),
-    `${isFull(disk) ? "Until it has room" : "When it is full"}, ${joinTextsFor(places, FULL_DISK_EFFECTS, "; ")}.`,
+    `${isFull(disk) ? "Until it has room" : "When it is full"}, ${joinDiskRoleTexts(places, FULL_DISK_EFFECTS, "; ")}.`,
   ];
   const remedies = consumers.flatMap((each) => remedyFor(each, disk, status) ?? []);
   return {
@@ -110,7 +110,11 @@ function describeDisk(name: string, status: MemberStatus, disk: LowDisk, isOutda
  * Joins the distinct texts for a disk's kinds of content. Unknown kinds, which a newer release may report,
  * are skipped.
  */
-function joinTextsFor(places: readonly DiskRole[], texts: typeof CONTENT_LABELS, separator: string): string {
+function joinDiskRoleTexts(
+  places: readonly DiskRole[],
+  texts: typeof CONTENT_LABELS,
+  separator: string,
+): string {
   return [...new Set(places.flatMap((place) => texts[place] ?? []))].join(separator);
 }
 

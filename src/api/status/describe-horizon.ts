@@ -11,7 +11,11 @@ import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { SITE_SLOT } from "../../cluster/site/carried-slots.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../../cluster/state.ts";
-import { type HorizonHolder, stopsWrites, type Wraparound } from "../../cluster/status/obstacles.ts";
+import {
+  type HorizonHolder,
+  type Wraparound,
+  wraparoundStopsWrites,
+} from "../../cluster/status/obstacles.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
 
@@ -31,7 +35,7 @@ interface LocatedHolder extends HorizonHolder {
  * `template0`.
  */
 function vacuumAdvice(wraparound: Wraparound): string {
-  const outcome = stopsWrites(wraparound) ? "Writes resume" : "The warning ends";
+  const outcome = wraparoundStopsWrites(wraparound) ? "Writes resume" : "The warning ends";
   return `run 'vacuumdb --all' as superuser, without --full, --freeze or --analyze. ${outcome} once autovacuum has also frozen template0.`;
 }
 

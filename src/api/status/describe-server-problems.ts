@@ -5,7 +5,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { formatDamagedPage, unconfirmedDamageOf } from "../../cluster/member.ts";
 import type { DatabaseProblem } from "../../cluster/status/database-problems.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
 import type { RefusalCause } from "../../cluster/status/refusal.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
@@ -108,7 +108,7 @@ export function describeDatabaseProblems(snapshot: ClusterSnapshot): Warning[] {
   const members = snapshot.state.members.filter(({ kind }) => kind === "data");
   const problems = members.flatMap(({ id, name: member }) => {
     const status = statusOf(snapshot, id);
-    const isUnfit = whyUnfit(snapshot, status) !== null;
+    const isUnfit = whyUnfitForSomeClients(snapshot, status) !== null;
     return (status?.databases?.troubles ?? []).map((problem) => ({ ...problem, id, member, isUnfit }));
   });
   const groups = [...Map.groupBy(problems, ({ kind, why }) => `${kind} ${why}`).values()];

@@ -16,7 +16,7 @@ import type { Warning } from "./warning.ts";
  * @param isQuorumLost is true if the warning `majority-lost` is shown, which already says that no failover is
  * possible.
  */
-export function describeService(snapshot: ClusterSnapshot, isQuorumLost: boolean): Warning[] {
+export function describeAvailabilityProblems(snapshot: ClusterSnapshot, isQuorumLost: boolean): Warning[] {
   const { state, selfId } = snapshot;
   const { reign, operations } = state;
   if (reign === null || operations.some(({ kind, status }) => kind === "initialize" && status === "running"))
@@ -45,7 +45,7 @@ export function describeService(snapshot: ClusterSnapshot, isQuorumLost: boolean
   return warnings;
 }
 
-export function describeUnreachable(snapshot: ClusterSnapshot): Warning[] {
+export function describeUnreachableMembers(snapshot: ClusterSnapshot): Warning[] {
   return unreachableNames(snapshot).map((name) => ({
     code: "member-unreachable",
     member: name,

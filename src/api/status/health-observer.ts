@@ -4,15 +4,19 @@ import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { withLatestKnownPositions } from "../../cluster/replication/standby-progress.ts";
 import { memberById } from "../../cluster/state.ts";
-import { balancingOf } from "../../cluster/status/balancing.ts";
+import { mergeLoadBalancerTags } from "../../cluster/status/balancing.ts";
 import { refusesSomeReaders } from "../../cluster/status/fitness.ts";
 import { type HealthView, healthStateOf } from "../../cluster/status/health.ts";
-import { asLastAnswered, type LastAnswer, lastAnswerAfter } from "../../cluster/status/last-answer.ts";
+import {
+  type LastAnswer,
+  statusForHealthChecks,
+  updateLastAnswer,
+} from "../../cluster/status/last-answer.ts";
 import { refusesAllClients } from "../../cluster/status/refusal.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
-  newestLsnOf,
+  primaryWrittenLsnOf,
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
 import { isUnreadyForPooler } from "../../decision/kubernetes/pooler-readiness.ts";
@@ -39,11 +43,11 @@ export class HealthObserver {
   view(): HealthView | null {
     const snapshot = tryReadSnapshot(this.#ports);
     if (snapshot === null) return null;
-    const newestLsn = newestLsnOf(snapshot);
+    const newestLsn = primaryWrittenLsnOf(snapshot);
     this.#primaryLsn = newestLsn ?? this.#primaryLsn;
     const { selfId, selfStatus, state, nowMs } = snapshot;
-    this.#lastAnswer = selfStatus && lastAnswerAfter(this.#lastAnswer, selfStatus, state, nowMs);
-    const self = selfStatus && { memberId: selfId, ...asLastAnswered(selfStatus, this.#lastAnswer) };
+    this.#lastAnswer = selfStatus && updateLastAnswer(this.#lastAnswer, selfStatus, state, nowMs);
+    const self = selfStatus && { memberId: selfId, ...statusForHealthChecks(selfStatus, this.#lastAnswer) };
     const unmanagedServer = self?.postgres.kind === "foreign" ? self.postgres.existing : undefined;
     return {
       selfId,
@@ -66,7 +70,7 @@ export class HealthObserver {
         ? {}
         : { poolerClosedFor: selfStatus.pooler.closedFor }),
       ...(isUnreadyForPooler(snapshot) ? { isPoolerOut: true } : {}),
-      balancing: balancingOf(
+      balancing: mergeLoadBalancerTags(
         this.#ports.balancing,
         memberById(state, selfId)?.tags,
         unmanagedServer?.balancing,

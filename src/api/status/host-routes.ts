@@ -11,8 +11,8 @@ import type { ApiPorts } from "../http/ports.ts";
 import { type HostDocument, HostSchema, type UsageDocument, UsageSchema } from "./host-documents.ts";
 
 export function hostRoutes() {
-  const cachedHosts = createRoundCache<HostDocument[]>(SURVEY_HOST.deadlineMs);
-  const cachedUsage = createRoundCache<UsageDocument[]>(READ_USAGE.deadlineMs);
+  const cachedHosts = createHostCallCache<HostDocument[]>(SURVEY_HOST.deadlineMs);
+  const cachedUsage = createHostCallCache<UsageDocument[]>(READ_USAGE.deadlineMs);
   return [
     read("GET /v1/hosts", {
       scope: "viewer",
@@ -40,7 +40,7 @@ export function hostRoutes() {
  * Creates a cache that calls the hosts at most once in `roundMs`, however many requests arrive. `roundMs` is
  * the deadline of the call, so calls to a frozen host do not pile up.
  */
-function createRoundCache<Answer>(roundMs: number) {
+function createHostCallCache<Answer>(roundMs: number) {
   let round: { readonly startedAtMs: number; readonly answer: Promise<Answer> } | null = null;
   return (nowMs: number, ask: () => Promise<Answer>): Promise<Answer> => {
     if (round === null || nowMs - round.startedAtMs >= roundMs) round = { startedAtMs: nowMs, answer: ask() };

@@ -1,14 +1,14 @@
 /** The HTML page that a browser gets at the root of a member's API. */
 import type { Verdict } from "../../cluster/status/health.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
-import { page } from "../http/page.ts";
+import { pageResponse } from "../http/page.ts";
 import { describeMember } from "../members/describe-member.ts";
 
 /**
  * Checks whether a request comes from a browser. Browsers ask for HTML, whereas load balancers send no
  * `accept` header and curl accepts anything.
  */
-export function wantsPage(request: Request): boolean {
+export function acceptsHtml(request: Request): boolean {
   return (request.headers.get("accept") ?? "").includes("text/html");
 }
 
@@ -59,7 +59,7 @@ ${snapshot === null ? "" : renderMembersTable(snapshot)}<dl>
 </body>
 </html>
 `;
-  return page(html, "text/html; charset=utf-8", status);
+  return pageResponse(html, "text/html; charset=utf-8", status);
 }
 
 /**

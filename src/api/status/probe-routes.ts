@@ -9,11 +9,11 @@ import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
 import {
   describeClusterForMonitoring,
   describeConfigForMonitoring,
-  describeForMonitoring,
   describeHistoryForMonitoring,
+  describeSelfForMonitoring,
 } from "./compatible-reads.ts";
 import type { HealthObserver } from "./health-observer.ts";
-import { renderLandingPage, wantsPage } from "./landing-page.ts";
+import { acceptsHtml, renderLandingPage } from "./landing-page.ts";
 
 const PATRONI_SCHEMA_OPTIONS = {
   additionalProperties: true,
@@ -28,7 +28,7 @@ const HealthSchema = t.Object(
   { ...PATRONI_SCHEMA_OPTIONS, title: "HealthCheck" },
 );
 
-interface CompatibleRead {
+interface PatroniEndpoint {
   readonly summary: string;
   readonly schema: TSchema;
   readonly read: (
@@ -37,12 +37,12 @@ interface CompatibleRead {
   ) => Readonly<Record<string, unknown>> | readonly unknown[];
 }
 
-const COMPATIBLE_READS: Readonly<Record<string, CompatibleRead>> = {
+const PATRONI_ENDPOINTS: Readonly<Record<string, PatroniEndpoint>> = {
   "/patroni": {
     summary: "This member, in Patroni's format",
     schema: t.Object(MEMBER_FIELDS, PATRONI_SCHEMA_OPTIONS),
     read: (snapshot, { name, version, clock }) =>
-      describeForMonitoring(snapshot, name, version, clock.wallMs()),
+      describeSelfForMonitoring(snapshot, name, version, clock.wallMs()),
   },
   "/cluster": {
     summary: "All members, in Patroni's format",
@@ -75,7 +75,7 @@ const CHECK_METHODS: readonly string[] = ["GET", "HEAD", "OPTIONS"];
 export function isHealthCheck(method: string, path: string): boolean {
   const isKnown =
     Object.hasOwn(HEALTH_CHECKS, path) ||
-    Object.hasOwn(COMPATIBLE_READS, path) ||
+    Object.hasOwn(PATRONI_ENDPOINTS, path) ||
     path === PATRONI_METRICS_PATH;
   return isKnown && CHECK_METHODS.includes(method);
 }
@@ -92,9 +92,9 @@ export function probeRoutes(observer: HealthObserver) {
       const verdict = check(observer.view(), new URL(request.url).searchParams, ports.stalledReason());
       const status = statusCodeOf(verdict);
       if (request.method !== "GET") return new Response(null, { status });
-      if (path === "/" && wantsPage(request))
+      if (path === "/" && acceptsHtml(request))
         return renderLandingPage({ member: ports.name, snapshot, verdict, status });
-      const member = describeForMonitoring(snapshot, ports.name, ports.version, ports.clock.wallMs());
+      const member = describeSelfForMonitoring(snapshot, ports.name, ports.version, ports.clock.wallMs());
       return Response.json({ ...member, reason: verdict.reason }, { status });
     };
     const declaration = { ...publicRoute, summary: HEALTH_MEANINGS[path] ?? path, handle };
@@ -110,7 +110,7 @@ export function probeRoutes(observer: HealthObserver) {
   });
   return [
     ...checks,
-    ...Object.entries(COMPATIBLE_READS).map(([path, { summary, schema, read }]) =>
+    ...Object.entries(PATRONI_ENDPOINTS).map(([path, { summary, schema, read }]) =>
       plain(`GET ${path}`, {
         ...publicRoute,
         summary,

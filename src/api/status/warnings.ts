@@ -33,7 +33,7 @@ import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
 import { describeUnconfirmed } from "../monitoring/describe-unconfirmed.ts";
 import { adviceOnAlterSystem } from "../parameters/describe-alter-system.ts";
 import { describeBudgetWaits } from "../pooler/describe-budget.ts";
-import { adviceOnUnwatched, describeLostCommits } from "../pooler/describe-deallocate.ts";
+import { adviceOnUndetectableFailures, describeLostCommits } from "../pooler/describe-deallocate.ts";
 import { describeUnchosenMode } from "../pooler/describe-modes.ts";
 import { describePoolerProblems } from "../pooler/describe-pooler.ts";
 import { describeRefusedRoles, describeUnverifiedServers } from "../pooler/describe-pooler-access.ts";
@@ -42,19 +42,19 @@ import { describeConsumers, INVALIDATED_SLOT_PROBLEM } from "../replication/desc
 import { describeLeftoverSlots } from "../replication/describe-leftover-slots.ts";
 import { describeLostSlots } from "../replication/describe-lost-slots.ts";
 import { describePausedSubscriptions } from "../replication/describe-paused.ts";
-import { describeHeldReplay } from "../replication/describe-replay.ts";
+import { describeReplayProblems } from "../replication/describe-replay.ts";
 import { describeRetainedWal } from "../replication/describe-retained-wal.ts";
 import { describeSlots } from "../replication/describe-slots.ts";
-import { describeStoppedWrites } from "../replication/describe-stopped-writes.ts";
+import { describeReplicaIdentityProblems } from "../replication/describe-stopped-writes.ts";
 import { describeSubscriptionProblems } from "../replication/describe-subscriptions.ts";
-import { describeLockouts } from "../roles/describe-lockouts.ts";
+import { describeRotationLockouts } from "../roles/describe-lockouts.ts";
 import { describeUnreadySite } from "../site/describe-readiness.ts";
 import { describeSiteWarnings } from "../site/describe-site.ts";
 import { describeUnsynchronizedSlots } from "../site/handover-slots.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import { describeMixedChecksums } from "./describe-checksums.ts";
 import { describeResourceContention } from "./describe-contention.ts";
-import { describeDisks, lacksSpaceToStart, unreachableWithFullDisk } from "./describe-disks.ts";
+import { describeDisks, lacksSpaceToStart, unreachableMembersWithFullDisk } from "./describe-disks.ts";
 import { type SlotWarning, withHorizonWarning } from "./describe-horizon.ts";
 import { describeUntestedMajors } from "./describe-majors.ts";
 import { describeObstacles, dnsHintForLostMajority } from "./describe-obstacles.ts";
@@ -64,7 +64,7 @@ import {
   describeDatabaseProblems,
   describeRefusedSessions,
 } from "./describe-server-problems.ts";
-import { describeService, describeUnreachable } from "./describe-service.ts";
+import { describeAvailabilityProblems, describeUnreachableMembers } from "./describe-service.ts";
 import { logPathOf } from "./log-path.ts";
 import type { Warning } from "./warning.ts";
 
@@ -82,9 +82,9 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
 export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot.nowWallMs)): Warning[] {
   const lostMajority = describeLostMajority(snapshot);
   return [
-    ...describeService(snapshot, lostMajority.length > 0),
+    ...describeAvailabilityProblems(snapshot, lostMajority.length > 0),
     ...lostMajority,
-    ...describeUnreachable(snapshot),
+    ...describeUnreachableMembers(snapshot),
     ...describeFormerMembers(snapshot),
     ...describeDisks(snapshot),
     ...describeSiteWarnings(snapshot, Date.parse(now)),
@@ -97,11 +97,11 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeSharedStandbyNames(snapshot),
     ...describeDeclaredDrift(snapshot),
     ...describePausedSubscriptions(snapshot),
-    ...describeStoppedWrites(snapshot),
+    ...describeReplicaIdentityProblems(snapshot),
     ...describeLeftoverSlots(snapshot),
     ...describeSubscriptionProblems(snapshot),
     ...describePasswordOverlaps(snapshot.state, now),
-    ...describeLockouts(snapshot.state, Date.parse(now)),
+    ...describeRotationLockouts(snapshot.state, Date.parse(now)),
     ...describeBreakGlass(snapshot.state),
     ...describeStartProblems(snapshot),
     ...describeConfigProblems(snapshot),
@@ -123,7 +123,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeUnverifiedServers(snapshot),
     ...describeStoppedMembers(snapshot),
     ...describeVanishedWal(snapshot),
-    ...describeHeldReplay(snapshot),
+    ...describeReplayProblems(snapshot),
     ...withHorizonWarning(snapshot, [...describeIdleSlots(snapshot), ...describeDeclaredSlots(snapshot)]),
     ...describeRetainedWal(snapshot),
     ...describeLostSlots(snapshot),
@@ -165,7 +165,7 @@ export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
   if (raft.leaderId !== null || 2 * connectedVoterIds.length > raft.voterIds.length) return [];
   const peerAddresses = others.map(({ name, peerAddress }) => `${name} at ${peerAddress}`).join(", ");
   const addressArguments = state.members.map(({ name }) => `${name}=ADDRESS`).join(" ");
-  const fullDiskNames = unreachableWithFullDisk(snapshot).join(", ");
+  const fullDiskNames = unreachableMembersWithFullDisk(snapshot).join(", ");
   const cause =
     fullDiskNames === ""
       ? ""
@@ -194,7 +194,7 @@ export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advi
     ...adviceOnReadOnly(snapshot),
     ...adviceOnAlterSystem(snapshot),
     ...adviceOnBackups(snapshot),
-    ...adviceOnUnwatched(snapshot),
+    ...adviceOnUndetectableFailures(snapshot),
   ];
 }
 

@@ -8,8 +8,8 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderOperation } from "../client/render-operation.ts";
 import { renderLines, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { withWait } from "../client/wait.ts";
-import { renderExisting, renderPlan } from "./render-adoption.ts";
+import { withWaitOptions } from "../client/wait.ts";
+import { renderExistingServer, renderPlan } from "./render-adoption.ts";
 
 const COMPLETION_PATH = "/v1/cluster/takeover";
 /**
@@ -38,7 +38,7 @@ export function adoptCommand(ports: CliPorts) {
     )
     .option("--empty-unlogged", "accept that unlogged tables are emptied, which a takeover cannot avoid")
     .option("--yes", "do not ask for confirmation");
-  return withWait(command)
+  return withWaitOptions(command)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole adopt m1 --dry-run\n  guacamole adopt m1\n\nIn guacamole.toml of that member, postgres.data-dir is the existing data directory.",
@@ -59,7 +59,7 @@ export function adoptCommand(ports: CliPorts) {
         deadlineMs: PLAN_DEADLINE_MS,
       });
       if (options.dryRun === true) {
-        printResult(ports, options.output, existing, renderExisting);
+        printResult(ports, options.output, existing, renderExistingServer);
         return;
       }
       if (existing.obstacles.length > 0)
@@ -102,7 +102,7 @@ async function confirm(ports: CliPorts, member: string, existing: ExistingServer
       `${consequence}. It needs a confirmation; nothing was changed`,
       "In a script, check with --dry-run first, then add --yes.",
     );
-  ports.terminal.err(`${renderExisting(existing)}\n`);
+  ports.terminal.err(`${renderExistingServer(existing)}\n`);
   const reply = await ports.readLine(`${consequence}. Take it over? [y/N] `);
   if (reply?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
 }

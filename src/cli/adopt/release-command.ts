@@ -4,7 +4,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import { MEMBER_CONFIG_OPTION } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
-import type { Released } from "./released.ts";
+import type { ReleaseResult } from "./released.ts";
 
 /** Defines `guacamole release`. */
 export function releaseCommand(ports: CliPorts) {
@@ -43,7 +43,7 @@ function renderReleased({
   debianCluster,
   notes,
   keptIn,
-}: Released): string {
+}: ReleaseResult): string {
   const role = isStandby
     ? `It starts as a standby${follows === null ? "; 'pg_ctl promote' makes it a primary" : ` of ${follows}`}.`
     : "It starts as a primary.";

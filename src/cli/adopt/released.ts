@@ -1,5 +1,5 @@
 /** The result of `guacamole release`: a stopped PostgreSQL that can be started without guacamole. */
-export interface Released {
+export interface ReleaseResult {
   readonly dataDirectory: string;
   readonly isStandby: boolean;
   /** The server from which a standby receives WAL. Null if there is none. */

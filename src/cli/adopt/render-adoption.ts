@@ -6,7 +6,7 @@ import { renderLines, withoutControls } from "../client/render-table.ts";
 type Plan = Pick<ExistingServerDocument, "changes" | "warnings" | "toDo" | "obstacles">;
 
 /** Renders a summary of the server, the settings that stay, the plan, and its impact. */
-export function renderExisting(server: ExistingServerDocument): string {
+export function renderExistingServer(server: ExistingServerDocument): string {
   const { version, service, databases, tablespaces, standbys, slots, extensions, refusedWal } = server;
   const bytes = databases.reduce((sum, each) => sum + each.bytes, 0);
   const names = databases.map(({ name }) => name).join(", ");
@@ -44,7 +44,10 @@ export function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string
   );
   return [
     ...byMember.map(([member, groupedChanges]) =>
-      section(member === null ? "This changes:" : `This changes on ${member}:`, linesOf(groupedChanges)),
+      section(
+        member === null ? "This changes:" : `This changes on ${member}:`,
+        renderChangesByReason(groupedChanges),
+      ),
     ),
     section("Warnings:", warnings),
     section("Left for you to do:", toDo),
@@ -53,7 +56,7 @@ export function renderPlan({ changes, warnings, toDo, obstacles }: Plan): string
 }
 
 /** Renders changes with the same reason together, followed by that reason. */
-function linesOf(changes: Plan["changes"]): readonly string[] {
+function renderChangesByReason(changes: Plan["changes"]): readonly string[] {
   return [...Map.groupBy(changes, ({ why }) => why)].flatMap(([why, groupedChanges]) => [
     ...groupedChanges.map(({ subject, before, after }) => `${subject}: ${before} -> ${after}`),
     `    (${why})`,

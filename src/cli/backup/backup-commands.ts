@@ -2,14 +2,14 @@ import { Command, Option } from "@commander-js/extra-typings";
 import type { BackupsDocument, BegunBackupDocument } from "../../api/backup/backup-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { BACKUP_TYPES } from "../../cluster/backup/backup-tool.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { pause } from "../client/wait.ts";
-import { renderRestorable } from "../status/render-status.ts";
+import { sleepUnlessInterrupted } from "../client/wait.ts";
+import { renderRecoveryWindow } from "../status/render-status.ts";
 import { expireCommand } from "./expire-command.ts";
 import { keyCommand } from "./key-commands.ts";
 import { setPolicyCommand, showPolicyCommand } from "./policy-commands.ts";
@@ -83,7 +83,7 @@ async function waitForBackup(
   const { name = started.running.at(-1)?.name } = started;
   let backups: BackupsDocument = started;
   while (backups.running.some((each) => each.name === name)) {
-    if (!(await pause(ports, POLL_MS)))
+    if (!(await sleepUnlessInterrupted(ports, POLL_MS)))
       throw new CliError(EXIT.unknown, "The backup is still running.", "'guacamole backup list' shows it.");
     backups = await client.get("/v1/backups");
   }
@@ -106,7 +106,9 @@ function listCommand(ports: CliPorts) {
       "Lists backups and the recovery window: the period to which point-in-time recovery (PITR) is possible.",
     )
     .addHelpText("after", "\nExample:\n  guacamole backup list")
-    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/backups"), renderBackups));
+    .action((options) =>
+      requestAndPrint(ports, options, (client) => client.get("/v1/backups"), renderBackups),
+    );
 }
 
 function renderBackups({ backups, running, problems, ...recoveryWindow }: BackupsDocument): string {
@@ -132,7 +134,7 @@ function renderBackups({ backups, running, problems, ...recoveryWindow }: Backup
     ],
   );
   const notes = [
-    renderRestorable(recoveryWindow),
+    renderRecoveryWindow(recoveryWindow),
     ...(backups.some(({ isOfOtherMajor }) => isOfOtherMajor) ? [OTHER_MAJOR_NOTE] : []),
     ...running.map(({ member, name }) => `${member} is taking the backup ${name}.`),
     ...problems.map(({ member, problem }) => `${member}: ${problem}`),

@@ -6,7 +6,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { pause } from "../client/wait.ts";
+import { sleepUnlessInterrupted } from "../client/wait.ts";
 
 /**
  * The deadline of a request. It is long because the leader waits for the removal, and then lists the backups
@@ -57,7 +57,7 @@ export function expireCommand(ports: CliPorts) {
       if (options.dryRun === true) return printResult(ports, options.output, before, renderExpiry);
       let after = await client.post("/v1/backups/expiry", { takesKey: false, deadlineMs: DEADLINE_MS });
       while (isRemovalInProgress(after)) {
-        if (!(await pause(ports, POLL_MS)))
+        if (!(await sleepUnlessInterrupted(ports, POLL_MS)))
           throw new CliError(EXIT.unknown, "The removal is still running.", "See 'guacamole events'.");
         after = await fetchExpiry();
       }

@@ -1,13 +1,13 @@
 import type { FromBackupDocument, NewClusterDocument } from "../../api/backup/from-backup-documents.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { askFirst } from "../client/confirm-consequences.ts";
+import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { resolveConnection } from "../client/connection.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { pause } from "../client/wait.ts";
-import { shouldAskUser, warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { sleepUnlessInterrupted } from "../client/wait.ts";
+import { shouldAskUser, warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { joinCommandOf } from "../members/member-commands.ts";
 import { describeTargetTime } from "./describe-target.ts";
 import { readKeyFile } from "./key-file.ts";
@@ -71,7 +71,7 @@ export function fromBackupCommand(ports: CliPorts) {
           ? null
           : `This recovers the cluster to ${describeTargetTime(ports, options, options.to)}, without anything that was committed later.`;
       // The prompt comes first, because reading the key may consume all of standard input.
-      if (lossWarning !== null) await askFirst(ports, options, lossWarning);
+      if (lossWarning !== null) await confirmDataLoss(ports, options, lossWarning);
       const keys = [...(await readKeyFile(options.key))];
       const { targets } = await resolveConnection(ports, options);
       if (targets.some(({ kind }) => kind !== "unix"))
@@ -122,7 +122,7 @@ export function fromBackupCommand(ports: CliPorts) {
  */
 async function requireConfirmation(ports: CliPorts, question: string): Promise<void> {
   // Piped input has supplied the key, and cannot answer a prompt.
-  if (ports.terminal.isInputPiped === true) return warnFirst(ports, {}, question);
+  if (ports.terminal.isInputPiped === true) return warnWithCountdown(ports, {}, question);
   const typed = await ports.readLine(`${question}\nContinue, and write to that archive? [y/N] `);
   if (/^y(es)?$/i.test(typed?.trim() ?? "")) return;
   throw new CliError(
@@ -164,7 +164,7 @@ async function waitForNewCluster(
       ports.terminal.err(renderLines([progress]));
       lastPrinted = { progress, atMs: nowMs };
     }
-    if (!(await pause(ports, POLL_MS)))
+    if (!(await sleepUnlessInterrupted(ports, POLL_MS)))
       throw new CliError(EXIT.unknown, "The recovery continues in the background.", RERUN_HINT);
   }
 }

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { createSecretKey, publicKeyOf } from "../../api/backup/encrypted-state.ts";
 import { keyIdOf } from "../../cluster/backup/state-keys.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
 import { YES_TO_DISABLING_PROTECTION } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -10,7 +10,7 @@ import type { Client } from "../client/typed-client.ts";
 import { readKeyFile, writeKeyFile, writeKeyPair } from "./key-file.ts";
 
 /** The use of each backup key: the keys in the spec, and the keys that only existing backups have. */
-interface KeyUse {
+interface BackupKeyUsage {
   readonly keys: readonly {
     readonly id: string;
     readonly isInSpec: boolean;
@@ -92,7 +92,7 @@ function listCommand(ports: CliPorts) {
     .summary("list keys and the backups that each one decrypts")
     .description("Lists the keys in the spec, and removed keys that existing backups still need.")
     .addHelpText("after", "\nExample:\n  guacamole backup key list")
-    .action((options) => askAndPrint(ports, options, readKeyUse, renderKeyUse));
+    .action((options) => requestAndPrint(ports, options, readKeyUse, renderKeyUse));
 }
 
 function checkCommand(ports: CliPorts) {
@@ -139,7 +139,7 @@ function removeCommand(ports: CliPorts) {
     });
 }
 
-async function readKeyUse(client: Client): Promise<KeyUse> {
+async function readKeyUse(client: Client): Promise<BackupKeyUsage> {
   const specKeyIds = (await client.get("/v1/backups/keys")).map(({ id }) => id);
   const { backups, problems } = await client.get("/v1/backups");
   const ids = new Set([...specKeyIds, ...backups.flatMap(({ stateKeys = [] }) => stateKeys)]);
@@ -158,7 +158,7 @@ async function readKeyUse(client: Client): Promise<KeyUse> {
   return { keys, problems: problems.map(({ member, problem }) => `${member}: ${problem}`) };
 }
 
-function renderKeyUse({ keys, problems }: KeyUse): string {
+function renderKeyUse({ keys, problems }: BackupKeyUsage): string {
   const rows = keys.map(({ id, isInSpec, backups }) => [
     id,
     isInSpec ? "yes" : "no",

@@ -47,7 +47,7 @@ async function writeNewFile(file: string, text: string): Promise<void> {
     const exists = error instanceof Error && "code" in error && error.code === "EEXIST";
     throw exists
       ? new CliError(EXIT.usage, `${file} already exists`, "Choose another file: backups may need this one.")
-      : writeFailure(file, error);
+      : fileWriteError(file, error);
   });
   try {
     await handle.writeFile(text);
@@ -56,13 +56,13 @@ async function writeNewFile(file: string, text: string): Promise<void> {
     await directory.sync().finally(() => directory.close());
   } catch (error) {
     await rm(file, { force: true });
-    throw writeFailure(file, error);
+    throw fileWriteError(file, error);
   } finally {
     await handle.close();
   }
 }
 
-function writeFailure(file: string, error: unknown): CliError {
+function fileWriteError(file: string, error: unknown): CliError {
   return new CliError(EXIT.usage, `${file} cannot be written: ${messageOf(error)}`, "Nothing was changed.");
 }
 

@@ -7,7 +7,7 @@ import type { BackupPolicy } from "../../api/backup/backups-section.ts";
 import type { ExpiryDocument } from "../../api/backup/expiry-routes.ts";
 import { toWholeSecondInstant } from "../../api/http/instant.ts";
 import { clientCommand, openClient, printResult, REASON_OPTION } from "../client/client-command.ts";
-import { askFirst } from "../client/confirm-consequences.ts";
+import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
@@ -110,8 +110,8 @@ export function setPolicyCommand(ports: CliPorts) {
       const expiry = isRetentionChanged ? await previewRetention(client, backups.retention) : null;
       if (options.dryRun === true)
         return printResult(ports, options.output, { notices: dryRunResult.notices, expiry }, renderDryRun);
-      const loss = expiry === null ? "" : describeLoss(expiry);
-      if (loss !== "") await askFirst(ports, options, "This changes the retention policy.", loss);
+      const loss = expiry === null ? "" : describeBackupsToRemove(expiry);
+      if (loss !== "") await confirmDataLoss(ports, options, "This changes the retention policy.", loss);
       if (options.restart === true) await warnOfRestart(ports, options);
       const formerPrimary = options.restart === true ? await primaryOf(client) : undefined;
       const changes = await put(undefined);
@@ -178,7 +178,7 @@ function archiveSettingFromOptions(options: {
  * Describes the backups that a new retention removes, in sentences with a leading space. Returns the empty
  * string if no backup is removed.
  */
-function describeLoss(expiry: ExpiryDocument): string {
+function describeBackupsToRemove(expiry: ExpiryDocument): string {
   if (!expiry.isComplete)
     return " It is not known whether the new retention removes any backup, because not every host could list its backups.";
   const [removedNow, removedLater] = [

@@ -2,13 +2,13 @@ import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import type { RestoreDocument } from "../../api/backup/restore-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { askFirst } from "../client/confirm-consequences.ts";
+import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
+import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { pause } from "../client/wait.ts";
+import { sleepUnlessInterrupted } from "../client/wait.ts";
 import { shouldAskUser, YES_OPTION } from "../client/warn-first.ts";
 import { describeTargetTime } from "./describe-target.ts";
 
@@ -40,7 +40,7 @@ export function restoreCommand(ports: CliPorts) {
 }
 
 /** Builds a command with the options that choose the target and the backup of a recovery. */
-export function recoveryCommand(name: string) {
+export function commandWithRecoveryOptions(name: string) {
   return clientCommand(name)
     .option("--to <time>", "recover to this time: '2027-01-31 14:03', UTC unless it names a zone")
     .option("--to-lsn <lsn>", "recover to this WAL position")
@@ -60,14 +60,14 @@ export function recoveryCommand(name: string) {
     .option("--command <command>", "a command that fetches a base backup into the directory %p");
 }
 
-/** Converts the options of `recoveryCommand` into the fields of a request. */
-export function recoveryFieldsOf(options: ReturnType<ReturnType<typeof recoveryCommand>["opts"]>) {
+/** Converts the options of `commandWithRecoveryOptions` into the fields of a request. */
+export function recoveryFieldsOf(options: ReturnType<ReturnType<typeof commandWithRecoveryOptions>["opts"]>) {
   const { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command } = options;
   return { to, toLsn, toName, latest, timeline, acceptShorter, skipVerify, from, command };
 }
 
 function beginCommand(ports: CliPorts) {
-  return recoveryCommand("begin")
+  return commandWithRecoveryOptions("begin")
     .summary("restore the cluster to a time, WAL position or restore point")
     .description(
       "Recovers a backup into a separate directory on one standby, and shows where recovery ended. Up to that point the cluster keeps serving. That member then becomes primary, and the others are cloned from it: EVERYTHING WRITTEN AFTER THE TARGET IS LOST. A terminal asks before the copy begins. The standby's previous data is kept until 'guacamole restore forget'.",
@@ -87,7 +87,7 @@ function beginCommand(ports: CliPorts) {
       const target = to === undefined ? point : describeTargetTime(ports, options, to);
       const lossWarning = `This restores the cluster to ${withoutControls(target)}.\n${LOSS_WARNING}`;
       const shouldAdopt = options.onlyRecover !== true;
-      if (shouldAdopt) await askFirst(ports, options, `${lossWarning}\n${NO_SECOND_PROMPT_NOTE}`);
+      if (shouldAdopt) await confirmDataLoss(ports, options, `${lossWarning}\n${NO_SECOND_PROMPT_NOTE}`);
       const started = await client.post("/v1/restore", {
         body: { ...recoveryFieldsOf(options), member },
         deadlineMs: WRITE_DEADLINE_MS,
@@ -125,7 +125,7 @@ function adoptCommand(ports: CliPorts) {
       const awaitsAdoption = recovered?.phase === "ready" || recovered?.phase === "in-place";
       const to = awaitsAdoption ? /^time (.+)/.exec(recovered.target)?.[1] : undefined;
       const target = to === undefined ? `the data of ${member}` : describeTargetTime(ports, options, to);
-      await askFirst(
+      await confirmDataLoss(
         ports,
         options,
         "",
@@ -172,7 +172,9 @@ function listCommand(ports: CliPorts) {
     .summary("show restores, temporary copies, and the previous data that is kept")
     .description("Shows each member's restore or copy, where recovery ended, and where old data is kept.")
     .addHelpText("after", "\nExample:\n  guacamole restore status")
-    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/restore"), renderRestores));
+    .action((options) =>
+      requestAndPrint(ports, options, (client) => client.get("/v1/restore"), renderRestores),
+    );
 }
 
 function forgetCommand(ports: CliPorts) {
@@ -186,7 +188,7 @@ function forgetCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole restore forget m3")
     .action(async (member, options) => {
       const client = await openClient(ports, options);
-      await askFirst(
+      await confirmDataLoss(
         ports,
         options,
         `This permanently removes the data that ${member} had before the restore.`,
@@ -234,7 +236,7 @@ export async function untilRecovered(
       printProgress(ports, line);
       lastPrinted = { phase, line, atMs: nowMs };
     }
-    if (!(await pause(ports, POLL_MS)))
+    if (!(await sleepUnlessInterrupted(ports, POLL_MS)))
       throw new CliError(
         EXIT.unknown,
         "The backup is still being recovered; the cluster is unchanged.",
@@ -296,7 +298,7 @@ async function untilWritable(
       printProgress(ports, `not writable yet: ${why}`);
       lastPrinted = { why, atMs: ports.clock.nowMs() };
     }
-    if (!(await pause(ports, POLL_MS)))
+    if (!(await sleepUnlessInterrupted(ports, POLL_MS)))
       throw new CliError(
         EXIT.unknown,
         "The cluster continues to switch to the restored data in the background.",

@@ -1,5 +1,5 @@
 import { clientCommand, openClient } from "../client/client-command.ts";
-import { finishOperation } from "../client/follow-operation.ts";
+import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 
 /**
@@ -29,6 +29,6 @@ export function restoreTestCommand(ports: CliPorts) {
         deadlineMs: BEGIN_DEADLINE_MS,
       });
       const startedOperation = await client.get("/v1/operations/:id", { params: { id } });
-      await finishOperation(ports, client, startedOperation, options);
+      await followAndPrintOperation(ports, client, startedOperation, options);
     });
 }

@@ -12,10 +12,10 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import { followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
-import { positiveInteger, seconds } from "../client/typed-values.ts";
+import { parseSeconds, positiveInteger } from "../client/typed-values.ts";
 import {
+  commandWithRecoveryOptions,
   WRITE_DEADLINE_MS as deadlineMs,
-  recoveryCommand,
   recoveryFieldsOf,
   renderRestores,
   untilRecovered,
@@ -100,7 +100,7 @@ function renderSearch({ changes, notes }: Contracts["GET /v1/restore/searches/:i
 }
 
 function openCommand(ports: CliPorts) {
-  return recoveryCommand("open")
+  return commandWithRecoveryOptions("open")
     .summary("open a temporary copy of the data at an earlier time, to get a table back")
     .description(
       "Recovers a backup to the target on a standby's host, and runs that copy beside the cluster, which does not change. It prints how to connect, and the pg_dump command that brings the table or a dropped database back. Only PostgreSQL's system user on that host reaches the copy. 'guacamole restore close' or the time limit removes it.",
@@ -108,7 +108,7 @@ function openCommand(ports: CliPorts) {
     .option("--member <member>", "the member whose host runs the copy (default: a standby)")
     .option("--database <database>", "the database to bring back, or that has the table: its name or OID")
     .option("--table <table>", "the table to bring back: its name, or the numbers from 'restore find'")
-    .option("--for <duration>", "remove the copy after this time, at most 7d (default: 4h)", seconds)
+    .option("--for <duration>", "remove the copy after this time, at most 7d (default: 4h)", parseSeconds)
     .addHelpText("after", "\nExample:\n  guacamole restore open --to '2027-01-31 14:03' --database shop")
     .action(async (options) => {
       const client = await openClient(ports, options);

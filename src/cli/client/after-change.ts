@@ -13,7 +13,7 @@ const EXIT_CODES_AFTER_CHANGE: Partial<Readonly<Record<ExitCode, ExitCode>>> = {
 /**
  * Adjusts the exit code and the message of an error that occurs after the command has already made a change.
  */
-export function afterChange(error: CliError): CliError {
+export function adjustErrorAfterChange(error: CliError): CliError {
   const exitCode = EXIT_CODES_AFTER_CHANGE[error.exitCode];
   if (exitCode === undefined) return error;
   const { message, hint, furtherErrors: others } = error;
@@ -26,7 +26,7 @@ export function afterChange(error: CliError): CliError {
  * Checks whether a member that accepts this request has changed something. The method alone does not show
  * that, because dry runs and `POST …/explain` change nothing.
  */
-export function isChange(method: string, path: string): boolean {
+export function isChangingRequest(method: string, path: string): boolean {
   return (
     method !== "GET" && !(method === "POST" && path.endsWith("/explain")) && !/[?&]dryRun=true/.test(path)
   );

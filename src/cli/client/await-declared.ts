@@ -1,7 +1,7 @@
 import { clientCommand } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
-import { CHANGE_IS_COMMITTED, waitUntil, withWait } from "./wait.ts";
+import { CHANGE_IS_COMMITTED, waitUntil, withWaitOptions } from "./wait.ts";
 
 /**
  * How long a command waits for the primary to apply a declaration. A healthy primary needs less than a
@@ -20,7 +20,7 @@ export interface DeclaredDocument {
 
 /** Creates a command that changes a declared object, with the options `--wait` and `--no-wait`. */
 export function declaringCommand(name: string) {
-  return withWait(clientCommand(name), "the primary has the change", CHANGE_IS_COMMITTED);
+  return withWaitOptions(clientCommand(name), "the primary has the change", CHANGE_IS_COMMITTED);
 }
 
 /**
@@ -30,7 +30,7 @@ export function declaringCommand(name: string) {
  * @throws {CliError} `failed` if PostgreSQL refuses the change, `unknown` if the primary does not confirm it
  * in time.
  */
-export async function awaitDeclared<T extends DeclaredDocument>(
+export async function awaitDeclarationApplied<T extends DeclaredDocument>(
   ports: CliPorts,
   noun: "role" | "database" | "publication" | "subscription",
   read: () => Promise<T>,

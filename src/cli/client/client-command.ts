@@ -7,7 +7,7 @@ import { type ConnectionOptions, resolveConnection } from "./connection.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderLines } from "./render-table.ts";
 import { Client } from "./typed-client.ts";
-import { collect } from "./typed-values.ts";
+import { collectRepeatedOption } from "./typed-values.ts";
 
 export type OutputFormat = "table" | "json" | "yaml";
 
@@ -16,7 +16,7 @@ export interface ClientOptions extends ConnectionOptions {
   readonly output: OutputFormat;
 }
 
-/** The options of a client command with `withWait`. */
+/** The options of a client command with `withWaitOptions`. */
 export interface WaitOptions extends ClientOptions {
   readonly wait: boolean;
 }
@@ -29,7 +29,7 @@ export const LINEARIZABLE_OPTION = [
 ] as const;
 
 /** Creates an option whose value is `yes` or `no`. */
-export function yesOrNo<const Flags extends string>(flags: Flags, description: string) {
+export function yesOrNoOption<const Flags extends string>(flags: Flags, description: string) {
   return new Option(flags, description).choices(["yes", "no"] as const);
 }
 
@@ -52,7 +52,7 @@ export function clientCommand(name: string) {
     .option(
       "--endpoint <host:port>",
       "address of a member's API; several are tried in turn (GUACAMOLE_ENDPOINT)",
-      collect,
+      collectRepeatedOption,
     )
     .option("--token <token>", "API token (GUACAMOLE_TOKEN)")
     .option("--ca <file>", "certificate of the cluster's CA (GUACAMOLE_CA)")
@@ -78,7 +78,7 @@ export async function openClient(
 }
 
 /** The complete action of a simple command: it connects, sends a request, and prints the answer. */
-export async function askAndPrint<T>(
+export async function requestAndPrint<T>(
   ports: CliPorts,
   options: ClientOptions,
   ask: (client: Client) => Promise<T>,

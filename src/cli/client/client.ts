@@ -9,7 +9,7 @@ import { isTemporaryRefusal, RetryWindow } from "../../api/http/temporary-refusa
 import { parseJson, parseJsonObject, TOO_DEEP_MESSAGE, TooDeepError } from "../../base/nesting.ts";
 import { err, type Result } from "../../base/result.ts";
 import { type HttpAnswer, type HttpFailure, type HttpRequest, http } from "../../system/http.ts";
-import { isChange } from "./after-change.ts";
+import { isChangingRequest } from "./after-change.ts";
 import { type Connection, type Target, targetName } from "./connection.ts";
 import { CliError, EXIT, type ExitCode } from "./exit-code.ts";
 
@@ -144,7 +144,7 @@ export class ApiClient {
     let startingError: CliError | null = null;
     let mayHaveArrived = false;
     for (const target of this.#connection.targets) {
-      const answer = unlessRedirected(await this.#sendTo(target, method, path, request));
+      const answer = failIfRedirected(await this.#sendTo(target, method, path, request));
       if (!answer.ok) {
         const { kind, cause, why } = answer.error;
         request.signal?.throwIfAborted();
@@ -157,7 +157,7 @@ export class ApiClient {
         continue;
       }
       if (answer.value.isOk) {
-        if (isChange(method, path)) this.#onChange?.();
+        if (isChangingRequest(method, path)) this.#onChange?.();
         return answer.value;
       }
       const problem = explainProblem(answer.value);
@@ -189,7 +189,7 @@ export class ApiClient {
       `No member answers (${failures.join("; ")}).`,
       isAllUntrusted
         ? "Name the CA that signed it with --ca FILE or GUACAMOLE_CA. For the cluster's own CA, 'guacamole certificates ca' on a member prints it."
-        : reachHint(this.#connection),
+        : unreachableHint(this.#connection),
     );
   }
 
@@ -223,7 +223,7 @@ interface OutgoingRequest extends Pick<HttpRequest, "deadlineMs" | "body" | "hea
  * Turns a redirect into a failure. Members never redirect, so something else has answered, and it may have
  * passed the request on.
  */
-function unlessRedirected(answer: Result<HttpAnswer, HttpFailure>): Result<HttpAnswer, HttpFailure> {
+function failIfRedirected(answer: Result<HttpAnswer, HttpFailure>): Result<HttpAnswer, HttpFailure> {
   if (!answer.ok || answer.value.status < 300 || answer.value.status >= 400) return answer;
   const cause = `HTTP ${answer.value.status}, and redirects are not followed`;
   return err({ kind: "broken", cause, why: cause });
@@ -279,7 +279,7 @@ function explainFailure({ kind, cause }: HttpFailure): string {
   return kind === "unreached" && cause !== "ENOTFOUND" ? "nothing answers there" : cause;
 }
 
-function reachHint({ targets }: Connection): string {
+function unreachableHint({ targets }: Connection): string {
   if (targets[0]?.kind === "https") return "Check the address, and that guacamole is running there.";
   return "Does guacamole run on this host? Only root and the user that runs guacamole can open its socket: use sudo. From elsewhere, use --endpoint HOST:PORT with --token. For another socket, use --socket PATH or --config FILE.";
 }

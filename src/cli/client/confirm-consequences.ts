@@ -8,7 +8,7 @@ import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { withoutControls } from "./render-table.ts";
 import type { ProtectionPrompt } from "./typed-client.ts";
-import { shouldAskUser, warnFirst } from "./warn-first.ts";
+import { shouldAskUser, warnWithCountdown } from "./warn-first.ts";
 
 /**
  * The `--yes` option of a command that can lock a role out of the poolers, and has no other use for `--yes`.
@@ -67,20 +67,21 @@ export function consequencePromptOf(
  */
 export async function askToContinue(ports: CliPorts, warningText: string): Promise<boolean> {
   // Piped input contains a spec or the rest of a script, not an answer, so a countdown replaces the question.
-  if (ports.terminal.isInputPiped === true) return warnFirst(ports, {}, warningText).then(() => false);
+  if (ports.terminal.isInputPiped === true)
+    return warnWithCountdown(ports, {}, warningText).then(() => false);
   const typed = await ports.readLine(`${warningText}\nContinue? [y/N] `);
   if (/^y(es)?$/i.test(typed?.trim() ?? "")) return true;
   throw new CliError(EXIT.refused, "Nothing was changed.");
 }
 
 /**
- * Like `warnFirst`, but for a command that destroys the only copy of some data. A countdown is not consent to
+ * Like `warnWithCountdown`, but for a command that destroys the only copy of some data. A countdown is not consent to
  * that, so on a terminal the user must answer a question.
  */
-export const askFirst: typeof warnFirst = async (ports, options, what, loss = "") => {
+export const confirmDataLoss: typeof warnWithCountdown = async (ports, options, what, loss = "") => {
   await (shouldAskUser(ports, options)
     ? askToContinue(ports, `${what}${loss}`)
-    : warnFirst(ports, options, what, loss));
+    : warnWithCountdown(ports, options, what, loss));
 };
 
 /**

@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { describeHiddenCharacter, plainValue } from "../../base/plain-text.ts";
+import { describeHiddenCharacter, trimPastedValue } from "../../base/plain-text.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { readCertificates, readText } from "./read-text.ts";
@@ -71,9 +71,9 @@ export async function resolveConnection(
   givenOptions: ConnectionOptions,
 ): Promise<Connection> {
   const env = trimmedEnvironment(ports.env);
-  const options = await withCluster(ports, givenOptions, env["GUACAMOLE_CLUSTER"]);
+  const options = await withNamedClusterOptions(ports, givenOptions, env["GUACAMOLE_CLUSTER"]);
   const givenToken = options.token ?? env["GUACAMOLE_TOKEN"];
-  const token = givenToken === undefined ? null : plainToken(givenToken);
+  const token = givenToken === undefined ? null : parsePastedToken(givenToken);
   const reason = env["GUACAMOLE_REASON"]?.trim() ?? "";
   const tokenAndReason = { token, ...(reason === "" ? {} : { reason }) };
   const isSocketRequested = options.socket !== undefined || options.config !== undefined;
@@ -105,7 +105,7 @@ export async function resolveConnection(
  * Fills in missing options from the cluster's entry in clusters.toml, if a cluster is named.
  * @throws {CliError}
  */
-async function withCluster(
+async function withNamedClusterOptions(
   ports: CliPorts,
   options: ConnectionOptions,
   clusterFromEnv: string | undefined,
@@ -117,7 +117,7 @@ async function withCluster(
   const name = options.cluster ?? (hasExplicitTarget || clusterFromEnv === "" ? undefined : clusterFromEnv);
   if (name === undefined) return options;
   const defined = Object.entries(options).filter(([, value]) => value !== undefined);
-  return { ...(await namedCluster(ports, name)), ...Object.fromEntries(defined) };
+  return { ...(await readNamedCluster(ports, name)), ...Object.fromEntries(defined) };
 }
 
 /**
@@ -143,15 +143,15 @@ export async function findSocket(ports: CliPorts, options: ConnectionOptions): P
  */
 function trimmedEnvironment(env: CliPorts["env"]): CliPorts["env"] {
   const guacamoleVariables = Object.entries(env).filter(([name]) => name.startsWith("GUACAMOLE_"));
-  return Object.fromEntries(guacamoleVariables.map(([name, text]) => [name, text && plainValue(text)]));
+  return Object.fromEntries(guacamoleVariables.map(([name, text]) => [name, text && trimPastedValue(text)]));
 }
 
 /**
  * Removes the whitespace that was copied along with a token.
  * @throws {CliError} if the token has a character that no token contains.
  */
-export function plainToken(text: string): string {
-  const token = plainValue(text);
+export function parsePastedToken(text: string): string {
+  const token = trimPastedValue(text);
   const invalidCharacter = /[^\x21-\x7e]/u.exec(token);
   if (invalidCharacter === null) return token;
   const what = describeHiddenCharacter(invalidCharacter[0]) ?? `'${invalidCharacter[0]}'`;
@@ -181,7 +181,7 @@ async function clientCertificate(
  * because it would send the token unencrypted.
  */
 export function parseEndpoint(typed: string): string {
-  const text = plainValue(typed);
+  const text = trimPastedValue(typed);
   const withScheme = text.includes("://") ? text : `https://${text}`;
   const invalidEndpoint = () =>
     new CliError(EXIT.usage, `'${text}' is not an endpoint, like 10.0.0.1:8008 or https://m1.example:8008`);
@@ -202,7 +202,7 @@ export function targetName(target: Target): string {
  * Reads a cluster's entry in the user's clusters.toml.
  * @throws {CliError} if the file cannot be read, or the entry is missing or invalid.
  */
-export async function namedCluster(ports: CliPorts, name: string): Promise<NamedCluster> {
+export async function readNamedCluster(ports: CliPorts, name: string): Promise<NamedCluster> {
   const read = await ports.readClusters();
   if (!read.ok)
     throw new CliError(EXIT.usage, read.error, "See 'All clusters in one file' in docs/daily-work.md.");

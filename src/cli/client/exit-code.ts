@@ -1,5 +1,5 @@
 import type { ProblemDocument } from "../../api/http/problem.ts";
-import { shortened } from "../../base/shortened.ts";
+import { shortenMessage } from "../../base/shortened.ts";
 
 /** The exit codes. `guacamole --help` documents them, so scripts rely on them. */
 export const EXIT = {
@@ -31,10 +31,10 @@ export class CliError extends Error {
     problem: ProblemDocument | null = null,
     furtherErrors: readonly string[] = [],
   ) {
-    super(shortened(message));
+    super(shortenMessage(message));
     this.furtherErrors = furtherErrors;
     this.exitCode = exitCode;
-    this.hint = hint === null ? null : shortened(hint);
+    this.hint = hint === null ? null : shortenMessage(hint);
     this.problem = problem;
   }
 }

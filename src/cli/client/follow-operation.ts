@@ -6,7 +6,7 @@ import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderOperation, renderOperationProgress } from "./render-operation.ts";
 import type { Client } from "./typed-client.ts";
-import { pause } from "./wait.ts";
+import { sleepUnlessInterrupted } from "./wait.ts";
 
 const POLL_MS = 250;
 /**
@@ -33,7 +33,8 @@ export async function followOperation(
   while (true) {
     progress.show(operation);
     if (operation.status !== "running") break;
-    if (!(await pause(ports, POLL_MS))) throw stoppedFollowingError(operation, "interrupted");
+    if (!(await sleepUnlessInterrupted(ports, POLL_MS)))
+      throw stoppedFollowingError(operation, "interrupted");
     try {
       operation = await client.get("/v1/operations/:id", { params: { id: operation.id } });
       unreachableSinceMs = null;
@@ -57,7 +58,7 @@ export async function followOperation(
 }
 
 /** Follows an operation unless `--no-wait` was given, and prints its result. */
-export async function finishOperation(
+export async function followAndPrintOperation(
   ports: CliPorts,
   client: Client,
   started: OperationDocument,

@@ -1,8 +1,8 @@
-import type { SpecForm } from "../../api/spec/spec-form.ts";
+import type { SpecFileValidator } from "../../api/spec/spec-form.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Result } from "../../base/result.ts";
 import type { MemberFiles } from "../../cluster/monitoring/support-files.ts";
-import type { Released } from "../adopt/released.ts";
+import type { ReleaseResult } from "../adopt/released.ts";
 import type { HostFinding } from "../members/host-finding.ts";
 import type { RecoverPorts } from "../members/recover-ports.ts";
 import type { Terminal } from "../program/terminal.ts";
@@ -19,7 +19,7 @@ export interface CliPorts {
    * Returns a signal that is aborted when the program that reads standard output, such as `head`, has exited.
    * Commands that print until they are stopped call this.
    */
-  readerGone(): AbortSignal;
+  stdoutClosedSignal(): AbortSignal;
   /**
    * Called for each change that the command makes. `runCommandLine` supplies the callback, because some exit
    * codes promise that nothing was changed.
@@ -40,7 +40,7 @@ export interface CliPorts {
    * Loads the schema and validation of a spec file. They need the API's libraries, so they are loaded on
    * demand, and other commands do not wait for those libraries.
    */
-  specForm(): Promise<SpecForm>;
+  loadSpecSchema(): Promise<SpecFileValidator>;
   /** Asks a question on the terminal. Returns null at the end of the input. */
   readLine(question: string): Promise<string | null>;
   /** Like `readLine`, but does not echo the answer. */
@@ -79,7 +79,7 @@ export interface CliPorts {
    * Releases this host's PostgreSQL from guacamole's management. If `configPath` is null, the default
    * configuration file is used.
    */
-  release(configPath: string | null, onChange?: () => void): Promise<Result<Released, string>>;
+  release(configPath: string | null, onChange?: () => void): Promise<Result<ReleaseResult, string>>;
   /** Stops this host's PgBouncer. If `configPath` is null, the default configuration file is used. */
   stopPooler(configPath: string | null): Promise<Result<{ readonly wasRunning: boolean }, string>>;
   /** The orderly shutdown of this host. `cancel` returns whether a shutdown had been started. */

@@ -9,7 +9,11 @@
 import type { EventDocument } from "../../api/history/event-documents.ts";
 import type { Contract } from "../../api/http/endpoint.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
-import { type AnyParts, type RequestParts, targetOf } from "../../api/server/typed-request.ts";
+import {
+  type AnyRequestInputs,
+  pathWithQueryOf,
+  type RequestInputs,
+} from "../../api/server/typed-request.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ApiClient, WriteOptions } from "./client.ts";
@@ -46,7 +50,7 @@ type KeyOption<TakesKey> = TakesKey extends true
   ? { readonly takesKey?: never }
   : { readonly takesKey: false };
 
-type Request<M extends Method, C extends Contract> = RequestParts<C> & {
+type Request<M extends Method, C extends Contract> = RequestInputs<C> & {
   readonly deadlineMs?: number;
 } & (M extends "GET" ? unknown : WriteFields & KeyOption<C["takesKey"]>);
 
@@ -55,7 +59,7 @@ type Arguments<M extends Method, P extends string, R = Request<M, ContractOf<M, 
   Record<never, never> extends R ? [request?: R] : [request: R]
 >;
 
-interface AnyRequest extends WriteFields, AnyParts {
+interface AnyRequest extends WriteFields, AnyRequestInputs {
   readonly deadlineMs?: number;
   readonly takesKey?: false;
 }
@@ -102,33 +106,33 @@ export class Client {
 
   get<P extends Path<"GET">>(path: P, ...request: Arguments<"GET", P>): Answer<"GET", P>;
   get(path: string, request: AnyRequest = {}): Promise<unknown> {
-    return this.transport.get(targetOf(path, request), request.deadlineMs);
+    return this.transport.get(pathWithQueryOf(path, request), request.deadlineMs);
   }
 
   post<P extends Path<"POST">>(path: P, ...request: Arguments<"POST", P>): Answer<"POST", P>;
   post(path: string, request: AnyRequest = {}): Promise<unknown> {
     return this.#write(request, (options) =>
-      this.transport.post(targetOf(path, request), request.body ?? {}, options),
+      this.transport.post(pathWithQueryOf(path, request), request.body ?? {}, options),
     );
   }
 
   put<P extends Path<"PUT">>(path: P, ...request: Arguments<"PUT", P>): Answer<"PUT", P>;
   put(path: string, request: AnyRequest = {}): Promise<unknown> {
     return this.#write(request, (options) =>
-      this.transport.put(targetOf(path, request), request.body ?? {}, options),
+      this.transport.put(pathWithQueryOf(path, request), request.body ?? {}, options),
     );
   }
 
   patch<P extends Path<"PATCH">>(path: P, ...request: Arguments<"PATCH", P>): Answer<"PATCH", P>;
   patch(path: string, request: AnyRequest = {}): Promise<unknown> {
     return this.#write(request, (options) =>
-      this.transport.patch(targetOf(path, request), request.body ?? {}, options),
+      this.transport.patch(pathWithQueryOf(path, request), request.body ?? {}, options),
     );
   }
 
   delete<P extends Path<"DELETE">>(path: P, ...request: Arguments<"DELETE", P>): Answer<"DELETE", P>;
   delete(path: string, request: AnyRequest = {}): Promise<unknown> {
-    return this.#write(request, (options) => this.transport.delete(targetOf(path, request), options));
+    return this.#write(request, (options) => this.transport.delete(pathWithQueryOf(path, request), options));
   }
 
   /** Opens the stream of the events that follow the event with the id `after`. */

@@ -9,7 +9,7 @@ import { CliError, EXIT } from "./exit-code.ts";
  * Parses a duration that must be a whole number of seconds, and returns the seconds.
  * @throws {InvalidArgumentError}
  */
-export function seconds(text: string): number {
+export function parseSeconds(text: string): number {
   const durationMs = requireValid(parseDuration(text));
   if (durationMs % 1_000 !== 0) throw new InvalidArgumentError("Must be whole seconds.");
   return durationMs / 1_000;
@@ -20,8 +20,8 @@ export function seconds(text: string): number {
  * unit.
  * @throws {InvalidArgumentError}
  */
-export function secondsWithOptionalUnit(text: string): number {
-  return /^\d{1,7}$/.test(text) ? Number(text) : seconds(text);
+export function parseSecondsWithOptionalUnit(text: string): number {
+  return /^\d{1,7}$/.test(text) ? Number(text) : parseSeconds(text);
 }
 
 /** The smallest positive number without a unit that is accepted as milliseconds, as in release 0.2.0. */
@@ -33,7 +33,7 @@ const UNITLESS_MS_MIN = 500;
  *
  * @throws {InvalidArgumentError}
  */
-export function milliseconds(text: string): number {
+export function parseMilliseconds(text: string): number {
   const trimmed = text.trim();
   if (!/^\d{1,9}$/.test(trimmed)) return requireValid(parseDuration(trimmed));
   const count = Number(trimmed);
@@ -63,12 +63,15 @@ export function positiveInteger(text: string): number {
 }
 
 /** Collects the values of an option that can be repeated. */
-export function collect(value: string, previous: readonly string[] | undefined): readonly string[] {
+export function collectRepeatedOption(
+  value: string,
+  previous: readonly string[] | undefined,
+): readonly string[] {
   return [...(previous ?? []), value];
 }
 
 /** Parses names that are separated by commas. */
-export function list(text: string): readonly string[] {
+export function parseCommaList(text: string): readonly string[] {
   return text.split(",").filter((name) => name !== "");
 }
 
@@ -78,7 +81,7 @@ export function list(text: string): readonly string[] {
  * @param missing the value of a name that is given without one. If undefined, each name needs a value.
  * @throws {CliError}
  */
-export function pairs(
+export function parseNameValuePairs(
   texts: readonly string[] = [],
   separator = "=",
   defaultValue?: string,
@@ -102,11 +105,13 @@ export function mapNamesTo<T>(names: readonly string[] = [], value: T): Readonly
  * in `set` are converted to lower case, as PostgreSQL ignores their case. The names in `reset` stay as typed.
  * @throws {CliError}
  */
-export function settings(
+export function parseSetAndReset(
   set: readonly string[] | undefined,
   reset: readonly string[] | undefined,
 ): Readonly<Record<string, string | null>> {
-  const entries = Object.entries(pairs(set)).map(([name, value]) => [name.toLowerCase(), value] as const);
+  const entries = Object.entries(parseNameValuePairs(set)).map(
+    ([name, value]) => [name.toLowerCase(), value] as const,
+  );
   return { ...Object.fromEntries(entries), ...mapNamesTo(reset, null) };
 }
 
@@ -120,13 +125,13 @@ export function givenFields<T extends object>(fields: T): { [K in keyof T]?: Exc
 }
 
 /** Checks whether every field is undefined. */
-export function isEmpty(fields: object): boolean {
+export function areAllFieldsUndefined(fields: object): boolean {
   return Object.values(fields).every((value) => value === undefined);
 }
 
 /** @throws {CliError} `usage` if nothing would change. */
 export function requireChange(change: object, hint: string): void {
-  if (isEmpty(change)) throw new CliError(EXIT.usage, "name something to change", hint);
+  if (areAllFieldsUndefined(change)) throw new CliError(EXIT.usage, "name something to change", hint);
 }
 
 /** Converts an empty text to null, with which a request removes a value. */

@@ -10,7 +10,7 @@ export const CHANGE_IS_COMMITTED = "the change is committed";
  * Adds the options `--wait`, which is the default, and `--no-wait`. `until` and `once` complete their help
  * texts "wait until …" and "return once …".
  */
-export function withWait<Args extends unknown[], Options extends OptionValues>(
+export function withWaitOptions<Args extends unknown[], Options extends OptionValues>(
   command: Command<Args, Options>,
   until = "it has finished",
   once = "it has started",
@@ -31,7 +31,8 @@ export async function waitUntil<T>(
   const untilMs = ports.clock.nowMs() + timeoutMs;
   while (true) {
     const answer = await read();
-    if (isFinal(answer) || ports.clock.nowMs() >= untilMs || !(await pause(ports, POLL_MS))) return answer;
+    if (isFinal(answer) || ports.clock.nowMs() >= untilMs || !(await sleepUnlessInterrupted(ports, POLL_MS)))
+      return answer;
   }
 }
 
@@ -39,12 +40,12 @@ export async function waitUntil<T>(
  * Returns ports whose `interrupted` is also aborted when the reader of standard output exits. It is for
  * commands that print until they are stopped.
  */
-export function untilNobodyReads(ports: CliPorts): CliPorts {
-  return { ...ports, interrupted: AbortSignal.any([ports.interrupted, ports.readerGone()]) };
+export function withInterruptOnStdoutClose(ports: CliPorts): CliPorts {
+  return { ...ports, interrupted: AbortSignal.any([ports.interrupted, ports.stdoutClosedSignal()]) };
 }
 
 /** Sleeps for the duration. Returns false if Ctrl-C was pressed before or during the sleep. */
-export async function pause(ports: CliPorts, durationMs: number): Promise<boolean> {
+export async function sleepUnlessInterrupted(ports: CliPorts, durationMs: number): Promise<boolean> {
   if (ports.interrupted.aborted) return false;
   try {
     await ports.clock.sleep(durationMs, ports.interrupted);

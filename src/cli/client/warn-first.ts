@@ -1,11 +1,11 @@
 /** Warns before a disruptive command, and gives a user at a terminal a few seconds to cancel it. */
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
-import { pause } from "./wait.ts";
+import { sleepUnlessInterrupted } from "./wait.ts";
 
 const COUNTDOWN_MS = 5_000;
 
-/** The option of every command that calls `warnFirst` or `askFirst`. */
+/** The option of every command that calls `warnWithCountdown` or `confirmDataLoss`. */
 export const YES_OPTION = [
   "--yes",
   "start immediately: on a terminal, skip the question or the five seconds to cancel",
@@ -25,7 +25,7 @@ export function shouldAskUser({ terminal }: CliPorts, options: { readonly yes?: 
  * scripts, too.
  * @throws {CliError} `refused` after Ctrl-C. No request has been sent then.
  */
-export async function warnFirst(
+export async function warnWithCountdown(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
   announcement: string,
@@ -40,7 +40,7 @@ export async function warnFirst(
     `${announcement}${lossWarning}\nThis starts in ${COUNTDOWN_MS / 1_000} seconds. Press Enter to start now, or Ctrl-C to cancel. `,
   );
   const countdownOver = new AbortController();
-  await Promise.race([pause(ports, COUNTDOWN_MS), ports.enterPressed(countdownOver.signal)]);
+  await Promise.race([sleepUnlessInterrupted(ports, COUNTDOWN_MS), ports.enterPressed(countdownOver.signal)]);
   countdownOver.abort();
   terminal.err("\n");
   if (ports.interrupted.aborted) throw new CliError(EXIT.refused, "Nothing was changed.");

@@ -3,12 +3,12 @@ import { Command } from "@commander-js/extra-typings";
 import type { ExplanationDocument, LossOfferDocument } from "../../api/failover/failover-documents.ts";
 import { describeKnownLosses, describeUnknownLosses } from "../../cluster/failover/impact.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { askFirst } from "../client/confirm-consequences.ts";
+import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { shouldAskUser, warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { shouldAskUser, warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { renderFailover, renderFailovers } from "./render-history.ts";
 import { readImpact } from "./show-impact.ts";
 import { targetNameOf } from "./switchover-commands.ts";
@@ -65,12 +65,12 @@ export function explainCommand(ports: CliPorts) {
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const explanation = await client.get("/v1/explain", { query: hypothesisOf(options) });
+      const explanation = await client.get("/v1/explain", { query: assumedFailureOf(options) });
       printResult(ports, options.output, explanation, renderExplanation);
     });
 }
 
-interface Hypothesis {
+interface AssumedFailureOptions {
   readonly if?: string | undefined;
   readonly lost?: string | undefined;
   readonly zone?: string | undefined;
@@ -80,7 +80,7 @@ interface Hypothesis {
  * Combines `--if`, `--lost` and `--zone` into the members and the zone whose loss is to be predicted.
  * @throws {CliError} if `--if` names no member, or the options name more than one zone.
  */
-function hypothesisOf(options: Hypothesis) {
+function assumedFailureOf(options: AssumedFailureOptions) {
   const ifText = (options.if ?? "").trim().replace(/(^|[\s,])(are |is |were |was )?lost$/, "");
   const parts = ifText
     .replaceAll(/\bzone(\s*=\s*|\s+)/g, "zone=")
@@ -146,8 +146,8 @@ export function failoverCommand(ports: CliPorts) {
       // An operator who has confirmed the loss by typing the member's name is not warned a second time.
       const token = acceptLoss === true ? await confirmLossOffer(ports, client) : acceptLoss;
       const impactText = acceptLoss === undefined ? await renderImpactIfWritable(client, to) : null;
-      if (impactText !== null) await askFirst(ports, options, impactText.trimEnd());
-      else if (acceptLoss !== true) await warnFirst(ports, options, REPLACEMENT_WARNING);
+      if (impactText !== null) await confirmDataLoss(ports, options, impactText.trimEnd());
+      else if (acceptLoss !== true) await warnWithCountdown(ports, options, REPLACEMENT_WARNING);
       const answer = await client
         .post("/v1/failover", { body: { to, acceptLoss: token } })
         .catch((error: unknown) => {

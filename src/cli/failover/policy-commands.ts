@@ -5,15 +5,27 @@ import type {
   TopologyChange,
   TopologyDocument,
 } from "../../api/failover/policy-documents.ts";
-import type { Sent } from "../../api/server/typed-request.ts";
+import type { RequestValue } from "../../api/server/typed-request.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { formatDuration, parseDuration } from "../../base/duration.ts";
-import { askAndPrint, clientCommand, openClient, printResult, yesOrNo } from "../client/client-command.ts";
+import {
+  clientCommand,
+  openClient,
+  printResult,
+  requestAndPrint,
+  yesOrNoOption,
+} from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { bytes, emptyAsNull, isEmpty, milliseconds, requireChange } from "../client/typed-values.ts";
+import {
+  areAllFieldsUndefined,
+  bytes,
+  emptyAsNull,
+  parseMilliseconds,
+  requireChange,
+} from "../client/typed-values.ts";
 import { waitUntil } from "../client/wait.ts";
 import { renderTags } from "../members/render-members.ts";
 
@@ -35,11 +47,13 @@ function showCommand(ports: CliPorts) {
     .summary("show the replication topology and its settings")
     .description("Shows which server each standby streams from, and all settings with their defaults.")
     .addHelpText("after", "\nExample:\n  guacamole topology show --output yaml")
-    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/topology"), renderTopology));
+    .action((options) =>
+      requestAndPrint(ports, options, (client) => client.get("/v1/topology"), renderTopology),
+    );
 }
 
 /**
- * Builds the command `topology set` without its action, so that `changeOf` can derive the types of the
+ * Builds the command `topology set` without its action, so that `topologyChangeOf` can derive the types of the
  * options from it.
  */
 function setCommandWithOptions() {
@@ -72,7 +86,10 @@ function setCommandWithOptions() {
       ).choices(["allow", "refuse"] as const),
     )
     .addOption(
-      yesOrNo("--across-zones <yes|no>", "quorum: prefer synchronous standbys outside the primary's zone"),
+      yesOrNoOption(
+        "--across-zones <yes|no>",
+        "quorum: prefer synchronous standbys outside the primary's zone",
+      ),
     )
     .option("--preferred-zone <zone>", "the zone in which the primary should run; '' removes it")
     .option(
@@ -95,12 +112,12 @@ function setCommandWithOptions() {
     .option(
       "--restart-max <duration>",
       "how long to wait for a crashed primary to restart before a failover",
-      milliseconds,
+      parseMilliseconds,
     )
     .option(
       "--calm <duration>",
       "for this long after a failover, wait twice as long for an unresponsive host",
-      milliseconds,
+      parseMilliseconds,
     )
     .option(
       "--crash-loop-count <n>",
@@ -110,7 +127,7 @@ function setCommandWithOptions() {
     .option(
       "--crash-loop <duration>",
       "a primary that crashes within this time of its promotion counts for --crash-loop-count",
-      milliseconds,
+      parseMilliseconds,
     )
     .option(
       "--patience <duration>",
@@ -120,7 +137,7 @@ function setCommandWithOptions() {
     .option(
       "--disk-stall <duration>",
       "fail over once a stalled or full disk has kept PostgreSQL from working for this long (default: the heartbeat timeout)",
-      milliseconds,
+      parseMilliseconds,
     )
     .addOption(
       new Option(
@@ -131,7 +148,7 @@ function setCommandWithOptions() {
     .option(
       "--lease <duration>",
       "async: how long a primary runs without contact to the Raft leader before it is fenced; at least twice the heartbeat timeout in 'guacamole topology show'",
-      milliseconds,
+      parseMilliseconds,
     )
     .option(
       "--upstream <standby=upstream>",
@@ -154,7 +171,7 @@ function setCommandWithOptions() {
         "auto: keep WAL for members that run or are stopped on purpose; yes: also for lost ones, up to max_slot_wal_keep_size; no: only wal_keep_size",
       ).choices(["yes", "no", "auto"]),
     )
-    .addOption(yesOrNo("--warm-standbys <yes|no>", "standbys keep the primary's hot blocks in memory"))
+    .addOption(yesOrNoOption("--warm-standbys <yes|no>", "standbys keep the primary's hot blocks in memory"))
     .option("--yes", "do not ask for confirmation")
     .addHelpText(
       "after",
@@ -166,7 +183,7 @@ function setCommand(ports: CliPorts) {
   return setCommandWithOptions().action(async (options) => {
     const client = await openClient(ports, options);
     const present = await client.get("/v1/topology");
-    const change = changeOf(options, present);
+    const change = topologyChangeOf(options, present);
     const isSwitchToAsync = change.durability?.mode === "async" && present.durability.mode === "quorum";
     if (isSwitchToAsync && options.yes !== true) await confirmAsyncMode(ports);
     const changed = await client.patch("/v1/topology", { body: change });
@@ -177,7 +194,7 @@ function setCommand(ports: CliPorts) {
   });
 }
 
-const IN_EFFECT_WAIT_MS_MAX = 20_000;
+const MODE_CHANGE_WAIT_MS_MAX = 20_000;
 
 /** Returns how many standbys must acknowledge each commit by the configured replication mode. */
 function configuredSyncCountOf({ durability }: TopologyDocument): number {
@@ -208,7 +225,7 @@ function isModeInEffect(topology: TopologyDocument): boolean {
 async function awaitModeInEffect(ports: CliPorts, client: Client): Promise<TopologyDocument> {
   const topology = await waitUntil(
     ports,
-    IN_EFFECT_WAIT_MS_MAX,
+    MODE_CHANGE_WAIT_MS_MAX,
     () => client.get("/v1/topology"),
     isModeInEffect,
   );
@@ -244,7 +261,7 @@ function parseApplyDelay(text: string, earlierValues: Delays = {}): Delays {
  * after two minutes of silence, whatever the heartbeat timeout is.
  */
 function parseHeartbeatTimeout(text: string): number {
-  const ms = milliseconds(text);
+  const ms = parseMilliseconds(text);
   if (ms < 1_000 || ms > 60_000) throw new InvalidArgumentError("Must be from 1s to 1m, such as 10s.");
   return ms;
 }
@@ -271,7 +288,10 @@ function parseUpstream(
   return { ...earlierValues, [standby]: upstreamName === "primary" ? null : upstreamName };
 }
 
-function changeOf(options: SetOptions, { durability }: TopologyDocument): Sent<TopologyChange> {
+function topologyChangeOf(
+  options: SetOptions,
+  { durability }: TopologyDocument,
+): RequestValue<TopologyChange> {
   const { maxLag, synchronousStandbys, onQuorumLoss, staleReads, acrossZones, memberSlots } = options;
   const quorumSettings = {
     synchronousStandbys,
@@ -279,7 +299,7 @@ function changeOf(options: SetOptions, { durability }: TopologyDocument): Sent<T
     staleReads,
     acrossZones: acrossZones && acrossZones === "yes",
   };
-  const hasQuorumOptions = !isEmpty(quorumSettings);
+  const hasQuorumOptions = !areAllFieldsUndefined(quorumSettings);
   const mode = options.durability ?? durability.mode;
   if (mode === "async" && hasQuorumOptions)
     throw new CliError(
@@ -293,7 +313,7 @@ function changeOf(options: SetOptions, { durability }: TopologyDocument): Sent<T
     isPatient: options.patience === undefined ? undefined : true,
     leaseMs: options.lease,
   };
-  if (options.timing !== undefined && !isEmpty(timingSettings)) {
+  if (options.timing !== undefined && !areAllFieldsUndefined(timingSettings)) {
     const [flag, what] = options.lease === undefined ? ["--patience", "all times"] : ["--lease", "a lease"];
     throw new CliError(
       EXIT.usage,
@@ -302,7 +322,7 @@ function changeOf(options: SetOptions, { durability }: TopologyDocument): Sent<T
     );
   }
   const changesDurability = options.durability !== undefined || hasQuorumOptions || maxLag !== undefined;
-  const failover: Sent<NonNullable<TopologyChange["failover"]>> = {
+  const failover: RequestValue<NonNullable<TopologyChange["failover"]>> = {
     onCrash: options.onCrash,
     restartMsMax: options.restartMax,
     calmMs: options.calm,
@@ -310,12 +330,14 @@ function changeOf(options: SetOptions, { durability }: TopologyDocument): Sent<T
     crashLoopMs: options.crashLoop,
     diskStallMs: options.diskStall,
   };
-  const change: Sent<TopologyChange> = {
+  const change: RequestValue<TopologyChange> = {
     ...(changesDurability
       ? { durability: mode === "async" ? { mode, maxLagBytes: maxLag } : { mode, ...quorumSettings } }
       : {}),
-    failover: isEmpty(failover) ? undefined : failover,
-    timing: isEmpty(timingSettings) ? options.timing && { profile: options.timing } : timingSettings,
+    failover: areAllFieldsUndefined(failover) ? undefined : failover,
+    timing: areAllFieldsUndefined(timingSettings)
+      ? options.timing && { profile: options.timing }
+      : timingSettings,
     preferredZone: emptyAsNull(options.preferredZone),
     returnAfterMs: options.returnAfter === "never" ? null : options.returnAfter,
     upstreams: options.upstream,

@@ -2,8 +2,8 @@ import type { FailoverDocument } from "../../api/failover/failover-documents.ts"
 import {
   elapsedMsAtPhaseEnd,
   kindsOfLoss,
-  renderBasis,
   renderDowntime,
+  renderFailureEvidence,
   renderMs,
   renderOtherLosses,
   type Step,
@@ -71,7 +71,7 @@ export function renderFailover(failover: FailoverDocument): string {
     `${at}${requestedBy}`,
     `${reason}: ${reasonText}`,
   ];
-  const basis = renderBasis(failover);
+  const basis = renderFailureEvidence(failover);
   const evidence = failover.evidence.map((each) => `  ${each}`);
   const parts = [
     ...headerLines,

@@ -4,21 +4,21 @@
  */
 import type { ImpactDocument } from "../../api/http/impact-document.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
-import type { RequestParts } from "../../api/server/typed-request.ts";
+import type { RequestInputs } from "../../api/server/typed-request.ts";
 import { type ClientOptions, printResult } from "../client/client-command.ts";
 import { askToContinue } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { shouldAskUser, warnFirst } from "../client/warn-first.ts";
+import { shouldAskUser, warnWithCountdown } from "../client/warn-first.ts";
 
-export const DRY_RUN = [
+export const DRY_RUN_OPTION = [
   "--dry-run",
   "only run the checks and show the impact (price); change nothing",
 ] as const;
 
-type ImpactQuery = NonNullable<RequestParts<Contracts["GET /v1/price"]>["query"]>;
+type ImpactQuery = NonNullable<RequestInputs<Contracts["GET /v1/price"]>["query"]>;
 
 /**
  * The deadline for reading the impact. It is longer than the time for which a member waits for the underlying
@@ -72,11 +72,13 @@ export async function showImpact(
   const message = renderLines([announcement ?? "If it ran now, the impact would be:", ...impact.sentences]);
   if (!shouldAskUser(ports, options) || (announcement === null && !impact.isLoss))
     return ports.terminal.err(message);
-  await (impact.isLoss ? askToContinue(ports, message.trimEnd()) : warnFirst(ports, {}, message.trimEnd()));
+  await (impact.isLoss
+    ? askToContinue(ports, message.trimEnd())
+    : warnWithCountdown(ports, {}, message.trimEnd()));
 }
 
 /** From this feature level on, every member refuses a dry run that it does not support. */
-const DRY_RUN_LEVEL = 6;
+const DRY_RUN_FEATURE_LEVEL = 6;
 
 /**
  * Checks that a dry run is safe to send.
@@ -84,7 +86,7 @@ const DRY_RUN_LEVEL = 6;
  * make the change.
  */
 export async function requireDryRunSupport(client: Client): Promise<void> {
-  if ((await client.get("/v1/consensus")).featureLevel >= DRY_RUN_LEVEL) return;
+  if ((await client.get("/v1/consensus")).featureLevel >= DRY_RUN_FEATURE_LEVEL) return;
   throw new CliError(
     EXIT.refused,
     "The cluster may have members of a release before 0.4.0, which would take a dry run for the change. Nothing was changed.",

@@ -1,16 +1,16 @@
 /** The commands `guacamole switchover` and `guacamole hooks`. */
 import type { HooksDocument } from "../../api/members/member-documents.ts";
 import type { ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { finishOperation } from "../client/follow-operation.ts";
+import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { withWait } from "../client/wait.ts";
+import { withWaitOptions } from "../client/wait.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
-import { renderScheduled } from "../status/render-status.ts";
-import { DRY_RUN, renderImpact, showImpactAndSend } from "./show-impact.ts";
+import { renderScheduledSwitchover } from "../status/render-status.ts";
+import { DRY_RUN_OPTION, renderImpact, showImpactAndSend } from "./show-impact.ts";
 
 /**
  * The request's deadline is long because the hook `before-switchover` on the primary's host may run before
@@ -37,8 +37,8 @@ export function switchoverCommand(ports: CliPorts) {
     )
     .option("--list", "show the scheduled switchover")
     .option("--cancel", "cancel the scheduled switchover");
-  return withWait(command, "it has finished (not with --at)")
-    .option(...DRY_RUN)
+  return withWaitOptions(command, "it has finished (not with --at)")
+    .option(...DRY_RUN_OPTION)
     .option(...YES_OPTION)
     .addHelpText(
       "after",
@@ -94,7 +94,7 @@ export function switchoverCommand(ports: CliPorts) {
           });
       if (answer === null) return;
       if (skipsImpactLookup && answer.price !== undefined) ports.terminal.err(renderImpact(answer.price));
-      if ("status" in answer) await finishOperation(ports, client, answer, options);
+      if ("status" in answer) await followAndPrintOperation(ports, client, answer, options);
       else printResult(ports, options.output, answer, (scheduled) => renderSchedule([scheduled]));
     });
 }
@@ -172,7 +172,7 @@ function requireOneAction(
 function renderSchedule(scheduled: readonly ScheduledSwitchoverDocument[]): string {
   if (scheduled.length === 0) return "No switchover is scheduled.\n";
   return scheduled
-    .map((each) => `${withoutControls(`${renderScheduled(each)} (operation ${each.id})`)}\n`)
+    .map((each) => `${withoutControls(`${renderScheduledSwitchover(each)} (operation ${each.id})`)}\n`)
     .join("");
 }
 
@@ -184,7 +184,7 @@ export function hooksCommand(ports: CliPorts) {
       "Lists the hook programs of all hosts, with their latest results. Each host configures them in its guacamole.toml under [hooks]: before-switchover, on-role-change, after-switchover, after-failover, timeout-seconds, attempts.",
     )
     .addHelpText("after", "\nExample:\n  guacamole hooks --output json")
-    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/hooks"), renderHooks));
+    .action((options) => requestAndPrint(ports, options, (client) => client.get("/v1/hooks"), renderHooks));
 }
 
 function renderHooks(hooks: HooksDocument): string {

@@ -7,9 +7,9 @@ import { YES_TO_POOLER_LOCKOUT } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
-import { isEmpty } from "../client/typed-values.ts";
-import { CHANGE_IS_COMMITTED, withWait } from "../client/wait.ts";
-import { type ChangeOptions, showChanged } from "./show-rules.ts";
+import { areAllFieldsUndefined } from "../client/typed-values.ts";
+import { CHANGE_IS_COMMITTED, withWaitOptions } from "../client/wait.ts";
+import { awaitAndShowRules, type ChangeOptions } from "./show-rules.ts";
 
 /** The words and API calls for one of the two lists: the rules, or the map entries. */
 export interface ItemList {
@@ -21,7 +21,7 @@ export interface ItemList {
     client: Client,
     item: string,
     options: ChangeOptions,
-    body: ReturnType<typeof positionIn>,
+    body: ReturnType<typeof requestedPositionOf>,
   ) => Promise<HbaDocument>;
   readonly remove: (client: Client, item: string, options: ChangeOptions) => Promise<HbaDocument>;
   /** The words with which the list's commands start, such as `guacamole hba map`. */
@@ -50,7 +50,7 @@ export function itemChangeCommand(name: string) {
       parsePositiveInteger,
     )
     .option(...YES_TO_POOLER_LOCKOUT);
-  return withWait(command, "every reachable member has applied it", CHANGE_IS_COMMITTED);
+  return withWaitOptions(command, "every reachable member has applied it", CHANGE_IS_COMMITTED);
 }
 
 /** Creates a command like `itemChangeCommand`, with additional options for the item's position. */
@@ -73,11 +73,11 @@ export function moveCommand(ports: CliPorts, list: ItemList) {
       `\nExamples:\n  ${command} move ${exampleName} --at 1\n  ${command} move 5 --before ${exampleName}`,
     )
     .action(async (item, options) => {
-      const position = positionIn(options);
-      if (isEmpty(position))
+      const position = requestedPositionOf(options);
+      if (areAllFieldsUndefined(position))
         throw new CliError(EXIT.usage, "give the new position with --before, --after or --at");
       const client = await openClient(ports, options);
-      await showChanged(ports, client, await list.move(client, item, options, position), options);
+      await awaitAndShowRules(ports, client, await list.move(client, item, options, position), options);
     });
 }
 
@@ -94,7 +94,7 @@ export function removeCommand(ports: CliPorts, list: ItemList) {
     )
     .action(async (item, options) => {
       const client = await openClient(ports, options);
-      await showChanged(ports, client, await list.remove(client, item, options), options);
+      await awaitAndShowRules(ports, client, await list.remove(client, item, options), options);
     });
 }
 
@@ -113,13 +113,13 @@ interface PositionOptions {
  * Returns the position that `--at`, `--before` or `--after` gives.
  * @throws {CliError} `usage` if more than one of them is given.
  */
-export function positionIn({ at, before, after }: PositionOptions) {
+export function requestedPositionOf({ at, before, after }: PositionOptions) {
   if ([at, before, after].filter((each) => each !== undefined).length > 1)
     throw new CliError(EXIT.usage, "--before, --after and --at cannot be combined");
-  return { at, before: before && asReference(before), after: after && asReference(after) };
+  return { at, before: before && toNameOrNumber(before), after: after && toNameOrNumber(after) };
 }
 
-function asReference(text: string): string | number {
+function toNameOrNumber(text: string): string | number {
   return /^[0-9]/.test(text) ? Number(text) : text;
 }
 

@@ -1,19 +1,19 @@
 import { Command } from "@commander-js/extra-typings";
 import type { HbaExplanationDocument, HbaRequest } from "../../api/hba/access-documents.ts";
-import type { Sent } from "../../api/server/typed-request.ts";
+import type { RequestValue } from "../../api/server/typed-request.ts";
 import { parseHba } from "../../cluster/hba/hba-text.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { nameOfFile, readText } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
-import { list } from "../client/typed-values.ts";
-import { CHANGE_IS_COMMITTED, withWait } from "../client/wait.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { parseCommaList } from "../client/typed-values.ts";
+import { CHANGE_IS_COMMITTED, withWaitOptions } from "../client/wait.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { moveCommand, removeCommand } from "./access-item-commands.ts";
 import { hbaMapCommand } from "./hba-map-commands.ts";
-import { addRuleCommand, changeRuleCommand, RULES } from "./hba-rule-commands.ts";
-import { renderHba, showChanged } from "./show-rules.ts";
+import { addRuleCommand, changeRuleCommand, HBA_RULE_LIST } from "./hba-rule-commands.ts";
+import { awaitAndShowRules, renderHba } from "./show-rules.ts";
 
 const PATH = "/v1/access/hba";
 
@@ -28,8 +28,8 @@ export function hbaCommand(ports: CliPorts) {
     .addCommand(setCommand(ports))
     .addCommand(addRuleCommand(ports))
     .addCommand(changeRuleCommand(ports))
-    .addCommand(moveCommand(ports, RULES))
-    .addCommand(removeCommand(ports, RULES))
+    .addCommand(moveCommand(ports, HBA_RULE_LIST))
+    .addCommand(removeCommand(ports, HBA_RULE_LIST))
     .addCommand(hbaMapCommand(ports))
     .addCommand(resetCommand(ports))
     .addCommand(explainCommand(ports));
@@ -52,7 +52,7 @@ function showCommand(ports: CliPorts) {
 
 /** Creates a command that changes the rules, with the option to wait until the members have applied them. */
 function rulesChangeCommand(name: string) {
-  return withWait(clientCommand(name), "every reachable member has applied them", CHANGE_IS_COMMITTED);
+  return withWaitOptions(clientCommand(name), "every reachable member has applied them", CHANGE_IS_COMMITTED);
 }
 
 function setCommand(ports: CliPorts) {
@@ -71,18 +71,22 @@ function setCommand(ports: CliPorts) {
       "\nExamples:\n  guacamole hba set --file pg_hba.conf\n  guacamole hba set --file pg_hba.conf --dry-run\n  guacamole hba show --text | sed s/md5/scram-sha-256/ | guacamole hba set --file -",
     )
     .action(async (options) => {
-      const body: Sent<HbaRequest> = {
+      const body: RequestValue<HbaRequest> = {
         ...(await readRequestedRules(options)),
         identText: options.ident === undefined ? undefined : await readText(options.ident),
       };
       const client = await openClient(ports, options);
       const { dryRun } = options;
       if (options.none === true && dryRun !== true)
-        await warnFirst(ports, options, "This removes all rules: no application can connect any longer.");
+        await warnWithCountdown(
+          ports,
+          options,
+          "This removes all rules: no application can connect any longer.",
+        );
       const hba = await client.put(PATH, { query: { dryRun }, body }).catch((error: unknown) => {
         throw withFileNames(error, { text: options.file, identText: options.ident });
       });
-      await showChanged(ports, client, hba, options);
+      await awaitAndShowRules(ports, client, hba, options);
     });
 }
 
@@ -132,7 +136,7 @@ function resetCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole hba reset")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      await showChanged(ports, client, await client.delete(PATH), options);
+      await awaitAndShowRules(ports, client, await client.delete(PATH), options);
     });
 }
 
@@ -148,7 +152,7 @@ function explainCommand(ports: CliPorts) {
     .option("--ssl", "over TLS")
     .option("--gss", "encrypted by GSSAPI")
     .option("--replication", "physical replication: a standby or a base backup")
-    .option("--member-of <roles>", "roles of which the user is a member: staff,dba", list)
+    .option("--member-of <roles>", "roles of which the user is a member: staff,dba", parseCommaList)
     .option("--member <member>", "on this member (default: the primary)")
     .option("-f, --file <file>", "test the rules of this pg_hba.conf instead of the current ones")
     .addHelpText(

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { IdentMapAddition, IdentMapChange } from "../../api/hba/access-documents.ts";
-import type { Sent } from "../../api/server/typed-request.ts";
+import type { RequestValue } from "../../api/server/typed-request.ts";
 import type { IdentMap } from "../../cluster/hba/hba-rule.ts";
 import { parseIdent } from "../../cluster/hba/hba-text.ts";
 import { openClient } from "../client/client-command.ts";
@@ -14,17 +14,17 @@ import {
   itemReferenceHelp,
   moveCommand,
   parseItemReference,
-  positionIn,
   removeCommand,
+  requestedPositionOf,
   requestOptionsOf,
   VALIDATION_HELP,
 } from "./access-item-commands.ts";
-import { showChanged } from "./show-rules.ts";
+import { awaitAndShowRules } from "./show-rules.ts";
 
 const PATH = "/v1/access/hba/ident-maps";
 const ENTRY_PATH = `${PATH}/:entry` as const;
 
-const ENTRIES: ItemList = {
+const MAP_ENTRY_LIST: ItemList = {
   noun: "entry",
   nounWithArticle: "an entry",
   move: (client, entry, options, body) =>
@@ -47,8 +47,8 @@ export function hbaMapCommand(ports: CliPorts) {
     )
     .addCommand(addCommand(ports))
     .addCommand(changeCommand(ports))
-    .addCommand(moveCommand(ports, ENTRIES))
-    .addCommand(removeCommand(ports, ENTRIES));
+    .addCommand(moveCommand(ports, MAP_ENTRY_LIST))
+    .addCommand(removeCommand(ports, MAP_ENTRY_LIST));
 }
 
 function addCommand(ports: CliPorts) {
@@ -64,13 +64,13 @@ function addCommand(ports: CliPorts) {
       "\nExamples:\n  guacamole hba map add krb ann@EXAMPLE.COM ann\n  guacamole hba map add krb '/^(.*)@EXAMPLE\\.COM$' '\\1' --name staff",
     )
     .action(async (words, options) => {
-      const body: Sent<IdentMapAddition> = {
+      const body: RequestValue<IdentMapAddition> = {
         ...parseEntryArguments(words),
         name: options.name,
-        ...positionIn(options),
+        ...requestedPositionOf(options),
       };
       const client = await openClient(ports, options);
-      await showChanged(
+      await awaitAndShowRules(
         ports,
         client,
         await client.post(PATH, { ...requestOptionsOf(options), body }),
@@ -83,7 +83,7 @@ function changeCommand(ports: CliPorts) {
   return itemChangeCommand("change")
     .summary("change an entry")
     .description(
-      `Changes an entry: its line, its name, or both. ${ENTRY_SYNTAX_HELP} ${itemReferenceHelp(ENTRIES)} ${VALIDATION_HELP}`,
+      `Changes an entry: its line, its name, or both. ${ENTRY_SYNTAX_HELP} ${itemReferenceHelp(MAP_ENTRY_LIST)} ${VALIDATION_HELP}`,
     )
     .argument("<entry>", "its name or number", parseItemReference)
     .argument("[line...]", "the new line")
@@ -93,14 +93,14 @@ function changeCommand(ports: CliPorts) {
       "\nExamples:\n  guacamole hba map change staff krb '/^(.*)@EXAMPLE\\.ORG$' '\\1'\n  guacamole hba map change 2 --name ann --generation 12",
     )
     .action(async (entry, words, options) => {
-      const body: Sent<IdentMapChange> = {
+      const body: RequestValue<IdentMapChange> = {
         ...(words.length === 0 ? {} : parseEntryArguments(words)),
         name: emptyAsNull(options.name),
       };
       requireChange(body, "See 'guacamole hba map change --help'.");
       const client = await openClient(ports, options);
       const hba = await client.patch(ENTRY_PATH, { ...requestOptionsOf(options), params: { entry }, body });
-      await showChanged(ports, client, hba, options);
+      await awaitAndShowRules(ports, client, hba, options);
     });
 }
 

@@ -1,28 +1,28 @@
 import { Option } from "@commander-js/extra-typings";
 import type { HbaRuleAddition, HbaRuleChange } from "../../api/hba/access-documents.ts";
-import type { Sent } from "../../api/server/typed-request.ts";
+import type { RequestValue } from "../../api/server/typed-request.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { parseHba } from "../../cluster/hba/hba-text.ts";
 import { openClient } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { emptyAsNull, list, requireChange } from "../client/typed-values.ts";
+import { emptyAsNull, parseCommaList, requireChange } from "../client/typed-values.ts";
 import {
   type ItemList,
   itemChangeCommand,
   itemPositionCommand,
   itemReferenceHelp,
   parseItemReference,
-  positionIn,
+  requestedPositionOf,
   requestOptionsOf,
   VALIDATION_HELP,
 } from "./access-item-commands.ts";
-import { showChanged } from "./show-rules.ts";
+import { awaitAndShowRules } from "./show-rules.ts";
 
 const PATH = "/v1/access/hba/rules";
 const RULE_PATH = `${PATH}/:rule` as const;
 
-export const RULES: ItemList = {
+export const HBA_RULE_LIST: ItemList = {
   noun: "rule",
   nounWithArticle: "a rule",
   move: (client, rule, options, body) =>
@@ -50,7 +50,7 @@ export function addRuleCommand(ports: CliPorts) {
         "standby",
       ] as const),
     )
-    .option("--member <members>", "only on these members: m2,m3", list)
+    .option("--member <members>", "only on these members: m2,m3", parseCommaList)
     .addHelpText(
       "after",
       '\nExamples:\n  guacamole hba add hostssl sales app 10.0.0.0/8 scram-sha-256 --name sales-app\n  guacamole hba add "host all all 10.9.0.0/16 reject" --comment "the old office" --before 1\n  guacamole hba add hostssl sales reports 10.0.0.0/8 scram-sha-256 --role standby --after sales-app',
@@ -59,9 +59,16 @@ export function addRuleCommand(ports: CliPorts) {
       const rule = parseRuleArguments(words);
       const { name = rule.name, comment = rule.comment, role, member: members = rule.members } = options;
       const roles = role === undefined ? rule.roles : [role];
-      const body: Sent<HbaRuleAddition> = { ...rule, name, comment, roles, members, ...positionIn(options) };
+      const body: RequestValue<HbaRuleAddition> = {
+        ...rule,
+        name,
+        comment,
+        roles,
+        members,
+        ...requestedPositionOf(options),
+      };
       const client = await openClient(ports, options);
-      await showChanged(
+      await awaitAndShowRules(
         ports,
         client,
         await client.post(PATH, { ...requestOptionsOf(options), body }),
@@ -75,7 +82,7 @@ export function changeRuleCommand(ports: CliPorts) {
   return itemChangeCommand("change")
     .summary("change a rule")
     .description(
-      `Changes a rule: its line, name, comment or limits. 'guacamole hba move' changes its position. ${itemReferenceHelp(RULES)} ${VALIDATION_HELP}`,
+      `Changes a rule: its line, name, comment or limits. 'guacamole hba move' changes its position. ${itemReferenceHelp(HBA_RULE_LIST)} ${VALIDATION_HELP}`,
     )
     .argument("<rule>", "its name or number", parseItemReference)
     .argument("[line...]", "the new line of pg_hba.conf")
@@ -88,14 +95,14 @@ export function changeRuleCommand(ports: CliPorts) {
         "both",
       ] as const),
     )
-    .option("--member <members>", "only on these members: m2,m3; '' for all", list)
+    .option("--member <members>", "only on these members: m2,m3; '' for all", parseCommaList)
     .addHelpText(
       "after",
       '\nExamples:\n  guacamole hba change sales-app hostssl sales app 10.1.0.0/16 scram-sha-256\n  guacamole hba change 3 --name old-office --comment "until the move in May" --generation 12',
     )
     .action(async (rule, words, options) => {
       const { name, comment, role, member } = options;
-      const body: Sent<HbaRuleChange> = {
+      const body: RequestValue<HbaRuleChange> = {
         ...(words.length === 0 ? {} : lineReplacementOf(parseRuleArguments(words))),
         name: emptyAsNull(name),
         comment: emptyAsNull(comment),
@@ -105,7 +112,7 @@ export function changeRuleCommand(ports: CliPorts) {
       requireChange(body, "See 'guacamole hba change --help'.");
       const client = await openClient(ports, options);
       const hba = await client.patch(RULE_PATH, { ...requestOptionsOf(options), params: { rule }, body });
-      await showChanged(ports, client, hba, options);
+      await awaitAndShowRules(ports, client, hba, options);
     });
 }
 
@@ -122,7 +129,7 @@ function parseRuleArguments(words: readonly string[]): HbaRule {
  * Returns the change that replaces a rule's whole `pg_hba.conf` line. An address or options that the new line
  * lacks are sent as null, which removes them.
  */
-function lineReplacementOf(rule: HbaRule): Sent<HbaRuleChange> {
+function lineReplacementOf(rule: HbaRule): RequestValue<HbaRuleChange> {
   const { type, databases, users, address = null, method, options = null } = rule;
   return { type, databases, users, address, method, options };
 }

@@ -11,7 +11,7 @@ import type { Client } from "../client/typed-client.ts";
 import { waitUntil } from "../client/wait.ts";
 
 /** How long to wait for the members to apply new rules. A healthy member reloads them within a second. */
-const IN_FORCE_MS_MAX = 15_000;
+const RULES_APPLIED_WAIT_MS_MAX = 15_000;
 
 export interface ChangeOptions extends WaitOptions {
   readonly dryRun?: true;
@@ -22,14 +22,14 @@ export interface ChangeOptions extends WaitOptions {
  * Waits until the members have applied a change, except with `--no-wait` or `--dry-run`, and prints the
  * rules.
  */
-export async function showChanged(
+export async function awaitAndShowRules(
   ports: CliPorts,
   client: Client,
   hba: HbaDocument,
   { wait, dryRun, output }: ChangeOptions,
 ): Promise<void> {
   const isDryRun = dryRun === true;
-  const shown = wait && !isDryRun ? await awaitInForce(ports, client, hba) : hba;
+  const shown = wait && !isDryRun ? await awaitRulesApplied(ports, client, hba) : hba;
   if (isDryRun) ports.terminal.err("PostgreSQL accepts these rules. Nothing was changed.\n");
   printResult(ports, output, shown, renderHba);
 }
@@ -39,12 +39,16 @@ export async function showChanged(
  * @throws {CliError} `failed` if a member's PostgreSQL rejects the rules, `unknown` if a member does not
  * confirm them in time.
  */
-async function awaitInForce(ports: CliPorts, client: Client, committed: HbaDocument): Promise<HbaDocument> {
+async function awaitRulesApplied(
+  ports: CliPorts,
+  client: Client,
+  committed: HbaDocument,
+): Promise<HbaDocument> {
   const membersInState = ({ members }: HbaDocument, wantedState: "refused" | "pending") =>
     members.filter(({ state }) => state === wantedState);
   const isFinal = (hba: HbaDocument) =>
     membersInState(hba, "refused").length > 0 || membersInState(hba, "pending").length === 0;
-  const hba = await waitUntil(ports, IN_FORCE_MS_MAX, () => client.get("/v1/access/hba"), isFinal);
+  const hba = await waitUntil(ports, RULES_APPLIED_WAIT_MS_MAX, () => client.get("/v1/access/hba"), isFinal);
   const [refused] = membersInState(hba, "refused");
   if (refused !== undefined)
     throw new CliError(EXIT.failed, `${refused.name} keeps the old rules: ${refused.problem}`);

@@ -7,7 +7,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { pause, untilNobodyReads } from "../client/wait.ts";
+import { sleepUnlessInterrupted, withInterruptOnStdoutClose } from "../client/wait.ts";
 
 const RECORDS_PER_PAGE = 500;
 const POLL_INTERVAL_MS = 1_000;
@@ -32,15 +32,17 @@ export function auditCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const format: string = options.output;
-      const since = options.since === undefined ? undefined : sinceOf(options.since, ports.clock.wallMs());
+      const since =
+        options.since === undefined ? undefined : parseSinceOption(options.since, ports.clock.wallMs());
       const query = { by: options.by, since };
       const print = (records: readonly AuditRecordDocument[]) => {
         const isJsonLines = format === "jsonl" || (format === "json" && options.follow === true);
         if (isJsonLines) ports.terminal.out(records.map((record) => `${JSON.stringify(record)}\n`).join(""));
         else printResult(ports, options.output, records, renderRecords);
       };
-      if (options.follow === true) await follow(untilNobodyReads(ports), client, query, print);
-      else print((await readAll(client, query, "0.0")).records);
+      if (options.follow === true)
+        await followAuditTrail(withInterruptOnStdoutClose(ports), client, query, print);
+      else print((await readAllAuditRecords(client, query, "0.0")).records);
     });
   command.options
     .find((option) => option.attributeName() === "output")
@@ -50,7 +52,7 @@ export function auditCommand(ports: CliPorts) {
 
 type Query = Readonly<Record<"by" | "since", string | undefined>>;
 
-async function readAll(client: Client, query: Query, after: string) {
+async function readAllAuditRecords(client: Client, query: Query, after: string) {
   const records: AuditRecordDocument[] = [];
   let next = after;
   while (true) {
@@ -65,7 +67,7 @@ async function readAll(client: Client, query: Query, after: string) {
  * Polls for new records and prints them until the user interrupts. If the connection is lost, it retries and
  * continues after the last record.
  */
-async function follow(
+async function followAuditTrail(
   ports: CliPorts,
   client: Client,
   query: Query,
@@ -76,7 +78,7 @@ async function follow(
   let isDisconnected = false;
   do {
     try {
-      const page = await readAll(client, query, next);
+      const page = await readAllAuditRecords(client, query, next);
       next = page.next;
       [isFirstRequest, isDisconnected] = [false, false];
       if (page.records.length > 0) print(page.records);
@@ -85,7 +87,7 @@ async function follow(
       if (!isDisconnected) ports.terminal.err("The connection ended; trying again.\n");
       isDisconnected = true;
     }
-  } while (await pause(ports, POLL_INTERVAL_MS));
+  } while (await sleepUnlessInterrupted(ports, POLL_INTERVAL_MS));
 }
 
 function renderRecords(records: readonly AuditRecordDocument[]): string {
@@ -118,7 +120,7 @@ const TIME_WITHOUT_ZONE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d)?$/;
  * a time. A time without a zone is read in this host's time zone.
  * @throws {CliError}
  */
-function sinceOf(text: string, wallMs: number): string {
+function parseSinceOption(text: string, wallMs: number): string {
   const durationMs = parseDuration(text);
   const atMs = durationMs.ok ? ok(wallMs - durationMs.value) : parseMoment(text.trim());
   if (atMs.ok) return new Date(Math.max(0, atMs.value)).toISOString();

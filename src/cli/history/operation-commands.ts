@@ -2,11 +2,11 @@ import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import type { EventDocument } from "../../api/history/event-documents.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import {
-  askAndPrint,
   clientCommand,
   type OutputFormat,
   openClient,
   printResult,
+  requestAndPrint,
 } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { expandIdPrefix } from "../client/id-prefix.ts";
@@ -14,7 +14,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderOperation } from "../client/render-operation.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { pause, untilNobodyReads } from "../client/wait.ts";
+import { sleepUnlessInterrupted, withInterruptOnStdoutClose } from "../client/wait.ts";
 
 const RECONNECT_MS = 1_000;
 const EVENTS_PER_PAGE = 500;
@@ -26,7 +26,7 @@ export function operationCommand(ports: CliPorts) {
     .description("Lists operations, newest first.")
     .addHelpText("after", "\nExample:\n  guacamole operation list")
     .action((options) =>
-      askAndPrint(ports, options, (client) => client.get("/v1/operations"), renderOperations),
+      requestAndPrint(ports, options, (client) => client.get("/v1/operations"), renderOperations),
     );
   const show = clientCommand("show")
     .summary("show an operation with its log")
@@ -103,7 +103,7 @@ async function awaitStopped(
   const untilMs = ports.clock.nowMs() + STOP_WAIT_MS_MAX;
   let operation = cancelled;
   while (operation.status === "running") {
-    if (ports.clock.nowMs() > untilMs || !(await pause(ports, POLL_MS)))
+    if (ports.clock.nowMs() > untilMs || !(await sleepUnlessInterrupted(ports, POLL_MS)))
       throw new CliError(
         EXIT.unknown,
         `The ${kind} is cancelled, but ${member} has not stopped it yet.`,
@@ -149,16 +149,16 @@ export function eventsCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       if (options.follow === true) {
-        await follow(untilNobodyReads(ports), client, options.after, options.output);
+        await followEvents(withInterruptOnStdoutClose(ports), client, options.after, options.output);
         return;
       }
-      printResult(ports, options.output, await readAll(client, options.after), (events) =>
+      printResult(ports, options.output, await readAllEvents(client, options.after), (events) =>
         events.map(renderEvent).join(""),
       );
     });
 }
 
-async function readAll(client: Client, after: number): Promise<EventDocument[]> {
+async function readAllEvents(client: Client, after: number): Promise<EventDocument[]> {
   const all: EventDocument[] = [];
   let next = after;
   while (true) {
@@ -173,7 +173,12 @@ async function readAll(client: Client, after: number): Promise<EventDocument[]> 
  * Prints the stream of events until the user interrupts. If the connection is lost, it reconnects and
  * continues after the last event.
  */
-async function follow(ports: CliPorts, client: Client, after: number, format: OutputFormat): Promise<void> {
+async function followEvents(
+  ports: CliPorts,
+  client: Client,
+  after: number,
+  format: OutputFormat,
+): Promise<void> {
   let lastEventId = after;
   let isFirstRequest = true;
   do {
@@ -190,7 +195,7 @@ async function follow(ports: CliPorts, client: Client, after: number, format: Ou
       if (isFirstRequest || !isConnectionLost) throw error;
       ports.terminal.err("The connection ended; trying again.\n");
     }
-  } while (await pause(ports, RECONNECT_MS));
+  } while (await sleepUnlessInterrupted(ports, RECONNECT_MS));
 }
 
 function renderEvent({ at, name, message }: EventDocument): string {

@@ -1,12 +1,12 @@
 import { Command } from "@commander-js/extra-typings";
 import type { AuthorityDocument } from "../../api/identity/authority-documents.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
 import { followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderOperation } from "../client/render-operation.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
-import { withWait } from "../client/wait.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { withWaitOptions } from "../client/wait.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 
 /** How many characters of a fingerprint or serial number are printed. People compare only the beginning. */
 const FINGERPRINT_CHARACTERS = 16;
@@ -42,7 +42,7 @@ function showCommand(ports: CliPorts) {
     .summary("show the certificate authority, and the progress of its replacement")
     .description("Shows the certificate authority, and the progress of its replacement.")
     .addHelpText("after", "\nExample:\n  guacamole certificates show")
-    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), renderAuthority));
+    .action((options) => requestAndPrint(ports, options, (client) => client.get(PATH), renderAuthority));
 }
 
 function caCommand(ports: CliPorts) {
@@ -77,7 +77,7 @@ Unused join tokens expire when the new CA starts to sign. If the key of the old 
     )
     .option("--hold", "do not use the new CA before 'guacamole certificates resume'")
     .option(...YES_OPTION);
-  return withWait(command, "it has finished (with --hold, see 'guacamole certificates show')")
+  return withWaitOptions(command, "it has finished (with --hold, see 'guacamole certificates show')")
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole certificates rotate-authority\n  guacamole certificates rotate-authority --hold",
@@ -121,7 +121,7 @@ async function warnOfRoleCertificates(
   if (rolesToRenew.length === 0) return;
   const roles = withoutControls(rolesToRenew.join(", "));
   const warning = `The client certificates of these roles STOP WORKING when the old CA is removed: ${roles}. They keep working if you issue them again while the replacement is paused (--hold).`;
-  await warnFirst(ports, options, "", warning);
+  await warnWithCountdown(ports, options, "", warning);
 }
 
 function holdCommand(ports: CliPorts) {
@@ -132,7 +132,7 @@ function holdCommand(ports: CliPorts) {
     )
     .addHelpText("after", "\nExample:\n  guacamole certificates hold")
     .action((options) =>
-      askAndPrint(ports, options, (client) => client.post(`${PATH}/hold`), renderAuthority),
+      requestAndPrint(ports, options, (client) => client.post(`${PATH}/hold`), renderAuthority),
     );
 }
 
@@ -148,7 +148,7 @@ function cancelCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const { rolesToRenewIfCancelled: roles = [] } = await client.get(PATH);
       const warning = `The newest certificates of these roles STOP WORKING when the new CA is removed: ${withoutControls(roles.join(", "))}. Issue them again afterwards, or switch the clients back to their previous certificates first.`;
-      if (roles.length > 0) await warnFirst(ports, options, "", warning);
+      if (roles.length > 0) await warnWithCountdown(ports, options, "", warning);
       printResult(ports, options.output, await client.post(`${PATH}/cancel`), renderAuthority);
     });
 }

@@ -4,12 +4,12 @@ import type {
   ClientCertificatesRequest,
 } from "../../api/identity/client-certificate-documents.ts";
 import { CERTIFICATE_ATTRIBUTES, SCOPES } from "../../cluster/identity/identity.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readCertificates } from "../client/read-text.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
-import { collect } from "../client/typed-values.ts";
+import { collectRepeatedOption } from "../client/typed-values.ts";
 
 const PATH = "/v1/access/client-certificates";
 
@@ -33,7 +33,9 @@ function showCommand(ports: CliPorts) {
     .summary("show the accepted CAs and their rules")
     .description("Shows the accepted CAs and rules, and the port where this member accepts certificates.")
     .addHelpText("after", "\nExample:\n  guacamole client-certificate show")
-    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), renderClientCertificates));
+    .action((options) =>
+      requestAndPrint(ports, options, (client) => client.get(PATH), renderClientCertificates),
+    );
 }
 
 function setCommand(ports: CliPorts) {
@@ -48,8 +50,8 @@ function setCommand(ports: CliPorts) {
       "a certificate with this value gets this scope; can be repeated, and replaces all rules",
       parseRule,
     )
-    .option("--block <sha256>", "refuse this certificate from now on; can be repeated", collect)
-    .option("--unblock <sha256>", "accept it again; can be repeated", collect)
+    .option("--block <sha256>", "refuse this certificate from now on; can be repeated", collectRepeatedOption)
+    .option("--unblock <sha256>", "accept it again; can be repeated", collectRepeatedOption)
     .addHelpText(
       "after",
       `
@@ -83,7 +85,7 @@ function removeCommand(ports: CliPorts) {
     )
     .addHelpText("after", "\nExample:\n  guacamole client-certificate remove")
     .action((options) =>
-      askAndPrint(ports, options, (client) => client.delete(PATH), renderClientCertificates),
+      requestAndPrint(ports, options, (client) => client.delete(PATH), renderClientCertificates),
     );
 }
 

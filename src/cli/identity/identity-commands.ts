@@ -4,22 +4,22 @@ import type {
   ProviderRequest,
   TokenExplanationDocument,
 } from "../../api/identity/identity-documents.ts";
-import type { Sent } from "../../api/server/typed-request.ts";
+import type { RequestValue } from "../../api/server/typed-request.ts";
 import { didYouMean } from "../../base/nearest.ts";
 import { SCOPES } from "../../cluster/identity/identity.ts";
 import {
-  askAndPrint,
   type ClientOptions,
   clientCommand,
   openClient,
   printResult,
+  requestAndPrint,
 } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readCertificates, readPipedLine } from "../client/read-text.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import { type Client, checkedByServer } from "../client/typed-client.ts";
-import { collect, secondsWithOptionalUnit } from "../client/typed-values.ts";
+import { collectRepeatedOption, parseSecondsWithOptionalUnit } from "../client/typed-values.ts";
 
 const PATH = "/v1/access/identity-providers";
 
@@ -46,7 +46,7 @@ function listCommand(ports: CliPorts) {
       "Lists the issuers with their rules, and the state of their keys on the member that answers.",
     )
     .addHelpText("after", "\nExample:\n  guacamole identity-provider list")
-    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), renderIdentity));
+    .action((options) => requestAndPrint(ports, options, (client) => client.get(PATH), renderIdentity));
 }
 
 function setCommand(ports: CliPorts) {
@@ -57,7 +57,7 @@ function setCommand(ports: CliPorts) {
     )
     .argument("<name>", "a name for it: a-z, 0-9 and -")
     .option("--issuer <url>", "the issuer (iss), exactly as in its tokens")
-    .option("--audience <audience>", "accepted audience (aud); can be repeated", collect)
+    .option("--audience <audience>", "accepted audience (aud); can be repeated", collectRepeatedOption)
     .option(
       "--map <claim=value:scope>",
       "a token with this value in this claim gets this scope; can be repeated, and replaces all rules",
@@ -66,11 +66,19 @@ function setCommand(ports: CliPorts) {
     .option("--name-claim <claim>", "the claim with the person's name, for the audit trail")
     .option("--jwks-uri <url>", "URL of its keys (default: from its discovery document)")
     .option("--ca-file <file>", "PEM file with the CA of its servers (default: the host's CAs)")
-    .option("--algorithm <name>", "accepted signature algorithm; can be repeated", collect)
-    .option("--clock-tolerance <seconds>", "tolerated clock difference: 30, 30s", secondsWithOptionalUnit)
-    .option("--max-age <seconds>", "maximum age of a token: 3600, 1h", secondsWithOptionalUnit)
-    .option("--block <subject>", "refuse this subject's tokens from now on; can be repeated", collect)
-    .option("--unblock <subject>", "accept it again; can be repeated", collect)
+    .option("--algorithm <name>", "accepted signature algorithm; can be repeated", collectRepeatedOption)
+    .option(
+      "--clock-tolerance <seconds>",
+      "tolerated clock difference: 30, 30s",
+      parseSecondsWithOptionalUnit,
+    )
+    .option("--max-age <seconds>", "maximum age of a token: 3600, 1h", parseSecondsWithOptionalUnit)
+    .option(
+      "--block <subject>",
+      "refuse this subject's tokens from now on; can be repeated",
+      collectRepeatedOption,
+    )
+    .option("--unblock <subject>", "accept it again; can be repeated", collectRepeatedOption)
     .addHelpText(
       "after",
       `
@@ -91,7 +99,7 @@ Examples:
         const blocked = [...(existing?.blockedSubjects ?? []), ...(options.block ?? [])].filter(
           (subject) => options.unblock?.includes(subject) !== true,
         );
-        const updatedProvider: Sent<ProviderRequest> = {
+        const updatedProvider: RequestValue<ProviderRequest> = {
           ...existing,
           name,
           issuer,
@@ -163,7 +171,7 @@ async function updateProviders(
   ports: CliPorts,
   client: Client,
   options: ClientOptions,
-  update: (providers: readonly ProviderRequest[]) => Sent<ProviderRequest[]>,
+  update: (providers: readonly ProviderRequest[]) => RequestValue<ProviderRequest[]>,
 ): Promise<void> {
   const { generation, providers } = await client.get(PATH);
   const updatedProviders = update(providers.map(({ keys: _, ...provider }) => provider));

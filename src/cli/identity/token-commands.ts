@@ -2,11 +2,11 @@ import { Command, Option } from "@commander-js/extra-typings";
 import type { TokenDocument } from "../../api/identity/token-documents.ts";
 import { didYouMean } from "../../base/nearest.ts";
 import { SCOPES } from "../../cluster/identity/identity.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable } from "../client/render-table.ts";
-import { seconds } from "../client/typed-values.ts";
+import { parseSeconds } from "../client/typed-values.ts";
 
 /** Builds the command group `guacamole token`, which creates, lists and revokes API tokens. */
 export function tokenCommand(ports: CliPorts) {
@@ -37,7 +37,11 @@ function createCommand(ports: CliPorts) {
         .choices(SCOPES)
         .makeOptionMandatory(),
     )
-    .option("--expires <duration>", "how long it is valid: 12h, 90d (default: until it is revoked)", seconds)
+    .option(
+      "--expires <duration>",
+      "how long it is valid: 12h, 90d (default: until it is revoked)",
+      parseSeconds,
+    )
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole token create grafana --scope health\n  guacamole token create ann --scope operator --expires 90d --output json | jq -r .token",
@@ -67,7 +71,7 @@ function listCommand(ports: CliPorts) {
       "Lists the tokens, without their secrets. The last use on other members is shown to the hour.",
     )
     .addHelpText("after", "\nExample:\n  guacamole token list")
-    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/tokens"), renderTokens));
+    .action((options) => requestAndPrint(ports, options, (client) => client.get("/v1/tokens"), renderTokens));
 }
 
 function revokeCommand(ports: CliPorts) {

@@ -1,16 +1,16 @@
 import { Command } from "@commander-js/extra-typings";
 import type { MajorDocument } from "../../api/major-upgrade/upgrade-documents.ts";
 import { userCodeWarningOf } from "../../cluster/major-upgrade/major-upgrade.ts";
-import { askAndPrint, clientCommand, openClient } from "../client/client-command.ts";
-import { askFirst } from "../client/confirm-consequences.ts";
+import { clientCommand, openClient, requestAndPrint } from "../client/client-command.ts";
+import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { finishOperation } from "../client/follow-operation.ts";
+import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { list, seconds, wholeNumber } from "../client/typed-values.ts";
-import { withWait } from "../client/wait.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { parseCommaList, parseSeconds, wholeNumber } from "../client/typed-values.ts";
+import { withWaitOptions } from "../client/wait.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { readImpact, showImpact } from "../failover/show-impact.ts";
 
 /**
@@ -43,7 +43,7 @@ function showCommand(ports: CliPorts) {
     )
     .addHelpText("after", "\nExample:\n  guacamole postgres show")
     .action((options) =>
-      askAndPrint(ports, options, (client) => client.get("/v1/postgres/major"), renderMajor),
+      requestAndPrint(ports, options, (client) => client.get("/v1/postgres/major"), renderMajor),
     );
 }
 
@@ -74,7 +74,10 @@ function renderMajor({ members, upgrade, wayBack, siteWayBack }: MajorDocument):
 }
 
 function upgradeCommand(ports: CliPorts) {
-  return withWait(clientCommand("upgrade"), "the new major version accepts writes and has its statistics")
+  return withWaitOptions(
+    clientCommand("upgrade"),
+    "the new major version accepts writes and has its statistics",
+  )
     .summary("upgrade the cluster to another major version")
     .description(
       "Upgrades the cluster with pg_upgrade. Every host runs its checks first, while the cluster keeps serving. Writes then pause while pg_upgrade runs on the primary and the standbys link their own files. Until the cluster has switched to the new data, any failure is rolled back automatically. The new major version must be installed on every host.",
@@ -85,12 +88,12 @@ function upgradeCommand(ports: CliPorts) {
     .option(
       "--way-back <duration>",
       "rollback window: how long one standby, and a linked standby cluster, keep the old data; 0s: no rollback (default: 10m)",
-      seconds,
+      parseSeconds,
     )
     .option(
       "--clone <members>",
       "leave these out and clone them afterwards: unreachable, stopped or delayed members, or the linked standby cluster",
-      list,
+      parseCommaList,
     )
     .option(
       "--archive-dir <directory>",
@@ -134,7 +137,7 @@ function upgradeCommand(ports: CliPorts) {
         body,
         deadlineMs: UPGRADE_REQUEST_DEADLINE_MS,
       });
-      await finishOperation(ports, client, started, options);
+      await followAndPrintOperation(ports, client, started, options);
     });
 }
 
@@ -147,8 +150,12 @@ function finishCommand(ports: CliPorts) {
     .option(...YES_OPTION)
     .addHelpText("after", "\nExample:\n  guacamole postgres finish")
     .action(async (options) => {
-      await warnFirst(ports, options, "This closes the rollback window, and makes the upgrade final.");
-      await askAndPrint(
+      await warnWithCountdown(
+        ports,
+        options,
+        "This closes the rollback window, and makes the upgrade final.",
+      );
+      await requestAndPrint(
         ports,
         options,
         (client) => client.post("/v1/postgres/major/finish"),
@@ -159,7 +166,7 @@ function finishCommand(ports: CliPorts) {
 }
 
 function rollbackCommand(ports: CliPorts) {
-  return withWait(clientCommand("rollback"), "the old major version accepts writes")
+  return withWaitOptions(clientCommand("rollback"), "the old major version accepts writes")
     .summary("roll back to the old major version, losing every commit since the upgrade")
     .description(
       "Rolls back a major version upgrade. The standby that kept the old data becomes primary, and all others are cloned from it. Commits wait for the first clone. Without --accept-loss it only reports the data loss.",
@@ -174,9 +181,9 @@ function rollbackCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const { acceptLoss } = options;
       if (acceptLoss === true)
-        await askFirst(ports, options, "This destroys every commit since the upgrade.");
+        await confirmDataLoss(ports, options, "This destroys every commit since the upgrade.");
       const started = await client.post("/v1/postgres/major/rollback", { body: { acceptLoss } });
-      await finishOperation(ports, client, started, options);
+      await followAndPrintOperation(ports, client, started, options);
     });
 }
 

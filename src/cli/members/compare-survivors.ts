@@ -51,7 +51,7 @@ export function compareInspections(inspections: readonly Inspection[]): Comparis
     undamaged[0];
   if (best === undefined) return { ranked, best: null, advice: "all of these logs are damaged" };
   const remarks = ranked.flatMap((each, index) => {
-    const remark = remarkOn(each, best, index < ranked.indexOf(best));
+    const remark = remarkOnSurvivor(each, best, index < ranked.indexOf(best));
     return remark === null ? [] : [`${each.memberName} ${remark}`];
   });
   const remarksText = remarks.length === 0 ? "" : ` (${remarks.join("; ")})`;
@@ -92,7 +92,7 @@ function hasMoreWal({ wal }: Inspection, { wal: other }: Inspection): boolean {
  * Returns a remark on a drawback of the best member, or on why another member that may seem better was not
  * chosen. Returns null if there is nothing to remark.
  */
-function remarkOn(member: Inspection, best: Inspection, hasNewerLog: boolean): string | null {
+function remarkOnSurvivor(member: Inspection, best: Inspection, hasNewerLog: boolean): string | null {
   const { flaws, lacks, whyNoWal } = member;
   if (whyNoWal !== undefined)
     return lacks === "data" ? `has no usable data: ${whyNoWal}` : `has WAL of unknown length: ${whyNoWal}`;

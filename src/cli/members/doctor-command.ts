@@ -21,7 +21,12 @@ export function doctorCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole doctor --config guacamole.toml")
     .action(async ({ config, output }) => {
       const findings = await ports.examineHost(config ?? null);
-      printResult(ports, output, [...findings, ...(await examineCluster(ports, config))], renderFindings);
+      printResult(
+        ports,
+        output,
+        [...findings, ...(await checkProductionReadiness(ports, config))],
+        renderFindings,
+      );
       const failedCount = findings.filter(({ state }) => state === "wrong").length;
       if (failedCount > 0)
         throw new CliError(EXIT.failed, `${failedCount} of ${findings.length} checks failed`);
@@ -33,13 +38,16 @@ const ANSWER_DEADLINE_MS = 5_000;
  * The suggested `shared_buffers` from which PostgreSQL's default is reported as too small. This size is
  * suggested for hosts with 4 GB of memory or more.
  */
-const LARGE_BUFFERS_MB = 1024;
+const LARGE_SHARED_BUFFERS_MB = 1024;
 
 /**
  * Returns what the cluster lacks for production, and asks only this host's member. There are no findings if
  * no cluster exists yet, as when a new configuration file is validated.
  */
-async function examineCluster(ports: CliPorts, config: string | undefined): Promise<readonly HostFinding[]> {
+async function checkProductionReadiness(
+  ports: CliPorts,
+  config: string | undefined,
+): Promise<readonly HostFinding[]> {
   const subject = "production";
   try {
     const socket = await findSocket(ports, { config });
@@ -80,7 +88,7 @@ async function checkSharedBuffers(client: Client) {
     });
   const buffers = answer?.suggestions.find(({ name }) => name === "shared_buffers");
   if (buffers?.effective !== "128MB" || buffers.desired !== null || answer?.unseen.length !== 0) return null;
-  if ((megabytesOf(buffers.value) ?? 0) < LARGE_BUFFERS_MB) return null;
+  if ((megabytesOf(buffers.value) ?? 0) < LARGE_SHARED_BUFFERS_MB) return null;
   return {
     code: "buffers",
     text: "PostgreSQL runs with its default of 128 MB of shared_buffers, although each member has 4 GB of memory or more.",

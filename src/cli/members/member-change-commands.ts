@@ -2,12 +2,12 @@ import { Option } from "@commander-js/extra-typings";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { BodyOf } from "../../api/server/typed-request.ts";
 import { parseCustomTags } from "../../cluster/status/balancing.ts";
-import { clientCommand, openClient, printResult, yesOrNo } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, yesOrNoOption } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
 import { emptyAsNull, requireChange, wholeNumber } from "../client/typed-values.ts";
-import { CHANGE_IS_COMMITTED, waitUntil, withWait } from "../client/wait.ts";
+import { CHANGE_IS_COMMITTED, waitUntil, withWaitOptions } from "../client/wait.ts";
 import { renderMemberList } from "./render-members.ts";
 
 /**
@@ -37,7 +37,7 @@ export function demoteCommand(ports: CliPorts) {
 }
 
 function voterCommand(ports: CliPorts, command: string, desiredVote: "voter" | "learner") {
-  return withWait(clientCommand(command), "it is done", CHANGE_IS_COMMITTED)
+  return withWaitOptions(clientCommand(command), "it is done", CHANGE_IS_COMMITTED)
     .argument("<member>", "name of the member")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
@@ -82,10 +82,10 @@ export function changeCommand(ports: CliPorts) {
       "among equally up-to-date standbys, the one with the highest number is promoted",
       wholeNumber,
     )
-    .addOption(yesOrNo("--failover <yes|no>", "whether it can become primary"))
-    .addOption(yesOrNo("--sync <yes|no>", "whether it can be a synchronous standby"))
-    .addOption(yesOrNo("--clone-source <yes|no>", "whether other members are cloned from it"))
-    .addOption(yesOrNo("--load-balance <yes|no>", "whether health checks send read traffic to it"))
+    .addOption(yesOrNoOption("--failover <yes|no>", "whether it can become primary"))
+    .addOption(yesOrNoOption("--sync <yes|no>", "whether it can be a synchronous standby"))
+    .addOption(yesOrNoOption("--clone-source <yes|no>", "whether other members are cloned from it"))
+    .addOption(yesOrNoOption("--load-balance <yes|no>", "whether health checks send read traffic to it"))
     .option("--custom <tags>", "custom tags for health checks: 'dc=ams, disk=ssd'; '' removes them")
     .option("--zone <zone>", "its failure domain, such as a rack or data centre; '' removes it")
     .addOption(

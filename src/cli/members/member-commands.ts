@@ -3,18 +3,18 @@ import type { JoinTokenDocument } from "../../api/members/setup-documents.ts";
 import type { HostDocument } from "../../api/status/host-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import {
-  askAndPrint,
   clientCommand,
   LINEARIZABLE_OPTION,
   openClient,
   printResult,
+  requestAndPrint,
 } from "../client/client-command.ts";
-import { finishOperation } from "../client/follow-operation.ts";
+import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
-import { seconds } from "../client/typed-values.ts";
-import { withWait } from "../client/wait.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { parseSeconds } from "../client/typed-values.ts";
+import { withWaitOptions } from "../client/wait.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { awaitRemovalCommand } from "../kubernetes/await-removal-command.ts";
 import { replayCommand } from "../replication/replay-command.ts";
 import { changeCommand, demoteCommand, promoteCommand } from "./member-change-commands.ts";
@@ -49,7 +49,9 @@ export function memberCommand(ports: CliPorts) {
 }
 
 const ttlOption = () =>
-  new Option("--ttl <duration>", "how long it is valid: 30m, 2h, 7d").argParser(seconds).default(3600, "1h");
+  new Option("--ttl <duration>", "how long it is valid: 30m, 2h, 7d")
+    .argParser(parseSeconds)
+    .default(3600, "1h");
 
 function divergedWalCommand(ports: CliPorts) {
   return clientCommand("forks")
@@ -101,7 +103,7 @@ function hostsCommand(ports: CliPorts) {
       "Asks each host which members it can reach directly, and how much disk space is free. It needs no quorum. A host that the answering member cannot reach is shown as unknown; run the command there too.",
     )
     .addHelpText("after", "\nExamples:\n  guacamole member hosts\n  guacamole member hosts --output json")
-    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/hosts"), renderHosts));
+    .action((options) => requestAndPrint(ports, options, (client) => client.get("/v1/hosts"), renderHosts));
 }
 
 function addCommand(ports: CliPorts) {
@@ -167,7 +169,7 @@ function replaceCommand(ports: CliPorts) {
 }
 
 function reinitCommand(ports: CliPorts) {
-  return withWait(clientCommand("reinit"))
+  return withWaitOptions(clientCommand("reinit"))
     .summary("reinitialize a standby: replace its data with a new clone")
     .description("Rebuilds a standby as a new clone. The contents of its data directory are replaced.")
     .argument("<member>", "name of the member")
@@ -185,13 +187,13 @@ function reinitCommand(ports: CliPorts) {
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       const warning = `This stops PostgreSQL on ${name} and replaces its data with a new copy of the primary's.`;
-      await warnFirst(ports, options, warning);
+      await warnWithCountdown(ports, options, warning);
       const from = options.fromBackup ? "backup" : options.fromPrimary ? "primary" : null;
       const operation = await client.post("/v1/members/:name/reinitialize", {
         params: { name },
         ...(from === null ? {} : { body: { from } }),
       });
-      await finishOperation(ports, client, operation, options);
+      await followAndPrintOperation(ports, client, operation, options);
     });
 }
 
@@ -202,7 +204,11 @@ function reinitCommand(ports: CliPorts) {
 export function renderHosts(hosts: readonly HostDocument[]): string {
   const links = renderTable(
     ["member", "reaches", "cannot reach"],
-    hosts.map((host) => [host.member, renderLinks(host, true), renderLinks(host, false)]),
+    hosts.map((host) => [
+      host.member,
+      renderMembersByReachability(host, true),
+      renderMembersByReachability(host, false),
+    ]),
   );
   const disks = renderTable(
     ["member", "disk", "holds", "used", "free", "room"],
@@ -221,7 +227,7 @@ export function renderHosts(hosts: readonly HostDocument[]): string {
   return [links, disks, ...(problems.length === 0 ? [] : [renderLines(problems)])].join("\n");
 }
 
-function renderLinks({ problem, links }: HostDocument, isReached: boolean): string {
+function renderMembersByReachability({ problem, links }: HostDocument, isReached: boolean): string {
   if (problem !== null) return "unknown";
   const names = links.filter((link) => link.isHeard === isReached).map(({ member }) => member);
   return names.length === 0 ? "-" : names.join(", ");

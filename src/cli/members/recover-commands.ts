@@ -10,7 +10,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readText } from "../client/read-text.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { type Comparison, compareInspections } from "./compare-survivors.ts";
 import type { Inspection, MemberPaths, MovedMember, NewGroup, NewGroupPlan } from "./recover-ports.ts";
 import { namesOrNone } from "./render-members.ts";
@@ -141,7 +141,7 @@ function forceCommand(ports: CliPorts) {
         printResult(ports, output, plan, renderPlan);
         return;
       }
-      await confirm(ports, plan, yesILoseTheOthers, output);
+      await confirmByClusterName(ports, plan, yesILoseTheOthers, output);
       const newGroup = unwrap(await ports.recover.forceNewGroup(request, ports.onChange));
       printResult(ports, output, newGroup, renderNewGroup);
     });
@@ -198,7 +198,7 @@ function parseMemberAddress(text: string): readonly [string, string] {
 }
 
 /** Has the user confirm by giving the cluster's name, so that nobody confirms without reading. */
-async function confirm(
+async function confirmByClusterName(
   ports: CliPorts,
   plan: NewGroupPlan,
   givenName: string | undefined,
@@ -278,7 +278,7 @@ function confirmCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole recover confirm orders")
     .action(async (cluster, options) => {
       const client = await openClient(ports, options);
-      await warnFirst(
+      await warnWithCountdown(
         ports,
         options,
         "This stops the cluster that this one was recovered from, even if it is healthy.",

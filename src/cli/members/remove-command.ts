@@ -2,11 +2,11 @@ import { resultOfOperation } from "../../api/history/operation-texts.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { finishOperation, followOperation } from "../client/follow-operation.ts";
+import { followAndPrintOperation, followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { waitUntil, withWait } from "../client/wait.ts";
+import { waitUntil, withWaitOptions } from "../client/wait.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
-import { DRY_RUN, showImpactAndSend } from "../failover/show-impact.ts";
+import { DRY_RUN_OPTION, showImpactAndSend } from "../failover/show-impact.ts";
 
 /**
  * How long the command waits for a removed member to report that it has erased the cluster's secrets. A
@@ -16,13 +16,13 @@ const ERASURE_MS_MAX = 10_000;
 
 /** `guacamole member remove` */
 export function removeCommand(ports: CliPorts) {
-  return withWait(clientCommand("remove"))
+  return withWaitOptions(clientCommand("remove"))
     .summary("remove a member, running or lost")
     .description(
       "Removes a running or lost member. It first leaves the synchronous standbys, and then the Raft group. Its PostgreSQL is stopped, and its data is kept. If the member is running, it erases the cluster's secrets from its disk. The primary cannot be removed; run 'guacamole switchover' first.",
     )
     .argument("<member>", "name of the member")
-    .option(...DRY_RUN)
+    .option(...DRY_RUN_OPTION)
     .option(...YES_OPTION)
     .addHelpText(
       "after",
@@ -39,8 +39,8 @@ export function removeCommand(ports: CliPorts) {
       });
       if (operation === null) return;
       if (!options.wait) {
-        await finishOperation(ports, client, operation, options);
-        if (options.output === "table") ports.terminal.out(`\n${describeSecrets(operation)}`);
+        await followAndPrintOperation(ports, client, operation, options);
+        if (options.output === "table") ports.terminal.out(`\n${describeSecretErasure(operation)}`);
         return;
       }
       const removal = await followOperation(ports, client, operation).catch((error: unknown) => {
@@ -64,12 +64,12 @@ export function removeCommand(ports: CliPorts) {
         ports,
         options.output,
         { ...finalOperation, price: operation.price },
-        () => `${resultOfOperation(finalOperation)}\n\n${describeSecrets(finalOperation)}`,
+        () => `${resultOfOperation(finalOperation)}\n\n${describeSecretErasure(finalOperation)}`,
       );
     });
 }
 
-function describeSecrets({ member, isErased }: OperationDocument): string {
+function describeSecretErasure({ member, isErased }: OperationDocument): string {
   if (isErased === true)
     return `${member} has erased the cluster's secrets from guacamole's own files. Its disk still has:
   PostgreSQL's data, and its log, which may quote commands with their keys

@@ -36,13 +36,13 @@ export function renderMemberList(members: readonly MemberDocument[]): string {
       renderCaughtUp(member),
       member.isLeader ? "*" : "",
       member.version ?? "-",
-      renderCertificates(member),
+      renderCertificateExpiry(member),
       renderIssuer(member),
       member.apiAddress,
       tagsOf(member),
     ]),
   );
-  const notes = members.flatMap(renderOtherSupervisor);
+  const notes = members.flatMap(renderSupervisorReleaseMismatch);
   return notes.length === 0 ? table : `${table}\n${renderLines(notes)}`;
 }
 
@@ -81,7 +81,12 @@ export function renderTags(tags: Omit<MemberDocument["tags"], "failoverPriority"
  * Renders a line if the member's supervisor runs another release than the member. Members of older releases
  * do not report their supervisor.
  */
-function renderOtherSupervisor({ name, release, version, supervisor }: MemberDocument): readonly string[] {
+function renderSupervisorReleaseMismatch({
+  name,
+  release,
+  version,
+  supervisor,
+}: MemberDocument): readonly string[] {
   if (supervisor == null || supervisor.whyKept === null || supervisor.release === release) return [];
   const { release: supervisorRelease, whyKept } = supervisor;
   return [
@@ -97,7 +102,7 @@ function renderVote({ vote, voting, isLeaving }: MemberDocument): string {
 }
 
 /** Renders the day on which the first of the member's certificates expires. */
-function renderCertificates({ certificates }: MemberDocument): string {
+function renderCertificateExpiry({ certificates }: MemberDocument): string {
   if (certificates == null) return "-";
   const { memberEndsAt, apiEndsAt, postgresEndsAt = memberEndsAt, authorityEndsAt } = certificates;
   const [first = "-"] = [memberEndsAt, apiEndsAt, postgresEndsAt, authorityEndsAt].toSorted();

@@ -1,12 +1,12 @@
 import { Option } from "@commander-js/extra-typings";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { finishOperation } from "../client/follow-operation.ts";
+import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
-import { seconds } from "../client/typed-values.ts";
-import { pause, waitUntil, withWait } from "../client/wait.ts";
+import { parseSeconds } from "../client/typed-values.ts";
+import { sleepUnlessInterrupted, waitUntil, withWaitOptions } from "../client/wait.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
-import { DRY_RUN, showImpactAndSend } from "../failover/show-impact.ts";
+import { DRY_RUN_OPTION, showImpactAndSend } from "../failover/show-impact.ts";
 import { renderMemberList } from "./render-members.ts";
 
 const strategyOption = () =>
@@ -30,11 +30,11 @@ export function restartCommand(ports: CliPorts) {
     .option(
       "--timeout <duration>",
       "how long a member may go without progress while it restarts: 30s, 5m, 1h",
-      seconds,
+      parseSeconds,
     )
     .option("--allow-stall", "restart even if commits have to wait in the meantime");
-  return withWait(command)
-    .option(...DRY_RUN)
+  return withWaitOptions(command)
+    .option(...DRY_RUN_OPTION)
     .option(...YES_OPTION)
     .addHelpText(
       "after",
@@ -54,7 +54,7 @@ export function restartCommand(ports: CliPorts) {
         asked: { change: "restart", members: members?.join(","), strategy, onlyIfPending: pendingOnly },
         send: (query) => client.post("/v1/restart", { query, body }),
       });
-      if (operation !== null) await finishOperation(ports, client, operation, options);
+      if (operation !== null) await followAndPrintOperation(ports, client, operation, options);
     });
 }
 
@@ -67,7 +67,7 @@ const PENDING_REPORT_MS_MAX = 10_000;
  * The extra wait after the first report of a pending restart. Servers report at different times, and the
  * restart should include the later ones.
  */
-const PENDING_SPREAD_MS = 3_000;
+const LATE_PENDING_REPORTS_WAIT_MS = 3_000;
 
 /**
  * Waits until a pending restart is reported, so that the command also works right after a change of
@@ -77,7 +77,7 @@ export async function awaitPendingRestart(ports: CliPorts, client: Client): Prom
   const isPending = async () =>
     (await client.get("/v1/members")).some(({ pendingRestart }) => pendingRestart.length > 0);
   const isReported = await waitUntil(ports, PENDING_REPORT_MS_MAX, isPending, Boolean);
-  if (isReported) await pause(ports, PENDING_SPREAD_MS);
+  if (isReported) await sleepUnlessInterrupted(ports, LATE_PENDING_REPORTS_WAIT_MS);
   return isReported;
 }
 
@@ -102,11 +102,11 @@ export function memberRestartCommand(ports: CliPorts) {
     .option(
       "--timeout <duration>",
       "how long it may go without progress while it restarts: 30s, 5m, 1h",
-      seconds,
+      parseSeconds,
     )
     .option("--allow-stall", "restart even if commits have to wait in the meantime");
-  return withWait(command)
-    .option(...DRY_RUN)
+  return withWaitOptions(command)
+    .option(...DRY_RUN_OPTION)
     .option(...YES_OPTION)
     .addHelpText(
       "after",
@@ -122,7 +122,7 @@ export function memberRestartCommand(ports: CliPorts) {
         asked: { change: "restart", members: name, strategy: strategy ?? "in-place" },
         send: (query) => client.post("/v1/members/:name/restart", { params: { name }, query, body }),
       });
-      if (operation !== null) await finishOperation(ports, client, operation, options);
+      if (operation !== null) await followAndPrintOperation(ports, client, operation, options);
     });
 }
 

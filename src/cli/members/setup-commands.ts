@@ -1,5 +1,5 @@
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { parseEndpoint, plainToken } from "../client/connection.ts";
+import { parseEndpoint, parsePastedToken } from "../client/connection.ts";
 import type { CliPorts } from "../client/ports.ts";
 
 /**
@@ -61,7 +61,7 @@ export function joinCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole join 10.0.0.1:8008 --token gcm_join.…")
     .action(async (address, options) => {
       const { token, ...rest } = options;
-      const joinToken = plainToken(token ?? ports.env["GUACAMOLE_JOIN_TOKEN"] ?? "");
+      const joinToken = parsePastedToken(token ?? ports.env["GUACAMOLE_JOIN_TOKEN"] ?? "");
       const client = await openClient(ports, rest);
       const joined = await client.post("/v1/join", {
         body: {

@@ -6,7 +6,7 @@ import { MEMBER_CONFIG_OPTION } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { waitUntil } from "../client/wait.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 
 const SECONDS_MAX = 3_600;
 const REMOVAL_MS_MAX = 90_000;
@@ -18,11 +18,11 @@ export function shutdownCommand(ports: CliPorts) {
     .description(
       "Prepares this host or pod for shutdown. The guacamole-handover unit and the Helm chart run it. A primary switches over, running transactions finish, the pooler exits, and PostgreSQL stops cleanly. Nothing starts here until the next boot or container start, or until --cancel. It also works without a quorum, and without the member process. The last third of the time is reserved for PostgreSQL's checkpoint, which is never interrupted while it makes progress.",
     )
-    .option("--seconds <number>", "the total time limit", wholeSeconds, 180)
+    .option("--seconds <number>", "the total time limit", parseWholeSeconds, 180)
     .option(
       "--drain-seconds <number>",
       "the time limit for running transactions (default and maximum: about half of the total)",
-      wholeSeconds,
+      parseWholeSeconds,
     )
     .option(
       "--await-removal",
@@ -59,7 +59,7 @@ export function shutdownCommand(ports: CliPorts) {
         );
         return;
       }
-      await warnFirst(
+      await warnWithCountdown(
         ports,
         options,
         "This stops PostgreSQL and the pooler on this host, until its next boot.",
@@ -133,7 +133,7 @@ async function switchOverOnly(
   if ("status" in switchover) await followOperation(ports, client, switchover);
 }
 
-function wholeSeconds(text: string): number {
+function parseWholeSeconds(text: string): number {
   if (/^[1-9]\d*$/.test(text) && Number(text) <= SECONDS_MAX) return Number(text);
   throw new InvalidArgumentError(`Must be a whole number from 1 to ${SECONDS_MAX}.`);
 }

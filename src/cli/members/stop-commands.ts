@@ -1,10 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { clientCommand, openClient, type WaitOptions } from "../client/client-command.ts";
-import { finishOperation } from "../client/follow-operation.ts";
+import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { withWait } from "../client/wait.ts";
+import { withWaitOptions } from "../client/wait.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
-import { DRY_RUN, showImpactAndSend } from "../failover/show-impact.ts";
+import { DRY_RUN_OPTION, showImpactAndSend } from "../failover/show-impact.ts";
 import { windowCommand } from "./window-commands.ts";
 
 const reasonOption = () => new Option("--reason <text>", "the reason, shown in 'guacamole status'");
@@ -21,8 +21,8 @@ export function memberStopCommand(ports: CliPorts) {
     .argument("<member>", "name of the member")
     .addOption(reasonOption())
     .addOption(roleOption());
-  return withWait(command)
-    .option(...DRY_RUN)
+  return withWaitOptions(command)
+    .option(...DRY_RUN_OPTION)
     .option(...YES_OPTION)
     .addHelpText("after", '\nExample:\n  guacamole member stop m2 --reason "new disk"')
     .action((name, options) => stop(ports, name, options));
@@ -30,7 +30,7 @@ export function memberStopCommand(ports: CliPorts) {
 
 /** `guacamole member start` */
 export function memberStartCommand(ports: CliPorts) {
-  return withWait(clientCommand("start"))
+  return withWaitOptions(clientCommand("start"))
     .summary("start a member's PostgreSQL after 'member stop'")
     .description(
       "Starts a member's PostgreSQL that 'guacamole member stop' stopped. It comes back as a standby. This also cancels a stop that is still in progress.",
@@ -47,12 +47,12 @@ export function maintenanceCommand(ports: CliPorts) {
     .description(
       "Takes a member's host out of service temporarily, and brings it back. 'window' sets the maintenance window, in which pending restarts run automatically.",
     )
-    .addCommand(onCommand(ports))
-    .addCommand(offCommand(ports))
+    .addCommand(maintenanceOnCommand(ports))
+    .addCommand(maintenanceOffCommand(ports))
     .addCommand(windowCommand(ports));
 }
 
-function onCommand(ports: CliPorts) {
+function maintenanceOnCommand(ports: CliPorts) {
   const command = clientCommand("on")
     .summary("switch over if needed, stop PostgreSQL, and keep it stopped")
     .description(
@@ -61,15 +61,15 @@ function onCommand(ports: CliPorts) {
     .argument("<member>", "name of the member")
     .addOption(reasonOption())
     .addOption(roleOption());
-  return withWait(command)
-    .option(...DRY_RUN)
+  return withWaitOptions(command)
+    .option(...DRY_RUN_OPTION)
     .option(...YES_OPTION)
     .addHelpText("after", '\nExample:\n  guacamole maintenance on m2 --reason "more memory"')
     .action((name, options) => stop(ports, name, options, true));
 }
 
-function offCommand(ports: CliPorts) {
-  return withWait(clientCommand("off"))
+function maintenanceOffCommand(ports: CliPorts) {
+  return withWaitOptions(clientCommand("off"))
     .summary("bring a member back after 'maintenance on'")
     .description(
       "Starts PostgreSQL on a member after 'guacamole maintenance on'. It comes back as a standby; 'guacamole switchover' makes it primary again.",
@@ -97,11 +97,11 @@ async function stop(
     asked: { change: "stop", members: name },
     send: (query) => client.post("/v1/members/:name/stop", { params: { name }, query, body }),
   });
-  if (operation !== null) await finishOperation(ports, client, operation, options);
+  if (operation !== null) await followAndPrintOperation(ports, client, operation, options);
 }
 
 async function start(ports: CliPorts, name: string, options: WaitOptions): Promise<void> {
   const client = await openClient(ports, options);
   const operation = await client.post("/v1/members/:name/start", { params: { name } });
-  await finishOperation(ports, client, operation, options);
+  await followAndPrintOperation(ports, client, operation, options);
 }

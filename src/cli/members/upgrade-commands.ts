@@ -1,9 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
 import type { UpgradeDocument } from "../../api/members/upgrade-routes.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 
 /** `guacamole upgrade` */
 export function upgradeCommand(ports: CliPorts) {
@@ -11,7 +11,9 @@ export function upgradeCommand(ports: CliPorts) {
     .summary("show the release of each member")
     .description("Shows the release of each member, and until when a downgrade is possible.")
     .addHelpText("after", "\nExample:\n  guacamole upgrade show")
-    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/upgrade"), renderUpgrade));
+    .action((options) =>
+      requestAndPrint(ports, options, (client) => client.get("/v1/upgrade"), renderUpgrade),
+    );
   const finish = clientCommand("finish")
     .summary("finish an upgrade now; a downgrade is impossible afterwards")
     .description(
@@ -21,7 +23,11 @@ export function upgradeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole upgrade finish")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      await warnFirst(ports, options, "This finishes the upgrade: a downgrade is impossible afterwards.");
+      await warnWithCountdown(
+        ports,
+        options,
+        "This finishes the upgrade: a downgrade is impossible afterwards.",
+      );
       const upgrade = await client.post("/v1/upgrade/finish");
       printResult(ports, options.output, upgrade, renderUpgrade);
     });

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { toLocalTime } from "../../api/http/instant.ts";
 import type { WindowDocument } from "../../api/members/window-documents.ts";
 import { DEFAULT_TIME_ZONE } from "../../base/schedule.ts";
-import { askAndPrint, clientCommand, yesOrNo } from "../client/client-command.ts";
+import { clientCommand, requestAndPrint, yesOrNoOption } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
 import { requireChange } from "../client/typed-values.ts";
@@ -25,7 +25,7 @@ function showCommand(ports: CliPorts) {
     .description("Shows the maintenance window, its next times, and when a pending restart happens.")
     .addHelpText("after", "\nExample:\n  guacamole maintenance window show")
     .action((options) =>
-      askAndPrint(ports, options, (client) => client.get("/v1/maintenance-window"), renderWindow),
+      requestAndPrint(ports, options, (client) => client.get("/v1/maintenance-window"), renderWindow),
     );
 }
 
@@ -38,7 +38,9 @@ function setCommand(ports: CliPorts) {
     .option("--schedule <schedule>", "when it opens: a crontab expression, or 'every 6h'")
     .option("--duration <duration>", "how long it stays open: 30m, 2h")
     .option("--time-zone <zone>", "time zone of the schedule, such as Europe/Berlin (initially UTC)")
-    .addOption(yesOrNo("--restart-pending <yes|no>", "whether pending restarts run in it (initially yes)"))
+    .addOption(
+      yesOrNoOption("--restart-pending <yes|no>", "whether pending restarts run in it (initially yes)"),
+    )
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole maintenance window set --schedule '0 3 * * sun' --duration 2h --time-zone Europe/Berlin\n  guacamole maintenance window set --restart-pending no",
@@ -52,7 +54,7 @@ function setCommand(ports: CliPorts) {
         restartPending: restartPending && restartPending === "yes",
       };
       requireChange(body, "See 'guacamole maintenance window set --help'.");
-      return askAndPrint(
+      return requestAndPrint(
         ports,
         options,
         (client) => client.patch("/v1/maintenance-window", { body }),
@@ -69,7 +71,7 @@ function removeCommand(ports: CliPorts) {
     )
     .addHelpText("after", "\nExample:\n  guacamole maintenance window remove")
     .action((options) =>
-      askAndPrint(ports, options, (client) => client.delete("/v1/maintenance-window"), renderWindow),
+      requestAndPrint(ports, options, (client) => client.delete("/v1/maintenance-window"), renderWindow),
     );
 }
 

@@ -56,14 +56,14 @@ const PENDING_DURATIONS: Readonly<Record<Severity, string>> = { critical: "30s",
  * Returns the PromQL for the highest value that the members in `from` report for each cluster. The result
  * keeps `labels` besides the cluster's labels.
  */
-function highest(series: string, labels: readonly string[] = [], from = TRUSTED_TARGETS): string {
+function maxPerClusterQuery(series: string, labels: readonly string[] = [], from = TRUSTED_TARGETS): string {
   return `max by (${[CLUSTER_LABELS, ...labels].join(", ")}) (${series} * ${SAME_TARGET} group_left (${CLUSTER_LABELS}) ${from})`;
 }
 
-const highestPerMember = (series: string): string => highest(series, ["member"]);
-const STOPPED_MEMBERS = `${highestPerMember("guacamole_member_stopped")} == 1`;
-const UNREACHABLE_MEMBERS = `${highestPerMember("guacamole_member_primary")} unless ${SAME_MEMBER} ${highestPerMember("guacamole_member_connected")} == 1`;
-const HAS_PRIMARY = `on (cluster_id) ${highest("guacamole_epoch")}`;
+const maxPerMemberQuery = (series: string): string => maxPerClusterQuery(series, ["member"]);
+const STOPPED_MEMBERS = `${maxPerMemberQuery("guacamole_member_stopped")} == 1`;
+const UNREACHABLE_MEMBERS = `${maxPerMemberQuery("guacamole_member_primary")} unless ${SAME_MEMBER} ${maxPerMemberQuery("guacamole_member_connected")} == 1`;
+const HAS_PRIMARY = `on (cluster_id) ${maxPerClusterQuery("guacamole_epoch")}`;
 const DOWN_TARGETS = `${KNOWN_TARGETS} and ${SAME_TARGET} up == 0`;
 
 /**
@@ -76,13 +76,16 @@ function conditionsOf({
   lagSeconds,
   backupAgeSeconds,
 }: RuleOptions): Record<Exclude<WarningOrAlertCode, WarningCode> | WarningWithOwnMetric, Condition> {
-  const delay = highestPerMember("guacamole_standby_apply_delay_seconds");
-  const lag = highestPerMember("guacamole_standby_replay_lag_seconds");
+  const delay = maxPerMemberQuery("guacamole_standby_apply_delay_seconds");
+  const lag = maxPerMemberQuery("guacamole_standby_replay_lag_seconds");
   const abnormalStates =
     'guacamole_member_state{state!~"running|streaming|delayed|voting|unreachable|cloning"}';
   return {
-    "not-writable": { expr: `${highest("guacamole_cluster_writable")} == 0 and ${HAS_PRIMARY}`, for: "30s" },
-    "majority-lost": { expr: `${highest("guacamole_raft_has_leader")} == 0`, for: "30s" },
+    "not-writable": {
+      expr: `${maxPerClusterQuery("guacamole_cluster_writable")} == 0 and ${HAS_PRIMARY}`,
+      for: "30s",
+    },
+    "majority-lost": { expr: `${maxPerClusterQuery("guacamole_raft_has_leader")} == 0`, for: "30s" },
     // This alert does not fire while the scrape job gets an answer from a cluster of the same name with a new
     // id (after a recovery), or from a target that reports no cluster (an earlier release).
     "no-member-answers": {
@@ -92,24 +95,24 @@ function conditionsOf({
     // A member of a known cluster is left to the other alerts, unless the cluster reports it as connected, in
     // which case only the scrape fails.
     "not-scraped": {
-      expr: `count by (job) (up{job=~".*guacamole.*"} == 0 unless ${SAME_TARGET} (${KNOWN_TARGETS} unless ${SAME_MEMBER} ${highestPerMember("guacamole_member_connected")} == 1))`,
+      expr: `count by (job) (up{job=~".*guacamole.*"} == 0 unless ${SAME_TARGET} (${KNOWN_TARGETS} unless ${SAME_MEMBER} ${maxPerMemberQuery("guacamole_member_connected")} == 1))`,
       for: "5m",
     },
-    failover: { expr: `time() - ${highest("guacamole_failover_last_seconds")} < 900`, for: "0s" },
-    "no-failover": { expr: `${highest("guacamole_failover_possible")} == 0`, for: "2m" },
+    failover: { expr: `time() - ${maxPerClusterQuery("guacamole_failover_last_seconds")} < 900`, for: "0s" },
+    "no-failover": { expr: `${maxPerClusterQuery("guacamole_failover_possible")} == 0`, for: "2m" },
     "member-unreachable": {
       expr: `(${UNREACHABLE_MEMBERS}) unless ${SAME_MEMBER} ${STOPPED_MEMBERS}`,
       for: "1m",
     },
     "standby-down": {
-      expr: `(${highestPerMember(abnormalStates)} and ${SAME_MEMBER} ${highestPerMember("guacamole_member_connected")} == 1 and ${HAS_PRIMARY}) unless ${SAME_MEMBER} ${STOPPED_MEMBERS}`,
+      expr: `(${maxPerMemberQuery(abnormalStates)} and ${SAME_MEMBER} ${maxPerMemberQuery("guacamole_member_connected")} == 1 and ${HAS_PRIMARY}) unless ${SAME_MEMBER} ${STOPPED_MEMBERS}`,
       for: "10m",
     },
     "standby-behind": { expr: `(${lag} - ${delay} or ${lag}) > ${lagSeconds}`, for: "5m" },
     // This alert uses the values of all members, because each host sees its own backup directory, with or
     // without a Raft leader.
     "backup-old": {
-      expr: `time() - ${highest("guacamole_backup_last_success_seconds", [], CLUSTER_INFO)} > ${backupAgeSeconds} and ${HAS_PRIMARY}`,
+      expr: `time() - ${maxPerClusterQuery("guacamole_backup_last_success_seconds", [], CLUSTER_INFO)} > ${backupAgeSeconds} and ${HAS_PRIMARY}`,
       for: "1h",
     },
   };
@@ -119,7 +122,7 @@ export function alertRules(ruleOptions: RuleOptions): readonly AlertRule[] {
   const conditions: Partial<Record<string, Condition>> = conditionsOf(ruleOptions);
   const codeRules = Object.entries(PROBLEM_DEFINITIONS).map(([code, description]): AlertRule => {
     const condition = conditions[code] ?? {
-      expr: `${highest(`guacamole_warning{code="${code}"}`)} > 0`,
+      expr: `${maxPerClusterQuery(`guacamole_warning{code="${code}"}`)} > 0`,
       for: PENDING_DURATIONS[description.severity],
     };
     return {
@@ -136,7 +139,7 @@ export function alertRules(ruleOptions: RuleOptions): readonly AlertRule[] {
   };
   const newerWarningRule: AlertRule = {
     alert: "GuacamoleWarning",
-    expr: `${highest(`guacamole_warning{code!~"${WARNING_CODES.join("|")}"}`, ["code", "severity"])} > 0`,
+    expr: `${maxPerClusterQuery(`guacamole_warning{code!~"${WARNING_CODES.join("|")}"}`, ["code", "severity"])} > 0`,
     for: PENDING_DURATIONS.warning,
     labels: {},
     annotations: annotationsOf("{{ $labels.code }}", newerWarning, ruleOptions),

@@ -1,6 +1,6 @@
 import { Argument } from "@commander-js/extra-typings";
 import { CONFIRMABLE_SUBJECTS } from "../../cluster/monitoring/unconfirmed.ts";
-import { askAndPrint, clientCommand, REASON_OPTION } from "../client/client-command.ts";
+import { clientCommand, REASON_OPTION, requestAndPrint } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 
 /** Defines `guacamole confirm`. */
@@ -19,7 +19,7 @@ export function confirmCommand(ports: CliPorts) {
       '\nExample:\n  guacamole confirm retention --reason "the storage removes old backups"',
     )
     .action((subjects, options) =>
-      askAndPrint(
+      requestAndPrint(
         ports,
         options,
         (client) =>

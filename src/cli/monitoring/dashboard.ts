@@ -38,28 +38,34 @@ const booleanMappings = (no: string, yes: string, colorOfNo: string) => ({
   ],
 });
 
-const stat = (title: string, description: string, expr: string, more: Partial<Panel> = {}): Panel => ({
+const statPanel = (title: string, description: string, expr: string, more: Partial<Panel> = {}): Panel => ({
   ...{ title, description, expr, type: "stat", width: 4 },
   ...more,
   defaults: { ...thresholdSteps([null, "text"]), ...more.defaults },
 });
 
-const graph = (title: string, description: string, expr: string, legend: string, unit: string): Panel => ({
+const graphPanel = (
+  title: string,
+  description: string,
+  expr: string,
+  legend: string,
+  unit: string,
+): Panel => ({
   ...{ title, description, expr, legend, type: "timeseries", width: 8 },
   defaults: { unit, min: 0 },
 });
 
-const timeline = (title: string, description: string, expr: string, legend: string): Panel => ({
+const timelinePanel = (title: string, description: string, expr: string, legend: string): Panel => ({
   ...{ title, description, expr, legend, type: "state-timeline", width: 12 },
   defaults: { color: { mode: "palette-classic" } },
   options: { showValue: "never", legend: { showLegend: false } },
 });
 
 const PANELS: readonly Panel[] = [
-  stat("Writes", "Commits are accepted and acknowledged.", clusterQuery("guacamole_cluster_writable"), {
+  statPanel("Writes", "Commits are accepted and acknowledged.", clusterQuery("guacamole_cluster_writable"), {
     defaults: booleanMappings("not accepted", "accepted", "red"),
   }),
-  stat(
+  statPanel(
     "Primary",
     "The member that is the primary.",
     `${clusterQuery("guacamole_member_primary", "member")} == 1`,
@@ -68,16 +74,16 @@ const PANELS: readonly Panel[] = [
       options: { textMode: "name" },
     },
   ),
-  stat(
+  statPanel(
     "Failover",
     "Writes would resume automatically after the loss of the primary's host.",
     clusterQuery("guacamole_failover_possible"),
     { defaults: booleanMappings("not possible", "possible", "orange") },
   ),
-  stat("Majority", "A member knows a Raft leader.", clusterQuery("guacamole_raft_has_leader"), {
+  statPanel("Majority", "A member knows a Raft leader.", clusterQuery("guacamole_raft_has_leader"), {
     defaults: booleanMappings("lost", "there", "red"),
   }),
-  stat(
+  statPanel(
     "Warnings",
     "'guacamole status' has the details.",
     `sum(${clusterQuery("guacamole_warning", "code")})`,
@@ -85,58 +91,58 @@ const PANELS: readonly Panel[] = [
       defaults: thresholdSteps([null, "green"], [1, "orange"]),
     },
   ),
-  stat(
+  statPanel(
     "Last backup",
     "Age of the newest backup that a host sees.",
     `time() - (${hostQuery("guacamole_backup_last_success_seconds")} > 0)`,
     { defaults: { unit: "s", noValue: "none" } },
   ),
-  timeline(
+  timelinePanel(
     "Members",
     "The state of each member.",
     clusterQuery("guacamole_member_state", "member, state"),
     "{{member}} {{state}}",
   ),
   {
-    ...timeline("Warnings by code", "Each member explains them at /remedies.", "", "{{code}}"),
+    ...timelinePanel("Warnings by code", "Each member explains them at /remedies.", "", "{{code}}"),
     expr: `${clusterQuery("guacamole_warning", "code")} > 0`,
   },
-  graph(
+  graphPanel(
     "Replay lag",
     "Age of the oldest WAL that a standby has not replayed.",
     clusterQuery("guacamole_standby_replay_lag_seconds", "member"),
     "{{member}}",
     "s",
   ),
-  graph(
+  graphPanel(
     "WAL not received",
     "WAL of the primary that a standby lacks.",
     clusterQuery("guacamole_standby_receive_lag_bytes", "member"),
     "{{member}}",
     "bytes",
   ),
-  graph(
+  graphPanel(
     "WAL written",
     "WAL written by the primary.",
     `clamp_min(deriv((${clusterQuery("guacamole_primary_written_lsn_bytes")})[$__rate_interval:$__interval]), 0)`,
     "WAL",
     "Bps",
   ),
-  graph(
+  graphPanel(
     "Free disk",
     "Each file system that a member uses.",
     hostQuery("guacamole_disk_free_bytes / guacamole_disk_size_bytes", "member, holds"),
     "{{member}}: {{holds}}",
     "percentunit",
   ),
-  graph(
+  graphPanel(
     "WAL kept by slots",
     "An inactive slot fills the disk.",
     hostQuery("guacamole_slot_kept_bytes", "member, slot"),
     "{{member}}: {{slot}}",
     "bytes",
   ),
-  graph(
+  graphPanel(
     "WAL waiting for the archive",
     "Files on the primary.",
     clusterQuery("guacamole_archive_waiting_files"),
@@ -144,15 +150,15 @@ const PANELS: readonly Panel[] = [
     "none",
   ),
   {
-    ...timeline("Leader", "The step that the Raft leader takes or waits for.", "", "{{reason}}"),
+    ...timelinePanel("Leader", "The step that the Raft leader takes or waits for.", "", "{{reason}}"),
     expr: clusterQuery("guacamole_leader_reason", "reason"),
   },
   {
-    ...timeline("Primary over time", "Each change is a failover or a switchover.", "", "{{member}}"),
+    ...timelinePanel("Primary over time", "Each change is a failover or a switchover.", "", "{{member}}"),
     expr: `${clusterQuery("guacamole_member_primary", "member")} == 1`,
   },
   {
-    ...graph(
+    ...graphPanel(
       "Pooler clients",
       "This panel is empty unless a pooler runs.",
       clusterQuery("guacamole_pooler_clients", "member"),
@@ -162,7 +168,7 @@ const PANELS: readonly Panel[] = [
     width: 12,
   },
   {
-    ...graph(
+    ...graphPanel(
       "Waiting in a pooler",
       "Clients without a server connection: the pool is full, or paused.",
       clusterQuery("guacamole_pooler_waiting_clients", "member"),

@@ -1,7 +1,7 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { stringify } from "yaml";
 import type { CliPorts } from "../client/ports.ts";
-import { seconds } from "../client/typed-values.ts";
+import { parseSeconds } from "../client/typed-values.ts";
 import { DEFAULT_RULE_OPTIONS, ruleFile } from "./alert-rules.ts";
 import { dashboard } from "./dashboard.ts";
 
@@ -25,9 +25,9 @@ function rulesCommand(ports: CliPorts) {
     .option(
       "--lag <duration>",
       "the maximum replication lag of a standby, beyond its configured delay (default: 60s)",
-      seconds,
+      parseSeconds,
     )
-    .option("--backup-age <duration>", "the maximum age of the newest backup (default: 26h)", seconds)
+    .option("--backup-age <duration>", "the maximum age of the newest backup (default: 26h)", parseSeconds)
     .option(
       "--runbook <url>",
       "link to your copy of docs/troubleshooting.md (default: to /remedies of a member that answers)",

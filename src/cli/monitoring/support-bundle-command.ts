@@ -49,10 +49,10 @@ export function supportBundleCommand(ports: CliPorts) {
         const archive = await packArchive(folder, bundle, renderContents(bundle, ports.version, at));
         await writeArchive(handle, archive, file);
         const members = bundle.members.flatMap(({ member, files }) => (files.length > 0 ? member : []));
-        const result = { file, bytes: archive.length, members, missing: gapsOf(bundle) };
+        const result = { file, bytes: archive.length, members, missing: describeMissingFiles(bundle) };
         printResult(ports, options.output, result, ({ bytes, missing }) => {
           const memberNames = members.length === 0 ? "no member" : members.join(", ");
-          return `${file}: ${renderBytes(bytes)}, with files of ${memberNames}.\n${renderGaps(missing)}${PRIVACY_NOTICE}`;
+          return `${file}: ${renderBytes(bytes)}, with files of ${memberNames}.\n${renderMissingFiles(missing)}${PRIVACY_NOTICE}`;
         });
       } catch (error) {
         await rm(file, { force: true });
@@ -83,7 +83,7 @@ async function collectBundle(ports: CliPorts, options: ClientOptions): Promise<B
       problem: status.message,
     };
   }
-  const memberFiles = await Promise.all(status.members.map(({ name }) => filesOf(client, name)));
+  const memberFiles = await Promise.all(status.members.map(({ name }) => fetchMemberFiles(client, name)));
   const members = memberFiles.map((each) =>
     each.member === localFiles?.member ? withLocalFiles(each, localFiles) : each,
   );
@@ -95,7 +95,7 @@ async function collectBundle(ports: CliPorts, options: ClientOptions): Promise<B
   return { status: hasMemberStatus ? null : documentWithoutSecrets(status, []), members, problem: null };
 }
 
-async function filesOf(client: Client, member: string): Promise<MemberFiles> {
+async function fetchMemberFiles(client: Client, member: string): Promise<MemberFiles> {
   try {
     const path = `/v1/support-files?member=${encodeURIComponent(member)}`;
     return await client.transport.get<MemberFiles>(path, MEMBER_DEADLINE_MS);
@@ -163,7 +163,7 @@ async function writeArchive(handle: FileHandle, archive: Uint8Array, file: strin
 }
 
 /** Returns one line for each part that could not be collected, with the reason. */
-function gapsOf({ members, problem }: Bundle): readonly string[] {
+function describeMissingFiles({ members, problem }: Bundle): readonly string[] {
   return [
     ...(problem === null ? [] : [`the cluster's state and the other members: ${problem}`]),
     ...members.flatMap(({ member, files, problem }) => [
@@ -174,7 +174,7 @@ function gapsOf({ members, problem }: Bundle): readonly string[] {
 }
 
 /** Renders the missing parts as a paragraph. */
-function renderGaps(gaps: readonly string[]): string {
+function renderMissingFiles(gaps: readonly string[]): string {
   if (gaps.length === 0) return "Nothing is missing.\n";
   return `Missing:\n${gaps.map((gap) => `  ${gap}\n`).join("")}`;
 }
@@ -190,7 +190,7 @@ function renderContents(bundle: Bundle, version: string, at: string): string {
   });
   return [
     `Support bundle, made at ${at} by guacamole ${version}\n${PRIVACY_NOTICE}`,
-    renderGaps(gapsOf(bundle)),
+    renderMissingFiles(describeMissingFiles(bundle)),
     ...(bundle.status === null ? [] : ["status.json: the cluster, as the member that was asked sees it\n"]),
     ...lists,
   ].join("\n");

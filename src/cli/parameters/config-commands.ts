@@ -1,6 +1,6 @@
 import { Argument, Command, Option } from "@commander-js/extra-typings";
 import type { ParametersChange, ParametersDocument } from "../../api/parameters/parameter-documents.ts";
-import type { Sent } from "../../api/server/typed-request.ts";
+import type { RequestValue } from "../../api/server/typed-request.ts";
 import { didYouMean } from "../../base/nearest.ts";
 import {
   type ClientOptions,
@@ -11,15 +11,15 @@ import {
 } from "../client/client-command.ts";
 import { YES_TO_DISABLING_PROTECTION } from "../client/confirm-consequences.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
-import { finishOperation } from "../client/follow-operation.ts";
+import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { type Client, VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
 import { positiveInteger } from "../client/typed-values.ts";
-import { pause } from "../client/wait.ts";
+import { sleepUnlessInterrupted } from "../client/wait.ts";
 import { shouldAskUser, YES_OPTION } from "../client/warn-first.ts";
 import {
-  DRY_RUN,
+  DRY_RUN_OPTION,
   readImpact,
   renderImpact,
   requireDryRunSupport,
@@ -163,7 +163,7 @@ const RESTART_IF_NEEDED_TEXT = "If a restart is needed, this does a rolling rest
 async function dryRunChange(
   ports: CliPorts,
   options: ClientOptions & { readonly restart?: true },
-  body: Sent<ParametersChange>,
+  body: RequestValue<ParametersChange>,
 ): Promise<void> {
   const client = await openClient(ports, options);
   await requireDryRunSupport(client);
@@ -194,7 +194,7 @@ function setCommand(ports: CliPorts) {
     .addOption(memberOption())
     .option("--declare", "also accept custom parameters, such as app.tenant")
     .option(...RESTART_OPTION)
-    .option(...DRY_RUN)
+    .option(...DRY_RUN_OPTION)
     .option(...YES_OPTION)
     .addHelpText(
       "after",
@@ -202,7 +202,7 @@ function setCommand(ports: CliPorts) {
     )
     .action(async (values, options) => {
       const changes = Object.fromEntries(values.map(parseAssignment));
-      const body = { ...inLayer(options, changes), declare: options.declare };
+      const body = { ...changeForLayer(options, changes), declare: options.declare };
       if (options.dryRun === true) return dryRunChange(ports, options, body);
       if (options.restart === true) await warnOfRestart(ports, options);
       await changeParameters(ports, options, body, options.restart === true);
@@ -225,7 +225,7 @@ function resetCommand(ports: CliPorts) {
     )
     .action(async (names, options) => {
       const changes = Object.fromEntries(names.map((name) => [name, null]));
-      await changeParameters(ports, options, inLayer(options, changes));
+      await changeParameters(ports, options, changeForLayer(options, changes));
     });
 }
 
@@ -294,7 +294,7 @@ const roleOption = () =>
     .conflicts("member");
 const memberOption = () => new Option("--member <member>", "for this member");
 
-function inLayer(
+function changeForLayer(
   { role, member }: Layer,
   changes: NonNullable<ParametersChange["cluster"]>,
 ): ParametersChange {
@@ -316,12 +316,12 @@ function parseAssignment(text: string): readonly [string, string] {
 async function changeParameters(
   ports: CliPorts,
   options: ClientOptions & Layer,
-  body: Sent<ParametersChange>,
+  body: RequestValue<ParametersChange>,
   shouldRestart = false,
 ): Promise<void> {
   const client = await openClient(ports, options);
   const changed = await client.patch("/v1/parameters", { body, deadlineMs: VALIDATION_DEADLINE_MS });
-  const afterReload = await untilInEffect(ports, client, changed, options);
+  const afterReload = await awaitReloadInEffect(ports, client, changed, options);
   const widthMax = ports.terminal.widthMax();
   const print = (document: ParametersDocument) =>
     printResult(ports, options.output, document, (current) =>
@@ -340,8 +340,13 @@ async function changeParameters(
     throw notInEffectError;
   }
   if (!shouldRestart) return;
-  await restartPending(ports, client, options);
-  const afterRestart = await untilInEffect(ports, client, await readAgain(client, afterReload), options);
+  await restartIfPending(ports, client, options);
+  const afterRestart = await awaitReloadInEffect(
+    ports,
+    client,
+    await rereadParameters(client, afterReload),
+    options,
+  );
   if (isShownLater) print(afterRestart);
   const remainingError = notInEffectErrorOf(afterRestart, options);
   if (remainingError !== null) throw remainingError;
@@ -362,7 +367,7 @@ export async function awaitParametersInEffect(
   names: readonly string[] | null,
 ): Promise<boolean> {
   const waitAndCheckPendingRestart = async () => {
-    const current = await untilInEffect(
+    const current = await awaitReloadInEffect(
       ports,
       client,
       await readParameters(client, names === null ? {} : { name: names.join(",") }),
@@ -374,16 +379,16 @@ export async function awaitParametersInEffect(
   };
   if (!(await waitAndCheckPendingRestart())) return false;
   if (options.restart !== true) return true;
-  await restartPending(ports, client, options);
+  await restartIfPending(ports, client, options);
   return waitAndCheckPendingRestart();
 }
 
-function readAgain(client: Client, { parameters }: ParametersDocument): Promise<ParametersDocument> {
+function rereadParameters(client: Client, { parameters }: ParametersDocument): Promise<ParametersDocument> {
   return readParameters(client, { name: parameters.map(({ name }) => name).join(",") });
 }
 
 /** Restarts PostgreSQL on the members with a pending restart, or prints that no restart is needed. */
-async function restartPending(
+async function restartIfPending(
   ports: CliPorts,
   client: Client,
   options: ClientOptions & { readonly yes?: true },
@@ -400,7 +405,7 @@ async function restartPending(
       return null;
     });
   if (operation === null) return ports.terminal.err("No restart is needed.\n");
-  await finishOperation(ports, client, operation, { ...options, wait: true });
+  await followAndPrintOperation(ports, client, operation, { ...options, wait: true });
 }
 
 const RELOAD_MS_MAX = 5_000;
@@ -412,7 +417,7 @@ const RELOAD_POLL_INTERVAL_MS = 250;
  * Waits until the reload has taken effect, so that the output shows the new values. It does not wait for
  * values that need a restart.
  */
-async function untilInEffect(
+async function awaitReloadInEffect(
   ports: CliPorts,
   client: Client,
   changed: ParametersDocument,
@@ -425,8 +430,8 @@ async function untilInEffect(
     return waitedMs < APPLY_MS_MAX && notInEffectErrorOf(document, layer)?.exitCode === EXIT.unknown;
   };
   let latest = changed;
-  while (isWorthWaiting(latest) && (await pause(ports, RELOAD_POLL_INTERVAL_MS))) {
-    latest = { ...(await readAgain(client, changed)), notices: changed.notices };
+  while (isWorthWaiting(latest) && (await sleepUnlessInterrupted(ports, RELOAD_POLL_INTERVAL_MS))) {
+    latest = { ...(await rereadParameters(client, changed)), notices: changed.notices };
   }
   return latest;
 }

@@ -38,12 +38,14 @@ export function notInEffectErrorOf(document: ParametersDocument, layer: Layer): 
   );
   const first = obstacles.find(({ isLasting }) => isLasting) ?? obstacles[0];
   if (first === undefined) return null;
-  const sentences = [...Map.groupBy(obstacles, ({ name, why }) => `${name} ${why}`).values()].map(sentenceOf);
+  const sentences = [...Map.groupBy(obstacles, ({ name, why }) => `${name} ${why}`).values()].map(
+    describeObstacles,
+  );
   const message = `The change is committed, but ${sentences.join("; ")}.`;
   return new CliError(first.isLasting ? EXIT.failed : EXIT.unknown, message, first.hint);
 }
 
-function sentenceOf(obstaclesWithSameReason: readonly Obstacle[]): string {
+function describeObstacles(obstaclesWithSameReason: readonly Obstacle[]): string {
   return `${obstaclesWithSameReason[0]?.name} is not in effect on ${obstaclesWithSameReason.map(({ member }) => member).join(", ")}: ${obstaclesWithSameReason[0]?.why}`;
 }
 

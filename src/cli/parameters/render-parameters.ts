@@ -41,7 +41,7 @@ function renderRows(parameters: readonly Parameter[], { isDetailed, widthMax }: 
       parameters.flatMap((parameter) => rowsOf(parameter, valueLengthMax)),
     );
   const fullTable = render(Number.POSITIVE_INFINITY);
-  if (isDetailed || widthOf(fullTable) <= (widthMax ?? FILE_WIDTH_MAX)) return fullTable;
+  if (isDetailed || widthOf(fullTable) <= (widthMax ?? NON_TERMINAL_WIDTH_MAX)) return fullTable;
   const truncatedTable = render(VALUE_LENGTH_MAX);
   if (truncatedTable === fullTable) return fullTable;
   if (widthMax === null) return `${truncatedTable}\n${parameters.flatMap(renderLongValues).join("")}`;
@@ -49,7 +49,7 @@ function renderRows(parameters: readonly Parameter[], { isDetailed, widthMax }: 
 }
 
 /** The maximum table width for output that goes to a file or a pager. */
-const FILE_WIDTH_MAX = 160;
+const NON_TERMINAL_WIDTH_MAX = 160;
 
 function renderLongValues({ name, members }: Parameter): readonly string[] {
   const values = members.flatMap(({ member, desired, effective }) => [

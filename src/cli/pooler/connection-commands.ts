@@ -1,12 +1,12 @@
 /** The commands that close connections on all hosts. */
 
-import type { EndedDocument } from "../../api/pooler/connection-routes.ts";
+import type { ClosedConnectionsDocument } from "../../api/pooler/connection-routes.ts";
 import { checkNames } from "../client/check-names.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 
 /** The deadline is long, because the API calls first the poolers and then the servers. */
 const DEADLINE_MS = 30_000;
@@ -50,7 +50,7 @@ export function disconnectCommand(ports: CliPorts) {
     .action(async (name, options) => {
       const client = await openClient(ports, options);
       await checkNames(ports, client, options, ["hint", "role", name]);
-      await warnFirst(
+      await warnWithCountdown(
         ports,
         options,
         `This ends all connections of ${name}, and rolls back their open transactions.`,
@@ -77,7 +77,7 @@ export function disconnectCommand(ports: CliPorts) {
     });
 }
 
-function renderReconnected(poolers: readonly EndedDocument[]): string {
+function renderReconnected(poolers: readonly ClosedConnectionsDocument[]): string {
   if (poolers.length === 0) return "No host has a pooler.\n";
   const rows = poolers.map((each) => [each.member, ...countCells(each)]);
   const table = renderTable(["member", "closed", "still in use"], rows);
@@ -85,11 +85,11 @@ function renderReconnected(poolers: readonly EndedDocument[]): string {
   return `${table}\n${renderLines(["Those in use close when their transaction or session ends."])}`;
 }
 
-function countCells({ ended, left }: EndedDocument): string[] {
+function countCells({ ended, left }: ClosedConnectionsDocument): string[] {
   return [ended, left].map((count) => String(count ?? "unknown"));
 }
 
-function describeNoAnswer(kind: string, { member, problem }: EndedDocument): string[] {
+function describeNoAnswer(kind: string, { member, problem }: ClosedConnectionsDocument): string[] {
   return problem === null ? [] : [`the ${kind} on ${member} did not respond (${problem})`];
 }
 

@@ -3,7 +3,7 @@ import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { ConnectionRequest } from "../status/connection-string.ts";
-import { NO_POOLER } from "./pooler-commands.ts";
+import { NO_POOLER_HINT } from "./pooler-commands.ts";
 
 /**
  * Returns the addresses for `guacamole dsn --pooler`, and the notes that the user should see about them.
@@ -15,7 +15,8 @@ export function poolerAddresses(
 ): { readonly poolers: readonly string[]; readonly notes: readonly string[] } {
   const allPoolers = members.flatMap(({ name, pooler }) => (pooler === undefined ? [] : { name, ...pooler }));
   const [first] = allPoolers;
-  if (first === undefined) throw new CliError(EXIT.refused, "No host is known to have a pooler.", NO_POOLER);
+  if (first === undefined)
+    throw new CliError(EXIT.refused, "No host is known to have a pooler.", NO_POOLER_HINT);
   if (address !== undefined) return { poolers: [address], notes: [] };
   const working = allPoolers.filter(({ state }) => ["serving", "read-only", "paused"].includes(state));
   const preferred = working.find(({ name }) => name === freshness.answeredBy) ?? working[0] ?? first;

@@ -14,28 +14,28 @@ import {
 import { RESET_OFF_NOTICE } from "../../cluster/pooler/reset-default.ts";
 import { checkNames } from "../client/check-names.ts";
 import {
-  askAndPrint,
   clientCommand,
   openClient,
   outputOption,
   printResult,
+  requestAndPrint,
 } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { MEMBER_CONFIG_OPTION } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
 import { positiveInteger, requireChange, wholeNumber } from "../client/typed-values.ts";
-import { CHANGE_IS_COMMITTED, waitUntil, withWait } from "../client/wait.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { CHANGE_IS_COMMITTED, waitUntil, withWaitOptions } from "../client/wait.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { admitCommand } from "./admit-command.ts";
 import { reconnectCommand } from "./connection-commands.ts";
 import {
-  announceGuards,
-  guardsOf,
-  lacksReset,
+  lacksConnectionReset,
   readFallbackOption,
-  renderGuards,
+  renderSafeguards,
   resetOption,
+  safeguardChangesOf,
+  warnOfDisabledSafeguards,
 } from "./pooler-guards.ts";
 
 type Settings = PoolerDocument["settings"];
@@ -52,7 +52,7 @@ type Host = PoolerDocument["hosts"][number];
 /** How long `pooler set` waits for the poolers to apply a change. A healthy pooler needs about a second. */
 const APPLY_WAIT_MS_MAX = 15_000;
 
-export const NO_POOLER =
+export const NO_POOLER_HINT =
   "To run one, add the section [pooler] to the host's guacamole.toml, and restart guacamole there: see docs/guide/connecting.md.";
 
 /** `guacamole pooler` */
@@ -74,7 +74,9 @@ function showCommand(ports: CliPorts) {
     .summary("show the settings, each host's pooler, and its pools")
     .description("Shows the pooler settings and, for each host, its pooler's state, routing and clients.")
     .addHelpText("after", "\nExample:\n  guacamole pooler show")
-    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/pooler"), renderPoolers));
+    .action((options) =>
+      requestAndPrint(ports, options, (client) => client.get("/v1/pooler"), renderPoolers),
+    );
 }
 
 function setCommand(ports: CliPorts) {
@@ -118,7 +120,7 @@ function setCommand(ports: CliPorts) {
     )
     .addOption(resetOption())
     .addOption(readFallbackOption());
-  return withWait(command, "every running pooler has applied it", CHANGE_IS_COMMITTED)
+  return withWaitOptions(command, "every running pooler has applied it", CHANGE_IS_COMMITTED)
     .option(...YES_OPTION)
     .addHelpText(
       "after",
@@ -131,7 +133,7 @@ Examples:
     .action(async (options) => {
       const { mode, poolSize, maxClients, pauseTimeout } = options;
       const reserve = options.reserve === "default" ? null : options.reserve;
-      const sizes = { poolSize, reserve, maxClients, pauseTimeout, ...guardsOf(options) };
+      const sizes = { poolSize, reserve, maxClients, pauseTimeout, ...safeguardChangesOf(options) };
       requireChange({ mode, ...sizes }, "See 'guacamole pooler set --help'.");
       const choice = mode === undefined ? null : choiceOf(mode, options.role);
       const client = await openClient(ports, options);
@@ -144,9 +146,9 @@ Examples:
       const read = () => client.get("/v1/pooler");
       const modeFields =
         choice === null ? {} : await announceModeChoice(ports, options, choice, await read());
-      await announceGuards(ports, options, () => client.get("/v1/pooler"));
+      await warnOfDisabledSafeguards(ports, options, () => client.get("/v1/pooler"));
       const committed = await client.patch("/v1/pooler", { body: { ...modeFields, ...sizes } });
-      const isApplied = ({ hosts }: PoolerDocument) => !hosts.some(isLagging);
+      const isApplied = ({ hosts }: PoolerDocument) => !hosts.some(hasUnappliedSettings);
       const latest = options.wait ? await waitUntil(ports, APPLY_WAIT_MS_MAX, read, isApplied) : committed;
       const notices = [...new Set([...committed.notices, ...latest.notices])];
       const unprintedNotices = notices.filter((each) => !isModeNotice(each));
@@ -154,7 +156,7 @@ Examples:
         renderPoolers({ ...latest, notices: unprintedNotices }),
       );
       if (!options.wait || isApplied(latest)) return;
-      const laggingMembers = latest.hosts.filter(isLagging).map(({ member }) => member);
+      const laggingMembers = latest.hosts.filter(hasUnappliedSettings).map(({ member }) => member);
       throw new CliError(
         EXIT.unknown,
         `The change is committed, but the pooler has not applied it on ${laggingMembers.join(", ")}.`,
@@ -180,7 +182,7 @@ async function announceModeChoice(
   current: PoolerDocument,
 ) {
   const notices = predictModeNotices(choice, current);
-  if (notices.length > 0) await warnFirst(ports, options, "", renderLines(notices).trimEnd());
+  if (notices.length > 0) await warnWithCountdown(ports, options, "", renderLines(notices).trimEnd());
   return bodyOfChoice(choice, current.settings);
 }
 
@@ -206,7 +208,7 @@ function stopCommand(ports: CliPorts) {
  * Checks whether a running pooler has not applied the settings yet. A pooler that does not run or is
  * unreachable is not waited for, but the command's output names it.
  */
-function isLagging({ hasSettings, version }: Host): boolean {
+function hasUnappliedSettings({ hasSettings, version }: Host): boolean {
   return !hasSettings && version !== null;
 }
 
@@ -232,18 +234,18 @@ function renderPoolers(document: PoolerDocument): string {
   );
   const unconfirmedMembers = hosts.filter(({ hasSettings }) => !hasSettings).map(({ member }) => member);
   const notes = [
-    ...(hosts.length === 0 ? [`No host is known to have a pooler. ${NO_POOLER}`] : []),
+    ...(hosts.length === 0 ? [`No host is known to have a pooler. ${NO_POOLER_HINT}`] : []),
     ...hosts.flatMap(({ member, problem }) => (problem === null ? [] : `${member}: ${problem}`)),
     ...(unconfirmedMembers.length === 0
       ? []
       : [`These poolers have not confirmed the settings yet: ${unconfirmedMembers.join(", ")}.`]),
     ...unheard.map((member) => `${member} is not responding, and may have a pooler too.`),
-    ...(lacksReset(settings) ? [RESET_OFF_NOTICE] : []),
+    ...(lacksConnectionReset(settings) ? [RESET_OFF_NOTICE] : []),
     ...notices,
   ];
   return [
     renderLines([
-      `${renderMode(settings)} · pool size ${poolSize} · max clients ${maxClients} · pause timeout ${pauseTimeout}${renderGuards(settings)}`,
+      `${renderMode(settings)} · pool size ${poolSize} · max clients ${maxClients} · pause timeout ${pauseTimeout}${renderSafeguards(settings)}`,
       ...renderOwnModes(settings),
       ...budgetLines(document),
     ]),

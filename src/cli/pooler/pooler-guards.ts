@@ -5,12 +5,12 @@
 import { Option } from "@commander-js/extra-typings";
 import type { PoolerChange, PoolerDocument } from "../../api/pooler/pooler-documents.ts";
 import { UNNAMED_STATEMENT_WORKAROUNDS } from "../../cluster/pooler/mode-notices.ts";
-import { yesOrNo } from "../client/client-command.ts";
+import { yesOrNoOption } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { warnFirst } from "../client/warn-first.ts";
+import { warnWithCountdown } from "../client/warn-first.ts";
 
 export const resetOption = () =>
-  yesOrNo(
+  yesOrNoOption(
     "--reset <yes|no>",
     "whether transaction pooling resets a server connection between two clients (initially yes; after an upgrade from 0.4.0: no)",
   ).conflicts("role");
@@ -23,7 +23,7 @@ export const readFallbackOption = () =>
     .choices(["primary", "none"] as const)
     .conflicts("role");
 
-interface GuardOptions {
+interface SafeguardOptions {
   readonly reset?: "yes" | "no" | undefined;
   readonly readFallback?: "primary" | "none" | undefined;
   readonly yes?: true | undefined;
@@ -35,10 +35,10 @@ const RESET_OFF_WARNING =
 const RESET_ON_WARNING = ` With the reset, a SET ends with its transaction, without an error: put search_path and the like on the role first. ${UNNAMED_STATEMENT_WORKAROUNDS}`;
 
 /** Returns the fields of the request that these options set. */
-export function guardsOf({
+export function safeguardChangesOf({
   reset,
   readFallback,
-}: GuardOptions): Pick<PoolerChange, "reset" | "readFallback"> {
+}: SafeguardOptions): Pick<PoolerChange, "reset" | "readFallback"> {
   return {
     ...(reset === undefined ? {} : { reset: reset === "yes" }),
     ...(readFallback === undefined ? {} : { readFallback }),
@@ -48,9 +48,9 @@ export function guardsOf({
 /**
  * Prints which safeguard is given up and which clients are affected, and on a terminal leaves time to cancel.
  */
-export async function announceGuards(
+export async function warnOfDisabledSafeguards(
   ports: CliPorts,
-  options: GuardOptions,
+  options: SafeguardOptions,
   read: () => Promise<PoolerDocument>,
 ): Promise<void> {
   if (options.reset === undefined && options.readFallback !== "none") return;
@@ -65,18 +65,18 @@ export async function announceGuards(
       ? ` No standby serves readers on ${hostsWithoutStandby.map(({ member }) => member).join(", ")} now, so the clients of NAME_ro are disconnected and refused there.`
       : "",
   ].join("");
-  if (warnings !== "") await warnFirst(ports, options, "This changes all poolers.", warnings);
+  if (warnings !== "") await warnWithCountdown(ports, options, "This changes all poolers.", warnings);
 }
 
 /**
  * Checks whether the reset is off while some role has transaction pooling. With session pooling, a server
  * connection is reset in any case.
  */
-export function lacksReset({ reset, mode, roles = {} }: PoolerDocument["settings"]): boolean {
+export function lacksConnectionReset({ reset, mode, roles = {} }: PoolerDocument["settings"]): boolean {
   return reset === false && [{ mode }, ...Object.values(roles)].some((each) => each.mode === "transaction");
 }
 
 /** Renders the safeguards whose values are not the default, for the line of settings in `pooler show`. */
-export function renderGuards(settings: PoolerDocument["settings"]): string {
-  return `${lacksReset(settings) ? " · no reset between clients" : ""}${settings.readFallback === "none" ? " · no readers on the primary" : ""}`;
+export function renderSafeguards(settings: PoolerDocument["settings"]): string {
+  return `${lacksConnectionReset(settings) ? " · no reset between clients" : ""}${settings.readFallback === "none" ? " · no readers on the primary" : ""}`;
 }

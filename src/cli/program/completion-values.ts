@@ -25,7 +25,7 @@ type NameKind = keyof typeof NAME_FETCHERS;
  * Returns the kind of name for a placeholder such as `member` or `members`, or null if the placeholder cannot
  * be completed.
  */
-export function kindOf(placeholder: string): NameKind | null {
+export function nameKindOf(placeholder: string): NameKind | null {
   const name = placeholder.replace(/s$/, "");
   return name in NAME_FETCHERS ? (name as NameKind) : null;
 }

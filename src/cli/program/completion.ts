@@ -8,13 +8,13 @@ export interface CompletionCommand {
    * The possible values of each option, keyed by the option's name. The key `""` holds the values of the
    * command's arguments.
    */
-  readonly values: ReadonlyMap<string, Values>;
+  readonly values: ReadonlyMap<string, CompletionValues>;
 }
 
 /**
  * The values that can be completed: either a fixed list, or a kind of name that is fetched from the cluster.
  */
-export type Values =
+export type CompletionValues =
   | { readonly choices: readonly string[] }
   | { readonly kind: string; readonly suffix?: string };
 

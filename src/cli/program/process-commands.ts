@@ -4,10 +4,10 @@ import { MEMBER_CONFIG_OPTION } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 
 /** A callback that receives the exit code of the process. */
-type Finish = (exitCode: number) => void;
+type SetExitCode = (exitCode: number) => void;
 
 /** Defines `guacamole run`. */
-export function runCommand(ports: CliPorts, finish: Finish) {
+export function runCommand(ports: CliPorts, finish: SetExitCode) {
   return new Command("run")
     .summary("run guacamole on this host, beside its PostgreSQL")
     .description(
@@ -22,7 +22,7 @@ export function runCommand(ports: CliPorts, finish: Finish) {
 }
 
 /** Defines `guacamole supervise`. */
-export function superviseCommand(ports: CliPorts, finish: Finish) {
+export function superviseCommand(ports: CliPorts, finish: SetExitCode) {
   return new Command("supervise")
     .summary("run the supervisor, which controls PostgreSQL ('run' starts it automatically)")
     .description(
@@ -71,7 +71,7 @@ function parseStopSeconds(text: string): number {
 }
 
 /** Defines `guacamole demo`. */
-export function demoCommand(ports: CliPorts, finish: Finish) {
+export function demoCommand(ports: CliPorts, finish: SetExitCode) {
   return new Command("demo")
     .summary("try a cluster on this machine: two failures, no data loss")
     .description(

@@ -8,14 +8,14 @@ import { runCommand, superviseCommand } from "./process-commands.ts";
 import { configureExitAndOutput, runCommandLine } from "./run-command-line.ts";
 
 /**
- * Checks whether the command line is `run` or `supervise`, and should therefore go to `runProcessProgram`.
+ * Checks whether the command line is `run` or `supervise`, and should therefore go to `runDaemonCommandLine`.
  */
-export function isProcessCommand([command]: readonly string[]): boolean {
+export function isDaemonCommand([command]: readonly string[]): boolean {
   return command === "run" || command === "supervise";
 }
 
 /** Does the same as `runProgram`, but knows only the commands `run` and `supervise`. */
-export function runProcessProgram(ports: CliPorts, argv: readonly string[]): Promise<number> {
+export function runDaemonCommandLine(ports: CliPorts, argv: readonly string[]): Promise<number> {
   return runCommandLine(ports, argv, (commandPorts, finish) =>
     configureExitAndOutput(
       new Command("guacamole")

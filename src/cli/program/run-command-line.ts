@@ -1,6 +1,6 @@
 /** Runs a command line and returns its exit code. Errors go to standard error, as text or as JSON. */
 import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
-import { afterChange } from "../client/after-change.ts";
+import { adjustErrorAfterChange } from "../client/after-change.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
@@ -35,7 +35,7 @@ export async function runCommandLine(
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     if (!(error instanceof CliError)) throw error;
-    const reportedError = hasChanged ? afterChange(error) : error;
+    const reportedError = hasChanged ? adjustErrorAfterChange(error) : error;
     printError(ports, reportedError, isJsonWanted(argv));
     return reportedError.exitCode;
   }

@@ -36,7 +36,7 @@ function write(stream: NodeJS.WriteStream, text: string): void {
 }
 
 /** Resolves when the reader of stdout and stderr has received all output, or has exited. */
-export async function allWritten(): Promise<void> {
+export async function waitForPendingOutput(): Promise<void> {
   await Promise.all(pendingWrites);
 }
 

@@ -1,13 +1,13 @@
 import { Command } from "@commander-js/extra-typings";
 import type { PublicationDocument, PublicationRequest } from "../../api/replication/logical-documents.ts";
-import type { Sent } from "../../api/server/typed-request.ts";
-import { awaitDeclared, declaringCommand } from "../client/await-declared.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import type { RequestValue } from "../../api/server/typed-request.ts";
+import { awaitDeclarationApplied, declaringCommand } from "../client/await-declared.ts";
+import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { checkedByServer } from "../client/typed-client.ts";
-import { list } from "../client/typed-values.ts";
+import { parseCommaList } from "../client/typed-values.ts";
 import { awaitDropped, renderEntries, renderOutcome } from "./replicated-entry.ts";
 
 const PATH = "/v1/replication/publications";
@@ -30,7 +30,7 @@ function listCommand(ports: CliPorts) {
     .summary("list the publications")
     .description("Lists the publications that guacamole manages, and whether the primary has them.")
     .addHelpText("after", "\nExample:\n  guacamole publication list")
-    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), renderPublications));
+    .action((options) => requestAndPrint(ports, options, (client) => client.get(PATH), renderPublications));
 }
 
 function setCommand(ports: CliPorts) {
@@ -47,7 +47,7 @@ function setCommand(ports: CliPorts) {
       "--table <tables...>",
       `these tables; 'orders(id, total)': only these columns; 'orders where id > 1000': only these rows; '"Order Items"': a name as in SQL`,
     )
-    .option("--operations <list>", "only these: insert,update,delete,truncate", list)
+    .option("--operations <list>", "only these: insert,update,delete,truncate", parseCommaList)
     .option("--via-root", "publish changes of partitions as changes of the partitioned table")
     .option("--dry-run", "show the effect on writers and subscribers, and change nothing")
     .option("--yes", "do not ask on a terminal before this blocks writes or makes subscribers miss rows")
@@ -64,10 +64,10 @@ Examples:
       const { allTables, schema, table, operations, viaRoot } = options;
       if (allTables !== true && schema === undefined && table === undefined)
         throw new CliError(EXIT.usage, "name what to publish: --table, --schema or --all-tables");
-      const body: Sent<PublicationRequest> = {
+      const body: RequestValue<PublicationRequest> = {
         allTables,
-        schemas: schema?.map(nameOf),
-        tables: table && tablesOf(table),
+        schemas: schema?.map(parseSqlName),
+        tables: table && parseTableOptions(table),
         operations: checkedByServer(operations),
         viaRoot,
       };
@@ -84,7 +84,7 @@ Examples:
       const publicationsBefore = await client.get(PATH);
       const saved = await client.put(ENTRY_PATH, { params, body });
       const shown = options.wait
-        ? await awaitDeclared(ports, "publication", () => client.get(ENTRY_PATH, { params }))
+        ? await awaitDeclarationApplied(ports, "publication", () => client.get(ENTRY_PATH, { params }))
         : saved;
       const outcome = renderOutcome("publication", saved, publicationsBefore);
       printResult(ports, options.output, shown, (publication) => outcome + renderPublications([publication]));
@@ -119,18 +119,18 @@ const TABLE_PATTERN = new RegExp(
  * Parses a name. A name in double quotes is unquoted as in SQL. Any other name is taken as it is, including
  * its case.
  */
-function nameOf(text: string): string {
+function parseSqlName(text: string): string {
   const name = text.trim();
   return new RegExp(`^${QUOTED_NAME_PATTERN}$`).test(name) ? name.slice(1, -1).replaceAll('""', '"') : name;
 }
 
-type Tables = Sent<NonNullable<PublicationRequest["tables"]>>;
+type Tables = RequestValue<NonNullable<PublicationRequest["tables"]>>;
 
 /**
  * Parses the values of `--table`, such as `shop.orders(id, total) where total > 0`. The default schema is
  * `public`.
  */
-export function tablesOf(texts: readonly string[]): Tables {
+export function parseTableOptions(texts: readonly string[]): Tables {
   const tables: { [schema: string]: Tables[string] } = {};
   for (const text of texts) {
     const { schema = "public", table, columns, where } = TABLE_PATTERN.exec(text)?.groups ?? {};
@@ -139,13 +139,16 @@ export function tablesOf(texts: readonly string[]): Tables {
         EXIT.usage,
         `'${text}' is not a table, with columns or a condition: 'orders(id) where id > 9'`,
       );
-    const columnNames = columns?.match(new RegExp(COLUMN_PATTERN, "g"))?.map(nameOf);
-    tables[nameOf(schema)] = { ...tables[nameOf(schema)], [nameOf(table)]: { columns: columnNames, where } };
+    const columnNames = columns?.match(new RegExp(COLUMN_PATTERN, "g"))?.map(parseSqlName);
+    tables[parseSqlName(schema)] = {
+      ...tables[parseSqlName(schema)],
+      [parseSqlName(table)]: { columns: columnNames, where },
+    };
   }
   return tables;
 }
 
-function contentsOf({ wish }: PublicationDocument): string {
+function formatPublishedTables({ wish }: PublicationDocument): string {
   if (wish === null) return "to be dropped";
   const tables = Object.entries(wish.tables ?? {}).flatMap(([schema, each]) =>
     Object.entries(each).map(([table, { columns, where }]) => {
@@ -168,6 +171,6 @@ function renderDryRun({ notices = [] }: PublicationDocument): string {
 
 function renderPublications(publications: readonly PublicationDocument[]): string {
   return renderEntries("publication", ["publishes"], publications, (publication) => [
-    contentsOf(publication),
+    formatPublishedTables(publication),
   ]);
 }

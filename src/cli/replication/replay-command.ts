@@ -25,7 +25,7 @@ export function replayCommand(ports: CliPorts) {
           "name either --until or --continue",
           "See 'guacamole member replay --help'.",
         );
-      const until = options.until === undefined ? undefined : inUtc(options.until);
+      const until = options.until === undefined ? undefined : parseToUtcTimestamp(options.until);
       const client = await openClient(ports, options);
       const { members } = await client.get("/v1/topology");
       const delay = members.find((member) => member.name === name)?.delay;
@@ -49,7 +49,7 @@ export function replayCommand(ports: CliPorts) {
  * Converts the value of `--until` to a timestamp in UTC.
  * @throws {CliError} if the text is not a valid time.
  */
-function inUtc(text: string): string {
+function parseToUtcTimestamp(text: string): string {
   const parsed = parseInstant(withZone(text));
   if (!parsed.ok) throw new CliError(EXIT.usage, `--until ${parsed.error}`);
   return toInstant(parsed.value);

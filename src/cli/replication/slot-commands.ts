@@ -3,12 +3,12 @@ import type { ConsumerDocument } from "../../api/replication/logical-documents.t
 import type { SlotsDocument } from "../../api/replication/slot-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { askFirst } from "../client/confirm-consequences.ts";
+import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { CHANGE_IS_COMMITTED, waitUntil, withWait } from "../client/wait.ts";
+import { CHANGE_IS_COMMITTED, waitUntil, withWaitOptions } from "../client/wait.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
 
 const PATH = "/v1/replication/slots";
@@ -60,7 +60,7 @@ function addCommand(ports: CliPorts) {
     .argument("<name>", "lower-case letters, digits and underscores")
     .option("--database <database>", "create a logical replication slot in this database")
     .option("--plugin <name>", "its output plugin (default: pgoutput)");
-  return withWait(command, "the primary has it", CHANGE_IS_COMMITTED)
+  return withWaitOptions(command, "the primary has it", CHANGE_IS_COMMITTED)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole slot add nightly_backup\n  guacamole slot add warehouse --database sales",
@@ -92,7 +92,7 @@ function removeCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole slot remove nightly_backup")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      await askFirst(
+      await confirmDataLoss(
         ports,
         options,
         `This drops the slot ${name}: its consumer loses the changes that it has not read.`,

@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { SubscriptionDocument, SubscriptionRequest } from "../../api/replication/logical-documents.ts";
-import type { Sent } from "../../api/server/typed-request.ts";
+import type { RequestValue } from "../../api/server/typed-request.ts";
 import { renderBytes } from "../../base/byte-size.ts";
-import { awaitDeclared, declaringCommand } from "../client/await-declared.ts";
+import { awaitDeclarationApplied, declaringCommand } from "../client/await-declared.ts";
 import { clientCommand, openClient, printResult, type WaitOptions } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -42,7 +42,7 @@ function listCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const all = await client.get(PATH);
-      const warningText = await warningsOf(client, ["subscriptions-paused", "publisher-keeps-slot"]);
+      const warningText = await fetchWarningsText(client, ["subscriptions-paused", "publisher-keeps-slot"]);
       printResult(ports, options.output, all, (each) => renderSubscriptions(each) + warningText);
     });
 }
@@ -51,7 +51,7 @@ function listCommand(ports: CliPorts) {
  * Returns the text of the cluster's warnings with these codes. Subscriptions that were dropped, or created
  * with SQL, have no row in the list, so only their warnings name them.
  */
-async function warningsOf(client: Client, codes: readonly string[]): Promise<string> {
+async function fetchWarningsText(client: Client, codes: readonly string[]): Promise<string> {
   const { warnings } = await client.get("/v1/cluster");
   return warnings
     .filter(({ code }) => codes.includes(code))
@@ -98,7 +98,7 @@ function setCommand(ports: CliPorts) {
       const params = { database, name };
       const all = await client.get(PATH);
       const before = all.find((each) => isEntryWithKey(params, each))?.wish ?? null;
-      const source = options.from === undefined ? before?.source : sourceOf(options.from);
+      const source = options.from === undefined ? before?.source : parseFromOption(options.from);
       const publications = options.publication ?? before?.publications;
       if (source === undefined || publications === undefined)
         throw new CliError(
@@ -109,8 +109,13 @@ function setCommand(ports: CliPorts) {
       const { tls = options.caFile === undefined ? before?.source.tls : "verify-full" } = options;
       const { caFile = tls === "verify-full" ? before?.source.caFile : undefined } = options;
       const isRemote = source.hosts !== undefined;
-      const password = await passwordOf(ports, options.stdin === true, isRemote && before === null, user);
-      const body: Sent<SubscriptionRequest> = {
+      const password = await readPublisherPassword(
+        ports,
+        options.stdin === true,
+        isRemote && before === null,
+        user,
+      );
+      const body: RequestValue<SubscriptionRequest> = {
         ...before,
         source: {
           database: source.database,
@@ -123,7 +128,7 @@ function setCommand(ports: CliPorts) {
       };
       const saved = await client.put(ENTRY_PATH, { params, body });
       const outcome = renderOutcome("subscription", saved, all, password !== null);
-      await showChanged(ports, client, saved, options, outcome);
+      await awaitAndPrintChange(ports, client, saved, options, outcome);
     });
 }
 
@@ -145,10 +150,10 @@ function passwordCommand(ports: CliPorts) {
           EXIT.refused,
           `There is no subscription ${name} in ${database}.${suggestSimilarEntry(params, all)}`,
         );
-      const password = await passwordOf(ports, options.stdin === true, true, before.source.user);
+      const password = await readPublisherPassword(ports, options.stdin === true, true, before.source.user);
       if (password === null) throw new CliError(EXIT.usage, "the password is empty");
       const saved = await client.put(ENTRY_PATH, { params, body: { ...before, password } });
-      await showChanged(ports, client, saved, options);
+      await awaitAndPrintChange(ports, client, saved, options);
     });
 }
 
@@ -164,7 +169,7 @@ function resumeCommand(ports: CliPorts) {
     .action(async (database, name, options) => {
       const client = await openClient(ports, options);
       const resumed = await client.post(`${ENTRY_PATH}/resume`, { params: { database, name } });
-      await showChanged(ports, client, resumed, options);
+      await awaitAndPrintChange(ports, client, resumed, options);
     });
 }
 
@@ -183,12 +188,12 @@ function dropCommand(ports: CliPorts) {
       const remainingSubscriptions = await client.delete(ENTRY_PATH, { params });
       const shown = await awaitDropped(ports, params, remainingSubscriptions, () => client.get(PATH));
       printResult(ports, options.output, shown, renderSubscriptions);
-      ports.terminal.err(await warningsOf(client, ["publisher-keeps-slot"]));
+      ports.terminal.err(await fetchWarningsText(client, ["publisher-keeps-slot"]));
     });
 }
 
 /** Waits for a change unless `--no-wait` was given, and prints the result. */
-async function showChanged(
+async function awaitAndPrintChange(
   ports: CliPorts,
   client: Client,
   saved: SubscriptionDocument,
@@ -196,7 +201,7 @@ async function showChanged(
   outcome = "",
 ): Promise<void> {
   const read = () => client.get(ENTRY_PATH, { params: saved });
-  const shown = options.wait ? await awaitDeclared(ports, "subscription", read) : saved;
+  const shown = options.wait ? await awaitDeclarationApplied(ports, "subscription", read) : saved;
   printResult(ports, options.output, shown, (subscription) => outcome + renderSubscriptions([subscription]));
 }
 
@@ -204,7 +209,7 @@ async function showChanged(
  * Parses the value of `--from`, which is `host:port,host:port/database`, or only the name of a database of
  * this cluster.
  */
-function sourceOf(text: string): Pick<SubscriptionRequest["source"], "hosts" | "database"> {
+function parseFromOption(text: string): Pick<SubscriptionRequest["source"], "hosts" | "database"> {
   const at = text.lastIndexOf("/");
   if (at === -1) return { database: text };
   return { hosts: text.slice(0, at).split(","), database: text.slice(at + 1) };
@@ -214,7 +219,7 @@ function sourceOf(text: string): Pick<SubscriptionRequest["source"], "hosts" | "
  * Reads the publisher's password from standard input, or prompts for it. Returns null if no password was
  * given.
  */
-async function passwordOf(
+async function readPublisherPassword(
   ports: CliPorts,
   isStdin: boolean,
   shouldPrompt: boolean,
@@ -226,7 +231,7 @@ async function passwordOf(
   return typedPassword === "" ? null : typedPassword;
 }
 
-function stateOf({ wish, now, isPausedByRestore }: SubscriptionDocument): string {
+function formatSubscriptionState({ wish, now, isPausedByRestore }: SubscriptionDocument): string {
   if (wish === null) return "to be dropped";
   if (isPausedByRestore === true) return "paused by a restore";
   if (wish.isEnabled === false) return "paused";
@@ -242,7 +247,7 @@ function renderSubscriptions(subscriptions: readonly SubscriptionDocument[]): st
     ["now", "behind", "errors", "conflicts", "slot"],
     subscriptions,
     (subscription) => [
-      stateOf(subscription),
+      formatSubscriptionState(subscription),
       subscription.now?.behindBytes == null ? "-" : renderBytes(subscription.now.behindBytes),
       subscription.now === null ? "-" : String(subscription.now.errors),
       subscription.now?.conflicts == null ? "-" : String(subscription.now.conflicts),

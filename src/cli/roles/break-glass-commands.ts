@@ -1,13 +1,13 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import type { BreakGlassDocument, BreakGlassPolicyChange } from "../../api/roles/break-glass-documents.ts";
-import type { Sent } from "../../api/server/typed-request.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import type { RequestValue } from "../../api/server/typed-request.ts";
+import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { expandIdPrefix } from "../client/id-prefix.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { isEmpty, seconds } from "../client/typed-values.ts";
+import { areAllFieldsUndefined, parseSeconds } from "../client/typed-values.ts";
 import { requestCommand } from "./break-glass-request.ts";
 
 const PATH = "/v1/access/break-glass";
@@ -33,7 +33,7 @@ function listCommand(ports: CliPorts) {
     .summary("list current and recently expired access")
     .description("Lists break-glass access: who, why, from where, until when, and on which members.")
     .addHelpText("after", "\nExample:\n  guacamole break-glass list")
-    .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), renderGrants));
+    .action((options) => requestAndPrint(ports, options, (client) => client.get(PATH), renderGrants));
 }
 
 function approveCommand(ports: CliPorts) {
@@ -58,7 +58,7 @@ function extendCommand(ports: CliPorts) {
     .summary("extend the access")
     .description("Extends the access, up to the policy's maximum. Expired access stays expired.")
     .argument("<id>", "id of the request, or a prefix of it")
-    .requiredOption("--by <duration>", "how much longer: 90s, 30m, 2h", seconds)
+    .requiredOption("--by <duration>", "how much longer: 90s, 30m, 2h", parseSeconds)
     .addHelpText("after", "\nExample:\n  guacamole break-glass extend 3f2a --by 30m")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
@@ -91,8 +91,8 @@ function policyCommand(ports: CliPorts) {
     .summary("show or change the maximum time and the required approvals")
     .description("Shows the policy for break-glass access, or changes it for later requests.")
     .option("--approvals <n>", "how many others must approve: 0 to 3", parseApprovalCount)
-    .option("--default <duration>", "the duration if a request gives none", seconds)
-    .option("--max <duration>", "the maximum duration, including extensions", seconds)
+    .option("--default <duration>", "the duration if a request gives none", parseSeconds)
+    .option("--max <duration>", "the maximum duration, including extensions", parseSeconds)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole break-glass policy\n  guacamole break-glass policy --approvals 1 --max 4h",
@@ -100,9 +100,11 @@ function policyCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const { approvals, default: defaultSeconds, max: maxSeconds } = options;
-      const body: Sent<BreakGlassPolicyChange> = { approvals, defaultSeconds, maxSeconds };
+      const body: RequestValue<BreakGlassPolicyChange> = { approvals, defaultSeconds, maxSeconds };
       const path = `${PATH}/policy` as const;
-      const policy = isEmpty(body) ? await client.get(path) : await client.patch(path, { body });
+      const policy = areAllFieldsUndefined(body)
+        ? await client.get(path)
+        : await client.patch(path, { body });
       printResult(ports, options.output, policy, (each) =>
         [
           `  approvals  ${each.approvals}`,

@@ -8,8 +8,8 @@ import { clientCommand, openClient, printResult } from "../client/client-command
 import { CliError } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
-import { seconds } from "../client/typed-values.ts";
-import { waitUntil, withWait } from "../client/wait.ts";
+import { parseSeconds } from "../client/typed-values.ts";
+import { waitUntil, withWaitOptions } from "../client/wait.ts";
 import { connectionString, quoteForShell } from "../status/connection-string.ts";
 
 const PATH = "/v1/access/break-glass";
@@ -25,8 +25,8 @@ export function requestCommand(ports: CliPorts) {
     )
     .requiredOption("--reason <text>", "the reason, for the audit trail")
     .requiredOption("--from <address>", "the IP address of the client, as PostgreSQL sees it")
-    .option("--for <duration>", "how long: 90s, 30m, 2h (default: set by the policy)", seconds);
-  return withWait(command, "the login works", "the request is accepted")
+    .option("--for <duration>", "how long: 90s, 30m, 2h (default: set by the policy)", parseSeconds);
+  return withWaitOptions(command, "the login works", "the request is accepted")
     .addHelpText(
       "after",
       '\nExamples:\n  guacamole break-glass request --reason "INC-4711: orders are stuck" --from 10.0.0.7 --for 30m\n  guacamole break-glass request --reason INC-4711 --from 10.0.0.7 --output json | jq -r .password',

@@ -7,8 +7,15 @@ import { YES_TO_UNKNOWN_NAMES } from "../client/confirm-consequences.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
 import { checkedByServer } from "../client/typed-client.ts";
-import { givenFields, list, mapNamesTo, pairs, settings, wholeNumber } from "../client/typed-values.ts";
-import { ABSENT, type CheckedNames, declaredCommands } from "./declared-commands.ts";
+import {
+  givenFields,
+  mapNamesTo,
+  parseCommaList,
+  parseNameValuePairs,
+  parseSetAndReset,
+  wholeNumber,
+} from "../client/typed-values.ts";
+import { type CheckedNames, declaredCommands, TO_BE_DROPPED_SUMMARY } from "./declared-commands.ts";
 import { grantCommand, grantPhrases } from "./grant-command.ts";
 
 const DATABASE_PATH = "/v1/access/databases/:name";
@@ -37,7 +44,7 @@ export function databaseCommand(ports: CliPorts) {
     .addCommand(databases.show)
     .addCommand(
       setCommand().action((name, options) =>
-        databases.change(namesOf(name, options), options, requestOf(options)),
+        databases.change(namesToCheckOf(name, options), options, requestOf(options)),
       ),
     )
     .addCommand(grantCommand(databases.change))
@@ -59,11 +66,11 @@ function setCommand() {
     .option("--template <name>", "the template database, used when the database is created")
     .option("--connection-limit <count>", "maximum number of connections; -1: no limit", wholeNumber)
     .option("--set <name=value...>", "set a parameter for new sessions")
-    .option("--reset <names>", "remove these parameters", list)
+    .option("--reset <names>", "remove these parameters", parseCommaList)
     .option("--extension <names...>", "install these extensions; name:schema chooses the schema")
-    .option("--without-extensions <names>", "drop these extensions", list)
+    .option("--without-extensions <names>", "drop these extensions", parseCommaList)
     .option("--schema <names...>", "create these schemas; name:owner sets the owner")
-    .option("--without-schemas <names>", "drop these schemas, once they are empty", list)
+    .option("--without-schemas <names>", "drop these schemas, once they are empty", parseCommaList)
     .option(
       "--grant <role=privileges...>",
       "exactly these privileges (connect, create, temporary); the role public means everybody",
@@ -79,14 +86,18 @@ type SetOptions = ReturnType<ReturnType<typeof setCommand>["opts"]>;
 type Privilege = NonNullable<DatabaseRequest["privileges"]>[string][number];
 
 /** Returns the names in the command that `checkNames` compares with the primary's, to catch typing errors. */
-function namesOf(name: string, options: SetOptions): CheckedNames {
-  const schemas = pairs(options.schema, ":", "");
+function namesToCheckOf(name: string, options: SetOptions): CheckedNames {
+  const schemas = parseNameValuePairs(options.schema, ":", "");
   const owners = Object.values(schemas).filter((role) => role !== "");
   return [
     ["hint", "database", name],
     ...namesToCheck("need", "database", options.template),
-    ...namesToCheck("need", "role", options.owner, owners, Object.keys(pairs(options.grant))),
-    ...namesToCheck("need", "available extension", Object.keys(pairs(options.extension, ":", ""))),
+    ...namesToCheck("need", "role", options.owner, owners, Object.keys(parseNameValuePairs(options.grant))),
+    ...namesToCheck(
+      "need",
+      "available extension",
+      Object.keys(parseNameValuePairs(options.extension, ":", "")),
+    ),
     ...namesToCheck("tell", "extension", options.withoutExtensions),
     ...namesToCheck("hint", "schema", Object.keys(schemas)),
     ...namesToCheck("tell", "schema", options.withoutSchemas),
@@ -105,16 +116,22 @@ function requestOf(options: SetOptions): DatabaseRequest {
     locale,
     template,
     connectionLimit,
-    settings: settings(options.set, options.reset),
+    settings: parseSetAndReset(options.set, options.reset),
     extensions: {
-      ...mapValues(pairs(options.extension, ":", ""), (schema) => (schema === "" ? {} : { schema })),
+      ...mapValues(parseNameValuePairs(options.extension, ":", ""), (schema) =>
+        schema === "" ? {} : { schema },
+      ),
       ...mapNamesTo(options.withoutExtensions, null),
     },
     schemas: {
-      ...mapValues(pairs(options.schema, ":", ""), (role) => (role === "" ? {} : { owner: role })),
+      ...mapValues(parseNameValuePairs(options.schema, ":", ""), (role) =>
+        role === "" ? {} : { owner: role },
+      ),
       ...mapNamesTo(options.withoutSchemas, null),
     },
-    privileges: mapValues(pairs(options.grant), (text) => checkedByServer<Privilege[]>(list(text))),
+    privileges: mapValues(parseNameValuePairs(options.grant), (text) =>
+      checkedByServer<Privilege[]>(parseCommaList(text)),
+    ),
     // The excluded fields are set by other commands: `database drop`, `database grant`, `publication`,
     // `subscription` and `slot`.
   } satisfies Record<
@@ -135,7 +152,7 @@ function summaryOf({ wish }: DatabaseDocument): string {
     subscription: subscriptions,
     "logical slot": logicalSlots,
   };
-  if (state === ABSENT) return ABSENT;
+  if (state === TO_BE_DROPPED_SUMMARY) return TO_BE_DROPPED_SUMMARY;
   const phrases = [
     ...Object.entries(rest).map(([name, value]) => `${name} ${value}`),
     ...Object.entries(settings).map(([name, value]) => `${name}=${value}`),

@@ -5,21 +5,25 @@
 
 import { isSameJson } from "../../base/json-hash.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
-import { awaitDeclared, type DeclaredDocument, declaringCommand } from "../client/await-declared.ts";
+import {
+  awaitDeclarationApplied,
+  type DeclaredDocument,
+  declaringCommand,
+} from "../client/await-declared.ts";
 import { checkNames, type NameToCheck } from "../client/check-names.ts";
 import {
-  askAndPrint,
   clientCommand,
   openClient,
   printResult,
+  requestAndPrint,
   type WaitOptions,
 } from "../client/client-command.ts";
-import { askFirst } from "../client/confirm-consequences.ts";
+import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { isProblem } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 
 interface DeclaredItemDocument extends DeclaredDocument {
   readonly name: string;
@@ -36,10 +40,10 @@ interface DeclaredListDocument {
 }
 
 /** What `summaryOf` returns for a role or database that is to be dropped. */
-export const ABSENT = "absent";
+export const TO_BE_DROPPED_SUMMARY = "absent";
 
 /** What differs between the commands for roles and those for databases. */
-export interface DeclaredNoun<
+export interface DeclaredCommandConfig<
   One extends DeclaredItemDocument,
   Many extends DeclaredListDocument,
   Request = never,
@@ -86,10 +90,10 @@ export function declaredCommands<
   One extends DeclaredItemDocument,
   Many extends DeclaredListDocument,
   Request,
->(ports: CliPorts, kind: DeclaredNoun<One, Many, Request>) {
+>(ports: CliPorts, kind: DeclaredCommandConfig<One, Many, Request>) {
   const { noun, example } = kind;
-  const render = (one: One) => renderOne(kind, one);
-  const renderAll = (many: Many) => renderMany(kind, many);
+  const render = (one: One) => renderDeclaration(kind, one);
+  const renderAll = (many: Many) => renderDeclarations(kind, many);
 
   const change: SendChange<Request> = (names, options, body) =>
     changeBy(names, options, (client) => kind.patch(client, names[0][2], body));
@@ -101,8 +105,8 @@ export function declaredCommands<
     const read = () => kind.read(client, name);
     const before = existed ? await read().catch(nullIfUndeclared) : null;
     const declared = await send(client);
-    const result = options.wait ? await awaitDeclared(ports, noun, read) : declared;
-    const verb = existed ? (doneVerb ?? verbOf(before, declared)) : "Created";
+    const result = options.wait ? await awaitDeclarationApplied(ports, noun, read) : declared;
+    const verb = existed ? (doneVerb ?? changeVerbOf(before, declared)) : "Created";
     const isConfirmed = existed !== undefined && result.state === "in-force";
     const outcome = isConfirmed ? `${verb} the ${noun} ${name}.\n` : "";
     printResult(ports, options.output, result, (one) => outcome + render(one));
@@ -117,7 +121,7 @@ export function declaredCommands<
       `Lists the ${noun}s that guacamole manages: their settings, whether the primary has them, and manual changes that were reverted.`,
     )
     .addHelpText("after", `\nExample:\n  guacamole ${noun} list`)
-    .action((options) => askAndPrint(ports, options, kind.readAll, renderAll));
+    .action((options) => requestAndPrint(ports, options, kind.readAll, renderAll));
 
   const show = clientCommand("show")
     .summary(`show the settings of a ${noun} that guacamole manages`)
@@ -126,7 +130,7 @@ export function declaredCommands<
     )
     .argument(`<${noun}>`, `the ${noun}'s name`)
     .addHelpText("after", `\nExample:\n  guacamole ${noun} show ${example} --output yaml`)
-    .action((name, options) => askAndPrint(ports, options, (client) => kind.read(client, name), render));
+    .action((name, options) => requestAndPrint(ports, options, (client) => kind.read(client, name), render));
 
   const drop = declaringCommand("drop")
     .summary(`drop a ${noun}`)
@@ -138,11 +142,11 @@ export function declaredCommands<
       const client = await openClient(ports, options);
       const existed = await checkNames(ports, client, options, ["tell", noun, name]);
       const destroysData = noun === "database" && existed !== false;
-      await (destroysData ? askFirst : warnFirst)(ports, options, kind.dropWarning(name));
+      await (destroysData ? confirmDataLoss : warnWithCountdown)(ports, options, kind.dropWarning(name));
       await client.delete(`/v1/access/${noun}s/:name`, { params: { name }, query: { drop: true } });
       const read = () => kind.read(client, name);
-      const result = options.wait ? await awaitDeclared(ports, noun, read) : await read();
-      printResult(ports, options.output, result, (one) => renderOne(kind, one, existed));
+      const result = options.wait ? await awaitDeclarationApplied(ports, noun, read) : await read();
+      printResult(ports, options.output, result, (one) => renderDeclaration(kind, one, existed));
     });
 
   const forget = clientCommand("forget")
@@ -173,7 +177,7 @@ const STATE_PHRASES: Readonly<Record<DeclaredDocument["state"], string>> = {
  * Returns the verb that says what a change has done to an existing role or database. A masked value may have
  * changed invisibly, so with one the verb never claims that nothing changed.
  */
-function verbOf(before: DeclaredItemDocument | null, { wish }: DeclaredItemDocument): string {
+function changeVerbOf(before: DeclaredItemDocument | null, { wish }: DeclaredItemDocument): string {
   if (before === null) return "Now managing";
   if (before.state !== "in-force" || !isSameJson(before.wish, wish)) return "Changed";
   return JSON.stringify(wish).includes(MASK) ? "Applied the settings of" : "Nothing changed for";
@@ -188,13 +192,13 @@ function isPermanentlyAbsent({ noun }: { readonly noun: string }, { isOnce }: De
  * Renders one role or database with its state.
  * @param existed whether the object existed before this command dropped it. Undefined if that is not known.
  */
-function renderOne<One extends DeclaredItemDocument, Many extends DeclaredListDocument>(
-  kind: DeclaredNoun<One, Many>,
+function renderDeclaration<One extends DeclaredItemDocument, Many extends DeclaredListDocument>(
+  kind: DeclaredCommandConfig<One, Many>,
   one: One,
   existed?: boolean,
 ): string {
   const summary = kind.summaryOf(one);
-  if (summary === ABSENT && one.state === "in-force") {
+  if (summary === TO_BE_DROPPED_SUMMARY && one.state === "in-force") {
     const suffix = existed === false ? ": nothing was dropped" : " now";
     const fact = existed ? "is dropped" : `does not exist${suffix}`;
     const laterRoleNotice =
@@ -202,17 +206,20 @@ function renderOne<One extends DeclaredItemDocument, Many extends DeclaredListDo
     return `${one.name} ${fact}.${isPermanentlyAbsent(kind, one) ? laterRoleNotice : ""}\n`;
   }
   const reason = one.reason === null ? "" : `: ${withoutControls(one.reason)}`;
-  if (summary === ABSENT && one.state === "drift") return `${one.name} exists${reason}\n`;
-  if (summary === ABSENT && one.state === "pending") return `${one.name} will be dropped${reason}\n`;
+  if (summary === TO_BE_DROPPED_SUMMARY && one.state === "drift") return `${one.name} exists${reason}\n`;
+  if (summary === TO_BE_DROPPED_SUMMARY && one.state === "pending")
+    return `${one.name} will be dropped${reason}\n`;
   return `${one.name} ${STATE_PHRASES[one.state]}${reason}\n${summary}\n${kind.detailsOf?.(one) ?? ""}`;
 }
 
-function renderMany<One extends DeclaredItemDocument, Many extends DeclaredListDocument>(
-  kind: DeclaredNoun<One, Many>,
+function renderDeclarations<One extends DeclaredItemDocument, Many extends DeclaredListDocument>(
+  kind: DeclaredCommandConfig<One, Many>,
   many: Many,
 ): string {
   const isFinishedDrop = (one: One) =>
-    kind.summaryOf(one) === ABSENT && one.state === "in-force" && !isPermanentlyAbsent(kind, one);
+    kind.summaryOf(one) === TO_BE_DROPPED_SUMMARY &&
+    one.state === "in-force" &&
+    !isPermanentlyAbsent(kind, one);
   const items = kind.itemsOf(many).filter((one) => !isFinishedDrop(one));
   const { drift, detail, corrected } = many;
   const rows = items.map((one) => [

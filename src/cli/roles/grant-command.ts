@@ -14,7 +14,7 @@ import { namesToCheck as namesOf } from "../client/check-names.ts";
 import { clientCommand } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { checkedByServer } from "../client/typed-client.ts";
-import { CHANGE_IS_COMMITTED, withWait } from "../client/wait.ts";
+import { CHANGE_IS_COMMITTED, withWaitOptions } from "../client/wait.ts";
 import type { SendChange } from "./declared-commands.ts";
 
 export function grantCommand(change: SendChange<DatabaseRequest>) {
@@ -41,7 +41,7 @@ export function grantCommand(change: SendChange<DatabaseRequest>) {
     )
     .option("--made-by <role>", "for objects that this role creates from now on (default privileges)")
     .option("--yes", "do not ask on a terminal about an unknown database, schema or role");
-  return withWait(command, "the primary has the change", CHANGE_IS_COMMITTED)
+  return withWaitOptions(command, "the primary has the change", CHANGE_IS_COMMITTED)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole database grant sales usage --on schema --in shop --to app\n  guacamole database grant sales select,insert --on tables --in shop --to app\n  guacamole database grant sales select --on tables --in shop --named orders lines --to reports\n  guacamole database grant sales select --on tables --in shop --made-by owner --to reports\n  guacamole database grant sales none --on functions --made-by owner --to public\n  guacamole database grant sales select --on columns --in shop --named 'people(name)' --to support\n\ntables: select insert update delete truncate references trigger maintain (from PostgreSQL 17 on)\ncolumns: select insert update references (in addition to the privileges on the table)\nsequences: usage select update    functions: execute    types: usage    schema: usage create",
@@ -100,12 +100,12 @@ export function grantPhrases({ schemas = {}, defaultPrivileges = {} }: DatabaseR
         rolePhrases(`${kind} ${schema}.${name}`, grants),
       ),
     ),
-    ...defaultPhrases(` in ${schema}`, schemaSpec?.defaultPrivileges ?? {}),
+    ...defaultPrivilegePhrases(` in ${schema}`, schemaSpec?.defaultPrivileges ?? {}),
   ]);
-  return [...inSchemas, ...defaultPhrases("", defaultPrivileges)];
+  return [...inSchemas, ...defaultPrivilegePhrases("", defaultPrivileges)];
 }
 
-function defaultPhrases(
+function defaultPrivilegePhrases(
   where: string,
   defaults: NonNullable<DatabaseRequest["defaultPrivileges"]>,
 ): readonly string[] {

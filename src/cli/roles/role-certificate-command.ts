@@ -13,8 +13,8 @@ import type { CliPorts } from "../client/ports.ts";
 import { readText } from "../client/read-text.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { seconds } from "../client/typed-values.ts";
-import { CHANGE_IS_COMMITTED, waitUntil, withWait } from "../client/wait.ts";
+import { parseSeconds } from "../client/typed-values.ts";
+import { CHANGE_IS_COMMITTED, waitUntil, withWaitOptions } from "../client/wait.ts";
 
 const PATH = "/v1/access/roles/:name/certificate";
 /**
@@ -40,7 +40,7 @@ function issueCommand(ports: CliPorts) {
       "Creates a key on this host, which never leaves it, and has the cluster's CA sign a certificate for the role. Writes NAME.key (mode 0600), NAME.crt and ca.crt. An existing key is reused, which renews the certificate. PostgreSQL accepts it if a rule has the method 'cert' or the option clientcert=verify-full. Roles with superuser-equivalent privileges need a token with the admin scope.",
     )
     .argument("<role>", "name of the role")
-    .option("--for <duration>", "how long it is valid: 12h, 90d (default: 90d)", seconds)
+    .option("--for <duration>", "how long it is valid: 12h, 90d (default: 90d)", parseSeconds)
     .option("--out <directory>", "directory for the files", ".")
     .option(
       "--csr <file>",
@@ -104,7 +104,7 @@ function revokeCommand(ports: CliPorts) {
     .argument("<role>", "name of the role")
     .argument("[serial]", "the serial number, or a unique prefix of it")
     .option("--all", "every certificate of the role");
-  return withWait(command, "every member refuses it", CHANGE_IS_COMMITTED)
+  return withWaitOptions(command, "every member refuses it", CHANGE_IS_COMMITTED)
     .addHelpText(
       "after",
       `

@@ -9,9 +9,20 @@ import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { givenFields, list, mapNamesTo, settings, wholeNumber } from "../client/typed-values.ts";
+import {
+  givenFields,
+  mapNamesTo,
+  parseCommaList,
+  parseSetAndReset,
+  wholeNumber,
+} from "../client/typed-values.ts";
 import { disconnectCommand } from "../pooler/connection-commands.ts";
-import { ABSENT, type CheckedNames, declaredCommands, type SendCustomChange } from "./declared-commands.ts";
+import {
+  type CheckedNames,
+  declaredCommands,
+  type SendCustomChange,
+  TO_BE_DROPPED_SUMMARY,
+} from "./declared-commands.ts";
 import { roleCertificateCommand, warnOfValidCertificates } from "./role-certificate-command.ts";
 import { overlapCommand, renderLogins, rotateCommand } from "./rotation-commands.ts";
 
@@ -43,7 +54,7 @@ export function roleCommand(ports: CliPorts) {
     .addCommand(roles.show)
     .addCommand(
       setCommand().action((name, options) =>
-        roles.change(namesOf(name, options), options, requestOf(options)),
+        roles.change(namesToCheckOf(name, options), options, requestOf(options)),
       ),
     )
     .addCommand(passwordCommand(ports, roles.changeBy))
@@ -79,11 +90,11 @@ function setCommand() {
     .option("--no-inherit", "needs SET ROLE for the privileges of its groups")
     .option("--connection-limit <count>", "maximum number of connections; -1: no limit", wholeNumber)
     .option("--valid-until <time>", "expiry of the password (ISO 8601 with a zone), or 'forever'")
-    .option("--member-of <roles>", "member of these roles: readers,writers", list)
-    .option("--admin-of <roles>", "member of these roles, and can add others", list)
-    .option("--not-member-of <roles>", "member of none of these roles", list)
+    .option("--member-of <roles>", "member of these roles: readers,writers", parseCommaList)
+    .option("--admin-of <roles>", "member of these roles, and can add others", parseCommaList)
+    .option("--not-member-of <roles>", "member of none of these roles", parseCommaList)
     .option("--set <name=value...>", "set a parameter for new sessions")
-    .option("--reset <names>", "remove these parameters", list)
+    .option("--reset <names>", "remove these parameters", parseCommaList)
     .addOption(new Option("--in-database <database>", "apply --set and --reset only in this database"))
     .option(...YES_TO_UNKNOWN_NAMES)
     .addHelpText(
@@ -117,7 +128,7 @@ function passwordCommand(ports: CliPorts, changeBy: SendCustomChange<RoleDocumen
 type SetOptions = ReturnType<ReturnType<typeof setCommand>["opts"]>;
 
 /** Returns the names in the command that `checkNames` compares with the primary's, to catch typing errors. */
-function namesOf(name: string, options: SetOptions): CheckedNames {
+function namesToCheckOf(name: string, options: SetOptions): CheckedNames {
   return [
     ["hint", "role", name],
     ...namesToCheck("need", "role", options.memberOf, options.adminOf),
@@ -132,7 +143,7 @@ function namesOf(name: string, options: SetOptions): CheckedNames {
  */
 function requestOf(options: SetOptions): RoleRequest {
   const { login, superuser, createdb, createrole, replication, bypassrls, inherit } = options;
-  const requestedSettings = settings(options.set, options.reset);
+  const requestedSettings = parseSetAndReset(options.set, options.reset);
   const { connectionLimit, validUntil, inDatabase } = options;
   return givenFields({
     login,
@@ -191,7 +202,7 @@ async function sendPassword(client: Client, name: string, password: string | nul
 /** Formats the declaration of a role as one line. */
 function summaryOf({ wish, logins }: RoleDocument): string {
   const { state, memberOf = {}, settings = {}, databaseSettings = {}, rotation: _, ...rest } = wish;
-  if (state === ABSENT) return ABSENT;
+  if (state === TO_BE_DROPPED_SUMMARY) return TO_BE_DROPPED_SUMMARY;
   const attributePhrases = Object.entries(rest).map(([name, value]) =>
     typeof value === "boolean" ? (value ? name : `no ${name}`) : `${name} ${value ?? "forever"}`,
   );

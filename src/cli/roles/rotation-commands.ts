@@ -5,15 +5,15 @@
 
 import type { RoleDocument } from "../../api/roles/role-documents.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
-import { awaitDeclared } from "../client/await-declared.ts";
+import { awaitDeclarationApplied } from "../client/await-declared.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { YES_TO_POOLER_LOCKOUT } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { renderLines, withoutControls } from "../client/render-table.ts";
-import { seconds } from "../client/typed-values.ts";
-import { CHANGE_IS_COMMITTED, withWait } from "../client/wait.ts";
+import { parseSeconds } from "../client/typed-values.ts";
+import { CHANGE_IS_COMMITTED, withWaitOptions } from "../client/wait.ts";
 
 const ROLE_PATH = "/v1/access/roles/:name";
 const ROTATION_PATH = `${ROLE_PATH}/rotation` as const;
@@ -43,14 +43,14 @@ export function rotateCommand(ports: CliPorts) {
     .option(
       "--overlap <duration>",
       "how long the old password keeps working: 0s, 30m, 24h, 7d (default: 24h)",
-      seconds,
+      parseSeconds,
     )
     .option("--stdin", "read the new password from the first line of standard input")
     .option(
       "--again",
       "create the new password again, because it was lost; the old one works until the overlap ends",
     );
-  return withWait(command, "the primary has the change", CHANGE_IS_COMMITTED)
+  return withWaitOptions(command, "the primary has the change", CHANGE_IS_COMMITTED)
     .option(...YES_TO_POOLER_LOCKOUT)
     .addHelpText(
       "after",
@@ -78,7 +78,7 @@ export function rotateCommand(ports: CliPorts) {
       // The change is committed, and the password is stored nowhere. So it is printed before the wait, which
       // may fail.
       printResult(ports, options.output, result, renderRotated);
-      if (options.wait) await awaitDeclared(ports, "role", () => client.get(ROLE_PATH, { params }));
+      if (options.wait) await awaitDeclarationApplied(ports, "role", () => client.get(ROLE_PATH, { params }));
     });
 }
 
@@ -87,10 +87,10 @@ export function overlapCommand(ports: CliPorts) {
     .summary("show or change how long the old password works")
     .description("Shows how long the old password works, or changes that.")
     .argument("<role>", "name of a role whose password was rotated")
-    .option("--for <duration>", "the remaining time, from now: 30m, 24h, 7d", seconds)
+    .option("--for <duration>", "the remaining time, from now: 30m, 24h, 7d", parseSeconds)
     .option("--end", "end it now: the old login is locked")
     .option("--forget", "stop managing the two logins as a pair; both stay as they are");
-  return withWait(command, "the primary has the change", CHANGE_IS_COMMITTED)
+  return withWaitOptions(command, "the primary has the change", CHANGE_IS_COMMITTED)
     .option(...YES_TO_POOLER_LOCKOUT)
     .addHelpText(
       "after",
@@ -108,7 +108,7 @@ export function overlapCommand(ports: CliPorts) {
         await client.patch(ROTATION_PATH, { params, body: { overlapSeconds } });
       const shouldWait = options.wait && givenOptions.includes(true);
       const read = () => client.get(ROLE_PATH, { params });
-      const role = shouldWait ? await awaitDeclared(ports, "role", read) : await read();
+      const role = shouldWait ? await awaitDeclarationApplied(ports, "role", read) : await read();
       printResult(ports, options.output, role, renderLogins);
     });
 }

@@ -1,12 +1,12 @@
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { parseEndpoint, plainToken } from "../client/connection.ts";
+import { parseEndpoint, parsePastedToken } from "../client/connection.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { finishOperation } from "../client/follow-operation.ts";
+import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
-import { seconds } from "../client/typed-values.ts";
-import { withWait } from "../client/wait.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { parseSeconds } from "../client/typed-values.ts";
+import { withWaitOptions } from "../client/wait.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { readImpact, showImpact } from "../failover/show-impact.ts";
 
 /** The deadline for requests in which the member asks the other site. A hook may also take its time. */
@@ -26,7 +26,7 @@ function linkCommand(ports: CliPorts) {
     .description(
       "Creates a link token, and prints the command to run on the future standby cluster, which must be formed but not initialized. The token works once. Anyone who has it can copy all data, and the linked cluster can take over from this one.",
     )
-    .option("--ttl <duration>", "how long it is valid: 30m, 2h, 7d (default: 1h)", seconds)
+    .option("--ttl <duration>", "how long it is valid: 30m, 2h, 7d (default: 1h)", parseSeconds)
     .addHelpText("after", "\nExample:\n  guacamole site link --ttl 10m")
     .action(async (options) => {
       const client = await openClient(ports, options);
@@ -47,7 +47,7 @@ function linkCommand(ports: CliPorts) {
 }
 
 function followCommand(ports: CliPorts) {
-  return withWait(clientCommand("follow"))
+  return withWaitOptions(clientCommand("follow"))
     .summary("make this new cluster a standby cluster of another one")
     .description(
       "Use this instead of 'guacamole init': this cluster clones the primary cluster at ADDRESS and becomes its standby cluster. 'guacamole site link' on the primary cluster prints the whole command. Declared roles, databases and pg_hba.conf rules are replaced by those of the primary cluster, and kept in sync with them.",
@@ -56,7 +56,7 @@ function followCommand(ports: CliPorts) {
     .option("--link-token <token>", `the link token (${TOKEN_VARIABLE})`)
     .addHelpText("after", `\nExample:\n  ${TOKEN_VARIABLE}=gcm_link.… guacamole site follow 10.0.0.1:8008`)
     .action(async (address, options) => {
-      const token = plainToken(options.linkToken ?? ports.env[TOKEN_VARIABLE] ?? "");
+      const token = parsePastedToken(options.linkToken ?? ports.env[TOKEN_VARIABLE] ?? "");
       if (token === "")
         throw new CliError(
           EXIT.usage,
@@ -66,12 +66,12 @@ function followCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const body = { address: parseEndpoint(address).replace("https://", ""), token };
       const operation = await client.post("/v1/site/follow", { body, deadlineMs: OTHER_SITE_DEADLINE_MS });
-      await finishOperation(ports, client, operation, options);
+      await followAndPrintOperation(ports, client, operation, options);
     });
 }
 
 function handoverCommand(ports: CliPorts) {
-  return withWait(clientCommand("handover"), "the other site accepts writes")
+  return withWaitOptions(clientCommand("handover"), "the other site accepts writes")
     .summary("site switchover: swap the roles of the primary and standby clusters")
     .description(
       "Planned site switchover; run it on the primary cluster. The standby cluster first tests its readiness to take over, and a terminal asks for confirmation if something is missing. The primary then shuts down cleanly, the standby cluster takes over once it has the last WAL record, and this cluster follows it without a new clone. No acknowledged commit is lost. For a failback, run the same command on the other site.",
@@ -113,7 +113,7 @@ function handoverCommand(ports: CliPorts) {
       });
       const body = { interrupt, leaveSlots };
       const operation = await client.post("/v1/site/handover", { body, deadlineMs: HANDOVER_DEADLINE_MS });
-      await finishOperation(ports, client, operation, options);
+      await followAndPrintOperation(ports, client, operation, options);
     });
 }
 
@@ -127,7 +127,7 @@ function unlinkCommand(ports: CliPorts) {
     .addHelpText("after", "\nExample:\n  guacamole site unlink")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      await warnFirst(
+      await warnWithCountdown(
         ports,
         options,
         "This removes the link. The other site stops replicating, and needs a new clone to be linked again. If it still runs its former primary from before this site took over, it is told to stop that primary; to keep both sites writable, unlink there first.",

@@ -2,7 +2,7 @@
 import { resolve } from "node:path";
 import { Option } from "@commander-js/extra-typings";
 import type { SourceBody } from "../../api/site/site-documents.ts";
-import { plainValue } from "../../base/plain-text.ts";
+import { trimPastedValue } from "../../base/plain-text.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { parseConninfoPairs } from "../../cluster/conninfo-value.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -62,7 +62,7 @@ export async function readSource(
   const password =
     options.passwordFile === undefined
       ? fields.get("password")
-      : plainValue(await readText(options.passwordFile));
+      : trimPastedValue(await readText(options.passwordFile));
   const [user, tls, caFile] = ["user", "sslmode", "sslrootcert"].map((key) => fields.get(key));
   return {
     hosts: hostNames.map(
@@ -90,15 +90,15 @@ function usageError(problem: string): CliError {
   );
 }
 
-type Fields = Result<ReadonlyMap<string, string>, string>;
+type ParsedConninfo = Result<ReadonlyMap<string, string>, string>;
 
-function parsePairs(text: string): Fields {
+function parsePairs(text: string): ParsedConninfo {
   const fields = parseConninfoPairs(text);
   return fields === null ? err("is neither key=value pairs nor a postgresql:// address") : ok(fields);
 }
 
 /** Parses a `postgresql://` URI by hand, because `URL` does not accept a list of hosts. */
-function parseUri(text: string): Fields {
+function parseUri(text: string): ParsedConninfo {
   const [, user, password, hostList = "", query = ""] =
     /^\w+:\/\/(?:([^:@/]*)(?::([^@/]*))?@)?([^/?]*)(?:\/[^?]*)?(?:\?(.*))?$/.exec(text) ?? [];
   const hosts = hostList

@@ -1,13 +1,13 @@
 import { Command } from "@commander-js/extra-typings";
 import type { PromotionDocument, SiteDocument } from "../../api/site/site-documents.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { askFirst } from "../client/confirm-consequences.ts";
+import { clientCommand, openClient, printResult, requestAndPrint } from "../client/client-command.ts";
+import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { finishOperation } from "../client/follow-operation.ts";
+import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
-import { withWait } from "../client/wait.ts";
-import { warnFirst, YES_OPTION } from "../client/warn-first.ts";
+import { withWaitOptions } from "../client/wait.ts";
+import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { linkCommands } from "./link-commands.ts";
 import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "./read-source.ts";
 
@@ -33,7 +33,7 @@ function showCommand(ports: CliPorts) {
     )
     .addHelpText("after", "\nExample:\n  guacamole site show")
     .action((options) =>
-      askAndPrint(
+      requestAndPrint(
         ports,
         options,
         async (client) => (await client.get("/v1/cluster")).site ?? null,
@@ -68,7 +68,7 @@ function promoteCommand(ports: CliPorts) {
       "accept data loss: asks on a terminal, or takes the token that a refusal printed",
     )
     .option("--dry-run", "only show the possible data loss");
-  return withWait(command)
+  return withWaitOptions(command)
     .option(...YES_OPTION)
     .addHelpText(
       "after",
@@ -82,11 +82,12 @@ function promoteCommand(ports: CliPorts) {
         const plan = await client.get("/v1/site/promotion", { deadlineMs });
         if (options.dryRun === true) return printResult(ports, options.output, plan, renderPlan);
         ports.terminal.err(renderPlan(plan));
-        if (plan.token === null) await warnFirst(ports, options, "This ends replication to this site.");
+        if (plan.token === null)
+          await warnWithCountdown(ports, options, "This ends replication to this site.");
         else acceptLoss = await confirmLoss(ports, plan, (await client.get("/v1/cluster")).name);
       }
       const operation = await client.post("/v1/site/promotion", { body: { acceptLoss }, deadlineMs });
-      await finishOperation(ports, client, operation, options);
+      await followAndPrintOperation(ports, client, operation, options);
     });
 }
 
@@ -143,8 +144,12 @@ function setCommand(ports: CliPorts) {
         );
       const source = conninfo === undefined ? undefined : await readSource(conninfo, options);
       if (anew === true)
-        await askFirst(ports, options, "This replaces the data of every member by a new copy of the source.");
-      await askAndPrint(
+        await confirmDataLoss(
+          ports,
+          options,
+          "This replaces the data of every member by a new copy of the source.",
+        );
+      await requestAndPrint(
         ports,
         options,
         (client) =>

@@ -1,4 +1,4 @@
-import { awaitDeclared, type DeclaredDocument } from "../client/await-declared.ts";
+import { awaitDeclarationApplied, type DeclaredDocument } from "../client/await-declared.ts";
 import { clientCommand, openClient, printResult, REASON_OPTION } from "../client/client-command.ts";
 import { EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -6,10 +6,10 @@ import type { Client } from "../client/typed-client.ts";
 import { positiveInteger } from "../client/typed-values.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
 import { awaitParametersInEffect, RESTART_OPTION, warnOfRestart } from "../parameters/config-commands.ts";
-import { warnOfLosses } from "./edit-command.ts";
+import { warnOfDropsAndDisconnects } from "./edit-command.ts";
 import { readSpecFile } from "./read-spec.ts";
 import { renderApplied } from "./render-spec.ts";
-import { sendSpec, specFor } from "./send-spec.ts";
+import { sendSpec, specForConnectedCluster } from "./send-spec.ts";
 
 /** Creates the command `guacamole apply`. */
 export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void) {
@@ -40,10 +40,10 @@ Examples:
     .action(async (options) => {
       const file = await readSpecFile(options.file);
       const client = await openClient(ports, options);
-      const spec = await specFor(ports, client, file);
+      const spec = await specForConnectedCluster(ports, client, file);
       const isDryRun = options.dryRun === true;
       const put = (dryRun: true | undefined) => sendSpec(client, spec, { ...options, dryRun });
-      if (!isDryRun) await warnOfLosses(ports, options, () => put(true));
+      if (!isDryRun) await warnOfDropsAndDisconnects(ports, options, () => put(true));
       const shouldRestart = options.restart === true && !isDryRun;
       if (shouldRestart) await warnOfRestart(ports, options);
       const applied = await put(options.dryRun);
@@ -51,7 +51,7 @@ Examples:
       if (shouldRestart) {
         await awaitParametersInEffect(ports, client, options, null);
         // Declared extensions may have been waiting for the restart to load their libraries.
-        await awaitDeclared(ports, "database", () => overallDatabaseState(client));
+        await awaitDeclarationApplied(ports, "database", () => overallDatabaseState(client));
       }
       if (isDryRun && applied.changes.length > 0) finish(EXIT.differs);
     });

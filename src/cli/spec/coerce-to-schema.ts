@@ -3,7 +3,7 @@
  * because templates put numbers in quotes, and because people who know SQL write keywords in capitals.
  */
 import { isRecord, mapValues, ownProperty } from "../../base/records.ts";
-import { EMPTY } from "./read-spec.ts";
+import { EMPTY_YAML_VALUE } from "./read-spec.ts";
 
 /** The part of JSON Schema that determines which values are valid. */
 interface Schema {
@@ -21,7 +21,7 @@ interface Schema {
 export type Path = readonly string[];
 
 /** Returns the text that replaces the reference `{file: PATH}` at `path`. */
-export type ReadReference = (file: string, path: Path) => string;
+export type FileReferenceReader = (file: string, path: Path) => string;
 
 /** Matches the number formats of YAML 1.2, in which 010 is ten. */
 const NUMBER = /^(?:[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|0x[\da-f]+|0o[0-7]+)$/;
@@ -36,20 +36,20 @@ const BOOLEANS: Readonly<Record<string, boolean>> = {
 
 /**
  * Converts each value to the type that the schema expects, and resolves file references. A value stays
- * unchanged if it is already valid, or if no conversion makes it valid. An empty value (`EMPTY`) becomes
+ * unchanged if it is already valid, or if no conversion makes it valid. An empty value (`EMPTY_YAML_VALUE`) becomes
  * null.
  * @param onEmpty is called for each empty value at a path where null removes something.
  */
 export function coerceToSchema(
   content: unknown,
   schema: object,
-  read: ReadReference,
+  read: FileReferenceReader,
   onEmpty?: (path: Path) => void,
 ): unknown {
   const coerce = (value: unknown, alternatives: readonly Schema[], path: Path): unknown => {
     const coerceChild = (each: unknown, key: string, pick: (option: Schema) => Schema | undefined) =>
       coerce(each, alternatives.map(pick).flatMap(alternativesOf), [...path, key]);
-    if (value === EMPTY) {
+    if (value === EMPTY_YAML_VALUE) {
       if (alternatives.some(({ type }) => type === "null")) onEmpty?.(path);
       return null;
     }

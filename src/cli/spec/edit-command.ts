@@ -2,14 +2,14 @@ import type { SpecBody } from "../../api/spec/spec-body.ts";
 import type { SpecAppliedDocument, SpecChangeDocument } from "../../api/spec/spec-documents.ts";
 import { isModeNotice } from "../../cluster/pooler/mode-notices.ts";
 import { clientCommand, openClient, printResult, REASON_OPTION } from "../client/client-command.ts";
-import { askFirst } from "../client/confirm-consequences.ts";
+import { confirmDataLoss } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
-import { warnFirst } from "../client/warn-first.ts";
+import { warnWithCountdown } from "../client/warn-first.ts";
 import { parseSpecFile } from "./read-spec.ts";
 import { renderApplied } from "./render-spec.ts";
-import { sendSpec, specFor } from "./send-spec.ts";
+import { sendSpec, specForConnectedCluster } from "./send-spec.ts";
 import { renderSpecFile } from "./spec-file.ts";
 
 const SPEC_PATH = "/v1/spec";
@@ -20,7 +20,7 @@ const DATABASE_DROP_PATH = /^declared\.databases\.(.+)\.isAbsent$/;
  * Warns at an interactive terminal if a spec would drop databases, or disconnect clients of the poolers.
  * @param preview returns the changes that the spec would make, without applying them.
  */
-export async function warnOfLosses(
+export async function warnOfDropsAndDisconnects(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
   preview: () => Promise<{
@@ -40,7 +40,11 @@ export async function warnOfLosses(
     ...notices.filter(isModeNotice),
   ];
   if (losses.length > 0)
-    await (droppedDatabases.length > 0 ? askFirst : warnFirst)(ports, options, renderLines(losses).trimEnd());
+    await (droppedDatabases.length > 0 ? confirmDataLoss : warnWithCountdown)(
+      ports,
+      options,
+      renderLines(losses).trimEnd(),
+    );
 }
 
 /**
@@ -62,10 +66,10 @@ export function editCommand(ports: CliPorts, onlySections?: readonly (keyof Spec
       const present = await client.get(SPEC_PATH);
       const text = renderSpecFile(present.spec, onlySections);
       const applied = await editUntilAccepted(ports, text, async (edited) => {
-        const spec = await specFor(ports, client, parseSpecFile(edited, "what was edited"));
+        const spec = await specForConnectedCluster(ports, client, parseSpecFile(edited, "what was edited"));
         const put = (dryRun?: true) =>
           sendSpec(client, spec, { dryRun, ifGeneration: present.generation, reason: options.reason });
-        await warnOfLosses(ports, {}, () => put(true));
+        await warnOfDropsAndDisconnects(ports, {}, () => put(true));
         return put();
       });
       if (applied === null) ports.terminal.err("Nothing was changed.\n");

@@ -4,9 +4,9 @@ import { isRecord, mapValues } from "../../base/records.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
 import { hasMask, MASK } from "../../cluster/spec/secrets.ts";
 import { withoutControls } from "../client/render-table.ts";
-import { renderCommented, SECTION_COMMENTS } from "./spec-file.ts";
+import { renderYamlWithComments, SECTION_COMMENTS } from "./spec-file.ts";
 
-export interface FullFile {
+export interface FullExport {
   readonly content: Readonly<Record<string, unknown>>;
   /** The lines of the comment at the top of the file. */
   readonly head: readonly string[];
@@ -21,13 +21,20 @@ const COMMENTS = {
 
 const CA_FILE = "source-ca.crt";
 /** The length limit for the name of a secret's file, well below the limit of file systems. */
-const NAME_LENGTH_MAX = 150;
+const SECRET_FILE_NAME_LENGTH_MAX = 150;
 
 /**
  * Builds the content of the exported file. Equal clusters give equal files. Each secret is replaced by a
  * reference to a file, and the comment at the top lists these files.
  */
-export function fullFileOf({ name, spec, initialize, link, source, notices }: FullSpecDocument): FullFile {
+export function fullExportOf({
+  name,
+  spec,
+  initialize,
+  link,
+  source,
+  notices,
+}: FullSpecDocument): FullExport {
   const secrets = new SecretFiles();
   const { access, declared, ...siteSections } = secrets.replaceMasks(spec, []) as Record<string, unknown>;
   const sharedSections = { ...(initialize && { initialize }), access, declared };
@@ -59,12 +66,12 @@ export function fullFileOf({ name, spec, initialize, link, source, notices }: Fu
 }
 
 /** Renders the exported file as YAML with comments. */
-export function renderFullFile({ content, head: headerLines }: FullFile): string {
+export function renderFullExport({ content, head: headerLines }: FullExport): string {
   const orderedEntries = Object.keys(COMMENTS).flatMap((key) =>
     content[key] === undefined ? [] : [[key, content[key]]],
   );
   const comment = headerLines.map((line) => ` ${withoutControls(line)}`).join("\n");
-  return renderCommented(Object.fromEntries(orderedEntries), comment, COMMENTS);
+  return renderYamlWithComments(Object.fromEntries(orderedEntries), comment, COMMENTS);
 }
 
 function sitesOf(
@@ -118,7 +125,7 @@ class SecretFiles {
     const name = `secrets/${path
       .join(".")
       .replace(/[^\w.-]/g, "_")
-      .slice(0, NAME_LENGTH_MAX)}`;
+      .slice(0, SECRET_FILE_NAME_LENGTH_MAX)}`;
     const file = this.#descriptions.has(name) ? `${name}~${this.#descriptions.size}` : name;
     this.#descriptions.set(file, description);
     return { file };

@@ -9,7 +9,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { type Client, checkedByServer } from "../client/typed-client.ts";
 import { SURVEY_DEADLINE_MS } from "../site/read-source.ts";
 import type { SpecFile } from "./read-spec.ts";
-import { sendSpec, specFor } from "./send-spec.ts";
+import { sendSpec, specForConnectedCluster } from "./send-spec.ts";
 import type { SiteSpec } from "./spec-of-site.ts";
 
 /**
@@ -30,7 +30,7 @@ export async function initFromFile(
   file: SpecFile,
   commandLineOptions: SiteSpec["initialize"],
 ): Promise<SpecAppliedDocument> {
-  const spec = await specFor(ports, client, file);
+  const spec = await specForConnectedCluster(ports, client, file);
   const { follow } = spec;
   if (follow?.kind === "site")
     throw new CliError(

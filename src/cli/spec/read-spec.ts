@@ -27,7 +27,7 @@ export type SpecSections = Readonly<Record<string, unknown>>;
  * Stands for the value of a key that has nothing after its colon. YAML reads that as null, but it is more
  * often a mistake than a request to remove something.
  */
-export const EMPTY = Symbol("empty");
+export const EMPTY_YAML_VALUE = Symbol("empty");
 
 export interface SpecFile {
   /** The file's name for error messages. */
@@ -87,7 +87,7 @@ function formatPosition(lines: LineCounter, offset: number): string {
  * Refuses text that is nested too deeply, and stops at the first level beyond the limit. `parseAllDocuments`
  * has no such limit: it builds the whole tree, and then recurses into it.
  */
-function requireShallow(text: string): void {
+function requireNestingWithinLimit(text: string): void {
   const lines = new LineCounter();
   lines.addNewLine(0);
   const parser = new Parser(lines.addNewLine);
@@ -119,7 +119,7 @@ class SpecReader {
   }
 
   read(): Pick<SpecFile, "content" | "find"> {
-    requireShallow(this.#text);
+    requireNestingWithinLimit(this.#text);
     // `#readMap` detects duplicate keys, because the parser's own check takes quadratic time.
     const documents = parseAllDocuments(this.#text, { lineCounter: this.#lines, uniqueKeys: false });
     const [firstError] = documents.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
@@ -158,7 +158,7 @@ class SpecReader {
   }
 
   #readNode(part: Node | null): ParsedValue {
-    if (part === null) return { value: EMPTY, size: 4, depth: 0 };
+    if (part === null) return { value: EMPTY_YAML_VALUE, size: 4, depth: 0 };
     if (isAlias(part)) return this.#readAlias(part);
     const parsed = this.#readNonAlias(part);
     if (parsed.depth > NESTING_DEPTH_MAX) throw tooDeepError(this.#positionOf(part));
@@ -215,12 +215,12 @@ class SpecReader {
   /** Returns a key's name as it is written. For example, `004711` is a name and keeps its zeros. */
   #keyNameOf(key: Node | null): string {
     if (!isScalar(key)) throw new SpecFileError(`${this.#positionOf(key)} there is no name before the colon`);
-    this.#requireVisibleEdges(key);
+    this.#requireNoInvisibleEdgeCharacter(key);
     return key.type === Scalar.PLAIN ? (key.source ?? String(key.value)) : String(key.value);
   }
 
   #readScalar(part: Scalar): ParsedValue {
-    this.#requireVisibleEdges(part);
+    this.#requireNoInvisibleEdgeCharacter(part);
     return { value: scalarValue(part), size: (part.source ?? "").length + 2, depth: 0 };
   }
 
@@ -228,7 +228,7 @@ class SpecReader {
    * Refuses an invisible character at the start or the end of a scalar, unless the scalar is quoted or a
    * block.
    */
-  #requireVisibleEdges(part: Scalar): void {
+  #requireNoInvisibleEdgeCharacter(part: Scalar): void {
     if (!this.#hasInvisibleCharacters) return;
     const { source = "", type } = part;
     const invisibleCharacter =
@@ -274,7 +274,7 @@ function isEmpty(part: Node | null): boolean {
 
 function scalarValue(part: Scalar): unknown {
   const { value, source, type } = part;
-  if (isEmpty(part)) return EMPTY;
+  if (isEmpty(part)) return EMPTY_YAML_VALUE;
   // A number keeps its spelling, because PostgreSQL reads 0440 as octal, 1.10 may be a version, and +2024 may
   // be a group of roles.
   if (typeof value === "number" && String(value) !== source) return source;

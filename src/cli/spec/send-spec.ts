@@ -18,9 +18,13 @@ interface SendOptions {
  * Returns the part of the file that applies to the cluster to which the client is connected.
  * @throws {CliError}
  */
-export async function specFor(ports: CliPorts, client: Client, file: SpecFile): Promise<SiteSpec> {
+export async function specForConnectedCluster(
+  ports: CliPorts,
+  client: Client,
+  file: SpecFile,
+): Promise<SiteSpec> {
   const name = hasSites(file) ? (await client.get("/v1/cluster")).name : "";
-  return specOfSite(file, await ports.specForm(), name);
+  return specOfSite(file, await ports.loadSpecSchema(), name);
 }
 
 /**

@@ -1,19 +1,19 @@
 import { Command } from "@commander-js/extra-typings";
 import type { SpecAtDocument, SpecDocument } from "../../api/spec/spec-documents.ts";
 import {
-  askAndPrint,
   clientCommand,
   openClient,
   printResult,
   REASON_OPTION,
+  requestAndPrint,
 } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { type Client, VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
 import { positiveInteger } from "../client/typed-values.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
-import { editCommand, warnOfLosses } from "./edit-command.ts";
-import { fullFileOf, renderFullFile } from "./full-file.ts";
+import { editCommand, warnOfDropsAndDisconnects } from "./edit-command.ts";
+import { fullExportOf, renderFullExport } from "./full-file.ts";
 import { renderBlame, renderChanges, renderHistory } from "./render-spec.ts";
 import { renderSpecFile } from "./spec-file.ts";
 
@@ -63,13 +63,13 @@ function showCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       printResult(ports, options.output, await fetchSpec(client, generation), (shown) => {
         const text = renderSpecFile(shown.spec);
-        return "members" in shown ? `${text}\n${renderAppliedOn(shown)}` : text;
+        return "members" in shown ? `${text}\n${renderAppliedMembersComment(shown)}` : text;
       });
     });
 }
 
 /** Renders a YAML comment that shows which members have applied the present version. */
-function renderAppliedOn({ generation, members }: SpecDocument): string {
+function renderAppliedMembersComment({ generation, members }: SpecDocument): string {
   const notApplied = members.filter(({ state }) => state !== "in-force");
   const behind = notApplied.map(({ name, state, generation: memberGeneration }) =>
     memberGeneration === null ? `${name}: ${state}` : `${name}: ${state}, at version ${memberGeneration}`,
@@ -100,8 +100,8 @@ function exportCommand(ports: CliPorts) {
             EXIT.usage,
             "--full works only for the current version: earlier versions store neither tags nor sites",
           );
-        const file = fullFileOf(await (await openClient(ports, options)).get("/v1/spec/full"));
-        return printResult(ports, options.output, file.content, () => renderFullFile(file));
+        const file = fullExportOf(await (await openClient(ports, options)).get("/v1/spec/full"));
+        return printResult(ports, options.output, file.content, () => renderFullExport(file));
       }
       const { spec } = await fetchSpec(await openClient(ports, options), generation);
       printResult(ports, options.output, spec, (shown) => renderSpecFile(shown));
@@ -153,7 +153,12 @@ function blameCommand(ports: CliPorts) {
     .argument("[path]", "only values whose path begins with this")
     .addHelpText("after", "\nExample:\n  guacamole spec blame postgres.parameters")
     .action((path, options) =>
-      askAndPrint(ports, options, (client) => client.get("/v1/spec/blame", { query: { path } }), renderBlame),
+      requestAndPrint(
+        ports,
+        options,
+        (client) => client.get("/v1/spec/blame", { query: { path } }),
+        renderBlame,
+      ),
     );
 }
 
@@ -169,7 +174,7 @@ function rollbackCommand(ports: CliPorts) {
     .addHelpText("after", '\nExample:\n  guacamole spec rollback 11 --reason "INC-4711: too little work_mem"')
     .action(async (generation, options) => {
       const client = await openClient(ports, options);
-      await warnOfLosses(ports, options, async () => {
+      await warnOfDropsAndDisconnects(ports, options, async () => {
         const { generation: present } = await client.get("/v1/spec");
         return client.get("/v1/spec/diff", { query: { from: present, to: generation } });
       });

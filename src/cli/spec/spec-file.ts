@@ -42,11 +42,11 @@ export function renderSpecFile(spec: SpecBody, only?: readonly Section[]): strin
   const sections = sectionKeys
     .filter((key) => only !== undefined || key !== "replication" || hasReplication(spec))
     .flatMap((key) => (spec[key] === undefined ? [] : [[key, spec[key]] as const]));
-  return renderCommented(Object.fromEntries(sections), HEADER_COMMENT, SECTION_COMMENTS);
+  return renderYamlWithComments(Object.fromEntries(sections), HEADER_COMMENT, SECTION_COMMENTS);
 }
 
 /** Renders YAML with a comment at the top, and a comment before each top-level key. */
-export function renderCommented(
+export function renderYamlWithComments(
   content: object,
   headerComment: string,
   comments: Readonly<Record<string, string>>,

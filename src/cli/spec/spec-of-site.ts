@@ -5,16 +5,16 @@
 import { normalize, resolve } from "node:path";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import type { SourceBody } from "../../api/site/site-documents.ts";
-import type { SpecForm } from "../../api/spec/spec-form.ts";
+import type { SpecFileValidator } from "../../api/spec/spec-form.ts";
 import { isRecord, ownProperty } from "../../base/records.ts";
 import { isScramVerifier } from "../../base/scram.ts";
 import { hasSecretName, MASK } from "../../cluster/spec/secrets.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { readTextFile } from "../client/read-text.ts";
 import { readSource } from "../site/read-source.ts";
-import { coerceToSchema, type Path, type ReadReference } from "./coerce-to-schema.ts";
+import { coerceToSchema, type FileReferenceReader, type Path } from "./coerce-to-schema.ts";
 import { pathOfField, pathsMentionedIn } from "./find-line.ts";
-import { EMPTY, type SpecFile, type SpecSections } from "./read-spec.ts";
+import { EMPTY_YAML_VALUE, type SpecFile, type SpecSections } from "./read-spec.ts";
 
 export interface SiteSpec {
   /** The body of `PUT /v1/spec`. If it is empty, there is nothing to send. */
@@ -106,8 +106,13 @@ export function hasSites({ content }: SpecFile): boolean {
  * that is left to the member, which may run a later release.
  * @throws {CliError} with the line of the error.
  */
-export function specOfSite(file: SpecFile, form: SpecForm, cluster: string, isStrict = false): SiteSpec {
-  const sites = requireSites(file, form, cluster, isStrict);
+export function specOfSite(
+  file: SpecFile,
+  form: SpecFileValidator,
+  cluster: string,
+  isStrict = false,
+): SiteSpec {
+  const sites = requireValidSites(file, form, cluster, isStrict);
   const site = sites.find(({ name }) => name === cluster) as Site;
   const { initialize = {}, follow: _, ...sections } = site.resolveReferences();
   const followers = sites.flatMap(({ name, follow }) =>
@@ -134,9 +139,9 @@ export function specOfSite(file: SpecFile, form: SpecForm, cluster: string, isSt
  * Runs those checks of `specOfSite` that need no other file, and returns the file's sites.
  * @throws {CliError} with the line of the error.
  */
-export function requireSites(
+export function requireValidSites(
   file: SpecFile,
-  form: SpecForm,
+  form: SpecFileValidator,
   cluster: string,
   isStrict: boolean,
 ): readonly Site[] {
@@ -155,7 +160,9 @@ function siteNames(file: SpecFile, cluster: string): readonly string[] {
   if (!isRecord(sites)) throw errorAt([], "sites must be a map", formatHint);
   const names = Object.keys(sites);
   if (names.length > SITES_MAX) throw errorAt([], `a file has at most ${SITES_MAX} sites`, "Split it.");
-  const invalidName = names.find((name) => (sites[name] ?? EMPTY) !== EMPTY && !isRecord(sites[name]));
+  const invalidName = names.find(
+    (name) => (sites[name] ?? EMPTY_YAML_VALUE) !== EMPTY_YAML_VALUE && !isRecord(sites[name]),
+  );
   if (invalidName !== undefined)
     throw errorAt([invalidName], `sites.${invalidName} must be a map`, formatHint);
   if (names.includes(cluster)) return names;
@@ -211,7 +218,7 @@ class Site {
   /** The absolute paths of the files whose texts replace references in this site's sections. */
   readonly referencedFiles: string[] = [];
   readonly #file: SpecFile;
-  readonly #form: SpecForm;
+  readonly #form: SpecFileValidator;
   readonly #rawSections: SpecSections;
   /**
    * The site's sections with each file reference replaced by its own path instead of the file's text. Only
@@ -221,12 +228,12 @@ class Site {
   readonly #referencePaths: Path[] = [];
   readonly #emptyPaths: Path[] = [];
 
-  constructor(file: SpecFile, form: SpecForm, name: string) {
+  constructor(file: SpecFile, form: SpecFileValidator, name: string) {
     const { sites, ...common } = file.content;
     [this.#file, this.#form, this.name] = [file, form, name];
     const block = valueAt(sites, [name]);
     this.#rawSections = mergeOver(common, isRecord(block) ? block : {}) as SpecSections;
-    const recordReference: ReadReference = (reference, path) => {
+    const recordReference: FileReferenceReader = (reference, path) => {
       this.#referencePaths.push(path);
       this.referencedFiles.push(resolve(file.directory, reference));
       return reference;
@@ -331,7 +338,7 @@ class Site {
     const checkedPart = shouldCheckSections ? this.#unresolvedSections : { initialize, follow };
     const referenceFields = this.#referencePaths.map((path) => path.join("."));
     const [first, ...others] = this.#form
-      .flawsIn(checkedPart)
+      .schemaErrorsIn(checkedPart)
       .filter(({ field }) => !referenceFields.includes(field))
       .map(
         ({ field, message }) =>

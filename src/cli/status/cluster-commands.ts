@@ -11,10 +11,10 @@ import {
   printResult,
 } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
-import { finishOperation } from "../client/follow-operation.ts";
+import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { checkedByServer } from "../client/typed-client.ts";
-import { pause, untilNobodyReads, withWait } from "../client/wait.ts";
+import { sleepUnlessInterrupted, withInterruptOnStdoutClose, withWaitOptions } from "../client/wait.ts";
 import { renderConsensus } from "../members/render-members.ts";
 import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "../site/read-source.ts";
 import { initFromFile } from "../spec/init-from-file.ts";
@@ -68,7 +68,7 @@ export function initCommand(ports: CliPorts) {
     )
     .addOption(slotOption())
     .addOption(passwordFileOption());
-  return withWait(command)
+  return withWaitOptions(command)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole init\n  guacamole init --tune oltp\n  guacamole init --file spec.yaml\n  guacamole init --primary m1 --locale en_US.UTF-8\n  guacamole init --follow host=10.1.0.1,10.1.0.2 --password-file source.password",
@@ -81,7 +81,7 @@ export function initCommand(ports: CliPorts) {
           body,
           deadlineMs: SURVEY_DEADLINE_MS,
         });
-        return finishOperation(ports, client, startedOperation, options);
+        return followAndPrintOperation(ports, client, startedOperation, options);
       }
       if (options.slot !== undefined || options.passwordFile !== undefined)
         throw new CliError(EXIT.usage, "--slot and --password-file are for --follow");
@@ -94,7 +94,7 @@ export function initCommand(ports: CliPorts) {
       const body = { encoding, locale, walSegmentMb, primary, tune };
       if (file === null) {
         const startedOperation = await client.post("/v1/cluster/initialize", { body: checkedByServer(body) });
-        return finishOperation(ports, client, startedOperation, options);
+        return followAndPrintOperation(ports, client, startedOperation, options);
       }
       const explicitOptions = Object.entries(body).filter(
         ([name]) => command.getOptionValueSource(name) === "cli",
@@ -145,12 +145,12 @@ export function statusCommand(ports: CliPorts, finish: (exitCode: number) => voi
         return;
       }
       const { terminal } = ports;
-      const watchPorts = untilNobodyReads(ports);
+      const watchPorts = withInterruptOnStdoutClose(ports);
       const clear = terminal.isInteractive && options.output === "table" ? CLEAR_SCREEN : "";
       do {
         const text = await watchOnce(read, options.output, render);
         terminal.out(`${clear}${text}`);
-      } while (await pause(watchPorts, WATCH_INTERVAL_MS));
+      } while (await sleepUnlessInterrupted(watchPorts, WATCH_INTERVAL_MS));
     });
 }
 

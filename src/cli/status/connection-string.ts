@@ -25,7 +25,7 @@ export const FORMATS = [
   "postgres.js",
   "node-postgres",
 ] as const;
-export const TARGETS = ["primary", "standby", "any"] as const;
+export const TARGET_ROLES = ["primary", "standby", "any"] as const;
 
 type DriverParameters = Readonly<Record<string, string | number | undefined>>;
 
@@ -33,7 +33,7 @@ export interface ConnectionRequest {
   readonly user?: string | undefined;
   readonly database?: string | undefined;
   /** The role of the server that the client should find. */
-  readonly role: (typeof TARGETS)[number];
+  readonly role: (typeof TARGET_ROLES)[number];
   readonly format: (typeof FORMATS)[number];
   /**
    * The names of the members that are configured as delayed standbys. The cluster's status does not show the
@@ -65,7 +65,7 @@ const POOLED_CONNECT_TIMEOUT_SECONDS = 60;
  * Returns the connect timeout. With a single pooler address it is long, because there is no other host to
  * try.
  */
-function connectSeconds({ poolers }: ConnectionRequest): number {
+function connectTimeoutSeconds({ poolers }: ConnectionRequest): number {
   return poolers?.length === 1 ? POOLED_CONNECT_TIMEOUT_SECONDS : CONNECT_TIMEOUT_SECONDS;
 }
 /**
@@ -104,9 +104,9 @@ const JDBC_SERVER_TYPES = { primary: "primary", standby: "preferSecondary", any:
  */
 const POSTGRES_JS_ATTRIBUTES = { primary: "primary", standby: "prefer-standby", any: undefined } as const;
 
-type Writer = (addresses: readonly string[], request: ConnectionRequest) => string;
+type DriverFormatter = (addresses: readonly string[], request: ConnectionRequest) => string;
 
-const WRITERS: Readonly<Record<ConnectionRequest["format"], Writer>> = {
+const FORMATTERS_BY_DRIVER: Readonly<Record<ConnectionRequest["format"], DriverFormatter>> = {
   uri,
   keywords,
   libpq,
@@ -114,7 +114,7 @@ const WRITERS: Readonly<Record<ConnectionRequest["format"], Writer>> = {
   pdo: (addresses, request) => `pgsql:${unquotedKeywords(addresses, request, LIBPQ_KEEPALIVE_PARAMETERS)}`,
   "dbd-pg": (addresses, request) => {
     const attributes = request.mode === "transaction" ? "(pg_server_prepare=>0)" : "";
-    const limits = { connect_timeout: connectSeconds(request), ...LIBPQ_KEEPALIVE_PARAMETERS };
+    const limits = { connect_timeout: connectTimeoutSeconds(request), ...LIBPQ_KEEPALIVE_PARAMETERS };
     return `dbi:Pg${attributes}:${unquotedKeywords(addresses, request, limits)}`;
   },
   psycopg: libpq,
@@ -124,7 +124,7 @@ const WRITERS: Readonly<Record<ConnectionRequest["format"], Writer>> = {
   // because with `prefer` pgx tries a standby again without TLS, and version 4 gives up if a `pg_hba.conf`
   // rule refuses that.
   pgx: (addresses, request) =>
-    keywords(addresses, request, { sslmode: "require", connect_timeout: connectSeconds(request) }),
+    keywords(addresses, request, { sslmode: "require", connect_timeout: connectTimeoutSeconds(request) }),
   npgsql,
   "postgres.js": postgresJs,
   "node-postgres": nodePostgres,
@@ -135,9 +135,10 @@ const WRITERS: Readonly<Record<ConnectionRequest["format"], Writer>> = {
  * @throws {CliError} if no member has PostgreSQL, or if the driver cannot read the addresses or names.
  */
 export function connectionString({ members }: ClusterDocument, request: ConnectionRequest): string {
-  if (request.poolers !== undefined) return WRITERS[request.format](request.poolers, throughPooler(request));
+  if (request.poolers !== undefined)
+    return FORMATTERS_BY_DRIVER[request.format](request.poolers, adaptRequestToPooler(request));
   if (request.address !== undefined)
-    return WRITERS[request.format]([request.address], { ...request, role: "any" });
+    return FORMATTERS_BY_DRIVER[request.format]([request.address], { ...request, role: "any" });
   const addresses = members
     .filter(({ kind }) => kind !== "witness")
     // Readers would get old rows from a delayed standby. Writers skip it anyway, and will need its address if
@@ -153,7 +154,7 @@ export function connectionString({ members }: ClusterDocument, request: Connecti
       "No member has PostgreSQL yet.",
       "'guacamole status' says what to do first.",
     );
-  return WRITERS[request.format](addresses, request);
+  return FORMATTERS_BY_DRIVER[request.format](addresses, request);
 }
 
 /**
@@ -169,10 +170,10 @@ export function driverOptions(request: ConnectionRequest): string | null {
   const { format, mode } = request;
   if (format === "pdo") {
     const disablePrepares = mode === "transaction" ? ", PDO::PGSQL_ATTR_DISABLE_PREPARES => true" : "";
-    return `[PDO::ATTR_TIMEOUT => ${connectSeconds(request)}${disablePrepares}]`;
+    return `[PDO::ATTR_TIMEOUT => ${connectTimeoutSeconds(request)}${disablePrepares}]`;
   }
   if (format === "asyncpg")
-    return `timeout=${connectSeconds(request)}${mode === "transaction" ? ", statement_cache_size=0" : ""}`;
+    return `timeout=${connectTimeoutSeconds(request)}${mode === "transaction" ? ", statement_cache_size=0" : ""}`;
   if (format === "pgx" && mode === "transaction")
     return "config.DefaultQueryExecMode = pgx.QueryExecModeExec (version 4: config.PreferSimpleProtocol = true)";
   return format === "psycopg" && mode === "transaction" ? "prepare_threshold=None" : null;
@@ -183,7 +184,7 @@ export function driverOptions(request: ConnectionRequest): string | null {
  * pooler will do. The driver must not check the server's role, because the read-only flag that a pooler sends
  * at login is only what some server once reported.
  */
-function throughPooler(request: ConnectionRequest): ConnectionRequest {
+function adaptRequestToPooler(request: ConnectionRequest): ConnectionRequest {
   const { database = "", role, format, mode } = request;
   // Npgsql's session reset is useless in transaction pooling, where each transaction may get another server
   // session.
@@ -224,7 +225,10 @@ function uri(
 }
 
 function libpq(addresses: readonly string[], request: ConnectionRequest): string {
-  return uri(addresses, request, { connect_timeout: connectSeconds(request), ...LIBPQ_KEEPALIVE_PARAMETERS });
+  return uri(addresses, request, {
+    connect_timeout: connectTimeoutSeconds(request),
+    ...LIBPQ_KEEPALIVE_PARAMETERS,
+  });
 }
 
 function keywordValues(
@@ -298,7 +302,7 @@ function jdbc(addresses: readonly string[], request: ConnectionRequest): string 
   const query = renderQuery({
     user,
     targetServerType: JDBC_SERVER_TYPES[role],
-    connectTimeout: connectSeconds(request),
+    connectTimeout: connectTimeoutSeconds(request),
     hostRecheckSeconds: HOST_RECHECK_SECONDS,
     tcpKeepAlive: "true",
     // After a failed COPY, PgBouncer up to 1.25.2 forwards the replies to statements that it has prepared
@@ -318,7 +322,7 @@ function npgsql(addresses: readonly string[], request: ConnectionRequest): strin
     // Npgsql rejects this parameter if there is only one host.
     "Target Session Attributes":
       addresses.length > 1 && role !== "any" ? TARGET_SESSION_ATTRS[role] : undefined,
-    Timeout: connectSeconds(request),
+    Timeout: connectTimeoutSeconds(request),
     "Host Recheck Seconds": HOST_RECHECK_SECONDS,
     "TCP Keepalive Time": KEEPALIVE.idleSeconds,
     "TCP Keepalive Interval": KEEPALIVE.intervalSeconds,
@@ -351,7 +355,7 @@ function postgresJs(addresses: readonly string[], request: ConnectionRequest): s
       database: isPathSafe ? undefined : database,
       // `prefer` is the default of the other drivers, whereas postgres.js uses no TLS by default.
       sslmode: "prefer",
-      connect_timeout: connectSeconds(request),
+      connect_timeout: connectTimeoutSeconds(request),
       keep_alive: KEEPALIVE.idleSeconds,
     },
   );

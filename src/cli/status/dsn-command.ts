@@ -7,7 +7,7 @@ import {
   connectionString,
   driverOptions,
   FORMATS,
-  TARGETS,
+  TARGET_ROLES,
 } from "./connection-string.ts";
 
 const NO_TIMEOUTS_NOTICE =
@@ -36,7 +36,7 @@ export function dsnCommand(ports: CliPorts) {
     .option("--database <database>", "the database")
     .addOption(
       new Option("--role <role>", "connect to the primary, to a standby if there is one, or to any server")
-        .choices(TARGETS)
+        .choices(TARGET_ROLES)
         .default("primary" as const),
     )
     .addOption(

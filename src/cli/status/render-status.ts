@@ -37,7 +37,7 @@ export function worstProblemOf(cluster: ClusterDocument): WorstProblem | null {
   const caveat = cluster.isCutOff ? ` (as far as ${cluster.freshness.answeredBy} can tell)` : "";
   return {
     severity: "critical",
-    text: `not writable${renderSince(cluster)}: ${cluster.writableReason}${caveat}`,
+    text: `not writable${renderOutageStart(cluster)}: ${cluster.writableReason}${caveat}`,
   };
 }
 
@@ -137,13 +137,13 @@ function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
     ...cluster.warnings.map(({ text, hint }) => `warning: ${text}${hint === null ? "" : `\n  ${hint}`}`),
     // Members of release 0.2.0 do not send `advice`.
     ...(cluster.advice ?? []).map(({ text, hint }) => `advice: ${text}\n  ${hint}`),
-    cluster.scheduledSwitchover == null ? null : renderScheduled(cluster.scheduledSwitchover),
+    cluster.scheduledSwitchover == null ? null : renderScheduledSwitchover(cluster.scheduledSwitchover),
     isVerbose ||
     cluster.members.some(({ pooler }) => pooler && (pooler.state !== "serving" || pooler.waiting))
       ? renderPoolers(cluster.members)
       : null,
     isVerbose && archive != null ? renderArchive(archive) : null,
-    archive != null && (isVerbose || archive.restorable == null) ? renderRestorable(archive) : null,
+    archive != null && (isVerbose || archive.restorable == null) ? renderRecoveryWindow(archive) : null,
     backup != null && (isVerbose || backup.succeeded === null) ? renderJob("backup", backup) : null,
     isVerbose && rehearsal != null ? renderJob("restore test", rehearsal) : null,
     // Members of release 0.2.0 do not send `upgradeFinishesAt`.
@@ -170,7 +170,7 @@ function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
  * Renders since when the cluster has accepted no writes. Empty for members of earlier releases, which do not
  * report that.
  */
-function renderSince({ unwritableSince: since }: ClusterDocument): string {
+function renderOutageStart({ unwritableSince: since }: ClusterDocument): string {
   return since == null ? "" : ` ${since.isExact ? "since" : "at least since"} ${since.at}`;
 }
 
@@ -185,7 +185,7 @@ function renderPoolers(members: readonly MemberDocument[]): string | null {
 }
 
 /** Describes a scheduled switchover in one line. */
-export function renderScheduled({ from, to, at, by }: ScheduledSwitchoverDocument): string {
+export function renderScheduledSwitchover({ from, to, at, by }: ScheduledSwitchoverDocument): string {
   return `a switchover from ${from} to ${to ?? "the best standby"} is scheduled for ${at}, by ${by}`;
 }
 
@@ -202,7 +202,7 @@ function renderArchive(archive: ArchiveDocument): string {
  * Renders the verified recovery window, and a note on what is unknown. Later moments may be restorable too. A
  * member of release 0.3.0 sends no note, and has verified nothing.
  */
-export function renderRestorable({
+export function renderRecoveryWindow({
   restorable,
   restorableNote = "This member's release does not verify the WAL archive.",
 }: Partial<Pick<ArchiveDocument, "restorable" | "restorableNote">>): string {

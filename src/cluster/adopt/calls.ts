@@ -1,5 +1,5 @@
 /** The calls between hosts that an adoption uses. */
-import { hostCall, nothing, trusted } from "../host-call.ts";
+import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import type { ExistingServer } from "./existing-server.ts";
 import type { DataRequirements, HostFacts } from "./host.ts";
 
@@ -7,8 +7,8 @@ import type { DataRequirements, HostFacts } from "./host.ts";
 export const DESCRIBE_HOST = hostCall({
   method: "describe-host",
   deadlineMs: 20_000,
-  request: trusted<DataRequirements>,
-  answer: trusted<HostFacts>,
+  request: parseUnchecked<DataRequirements>,
+  answer: parseUnchecked<HostFacts>,
 });
 
 /**
@@ -18,8 +18,8 @@ export const DESCRIBE_HOST = hostCall({
 export const DESCRIBE_EXISTING = hostCall({
   method: "describe-existing",
   deadlineMs: 8_000,
-  request: nothing,
-  answer: trusted<ExistingServer>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<ExistingServer>,
 });
 
 /**
@@ -29,6 +29,6 @@ export const DESCRIBE_EXISTING = hostCall({
 export const DISABLE_FORMER_STARTS = hostCall({
   method: "close-former-ways",
   deadlineMs: 20_000,
-  request: nothing,
-  answer: trusted<object>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<object>,
 });

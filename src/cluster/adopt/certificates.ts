@@ -7,7 +7,7 @@ import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import type { HbaRule } from "../hba/hba-rule.ts";
 import { CUSTOM_TLS_FEATURE_LEVEL, type CustomTlsInUse, NO_CUSTOM_TLS } from "../identity/custom-tls.ts";
 import type { ExistingServer } from "./existing-server.ts";
-import { type Adoption, type AdoptionHost, serverOn } from "./host.ts";
+import { type AdoptionHost, type AdoptionInput, serverOn } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import { readRules } from "./read-rules.ts";
 import type { FormerTls } from "./tls-facts.ts";
@@ -37,10 +37,10 @@ const SNAKEOIL_PATH_SUFFIX = "/ssl-cert-snakeoil.pem";
  * Plans the TLS settings of every host. Hosts without data are included, because clients connect to them
  * after a failover.
  */
-export function planCertificates(adoption: Adoption): PlanPart {
+export function planCertificates(adoption: AdoptionInput): PlanPart {
   const hosts = [adoption.primary, ...adoption.others];
   const rules = certificateRules(hosts);
-  const parts = hosts.map((host) => planHost(adoption, host, rules.length > 0));
+  const parts = hosts.map((host) => planTlsFileChanges(adoption, host, rules.length > 0));
   const hostNamesWhere = (matches: (inUse: CustomTlsInUse) => boolean) =>
     hosts.flatMap((host) => (matches(operatorTlsOn(host)) ? [host.member.name] : [])).join(", ");
   const hostsWithOwnCertificate = hostNamesWhere(({ shown }) => shown !== null);
@@ -50,7 +50,7 @@ export function planCertificates(adoption: Adoption): PlanPart {
   );
   const roles = [...new Set(rules.flatMap(({ users }) => users))].join(", ");
   return {
-    changes: hosts.flatMap((host) => changesOn(adoption, host)),
+    changes: hosts.flatMap((host) => tlsChangesOn(adoption, host)),
     warnings: [
       ...parts.flatMap(({ warnings = [] }) => warnings),
       ...(snakeoilHosts.length === 0
@@ -93,7 +93,7 @@ function certificateRules(hosts: readonly AdoptionHost[]): readonly HbaRule[] {
  * Returns the TLS files that clients expect on this host. If no server with TLS runs there, they expect what
  * they know from the primary.
  */
-function formerTlsOn({ primary }: Adoption, { facts }: AdoptionHost): FormerTls | null {
+function formerTlsOn({ primary }: AdoptionInput, { facts }: AdoptionHost): FormerTls | null {
   return facts.tls.former ?? primary.facts.tls.former;
 }
 
@@ -113,7 +113,11 @@ function presentsSnakeoil(former: FormerTls | null): boolean {
  * Compares the former TLS files of one host with the ones that it will use, and reports the clients that are
  * affected.
  */
-function planHost(adoption: Adoption, host: AdoptionHost, hasCertificateRules: boolean): PlanPart {
+function planTlsFileChanges(
+  adoption: AdoptionInput,
+  host: AdoptionHost,
+  hasCertificateRules: boolean,
+): PlanPart {
   const former = formerTlsOn(adoption, host);
   if (former === null) return {};
   const { name } = host.member;
@@ -161,7 +165,7 @@ type MissingTlsFiles = Readonly<Record<"certificate" | "authorities" | "revocati
 
 /** Returns the instructions for naming the missing TLS files in the host's `guacamole.toml`. */
 function describeRemedy(
-  { state, primary, server }: Adoption,
+  { state, primary, server }: AdoptionInput,
   host: AdoptionHost,
   former: FormerTls,
   missing: MissingTlsFiles,
@@ -208,7 +212,7 @@ function describeRemedy(
     .replaceAll(" \n", "\n");
 }
 
-function changesOn({ state, server }: Adoption, host: AdoptionHost): readonly PlannedChange[] {
+function tlsChangesOn({ state, server }: AdoptionInput, host: AdoptionHost): readonly PlannedChange[] {
   const { places } = host.facts.tls;
   const { shown, clientAuthorities, hasClientRevocations } = operatorTlsOn(host);
   const hasClientCas = clientAuthorities.length > 0;

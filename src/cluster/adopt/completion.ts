@@ -8,8 +8,8 @@ import { RESTORE_COMMAND_PARAMETER } from "../parameters/parameter-rules.ts";
 import { namesOf, type ParameterLayers, type Parameters, parametersOf } from "../parameters/parameters.ts";
 import { isMemberSlot } from "../replication/logical-slots.ts";
 import type { ExistingSetting } from "./existing-server.ts";
-import { type Adoption, serverOn } from "./host.ts";
-import { displayedSetting, pendingWarning } from "./parameters.ts";
+import { type AdoptionInput, serverOn } from "./host.ts";
+import { displayedSetting, pendingValuesWarning } from "./parameters.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import { planFormerStarts } from "./plan-former-starts.ts";
 import { adoptedLayers, configTextOf, type MemberServer, runsWith } from "./settings.ts";
@@ -24,12 +24,12 @@ export interface CompletionPlan extends Required<Pick<PlanPart, "changes" | "war
  * what a session on the Unix socket sees: `(disabled)` for an unused `archive_command`, and 0 for the `tcp_`
  * parameters.
  */
-function isMisread({ name, value }: ExistingSetting): boolean {
+function mayBeMisrecorded({ name, value }: ExistingSetting): boolean {
   return name === "archive_command" ? value === "(disabled)" : name.startsWith("tcp_") && value === "0";
 }
 
 /** Plans the completion of the adoption. No value that the spec already has is changed. */
-export function planCompletion(adoption: Adoption): CompletionPlan {
+export function planCompletion(adoption: AdoptionInput): CompletionPlan {
   const { state, primary, others } = adoption;
   const layers = state.spec.postgres?.parameters ?? {};
   const isMissingFromSpec = ({ name }: ExistingSetting) => layers.cluster?.[name] === undefined;
@@ -41,7 +41,7 @@ export function planCompletion(adoption: Adoption): CompletionPlan {
     server: {
       ...server,
       slots: [],
-      settings: server.settings.filter((each) => isMissingFromSpec(each) && !isMisread(each)),
+      settings: server.settings.filter((each) => isMissingFromSpec(each) && !mayBeMisrecorded(each)),
     },
   });
   const standbys = others.flatMap((host) => {
@@ -51,16 +51,16 @@ export function planCompletion(adoption: Adoption): CompletionPlan {
   const adoptedParameters = adoptedLayers(withMissingSettings(primary.member, adoption.server), standbys);
   const parameters = withoutSpecOverrides(adoptedParameters, layers);
   const misreadSettings = adoption.server.settings.filter(
-    (each) => isMissingFromSpec(each) && isMisread(each),
+    (each) => isMissingFromSpec(each) && mayBeMisrecorded(each),
   );
   const formerStartsPlan = planFormerStarts(adoption);
   const isGuarded = [primary, ...others].every(({ facts }) => facts.isGuarded);
   return {
     parameters,
     changes: [
-      ...movesIntoSpec(null, parameters.cluster),
+      ...describeMovesIntoSpec(null, parameters.cluster),
       ...[primary, ...others].flatMap(({ member }) =>
-        movesIntoSpec(member.name, parameters.members?.[member.id]),
+        describeMovesIntoSpec(member.name, parameters.members?.[member.id]),
       ),
       ...standbys.flatMap((standby) => standbyChanges(standby, parameters, layers)),
       ...(formerStartsPlan.changes ?? []).filter(({ member }) => member !== null || !isGuarded),
@@ -73,7 +73,7 @@ export function planCompletion(adoption: Adoption): CompletionPlan {
           ]),
       ...slotLimitWarnings(adoption),
       ...[primary, ...others].flatMap((host) =>
-        pendingWarning(
+        pendingValuesWarning(
           host.member.name,
           serverOn(host)?.pending?.filter(({ name }) => layers.cluster?.[name] === undefined),
         ),
@@ -118,7 +118,7 @@ function withoutSpecOverrides(
  * Warns that release 0.3.0 silently applied guacamole's default `max_slot_wal_keep_size` to slots that had no
  * limit before.
  */
-function slotLimitWarnings({ server, state }: Adoption): readonly string[] {
+function slotLimitWarnings({ server, state }: AdoptionInput): readonly string[] {
   const name = "max_slot_wal_keep_size";
   const isConfigured =
     namesOf(state.spec.postgres?.parameters ?? {}).includes(name) ||
@@ -130,7 +130,7 @@ function slotLimitWarnings({ server, state }: Adoption): readonly string[] {
       ];
 }
 
-function movesIntoSpec(member: string | null, parameters: Parameters = {}): readonly PlannedChange[] {
+function describeMovesIntoSpec(member: string | null, parameters: Parameters = {}): readonly PlannedChange[] {
   return Object.entries(parameters).map(([name, value]) => ({
     member,
     subject: name,

@@ -13,7 +13,7 @@ import { dropSlotsSql, failoverSlotCommand } from "../replication/slot-advice.ts
 import { validateDatabaseName } from "../roles/check-database.ts";
 import { changedDeclaration } from "../roles/declared.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../spec/spec.ts";
-import { type Adoption, type AdoptionHost, serverOn } from "./host.ts";
+import { type AdoptionHost, type AdoptionInput, serverOn } from "./host.ts";
 import {
   hostsWithData,
   isPermanentPatroniSlot,
@@ -30,13 +30,13 @@ import { planUpstreamsAndDelays } from "./upstreams-and-delays.ts";
  * Plans logical replication. This part must come after `planParameters`, because it edits the parameters that
  * `planParameters` puts into the spec.
  */
-export function planConsumers(adoption: Adoption): PlanPart {
+export function planLogicalReplication(adoption: AdoptionInput): PlanPart {
   const facts = adoption.primary.facts.slots;
   if (facts === null) return { obstacles: ["The server's replication slots could not be read. Try again."] };
   const isSlotSyncOn =
     facts.settings.wal_level === "logical" && whyNoSlotSync(adoption.server.version) === null;
   return combineParts([
-    { changes: changedSettings(adoption, isSlotSyncOn) },
+    { changes: slotSyncParameterChanges(adoption, isSlotSyncOn) },
     ...(isSlotSyncOn ? [planSlotCapacity(adoption, facts), { spec: withoutFeedbackOff }] : []),
     ...[...slotsByName(adoption, "logical").values()].map((hostSlots) =>
       planLogicalSlot(adoption, hostSlots, isSlotSyncOn),
@@ -50,7 +50,7 @@ export function planConsumers(adoption: Adoption): PlanPart {
  * Lists the changes of the parameters for slot synchronization.
  * @param isSlotSyncOn whether the cluster's standbys will synchronize logical slots from the primary.
  */
-function changedSettings(adoption: Adoption, isSlotSyncOn: boolean): readonly PlannedChange[] {
+function slotSyncParameterChanges(adoption: AdoptionInput, isSlotSyncOn: boolean): readonly PlannedChange[] {
   const why = isSlotSyncOn
     ? "standbys copy the logical slots that have failover = true"
     : "guacamole uses it only with wal_level = logical, on PostgreSQL 17.10, 18.4 and newer";
@@ -126,7 +126,7 @@ function withoutFeedbackOff(spec: ClusterSpec): ClusterSpec {
  * Checks that `max_replication_slots` allows a slot for each other member. Logical consumers wait for the
  * standbys that stream through these slots, so they would wait forever if the slots could not be created.
  */
-function planSlotCapacity(adoption: Adoption, { all }: SlotFacts): PlanPart {
+function planSlotCapacity(adoption: AdoptionInput, { all }: SlotFacts): PlanPart {
   const remainingSlotCount = all.filter(({ name }) => slotOwnersOf(adoption, name).length === 0).length;
   const neededSlotCount = remainingSlotCount + adoption.others.length;
   const obstacles = hostsWithData(adoption).flatMap((host) => {
@@ -153,7 +153,10 @@ function planSlotCapacity(adoption: Adoption, { all }: SlotFacts): PlanPart {
  * synchronizes slots only from the primary.
  * @param scope `promotable` leaves out the delayed standbys, which are never promoted.
  */
-function notFollowingPrimary(adoption: Adoption, scope: "all" | "promotable" = "all"): readonly string[] {
+function standbysNotStreamingFromPrimary(
+  adoption: AdoptionInput,
+  scope: "all" | "promotable" = "all",
+): readonly string[] {
   const { state, primary, others } = adoption;
   const { upstreams = {}, delays = {} } =
     combineParts([planUpstreamsAndDelays(adoption)]).spec(state.spec).replication ?? {};
@@ -164,9 +167,9 @@ function notFollowingPrimary(adoption: Adoption, scope: "all" | "promotable" = "
     .filter((name) => (Object.hasOwn(delays, name) ? scope === "all" : isCascaded(name)));
 }
 
-function planCascadedStandbys(adoption: Adoption): PlanPart {
+function planCascadedStandbys(adoption: AdoptionInput): PlanPart {
   return {
-    warnings: notFollowingPrimary(adoption, "promotable").map(
+    warnings: standbysNotStreamingFromPrimary(adoption, "promotable").map(
       (name) =>
         `${name} gets no copies of logical slots while it follows a standby: if it becomes primary, their consumers must resynchronize from scratch. To make it stream from the primary, run this after the takeover: 'guacamole topology set --upstream ${name}=primary'`,
     ),
@@ -178,16 +181,16 @@ function planCascadedStandbys(adoption: Adoption): PlanPart {
  * standbys.
  */
 function planLogicalSlot(
-  adoption: Adoption,
+  adoption: AdoptionInput,
   hostSlots: readonly SlotOnHost[],
   isSlotSyncOn: boolean,
 ): PlanPart {
   const primarySlot = hostSlots.find(({ isOnPrimary }) => isOnPrimary);
   const standbySlots = hostSlots.filter(({ isOnPrimary }) => !isOnPrimary);
-  const slotCopies = standbySlots.filter((slot) => isCopy(adoption, slot, primarySlot));
+  const slotCopies = standbySlots.filter((slot) => isCopyOfPrimarySlot(adoption, slot, primarySlot));
   // PostgreSQL keeps advancing the copies that it has synchronized itself, if slot synchronization stays on
   // and the standby streams from the primary. All other copies become stale.
-  const indirectStandbyNames = notFollowingPrimary(adoption);
+  const indirectStandbyNames = standbysNotStreamingFromPrimary(adoption);
   const staleCopies = slotCopies.filter(
     ({ isSynced, member }) => !(isSynced && isSlotSyncOn && !indirectStandbyNames.includes(member.name)),
   );
@@ -204,14 +207,18 @@ function planLogicalSlot(
  * Checks whether a logical slot on a standby is a copy of the primary's slot. The name is not enough: from
  * PostgreSQL 16 on, a consumer may have an independent slot of any name on a standby.
  */
-function isCopy(adoption: Adoption, slot: SlotOnHost, primarySlot: SlotOnHost | undefined): boolean {
+function isCopyOfPrimarySlot(
+  adoption: AdoptionInput,
+  slot: SlotOnHost,
+  primarySlot: SlotOnHost | undefined,
+): boolean {
   if (slot.isSynced) return true;
   if (slot.user !== null || primarySlot?.database !== slot.database) return false;
   return isPermanentPatroniSlot(adoption, slot.name) || Number.parseInt(adoption.server.version, 10) < 16;
 }
 
 function planPrimarySlot(
-  adoption: Adoption,
+  adoption: AdoptionInput,
   slot: SlotOnHost,
   isSlotSyncOn: boolean,
   wasCopied: boolean,
@@ -249,7 +256,7 @@ function planPrimarySlot(
  * Declares a logical slot in the spec. This is only for slots that an operator had made permanent in Patroni:
  * a subscriber drops its slot by itself, and a declared slot would then be reported as lost.
  */
-function planSlotDeclaration({ state }: Adoption, { name, database, plugin }: SlotOnHost): PlanPart {
+function planSlotDeclaration({ state }: AdoptionInput, { name, database, plugin }: SlotOnHost): PlanPart {
   const slot = plugin === null || plugin === DEFAULT_PLUGIN ? {} : { plugin };
   if (database === null || isMemberSlot(name)) return {};
   if ((validateDatabaseName(database) ?? validateLogical({ logicalSlots: { [name]: slot } })) !== null)
@@ -268,7 +275,7 @@ function planSlotDeclaration({ state }: Adoption, { name, database, plugin }: Sl
   };
 }
 
-function planStaleCopies({ state }: Adoption, staleCopies: readonly SlotOnHost[]): PlanPart {
+function planStaleCopies({ state }: AdoptionInput, staleCopies: readonly SlotOnHost[]): PlanPart {
   const name = staleCopies[0]?.name;
   if (name === undefined) return {};
   if (state.featureLevel < FORMER_SLOTS_LEVEL)

@@ -8,7 +8,7 @@ import { renderSynchronousStandbyNames } from "../failover/synchronous-standby-n
 import { delayOf } from "../replication/delays.ts";
 import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability, type QuorumDurability } from "../spec/spec.ts";
 import { standbyNameOf } from "../state.ts";
-import { type Adoption, type AdoptionHost, standbyHosts } from "./host.ts";
+import { type AdoptionHost, type AdoptionInput, standbyHosts } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import { isStreamOf } from "./streams.ts";
 import { isCascadedAfterAdoption } from "./upstreams-and-delays.ts";
@@ -29,11 +29,11 @@ interface FormerDurability {
 /**
  * Plans the replication mode, and lists the changes of `synchronous_standby_names` and `synchronous_commit`.
  */
-export function planDurability(adoption: Adoption): PlanPart {
+export function planDurability(adoption: AdoptionInput): PlanPart {
   const former = formerDurabilityOf(adoption);
   const chosen = chosenDurabilityOf(adoption, former.durability);
   const wantedDurability = chosen?.durability ?? former.durability ?? adoption.state.spec.durability;
-  const syncCandidates = adoption.others.filter((host) => mayAcknowledge(adoption, host));
+  const syncCandidates = adoption.others.filter((host) => canBeSyncStandby(adoption, host));
   const hasTooFewStandbys =
     wantedDurability.mode === "quorum" && wantedDurability.synchronousStandbys > syncCandidates.length;
   const durability = hasTooFewStandbys
@@ -75,7 +75,7 @@ const ASYNC_WARNING =
   "A failover may lose commits, and a primary that reaches no majority of the members stops accepting writes. To have commits wait for a standby: 'guacamole adopt --durability quorum', or later 'guacamole topology set --durability quorum'.";
 
 function quorumWarnings(
-  adoption: Adoption,
+  adoption: AdoptionInput,
   { onQuorumLoss }: QuorumDurability,
   syncCandidates: readonly AdoptionHost[],
 ): readonly string[] {
@@ -85,7 +85,7 @@ function quorumWarnings(
   const firstStandbyAction = standbyHosts(adoption).some((host) => syncCandidates.includes(host))
     ? "taken over"
     : "cloned";
-  const wasAsync = ({ facts }: Adoption["primary"], host: AdoptionHost) =>
+  const wasAsync = ({ facts }: AdoptionInput["primary"], host: AdoptionHost) =>
     facts.patroni === null &&
     facts.replication?.synchronousStandbyNames !== "" &&
     facts.replication?.senders.some((each) => !each.isSynchronous && isStreamOf(host, primary, each));
@@ -100,7 +100,7 @@ function quorumWarnings(
   ];
 }
 
-function formerDurabilityOf(adoption: Adoption): FormerDurability {
+function formerDurabilityOf(adoption: AdoptionInput): FormerDurability {
   const { primary } = adoption;
   const { patroni, replication } = primary.facts;
   const unknownDurability = (caveat: string): FormerDurability => ({
@@ -155,7 +155,7 @@ function formerDurabilityOf(adoption: Adoption): FormerDurability {
  * Returns the mode that the operator has chosen, in the request or earlier in the spec. Returns null if the
  * operator has chosen none.
  */
-function chosenDurabilityOf({ choices, state: { spec } }: Adoption, former: Durability | null) {
+function chosenDurabilityOf({ choices, state: { spec } }: AdoptionInput, former: Durability | null) {
   const isSetInSpec = !isSameJson(spec.durability, DEFAULT_QUORUM);
   const mode = choices.durability;
   if (mode === undefined)
@@ -171,7 +171,10 @@ function chosenDurabilityOf({ choices, state: { spec } }: Adoption, former: Dura
  * Checks whether a member can be a synchronous standby: it has no `no-sync` tag, in guacamole or in Patroni,
  * and no apply delay.
  */
-function mayAcknowledge({ state }: Adoption, { member, facts: { patroni, replication } }: AdoptionHost) {
+function canBeSyncStandby(
+  { state }: AdoptionInput,
+  { member, facts: { patroni, replication } }: AdoptionHost,
+) {
   const isNoSync = member.tags.isNoSync === true || (patroni?.local.ok && patroni.local.value.tags.isNoSync);
   return isNoSync !== true && (replication?.delayMs ?? 0) === 0 && delayOf(state.spec, member.name) === null;
 }
@@ -193,7 +196,7 @@ function commitLevelOf(synchronousCommit: string): string {
 }
 
 function standbyNamesChanges(
-  adoption: Adoption,
+  adoption: AdoptionInput,
   durability: Durability,
   syncCandidates: readonly AdoptionHost[],
   why: string,
@@ -225,7 +228,7 @@ function standbyNamesChanges(
   );
 }
 
-function commitLevelChanges({ primary, others }: Adoption): readonly PlannedChange[] {
+function commitLevelChanges({ primary, others }: AdoptionInput): readonly PlannedChange[] {
   return [primary, ...others].flatMap(({ member, facts }) => {
     const before = commitLevelOf(facts.replication?.synchronousCommit ?? "on");
     if (before === "on") return [];

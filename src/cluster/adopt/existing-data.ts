@@ -7,7 +7,7 @@ import { formatLsn, type Lsn, type Position } from "../../base/lsn.ts";
 import type { FoundData } from "../failover/recorded-data.ts";
 import type { Ancestor, TimelineEpoch } from "../failover/timelines.ts";
 import type { Upstream } from "../managed-settings.ts";
-import type { Balancing } from "../status/balancing.ts";
+import type { LoadBalancerTags } from "../status/balancing.ts";
 
 export interface ExistingData {
   readonly systemIdentifier: string;
@@ -24,7 +24,7 @@ export interface ExistingData {
    */
   readonly mayBeReplaced?: true;
   /** Patroni's tags for load balancers. Absent if none are known. */
-  readonly balancing?: Balancing;
+  readonly balancing?: LoadBalancerTags;
 }
 
 /** The epoch that an adopted standby is to follow, with the primary's timeline history. */
@@ -71,7 +71,7 @@ export interface HistoryFacts {
  * Returns null if it appears to be one. Another server may still have written a timeline with the same
  * number, which only a comparison of the WAL itself reveals.
  */
-export function whyNoStandby(
+export function whyDataCannotFollowPrimary(
   data: StandbyData,
   {
     systemIdentifier,

@@ -8,8 +8,8 @@
 import { quoteShellArgument } from "../replication/slot-advice.ts";
 
 /** The other HA managers that guacamole recognizes. They start, stop or promote a server. */
-export const MANAGERS = ["patroni", "pg_autoctl", "repmgrd"] as const;
-export type Manager = (typeof MANAGERS)[number];
+export const OTHER_HA_MANAGERS = ["patroni", "pg_autoctl", "repmgrd"] as const;
+export type OtherHaManager = (typeof OTHER_HA_MANAGERS)[number];
 
 /** The methods by which PostgreSQL could be started on one host without guacamole. */
 export interface FormerStartMethods {
@@ -51,7 +51,7 @@ export interface FormerUnit {
   /**
    * What the unit starts. `debian` stands for an instance of `postgresql@.service`, which obeys `start.conf`.
    */
-  readonly runs: "postgres" | "debian" | Manager;
+  readonly runs: "postgres" | "debian" | OtherHaManager;
   readonly file: string;
   readonly isEnabled: boolean;
   /** The units that start this unit even if it is disabled. */
@@ -89,7 +89,7 @@ export function describeHazard({ what, remedy }: HostHazard): string {
  * Returns the working start methods that guacamole cannot or may not disable, so that an administrator has
  * to.
  */
-export function hazardsForRoot(methods: FormerStartMethods): readonly HostHazard[] {
+export function hazardsNeedingAdministrator(methods: FormerStartMethods): readonly HostHazard[] {
   const asReadOnly = ({ what, remedy }: HostHazard) => ({
     what: `${what}, and guacamole may not write to it`,
     remedy,
@@ -127,7 +127,7 @@ function startConfHazard({ file, mode }: StartConf): HostHazard {
   const effect = mode === "auto" ? "Debian start PostgreSQL at each boot" : "pg_ctlcluster start PostgreSQL";
   return {
     what: `${file} lets ${effect}`,
-    remedy: asRoot(`printf '%s\\n' "${startConfComment(mode)}" disabled > ${shellQuotePath(file)}`),
+    remedy: formatRootRemedy(`printf '%s\\n' "${startConfComment(mode)}" disabled > ${shellQuotePath(file)}`),
   };
 }
 
@@ -139,7 +139,7 @@ export function startConfComment(mode: StartConf["mode"]): string {
 function configFileHazard(file: string, guardLine: string): HostHazard {
   return {
     what: `${file} can start PostgreSQL without guacamole`,
-    remedy: asRoot(guardCommand(file, guardLine)),
+    remedy: formatRootRemedy(guardCommand(file, guardLine)),
   };
 }
 
@@ -163,14 +163,18 @@ function unitHazards(unit: FormerUnit): readonly HostHazard[] {
   if (isManager && isActive) {
     // `systemctl disable --now` does not stop a script in /etc/init.d, such as Debian's script for repmgrd.
     const command = `systemctl disable ${shellQuotePath(name)} && systemctl stop ${shellQuotePath(name)}`;
-    return [{ what: `${name} runs ${runs}`, remedy: `${ADVICE_BEFORE_STOP[runs]}${asRoot(command)}` }];
+    return [
+      { what: `${name} runs ${runs}`, remedy: `${ADVICE_BEFORE_STOP[runs]}${formatRootRemedy(command)}` },
+    ];
   }
   // A masked unit has no commands to run, and its running processes continue.
-  const withMaskRemedy = (what: string) => [{ what, remedy: asRoot(maskCommand(unit)) }];
+  const withMaskRemedy = (what: string) => [{ what, remedy: formatRootRemedy(maskCommand(unit)) }];
   if (isActive && unit.restart !== "no") {
     const what = `${name} would start PostgreSQL again when guacamole stops it (Restart=${unit.restart})`;
     // Debian's unit is not masked, because it is needed again after `guacamole release`.
-    return runs === "debian" ? [{ what, remedy: asRoot(noRestartCommand(name)) }] : withMaskRemedy(what);
+    return runs === "debian"
+      ? [{ what, remedy: formatRootRemedy(disableRestartCommand(name)) }]
+      : withMaskRemedy(what);
   }
   if (isActive && unit.stopsLater)
     return withMaskRemedy(`${name} would stay active, and later stop guacamole's PostgreSQL (ExecStop=)`);
@@ -181,13 +185,13 @@ function unitHazards(unit: FormerUnit): readonly HostHazard[] {
   return [
     {
       what: `${name} ${startsClause} at each boot`,
-      remedy: asRoot(`systemctl disable ${shellQuotePath(name)}`),
+      remedy: formatRootRemedy(`systemctl disable ${shellQuotePath(name)}`),
     },
   ];
 }
 
 /** What an administrator has to do or know before stopping each HA manager. */
-const ADVICE_BEFORE_STOP: Readonly<Record<Manager, string>> = {
+const ADVICE_BEFORE_STOP: Readonly<Record<OtherHaManager, string>> = {
   patroni: "First 'patronictl pause --wait', or it stops PostgreSQL. ",
   pg_autoctl: "Its PostgreSQL stops with it: begin with the standbys, and start each again with pg_ctl. ",
   repmgrd: "",
@@ -203,14 +207,14 @@ function maskCommand({ name, file }: FormerUnit): string {
   return `mv ${shellQuotePath(file)} ${shellQuotePath(`${file}.before-guacamole`)} && ${mask}`;
 }
 
-function noRestartCommand(name: string): string {
+function disableRestartCommand(name: string): string {
   const directory = `/etc/systemd/system/${name}.d`;
   const file = shellQuotePath(`${directory}/zz-guacamole.conf`);
   return `mkdir -p ${shellQuotePath(directory)} && printf '[Service]\\nRestart=no\\n' > ${file} && systemctl daemon-reload`;
 }
 
 /** Formats a command as a remedy that root has to run. */
-export function asRoot(command: string): string {
+export function formatRootRemedy(command: string): string {
   return `As root: ${command}`;
 }
 

@@ -3,7 +3,7 @@
  * permanent in Patroni.
  */
 import type { Member } from "../member.ts";
-import { type Adoption, type AdoptionHost, standbyHosts } from "./host.ts";
+import { type AdoptionHost, type AdoptionInput, standbyHosts } from "./host.ts";
 import type { FoundSlot } from "./slot-facts.ts";
 
 /** A replication slot, with the member on whose host it is. */
@@ -13,7 +13,7 @@ export interface SlotOnHost extends FoundSlot {
 }
 
 /** Returns the primary's host, followed by the hosts of its standbys. */
-export function hostsWithData(adoption: Adoption): readonly AdoptionHost[] {
+export function hostsWithData(adoption: AdoptionInput): readonly AdoptionHost[] {
   return [adoption.primary, ...standbyHosts(adoption)];
 }
 
@@ -22,7 +22,7 @@ export function hostsWithData(adoption: Adoption): readonly AdoptionHost[] {
  * is one, comes first.
  */
 export function slotsByName(
-  adoption: Adoption,
+  adoption: AdoptionInput,
   kind: "physical" | "logical",
 ): ReadonlyMap<string, readonly SlotOnHost[]> {
   const all = hostsWithData(adoption).flatMap((host) =>
@@ -39,6 +39,6 @@ export function namesOfHosts(items: readonly { readonly member: Member }[]): str
 }
 
 /** Checks whether this is one of Patroni's permanent slots, which Patroni maintains on all of its members. */
-export function isPermanentPatroniSlot(adoption: Adoption, name: string): boolean {
+export function isPermanentPatroniSlot(adoption: AdoptionInput, name: string): boolean {
   return hostsWithData(adoption).some(({ facts }) => facts.patroni?.slots.some((slot) => slot.name === name));
 }

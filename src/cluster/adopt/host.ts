@@ -110,7 +110,7 @@ export interface AdoptionChoices {
 }
 
 /** Everything that the plan of an adoption is computed from. */
-export interface Adoption {
+export interface AdoptionInput {
   readonly state: ClusterState;
   readonly primary: AdoptionHost;
   /** The server that runs on the host `primary`. */
@@ -121,7 +121,7 @@ export interface Adoption {
 }
 
 /** Returns the other hosts whose data has the primary's system identifier. */
-export function standbyHosts({ primary, others }: Adoption): readonly AdoptionHost[] {
+export function standbyHosts({ primary, others }: AdoptionInput): readonly AdoptionHost[] {
   return others.filter(
     ({ data }) => data != null && data.systemIdentifier === primary.data?.systemIdentifier,
   );

@@ -14,7 +14,7 @@ import { hasSecretName, maskedSetting, maskedText } from "../spec/secrets.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../spec/spec.ts";
 import { standbyNameOf } from "../state.ts";
 import type { ExistingServer } from "./existing-server.ts";
-import { type Adoption, type AdoptionHost, serverOn, standbyHosts } from "./host.ts";
+import { type AdoptionHost, type AdoptionInput, serverOn, standbyHosts } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import {
   adoptedLayers,
@@ -42,7 +42,7 @@ interface HostWithServer extends AdoptionHost {
 }
 
 /** Puts the servers' parameters into the spec, and lists each value that is different after the adoption. */
-export function planParameters(adoption: Adoption): PlanPart {
+export function planParameters(adoption: AdoptionInput): PlanPart {
   const primary = { ...adoption.primary, server: adoption.server };
   const standbys = standbyHosts(adoption).flatMap((host) => {
     const server = serverOn(host);
@@ -57,7 +57,7 @@ export function planParameters(adoption: Adoption): PlanPart {
   return {
     changes: mergeCommonChanges(
       hosts.flatMap((host) =>
-        changesOn(host, primary, layers, standbyNameOf(adoption.state, host.member.id)),
+        parameterChangesOn(host, primary, layers, standbyNameOf(adoption.state, host.member.id)),
       ),
       hosts.length,
     ),
@@ -95,7 +95,7 @@ export function displayedSetting(name: string, value: string): string {
   return maskedSetting(name, value, hasSecretName);
 }
 
-function changesOn(
+function parameterChangesOn(
   host: HostWithServer,
   primary: HostWithServer,
   layers: ParameterLayers,
@@ -184,7 +184,10 @@ function mergeCommonChanges(
  * Returns a warning that lists the values in a server's files that are not in effect, and are therefore not
  * adopted.
  */
-export function pendingWarning(member: string, pending: ExistingServer["pending"] = []): readonly string[] {
+export function pendingValuesWarning(
+  member: string,
+  pending: ExistingServer["pending"] = [],
+): readonly string[] {
   const list = pending
     .filter(({ name }) => whyManagedByGuacamole(name) === null)
     .map(({ name, value }) => `${name} = ${displayedSetting(name, value)}`);
@@ -205,7 +208,7 @@ function warningsOf(host: HostWithServer, adoptedParameters: ParameterLayers): r
       Object.keys(adoptedParameters.members?.[member.id] ?? {}),
       (list) => `${member.name} keeps values of its own, in every role: ${list}.`,
     ),
-    ...pendingWarning(member.name, server.pending),
+    ...pendingValuesWarning(member.name, server.pending),
     ...warningIfAny(
       retainedSettings.filter((each) => !fitsSpec(each)).map(({ name }) => name),
       (list) =>
@@ -216,7 +219,7 @@ function warningsOf(host: HostWithServer, adoptedParameters: ParameterLayers): r
       (list) =>
         `The server on ${member.name} has environment variables that will be missing or different under guacamole: ${list}. If archive_command or an extension needs them, give them to guacamole's service on every host first (libpq's PG… are not passed on).`,
     ),
-    ...clientWarnings(host),
+    ...lostEndpointWarnings(host),
   ];
 }
 
@@ -247,7 +250,7 @@ function socketObstacle({ member, facts: { own } }: AdoptionHost): readonly stri
  * Warns of the ports, addresses and socket directories at which clients will not reach the server after the
  * adoption.
  */
-function clientWarnings({ member, server, facts }: HostWithServer): readonly string[] {
+function lostEndpointWarnings({ member, server, facts }: HostWithServer): readonly string[] {
   const {
     port = "",
     listen_addresses: listen = "",

@@ -4,7 +4,7 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberTags } from "../member.ts";
-import type { FormerSlot } from "../replication/replication-slots.ts";
+import type { PreAdoptionSlot } from "../replication/replication-slots.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 
 /** One thing that is different after the adoption. */
@@ -35,7 +35,7 @@ export interface PlanPart {
   /** The tags to add to members. They are committed before the adoption starts. */
   readonly tags?: readonly { readonly memberId: MemberId; readonly tags: Partial<MemberTags> }[];
   /** The replication slots that nothing uses after the adoption. The members drop them automatically. */
-  readonly formerSlots?: readonly FormerSlot[];
+  readonly formerSlots?: readonly PreAdoptionSlot[];
 }
 
 /** Combines the parts into one, keeping their order. */

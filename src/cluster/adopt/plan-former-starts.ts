@@ -1,23 +1,23 @@
 /** The part of an adoption's plan that disables the former methods of starting PostgreSQL. */
-import { describeHazard, describeUnknownUnits, hazardsForRoot } from "./former-starts.ts";
-import type { Adoption, AdoptionHost } from "./host.ts";
+import { describeHazard, describeUnknownUnits, hazardsNeedingAdministrator } from "./former-starts.ts";
+import type { AdoptionHost, AdoptionInput } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 
 /**
  * Lists the files that guacamole changes on each host. Whatever only an administrator can disable is an
  * obstacle.
  */
-export function planFormerStarts({ primary, others }: Adoption): PlanPart {
+export function planFormerStarts({ primary, others }: AdoptionInput): PlanPart {
   const hosts = [primary, ...others];
   return {
-    changes: [...hosts.flatMap(changesOn), BASE_FILE_CHANGE],
+    changes: [...hosts.flatMap(startMethodChangesOn), BASE_FILE_CHANGE],
     warnings: hosts.flatMap(({ member, facts: { former } }) =>
       former.whyNoUnits === null ? [] : [`On ${member.name} ${describeUnknownUnits(former.whyNoUnits)}.`],
     ),
     obstacles: hosts.flatMap(({ member, data, facts: { former } }) =>
       // On a host with data, the part that checks the servers reports another HA manager, so it is not
       // reported twice.
-      hazardsForRoot(data == null ? former : { ...former, manager: null }).map(
+      hazardsNeedingAdministrator(data == null ? former : { ...former, manager: null }).map(
         (hazard) => `On ${member.name}, ${describeHazard(hazard)}`,
       ),
     ),
@@ -32,7 +32,7 @@ const BASE_FILE_CHANGE: PlannedChange = {
   why: "pg_ctl or an old service would start a second primary. Copies from backups and pg_upgrade still start. Hosts that join later get the same protection, start.conf included",
 };
 
-function changesOn({ member, facts: { former } }: AdoptionHost): readonly PlannedChange[] {
+function startMethodChangesOn({ member, facts: { former } }: AdoptionHost): readonly PlannedChange[] {
   return former.configurations.flatMap(({ file, isGuarded, isWritable, start }) => [
     ...(start === null || start.mode === "disabled" || !start.isWritable
       ? []

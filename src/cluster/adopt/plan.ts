@@ -4,9 +4,9 @@
  */
 
 import { planCertificates } from "./certificates.ts";
-import { planConsumers } from "./consumers.ts";
+import { planLogicalReplication } from "./consumers.ts";
 import { planDurability } from "./durability.ts";
-import type { Adoption } from "./host.ts";
+import type { AdoptionInput } from "./host.ts";
 import { planParameters } from "./parameters.ts";
 import { combineParts, type PlanPart } from "./part.ts";
 import { planPatroni } from "./patroni/plan.ts";
@@ -17,19 +17,19 @@ import { planRules } from "./rules.ts";
 import { planServers } from "./servers.ts";
 import { planSlots } from "./slots.ts";
 import { planStandbys } from "./standbys.ts";
-import { planUnlogged } from "./unlogged.ts";
+import { planUnloggedTables } from "./unlogged.ts";
 import { planUpstreamsAndDelays } from "./upstreams-and-delays.ts";
 
 export type AdoptionPlan = Required<PlanPart>;
 
-const PART_PLANNERS: readonly ((adoption: Adoption) => PlanPart)[] = [
+const PART_PLANNERS: readonly ((adoption: AdoptionInput) => PlanPart)[] = [
   // The parts are listed in the order in which people read them.
   planServers,
   planFormerStarts,
   planParameters,
   planStandbys,
   planPrerequisites,
-  planUnlogged,
+  planUnloggedTables,
   planRoles,
   planRules,
   planCertificates,
@@ -37,13 +37,13 @@ const PART_PLANNERS: readonly ((adoption: Adoption) => PlanPart)[] = [
   planUpstreamsAndDelays,
   planPatroni,
   planSlots,
-  planConsumers,
+  planLogicalReplication,
 ];
 
 /**
  * Combines the parts of all subjects into one plan.
  * @param extraParts additional parts that a higher layer has computed.
  */
-export function planAdoption(adoption: Adoption, ...extraParts: readonly PlanPart[]): AdoptionPlan {
+export function planAdoption(adoption: AdoptionInput, ...extraParts: readonly PlanPart[]): AdoptionPlan {
   return combineParts([...PART_PLANNERS.map((plan) => plan(adoption)), ...extraParts]);
 }

@@ -3,7 +3,7 @@
  * programs, the packages of extensions, directories for tablespaces, and readable files.
  */
 import type { ExistingServer } from "./existing-server.ts";
-import type { Adoption, DataRequirements } from "./host.ts";
+import type { AdoptionInput, DataRequirements } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
 /** Returns the server's major version and the directories of its tablespaces. */
@@ -16,7 +16,7 @@ export function dataRequirementsOf({ version, tablespaces }: ExistingServer): Da
  * Reports each missing prerequisite as an obstacle. An extension that the primary's host lacks too is no
  * obstacle, because it does not work before the adoption either.
  */
-export function planPrerequisites({ server, primary, others }: Adoption): PlanPart {
+export function planPrerequisites({ server, primary, others }: AdoptionInput): PlanPart {
   const neededExtensions = server.extensions.filter(
     (name) => primary.facts.equipment.extensions?.includes(name) ?? true,
   );

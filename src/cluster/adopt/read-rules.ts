@@ -3,7 +3,7 @@
 import { err, ok, type Result } from "../../base/result.ts";
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import { type HbaRule, type IdentMap, SECRET_OPTIONS } from "../hba/hba-rule.ts";
-import { type LineFault, parseHba, parseIdent, renderRuleLine } from "../hba/hba-text.ts";
+import { type LineError, parseHba, parseIdent, renderRuleLine } from "../hba/hba-text.ts";
 import { POOLER_ROLE } from "../pooler/pooler-access.ts";
 import { LINK_ROLE } from "../site/link.ts";
 import { MASK } from "../spec/secrets.ts";
@@ -48,7 +48,7 @@ function isForMembers({ users }: HbaRule): boolean {
 
 function parseRuleFile<Item>(
   { lines, faults }: RuleFile,
-  parse: (text: string) => Result<readonly Item[], readonly LineFault[]>,
+  parse: (text: string) => Result<readonly Item[], readonly LineError[]>,
 ): Result<readonly Item[], readonly string[]> {
   // Continuation lines are already joined. A space after a trailing backslash keeps the parser from joining
   // them again.

@@ -4,13 +4,13 @@
  * not have these files.
  */
 import { err, ok, type Result } from "../../base/result.ts";
-import { joinLines } from "../hba/hba-lines.ts";
+import { logicalLinesOf } from "../hba/hba-lines.ts";
 import { NAMES_MAX } from "../hba/hba-rule.ts";
 import { formatToken, readLine, type Token } from "../hba/hba-token.ts";
 import type { RuleFile, RuleFileLine } from "./access-facts.ts";
 
 /** Read access to the files of a host. Errors are sentences. */
-export interface RuleSource {
+export interface RuleFileReader {
   /** Returns the path that `name` refers to when it appears in the file `from`. */
   pathOf(name: string, from: string): string;
   /** Returns the text of a file, or null if the file does not exist. */
@@ -22,34 +22,34 @@ export interface RuleSource {
 type ResolvedRuleFile = Pick<RuleFile, "lines" | "faults" | "included">;
 
 /** The result that is collected while the files are read. */
-interface Resolution {
-  readonly source: RuleSource;
+interface IncludeResolution {
+  readonly source: RuleFileReader;
   readonly lines: RuleFileLine[];
   readonly faults: RuleFileLine[];
   readonly included: Set<string>;
 }
 
 /** The limit on nested files, the same as PostgreSQL's `CONF_FILE_MAX_DEPTH`. */
-const DEPTH_MAX = 10;
+const INCLUDE_DEPTH_MAX = 10;
 
 /**
  * Reads a rule file with all the files that it refers to. A line that refers to no file is returned as it is
  * written, even if it has errors.
  */
-export function resolveRules(path: string, source: RuleSource): ResolvedRuleFile {
-  const resolution: Resolution = { source, lines: [], faults: [], included: new Set() };
+export function resolveRules(path: string, source: RuleFileReader): ResolvedRuleFile {
+  const resolution: IncludeResolution = { source, lines: [], faults: [], included: new Set() };
   const failure = addFile(resolution, path, 0, false);
   if (failure !== null) resolution.faults.push({ place: path, text: failure });
   return { lines: resolution.lines, faults: resolution.faults, included: [...resolution.included] };
 }
 
 function readIncludedText(
-  resolution: Resolution,
+  resolution: IncludeResolution,
   path: string,
   depth: number,
   mayBeMissing: boolean,
 ): Result<string, string> {
-  if (depth > DEPTH_MAX) return err(`${path} is nested more than ${DEPTH_MAX} files deep`);
+  if (depth > INCLUDE_DEPTH_MAX) return err(`${path} is nested more than ${INCLUDE_DEPTH_MAX} files deep`);
   const result = resolution.source.read(path);
   if (!result.ok) return result;
   if (result.value === null) return mayBeMissing ? ok("") : err(`there is no file ${path}`);
@@ -61,10 +61,15 @@ function readIncludedText(
  * Adds the lines of a file to the result.
  * @returns why the file cannot be read, or that an included file has an error. Returns null otherwise.
  */
-function addFile(resolution: Resolution, path: string, depth: number, mayBeMissing: boolean): string | null {
+function addFile(
+  resolution: IncludeResolution,
+  path: string,
+  depth: number,
+  mayBeMissing: boolean,
+): string | null {
   const result = readIncludedText(resolution, path, depth, mayBeMissing);
   if (!result.ok) return result.error;
-  for (const { line, text } of joinLines(result.value)) {
+  for (const { line, text } of logicalLinesOf(result.value)) {
     const place = `${path}:${line}`;
     const failure = addLine(resolution, { place, text }, path, depth);
     if (failure === null) continue;
@@ -77,7 +82,7 @@ function addFile(resolution: Resolution, path: string, depth: number, mayBeMissi
 }
 
 function addLine(
-  resolution: Resolution,
+  resolution: IncludeResolution,
   { place, text }: RuleFileLine,
   path: string,
   depth: number,
@@ -92,7 +97,7 @@ function addLine(
   }
   const [directive = "", name = ""] = fields.map((field) => field[0]?.text);
   if (fields.length === 2 && /^include(_if_exists|_dir)?$/.test(directive))
-    return include(resolution, directive, resolution.source.pathOf(name, path), depth + 1);
+    return followIncludeDirective(resolution, directive, resolution.source.pathOf(name, path), depth + 1);
   const comment = result.ok && result.value.comment !== null ? ` #${result.value.comment}` : "";
   const texts = writtenFields.flat().some(isFileReference)
     ? splitLongRule(fields).map((each) => `${each.map(fieldText).join(" ")}${comment}`)
@@ -101,7 +106,12 @@ function addLine(
   return null;
 }
 
-function include(resolution: Resolution, directive: string, path: string, depth: number): string | null {
+function followIncludeDirective(
+  resolution: IncludeResolution,
+  directive: string,
+  path: string,
+  depth: number,
+): string | null {
   if (directive !== "include_dir") return addFile(resolution, path, depth, directive === "include_if_exists");
   const listing = resolution.source.list(path);
   if (!listing.ok) return listing.error;
@@ -118,7 +128,7 @@ function isFileReference({ text, isQuoted }: Token): boolean {
 
 /** Replaces each `@file` token by the names in that file. */
 function expandFileReferences(
-  resolution: Resolution,
+  resolution: IncludeResolution,
   tokens: readonly Token[],
   from: string,
   depth: number,
@@ -134,11 +144,15 @@ function expandFileReferences(
   return ok(expansions.flat());
 }
 
-function namesIn(resolution: Resolution, path: string, depth: number): Result<readonly Token[], string> {
+function namesIn(
+  resolution: IncludeResolution,
+  path: string,
+  depth: number,
+): Result<readonly Token[], string> {
   const result = readIncludedText(resolution, path, depth, false);
   if (!result.ok) return result;
   const tokens: Token[] = [];
-  for (const { line, text } of joinLines(result.value)) {
+  for (const { line, text } of logicalLinesOf(result.value)) {
     const parsedLine = readLine(text);
     if (!parsedLine.ok) return err(`${path}:${line}: ${parsedLine.error}`);
     tokens.push(...parsedLine.value.fields.flat());

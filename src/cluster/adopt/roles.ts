@@ -1,19 +1,19 @@
 /** The part of an adoption's plan that covers the roles and databases that members need on the server. */
 
-import { shortened } from "../../base/shortened.ts";
+import { shortenMessage } from "../../base/shortened.ts";
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import { hasPoolers, POOLER_ROLE } from "../pooler/pooler-access.ts";
 import { BREAK_GLASS_PREFIX } from "../roles/break-glass.ts";
 import type { DeclaredSpec } from "../roles/declared.ts";
 import { LINK_ROLE } from "../site/link.ts";
-import type { Adoption } from "./host.ts";
+import type { AdoptionInput } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
 /**
  * Plans guacamole's roles and their `pg_hba.conf` rules. An existing role that has one of guacamole's names
  * but is not guacamole's is an obstacle, because it would lose its password or be dropped.
  */
-export function planRoles({ primary, state }: Adoption): PlanPart {
+export function planRoles({ primary, state }: AdoptionInput): PlanPart {
   const { roles = [], connectionLimit = -1 } = primary.facts.access ?? {};
   const conflictingRoles = roles.filter(({ name, isAsOurs }) =>
     name === REPLICATION_ROLE || name === LINK_ROLE ? !isAsOurs : name.startsWith(BREAK_GLASS_PREFIX),
@@ -94,6 +94,6 @@ function declaredObjectWarnings({
   ];
   if (names.length === 0) return [];
   return [
-    `The cluster's spec manages: ${shortened(names.join(", "))}. Those that exist on this server are changed to match, including passwords and privileges, but no role, database, extension, schema, publication or subscription is dropped. To keep them as they are, first apply a file with 'declared: null'.`,
+    `The cluster's spec manages: ${shortenMessage(names.join(", "))}. Those that exist on this server are changed to match, including passwords and privileges, but no role, database, extension, schema, publication or subscription is dropped. To keep them as they are, first apply a file with 'declared: null'.`,
   ];
 }

@@ -10,7 +10,7 @@ import { renderIdentLine, renderRuleLine, tokenOf } from "../hba/hba-text.ts";
 import { findDuplicateName } from "../hba/list-edit.ts";
 import type { ClusterState } from "../state.ts";
 import type { AccessFacts } from "./access-facts.ts";
-import { type Adoption, standbyHosts } from "./host.ts";
+import { type AdoptionInput, standbyHosts } from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import { collapseSpaces, displayedRule, type FoundRules, readRules } from "./read-rules.ts";
 
@@ -23,7 +23,7 @@ interface HostRules extends FoundRules {
  * Plans the access rules. The primary's rules apply on every member, and a rule that only a standby has keeps
  * applying only on that standby.
  */
-export function planRules(adoption: Adoption): PlanPart {
+export function planRules(adoption: AdoptionInput): PlanPart {
   const { state, primary } = adoption;
   const hosts: HostRules[] = [];
   const obstacles: string[] = [];

@@ -3,11 +3,11 @@
  * and its standbys.
  */
 import type { ExistingServer } from "./existing-server.ts";
-import { type Adoption, type AdoptionHost, addressOf, standbyHosts } from "./host.ts";
+import { type AdoptionHost, type AdoptionInput, addressOf, standbyHosts } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
 /** Checks the servers on all hosts, and lists the standbys that are not on a member's host. */
-export function planServers(adoption: Adoption): PlanPart {
+export function planServers(adoption: AdoptionInput): PlanPart {
   const { server, others } = adoption;
   const standbys = standbyHosts(adoption);
   const externalStandbyNames = server.standbys
@@ -32,14 +32,14 @@ export function planServers(adoption: Adoption): PlanPart {
     ],
     obstacles: [
       ...(adoption.state.systemIdentifier === null ? [] : ["This cluster already has PostgreSQL data."]),
-      ...obstaclesOf(server),
-      ...others.flatMap((host) => obstacleOn(host, standbys.includes(host))),
+      ...primaryAdoptionObstacles(server),
+      ...others.flatMap((host) => existingDataObstaclesOn(host, standbys.includes(host))),
     ],
   };
 }
 
 /** Returns a sentence for each other member that will be cloned, or whose standby will be adopted. */
-export function describeOtherMembers(adoption: Adoption): readonly string[] {
+export function describeOtherMembers(adoption: AdoptionInput): readonly string[] {
   const standbys = standbyHosts(adoption);
   return adoption.others.flatMap((host) => {
     const { name } = host.member;
@@ -48,7 +48,10 @@ export function describeOtherMembers(adoption: Adoption): readonly string[] {
   });
 }
 
-function obstacleOn({ member: { name }, data }: AdoptionHost, hasPrimarysData: boolean): readonly string[] {
+function existingDataObstaclesOn(
+  { member: { name }, data }: AdoptionHost,
+  hasPrimarysData: boolean,
+): readonly string[] {
   if (data === null) return [];
   if (data === undefined || !hasPrimarysData)
     return [`The data directory of ${name} has other files, which are never overwritten: rename it.`];
@@ -68,7 +71,7 @@ function describeOtherManager(hostName: string, manager: string): string {
  * Returns the reasons why this server cannot become the cluster's primary. The supervisor checks them again
  * before it stops the server.
  */
-export function obstaclesOf({
+export function primaryAdoptionObstacles({
   isStandby,
   hasSuperuser,
   settings,

@@ -10,7 +10,7 @@ import {
   WAL_SENDERS_MIN,
   whyManagedByGuacamole,
 } from "../parameters/parameter-rules.ts";
-import { normalizeValue, showValue, validateText } from "../parameters/parameter-value.ts";
+import { normalizeValue, showValue, whyValueTextInvalid } from "../parameters/parameter-value.ts";
 import { type ParameterLayers, type Parameters, parseParameterName } from "../parameters/parameters.ts";
 import { isSameValue } from "../parameters/shown-value.ts";
 import type { ExistingParameter, ExistingServer, ExistingSetting } from "./existing-server.ts";
@@ -65,7 +65,7 @@ export function sharedSettings(settings: readonly ExistingSetting[]): readonly E
 
 /** Checks whether the setting's name and value are valid in the spec. */
 export function fitsSpec({ name, value }: ExistingSetting): boolean {
-  return parseParameterName(name) !== null && validateText(value) === null;
+  return parseParameterName(name) !== null && whyValueTextInvalid(value) === null;
 }
 
 /** Formats a parameter's value as it can be written in a configuration file. */

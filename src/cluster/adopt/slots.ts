@@ -7,7 +7,7 @@ import { isMemberSlot } from "../replication/logical-slots.ts";
 import { DECLARED_SLOTS_MAX, declaredSlots } from "../replication/replication-slots.ts";
 import { dropSlotsSql, slotAddCommand } from "../replication/slot-advice.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
-import type { Adoption, AdoptionHost } from "./host.ts";
+import type { AdoptionHost, AdoptionInput } from "./host.ts";
 import {
   hostsWithData,
   isPermanentPatroniSlot,
@@ -24,7 +24,7 @@ import { combineParts, type PlanPart } from "./part.ts";
 export const FORMER_SLOTS_LEVEL = 6;
 
 /** Plans the physical slots. Slots with the same name are treated alike, on whichever hosts they are. */
-export function planSlots(adoption: Adoption): PlanPart {
+export function planSlots(adoption: AdoptionInput): PlanPart {
   const declaredNames = new Set(declaredSlots(adoption.state.spec));
   const parts: PlanPart[] = [];
   for (const [name, hostSlots] of slotsByName(adoption, "physical")) {
@@ -33,16 +33,16 @@ export function planSlots(adoption: Adoption): PlanPart {
     if (owners.length > 0 && !declaredNames.has(name))
       parts.push(planFormerMemberSlot(adoption, name, hostSlots, owners));
     else if (isMemberSlot(name)) parts.push(planReservedName(name, hostSlots));
-    else if (declaredNames.has(name) || (isDeclarable && shouldDeclare(adoption, name, hostSlots))) {
+    else if (declaredNames.has(name) || (isDeclarable && shouldDeclareSlot(adoption, name, hostSlots))) {
       declaredNames.add(name);
       parts.push(planSlotDeclaration(name, hostSlots));
-    } else parts.push(planUndecidedSlot(name, hostSlots));
+    } else parts.push(planSlotLeftToOperator(name, hostSlots));
   }
   return combineParts(parts);
 }
 
 /** Returns the hosts whose servers are configured to stream through a slot of this name. */
-export function slotOwnersOf(adoption: Adoption, name: string): readonly AdoptionHost[] {
+export function slotOwnersOf(adoption: AdoptionInput, name: string): readonly AdoptionHost[] {
   return hostsWithData(adoption).filter((host) => {
     // The primary's `primary_slot_name` is ignored. It may be left from the server's time as a standby, and
     // another client may use the slot by now.
@@ -56,7 +56,7 @@ export function slotOwnersOf(adoption: Adoption, name: string): readonly Adoptio
  * other client uses them and the feature level allows it.
  */
 function planFormerMemberSlot(
-  { state }: Adoption,
+  { state }: AdoptionInput,
   name: string,
   hostSlots: readonly SlotOnHost[],
   owners: readonly AdoptionHost[],
@@ -114,7 +114,11 @@ function planReservedName(name: string, hostSlots: readonly SlotOnHost[]): PlanP
  * Checks whether a slot should be declared in the spec. Standbys advance their copy of a declared slot to the
  * position of the primary's. So the slot must be valid on the primary, and no client may use it on a standby.
  */
-function shouldDeclare(adoption: Adoption, name: string, [first, ...others]: readonly SlotOnHost[]): boolean {
+function shouldDeclareSlot(
+  adoption: AdoptionInput,
+  name: string,
+  [first, ...others]: readonly SlotOnHost[],
+): boolean {
   if (first?.isOnPrimary !== true || first.isLost || others.some(({ user }) => user !== null)) return false;
   // If a standby's server could not be read, the slot may belong to that standby, which is about to be
   // adopted.
@@ -154,7 +158,7 @@ function planSlotDeclaration(name: string, hostSlots: readonly SlotOnHost[]): Pl
 }
 
 /** Leaves a slot as it is, and tells the operator what can be done with it. */
-function planUndecidedSlot(name: string, hostSlots: readonly SlotOnHost[]): PlanPart {
+function planSlotLeftToOperator(name: string, hostSlots: readonly SlotOnHost[]): PlanPart {
   const usedSlots = hostSlots.filter(({ user }) => user !== null);
   const idleSlots = hostSlots.filter(({ user }) => user === null);
   const retainedSize = renderBytes(Math.max(0, ...idleSlots.map(({ keptBytes }) => keptBytes)));

@@ -3,8 +3,8 @@
  * primary. The final decision is made later by the standby's supervisor, when it adopts the standby.
  */
 import { renderBytes } from "../../base/byte-size.ts";
-import { CLONE_INSTEAD_REMEDY, type HistoryFacts, whyNoStandby } from "./existing-data.ts";
-import { type Adoption, type AdoptionHost, standbyHosts } from "./host.ts";
+import { CLONE_INSTEAD_REMEDY, type HistoryFacts, whyDataCannotFollowPrimary } from "./existing-data.ts";
+import { type AdoptionHost, type AdoptionInput, standbyHosts } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
 /** The lag above which the plan warns. A standby that keeps up is less far behind, even for a moment. */
@@ -14,7 +14,7 @@ const LAG_WARNING_BYTES = 64 * 2 ** 20;
  * Checks the standbys' histories. A standby that could not be adopted is an obstacle, because the operator
  * relies on it.
  */
-export function planStandbys(adoption: Adoption): PlanPart {
+export function planStandbys(adoption: AdoptionInput): PlanPart {
   const primary = adoption.primary.facts.history;
   // `planServers` already reports a second primary as an obstacle.
   const hosts = standbyHosts(adoption).filter(({ data }) => data?.serves !== "primary");
@@ -39,7 +39,7 @@ function whyNotAdoptable(standby: HistoryFacts | null, primary: HistoryFacts | n
   // checkpoint is still on the previous timeline, and the standby cannot be judged.
   if (checkpoint.timeline !== newestTimeline && standby.data.newestTimeline >= checkpoint.timeline)
     return null;
-  const why = whyNoStandby(
+  const why = whyDataCannotFollowPrimary(
     { ...standby.data, continuesAfter: (lsn) => newestLsn > lsn },
     { systemIdentifier, timeline: checkpoint.timeline, ancestors },
   );

@@ -1,13 +1,13 @@
 /** The part of an adoption's plan that covers unlogged tables and sequences. */
 import { UNLOGGED_TABLES_LISTED_MAX, type UnloggedTables } from "../failover/impact-facts.ts";
-import type { Adoption } from "./host.ts";
+import type { AdoptionInput } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
 /**
  * Returns the unlogged tables with contents, for the impact of the adoption. Returns null if they are not
  * known.
  */
-export function unloggedOf({ unlogged }: Adoption["server"]): UnloggedTables | null {
+export function filledUnloggedTablesOf({ unlogged }: AdoptionInput["server"]): UnloggedTables | null {
   if (unlogged === undefined) return null;
   const filledRelations = unlogged.filter(({ isFilled }) => isFilled).map(({ name }) => name);
   return {
@@ -22,7 +22,7 @@ export function unloggedOf({ unlogged }: Adoption["server"]): UnloggedTables | n
  * The cluster's first primary starts as a standby, and PostgreSQL then empties unlogged tables. The operator
  * may not expect that, because an ordinary restart preserves them.
  */
-export function planUnlogged({ server: { unlogged = [] }, choices }: Adoption): PlanPart {
+export function planUnloggedTables({ server: { unlogged = [] }, choices }: AdoptionInput): PlanPart {
   if (unlogged.length === 0) return {};
   const filledRelations = unlogged.filter(({ isFilled }) => isFilled);
   const change = {

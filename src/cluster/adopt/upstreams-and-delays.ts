@@ -3,9 +3,9 @@ import { formatDuration } from "../../base/duration.ts";
 import { isCascaded } from "../failover/non-synchronous-standbys.ts";
 import { restoreCommandOf } from "../parameters/parameters.ts";
 import { delayOf } from "../replication/delays.ts";
-import { configuredUpstreamOf, whyNotUpstreams } from "../replication/upstreams.ts";
+import { configuredUpstreamOf, whyUpstreamsAreRefused } from "../replication/upstreams.ts";
 import { type ClusterSpec, replicationWithoutDefaults } from "../spec/spec.ts";
-import { type Adoption, type AdoptionHost, serverOn, standbyHosts } from "./host.ts";
+import { type AdoptionHost, type AdoptionInput, serverOn, standbyHosts } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 import { upstreamHostOf } from "./streams.ts";
 
@@ -13,7 +13,7 @@ import { upstreamHostOf } from "./streams.ts";
  * Puts the standbys' upstreams and apply delays into the spec. An upstream or delay that the spec already has
  * for a member is not replaced.
  */
-export function planUpstreamsAndDelays(adoption: Adoption): PlanPart {
+export function planUpstreamsAndDelays(adoption: AdoptionInput): PlanPart {
   const { state, primary } = adoption;
   const standbys = standbyHosts(adoption);
   const hosts = [primary, ...standbys];
@@ -36,7 +36,7 @@ export function planUpstreamsAndDelays(adoption: Adoption): PlanPart {
     return replication === null ? spec : { ...spec, replication };
   };
   const spec = withUpstreamsAndDelays(state.spec);
-  const whyNoCascade = whyNotUpstreams({ ...state, spec }, spec.replication?.upstreams ?? {});
+  const whyNoCascade = whyUpstreamsAreRefused({ ...state, spec }, spec.replication?.upstreams ?? {});
   return {
     warnings: [
       ...delays.map(
@@ -69,7 +69,7 @@ export function planUpstreamsAndDelays(adoption: Adoption): PlanPart {
  * Checks whether a standby will stream from another standby. The primary receives no acknowledgements from
  * such a standby.
  */
-export function isCascadedAfterAdoption(adoption: Adoption, { member }: AdoptionHost): boolean {
+export function isCascadedAfterAdoption(adoption: AdoptionInput, { member }: AdoptionHost): boolean {
   const spec = planUpstreamsAndDelays(adoption).spec?.(adoption.state.spec) ?? adoption.state.spec;
   return isCascaded({ ...adoption.state, spec }, adoption.primary.member.id, member);
 }
@@ -109,7 +109,7 @@ function unknownUpstreamWarnings(
       ];
 }
 
-function hasRestoreCommand({ state, primary, others }: Adoption): boolean {
+function hasRestoreCommand({ state, primary, others }: AdoptionInput): boolean {
   const setsRestoreCommand = (host: AdoptionHost) =>
     serverOn(host)?.settings.some(({ name, value }) => name === "restore_command" && value !== "");
   return restoreCommandOf(state.spec) !== "" || [primary, ...others].some(setsRestoreCommand);

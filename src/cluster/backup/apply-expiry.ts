@@ -1,8 +1,8 @@
 /**
  * Applies the commands that start and finish a removal of expired backups. While a removal runs, no restore
- * uses one of its backups (`isBackupOf`).
+ * uses one of its backups (`isBackupOfCluster`).
  */
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { ClusterEvent, Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import { operationReadingBackups } from "./expiry.ts";
@@ -12,7 +12,7 @@ import { operationReadingBackups } from "./expiry.ts";
  * on. That time starts a grace period for the existing backups. Removing the schedule of restore tests is a
  * shortening too, because the schedule retains the last backup that passed.
  */
-export function withShorteningRecorded(
+export function withRetentionShorteningRecorded(
   before: ClusterState,
   after: ClusterState,
   atMs: number,
@@ -32,7 +32,7 @@ export function withShorteningRecorded(
  * Ends the grace period after a shortened retention, so that the backups from before the change can expire
  * like any others.
  */
-export function endRetentionGrace({ retentionShortenedAtMs, ...state }: ClusterState): Applied {
+export function endRetentionGrace({ retentionShortenedAtMs, ...state }: ClusterState): ApplyResult {
   return accept(state);
 }
 
@@ -44,7 +44,7 @@ export function beginExpiry(
   state: ClusterState,
   _command: Command,
   { expiryId: id, backups, walBefore, generation, epoch }: ChangeOf<"begin-expiry">,
-): Applied {
+): ApplyResult {
   if (generation !== state.generation) return refuse(state, "stale-generation");
   if (epoch !== state.reign?.epoch) return refuse(state, "stale-epoch");
   if (state.expiry?.backups != null || operationReadingBackups(state.operations) !== undefined)
@@ -60,7 +60,7 @@ export function endExpiry(
   state: ClusterState,
   command: Command,
   { expiryId: id, removed, walBefore }: ChangeOf<"end-expiry">,
-): Applied {
+): ApplyResult {
   if (state.expiry?.id !== id || state.expiry.backups === null) return refuse(state, "stale-operation");
   const finishedState = { ...state, expiry: { id, backups: null } };
   if (removed.length === 0 && walBefore === null) return accept(finishedState);

@@ -3,11 +3,11 @@
  * changes nothing in the cluster state. It is recorded as an operation, and so also appears in the audit
  * trail.
  */
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { admit } from "../history/admit.ts";
+import { admitOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { OPERATIONS } from "../history/operation-table.ts";
+import { OPERATION_RULES } from "../history/operation-table.ts";
 import { logOperation, operationById } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
 import type { RunCause } from "./job-records.ts";
@@ -18,12 +18,12 @@ export function beginHostOperation(
   state: ClusterState,
   command: Command,
   { operationId, operationKind: kind, memberId, detail, attempt }: ChangeOf<"begin-host-operation">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   if (member.isLeaving === true) return refuse(state, "member-leaving");
   const fields = { member: member.name, kind, detail };
-  const admitted = admit(state, command, {
+  const admitted = admitOperation(state, command, {
     id: operationId,
     kind,
     memberId,
@@ -45,10 +45,10 @@ export function cancelHostOperation(
   state: ClusterState,
   command: Command,
   { operationId }: ChangeOf<"cancel-host-operation">,
-): Applied {
+): ApplyResult {
   const operation = operationById(state, operationId);
   if (operation?.status !== "running") return refuse(state, "stale-operation");
-  if (!OPERATIONS[operation.kind].isCancellableWork) return refuse(state, "not-steerable");
+  if (!OPERATION_RULES[operation.kind].isCancellableWork) return refuse(state, "not-steerable");
   if (operation.cancelledBy !== undefined) return accept(state);
   const [member, { by }] = [memberName(state, operation.memberId), command];
   const logLine = line("host-operation.cancelled", { member, by });
@@ -78,11 +78,11 @@ const CAUSE_TEXTS: Readonly<Record<RunCause, readonly string[]>> = {
  * request. The command is refused unless its run has the next number, so each run is started once, whichever
  * members lead.
  */
-export function beginJob(
+export function beginScheduledJob(
   state: ClusterState,
   command: Command,
   { job, operationId, memberId, run }: ChangeOf<"begin-job">,
-): Applied {
+): ApplyResult {
   const record = state.jobs?.[job] ?? {};
   if (run.number !== (record.turn?.number ?? 0) + 1) return refuse(state, "stale-operation");
   const { type, cause, attempt } = run;

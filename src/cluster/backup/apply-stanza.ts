@@ -3,7 +3,7 @@
  * (`roadmap/0022-backups.md`).
  */
 import { hashJson } from "../../base/json-hash.ts";
-import { type Applied, accept, type ChangeOf } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import { withJobRecord } from "./record-jobs.ts";
@@ -14,7 +14,11 @@ const RECORDED_STANZAS_MAX = 8;
  * Records the repositories in which a stanza was seen. The most recent stanzas stay recorded, so that an
  * earlier stanza to which the cluster returns is not created again if it seems to be missing.
  */
-export function recordStanza(state: ClusterState, _: Command, { stanza }: ChangeOf<"note-stanza">): Applied {
+export function recordStanza(
+  state: ClusterState,
+  _: Command,
+  { stanza }: ChangeOf<"note-stanza">,
+): ApplyResult {
   const record = state.jobs?.backup ?? {};
   const others = (record.stanzas ?? []).filter(({ name }) => name !== stanza.name);
   return accept(
@@ -29,13 +33,13 @@ const archiveCommandOf = ({ spec }: ClusterState) => spec.postgres?.parameters?.
  * record no stanzas, and the stanza's disk may be unmounted at that moment, so a stanza that seems to be
  * missing may well exist.
  */
-export function withInheritedArchive(state: ClusterState): ClusterState {
+export function withLegacyArchiveCommandRecorded(state: ClusterState): ClusterState {
   const command = archiveCommandOf(state);
   if (!command) return state;
   return withJobRecord(state, "backup", { ...state.jobs?.backup, inheritedArchive: hashJson(command) });
 }
 
 /** Checks whether `archive_command` is still the one that the cluster had when it reached feature level 7. */
-export function hasInheritedArchive(state: ClusterState): boolean {
+export function hasLegacyArchiveCommand(state: ClusterState): boolean {
   return state.jobs?.backup?.inheritedArchive === hashJson(archiveCommandOf(state) ?? "");
 }

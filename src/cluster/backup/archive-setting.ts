@@ -5,7 +5,7 @@
 
 import type { Parameters } from "../parameters/parameters.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
-import type { BackupTool, HostTool, PgBackRest } from "./backup-tool.ts";
+import type { BackupTool, ConfiguredBackupTool, PgBackRest } from "./backup-tool.ts";
 
 export type ArchiveSetting = { readonly directory: string } | { readonly stanza: string };
 
@@ -15,16 +15,19 @@ export type ArchiveCommands = {
 };
 
 /** The program and the configuration file with which the hosts run pgBackRest. */
-export type PgBackRestCall = Pick<PgBackRest, "program" | "configFile">;
+export type PgBackRestInvocation = Pick<PgBackRest, "program" | "configFile">;
 
-export const DEFAULT_PGBACKREST_CALL: PgBackRestCall = { program: "pgbackrest", configFile: null };
+export const DEFAULT_PGBACKREST_INVOCATION: PgBackRestInvocation = {
+  program: "pgbackrest",
+  configFile: null,
+};
 
 /**
  * Matches the subdirectory that a major upgrade appends to the archive directory. The subdirectory is not
  * part of the setting, so users' spec files stay the same across an upgrade.
  */
 const MAJOR_SUBDIRECTORY = /\/major-\d+(?:\.\d+)?$/;
-/** A pattern for one shell word, as `quoted` writes it. */
+/** A pattern for one shell word, as `quoteForWalCommand` writes it. */
 const SHELL_WORD = String.raw`(?:[\w./=-]+|(?:'[^']*'|\\')+)`;
 const DIRECTORY_COMMAND = new RegExp(
   `^guacamole wal (?:archive %p (${SHELL_WORD})|fetch (${SHELL_WORD}) %f %p)$`,
@@ -38,10 +41,10 @@ const STANZA_COMMAND_PREFIX = new RegExp(
  * without a path, because the supervisor puts its own executable first in `PATH`, wherever that executable is
  * on its host.
  */
-export function directoryCommands(directory: string): ArchiveCommands {
+export function directoryArchiveCommands(directory: string): ArchiveCommands {
   return {
-    archive_command: `guacamole wal archive %p ${quoted(directory)}`,
-    restore_command: `guacamole wal fetch ${quoted(directory)} %f %p`,
+    archive_command: `guacamole wal archive %p ${quoteForWalCommand(directory)}`,
+    restore_command: `guacamole wal fetch ${quoteForWalCommand(directory)} %f %p`,
   };
 }
 
@@ -50,8 +53,11 @@ export function directoryCommands(directory: string): ArchiveCommands {
  * in a data directory, on any host or in any copy, and pass that directory to pgBackRest. So pgBackRest's
  * configuration file need not name one.
  */
-export function stanzaCommands(stanza: string, { program, configFile }: PgBackRestCall): ArchiveCommands {
-  const call = `${quoted(program)}${configFile === null ? "" : ` --config=${quoted(configFile)}`} --stanza=${stanza} --pg1-path="$PWD"`;
+export function stanzaArchiveCommands(
+  stanza: string,
+  { program, configFile }: PgBackRestInvocation,
+): ArchiveCommands {
+  const call = `${quoteForWalCommand(program)}${configFile === null ? "" : ` --config=${quoteForWalCommand(configFile)}`} --stanza=${stanza} --pg1-path="$PWD"`;
   return { archive_command: `${call} archive-push "%p"`, restore_command: `${call} archive-get "%f" "%p"` };
 }
 
@@ -63,60 +69,63 @@ export function archiveSettingOf(spec: ClusterSpec): ArchiveSetting | null {
   const clusterParameters = spec.postgres?.parameters?.cluster ?? {};
   if (!isArchiveModeOn(clusterParameters)) return null;
   const directory = archiveDirectoryOf(spec);
-  if (directory !== null) return { directory: withoutMajor(directory) };
-  const tool = stanzaToolIn(spec);
-  return tool !== null && hasCommands(clusterParameters, stanzaCommands(tool.stanza, tool))
+  if (directory !== null) return { directory: withoutMajorSubdirectory(directory) };
+  const tool = pgbackrestInSpec(spec);
+  return tool !== null && hasCommands(clusterParameters, stanzaArchiveCommands(tool.stanza, tool))
     ? { stanza: tool.stanza }
     : null;
 }
 
 /**
- * Extracts the pgBackRest program, configuration file and stanza from one of the two `stanzaCommands`.
+ * Extracts the pgBackRest program, configuration file and stanza from one of the two `stanzaArchiveCommands`.
  * @returns null for any other command.
  */
-export function toolInCommand(command: string): PgBackRest | null {
+export function pgbackrestInCommand(command: string): PgBackRest | null {
   const [, program = "", configFile, stanza] = STANZA_COMMAND_PREFIX.exec(command) ?? [];
   if (stanza === undefined) return null;
   const call = {
-    program: unquoted(program),
-    configFile: configFile === undefined ? null : unquoted(configFile),
+    program: unquoteWalCommandWord(program),
+    configFile: configFile === undefined ? null : unquoteWalCommandWord(configFile),
   };
-  const isGeneratedCommand = Object.values(stanzaCommands(stanza, call)).includes(command);
+  const isGeneratedCommand = Object.values(stanzaArchiveCommands(stanza, call)).includes(command);
   return isGeneratedCommand ? { kind: "pgbackrest", ...call, stanza, repository: null } : null;
 }
 
 /**
- * Returns the pgBackRest settings in the cluster's `archive_command`, as `toolInCommand` does. The result
+ * Returns the pgBackRest settings in the cluster's `archive_command`, as `pgbackrestInCommand` does. The result
  * ignores `archive_mode`, because the stanza's backups remain when archiving is turned off.
  */
-export function stanzaToolIn({ postgres }: ClusterSpec): PgBackRest | null {
-  return toolInCommand(postgres?.parameters?.cluster?.["archive_command"] ?? "");
+export function pgbackrestInSpec({ postgres }: ClusterSpec): PgBackRest | null {
+  return pgbackrestInCommand(postgres?.parameters?.cluster?.["archive_command"] ?? "");
 }
 
 /**
  * Returns the archive directory that holds the WAL of the current major version.
- * @returns null if the spec's commands are not the `directoryCommands` of one directory.
+ * @returns null if the spec's commands are not the `directoryArchiveCommands` of one directory.
  */
 export function archiveDirectoryOf({ postgres }: ClusterSpec): string | null {
   const clusterParameters = postgres?.parameters?.cluster ?? {};
   const directory = directoryInCommand(clusterParameters["restore_command"] ?? "");
-  return directory !== null && hasCommands(clusterParameters, directoryCommands(directory))
+  return directory !== null && hasCommands(clusterParameters, directoryArchiveCommands(directory))
     ? directory
     : null;
 }
 
-/** Extracts the directory from one of the two `directoryCommands`. @returns null for any other command. */
+/** Extracts the directory from one of the two `directoryArchiveCommands`. @returns null for any other command. */
 export function directoryInCommand(command: string): string | null {
   const [, archiveTarget, fetchSource] = DIRECTORY_COMMAND.exec(command) ?? [];
   const quotedDirectory = archiveTarget ?? fetchSource;
-  return quotedDirectory?.match(/^'?\//) ? unquoted(quotedDirectory) : null;
+  return quotedDirectory?.match(/^'?\//) ? unquoteWalCommandWord(quotedDirectory) : null;
 }
 
 /**
  * Returns the host's backup tool, with the archive directory that `command` writes or reads as its WAL
- * directory. `wal-dir` in the host's file applies only to commands other than the `directoryCommands`.
+ * directory. `wal-dir` in the host's file applies only to commands other than the `directoryArchiveCommands`.
  */
-export function withArchiveOf<Tool extends BackupTool | null>(tool: Tool, command: string): Tool {
+export function withWalDirectoryFromCommand<Tool extends BackupTool | null>(
+  tool: Tool,
+  command: string,
+): Tool {
   const walDirectory = directoryInCommand(command);
   return tool?.kind === "pg_basebackup" && walDirectory !== null ? { ...tool, walDirectory } : tool;
 }
@@ -126,18 +135,24 @@ export function withArchiveOf<Tool extends BackupTool | null>(tool: Tool, comman
  * `archive_command`.
  * @returns null if this host takes no backups.
  */
-export function toolInUse(tool: HostTool | null, { postgres }: ClusterSpec): BackupTool | null {
-  return toolFor(tool, postgres?.parameters?.cluster?.["archive_command"] ?? "");
+export function backupToolInUse(
+  tool: ConfiguredBackupTool | null,
+  { postgres }: ClusterSpec,
+): BackupTool | null {
+  return backupToolForCommand(tool, postgres?.parameters?.cluster?.["archive_command"] ?? "");
 }
 
 /**
- * Works like `toolInUse`, for a given `archive_command`. A host that names no tool uses the pgBackRest of
+ * Works like `backupToolInUse`, for a given `archive_command`. A host that names no tool uses the pgBackRest of
  * that command, because PostgreSQL runs that program on the host anyway.
  */
-export function toolFor(tool: HostTool | null, archiveCommand: string): BackupTool | null {
-  if (tool === null) return toolInCommand(archiveCommand);
-  if (tool.kind === "pg_basebackup") return withArchiveOf(tool, archiveCommand);
-  const stanza = tool.stanza ?? toolInCommand(archiveCommand)?.stanza;
+export function backupToolForCommand(
+  tool: ConfiguredBackupTool | null,
+  archiveCommand: string,
+): BackupTool | null {
+  if (tool === null) return pgbackrestInCommand(archiveCommand);
+  if (tool.kind === "pg_basebackup") return withWalDirectoryFromCommand(tool, archiveCommand);
+  const stanza = tool.stanza ?? pgbackrestInCommand(archiveCommand)?.stanza;
   return stanza === undefined ? null : { ...tool, stanza };
 }
 
@@ -147,14 +162,14 @@ export function toolFor(tool: HostTool | null, archiveCommand: string): BackupTo
  * upgrade that was rolled back has left WAL in the previous one.
  */
 export function directoryOfMajor(currentDirectory: string, major: number, attempt: number): string {
-  return `${withoutMajor(currentDirectory)}/major-${major}${attempt === 1 ? "" : `.${attempt}`}`;
+  return `${withoutMajorSubdirectory(currentDirectory)}/major-${major}${attempt === 1 ? "" : `.${attempt}`}`;
 }
 
 /**
  * Returns the directory of the setting, by removing the subdirectory of a major version from an archive
  * directory.
  */
-export function withoutMajor(directory: string): string {
+export function withoutMajorSubdirectory(directory: string): string {
   return directory.replace(MAJOR_SUBDIRECTORY, "") || directory;
 }
 
@@ -171,11 +186,11 @@ function hasCommands(parameters: Parameters, commands: ArchiveCommands): boolean
  * Quotes a text for the shell, and escapes `%` for PostgreSQL, which expands its placeholders first. The
  * result never contains `%p`, which other code would mistake for a placeholder.
  */
-export function quoted(text: string): string {
+export function quoteForWalCommand(text: string): string {
   if (/^[\w./=-]+$/.test(text)) return text;
   return `'${text.replaceAll("'", "'\\''").replaceAll("%", "%%''")}'`;
 }
 
-function unquoted(word: string): string {
+function unquoteWalCommandWord(word: string): string {
   return word.replace(/'([^']*)'|\\'/g, (_all, inside?: string) => inside?.replaceAll("%%", "%") ?? "'");
 }

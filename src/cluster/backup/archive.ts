@@ -5,7 +5,7 @@
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Ancestor } from "../failover/timelines.ts";
-import type { CheckStatus } from "./checked-wal.ts";
+import type { ArchiveCheckStatus } from "./checked-wal.ts";
 
 /** The state of PostgreSQL's archiver, mostly from `pg_stat_archiver` and the archive status files. */
 export interface ArchiverReport {
@@ -74,7 +74,7 @@ export interface ArchiveStatus {
    * The member's part in checking that the archive returns the WAL that backups need. Absent if nothing is
    * known yet, or if the member runs an older release.
    */
-  readonly check?: CheckStatus;
+  readonly check?: ArchiveCheckStatus;
   /**
    * The first few files of earlier timelines for which the archive has a different file of the same name.
    * Only the primary reports them.
@@ -89,7 +89,7 @@ export interface ArchiveStatus {
 }
 
 /** A WAL file of an earlier timeline that a primary has, and that is not known to be in the archive. */
-export interface InheritedFile {
+export interface InheritedWalFile {
   readonly wal: string;
   /** True if the file has a `.ready` status file, so that PostgreSQL's archiver will archive it. */
   readonly isOffered: boolean;
@@ -136,7 +136,7 @@ export function laterWal(one: string | null, other: string | null): string | nul
  * The result of comparing a local WAL file with the archive's file of the same name. The archive returns the
  * `same` WAL, `other` contents, or no file at all (`absent`).
  */
-export type ArchiveAnswer = "same" | "other" | "absent";
+export type ArchiveComparison = "same" | "other" | "absent";
 
 /**
  * The result of asking a member to archive a file.
@@ -147,7 +147,7 @@ export type ArchiveAnswer = "same" | "other" | "absent";
  * - `away` means that nothing was tried, because the archive returns no other file either.
  * - `not-here` means that nothing was tried, because the member lacks the file or a command.
  */
-export type OfferResult = "same" | "other" | "cut-short" | "refused" | "away" | "not-here";
+export type ArchiveAttemptResult = "same" | "other" | "cut-short" | "refused" | "away" | "not-here";
 
 /**
  * Matches the files that PostgreSQL archives by itself: WAL segments, the `.partial` last segment of an old

@@ -34,10 +34,12 @@ export interface PgBackRest {
  * A backup tool as the host's file configures it. If `stanza` is null, the stanza that the spec names is
  * used.
  */
-export type HostTool = PgBasebackup | (Omit<PgBackRest, "stanza"> & { readonly stanza: string | null });
+export type ConfiguredBackupTool =
+  | PgBasebackup
+  | (Omit<PgBackRest, "stanza"> & { readonly stanza: string | null });
 
 /** The part of a member's status that describes its backup tool. */
-export interface ToolReport {
+export interface BackupToolReport {
   /**
    * The tool with which this host takes backups. Absent if the member is a witness or runs an older release.
    */
@@ -111,13 +113,13 @@ export type BackupType = (typeof BACKUP_TYPES)[number];
  * The fields that name a backup tool in a request to the supervisor. Members and supervisors of release 0.3.0
  * know only `directory`.
  */
-export interface ToolFields {
+export interface BackupToolFields {
   readonly tool?: BackupTool;
   readonly directory?: string;
 }
 
 /** Returns the request fields for a tool, in a form that a supervisor of any release can read. */
-export function toolFields(tool: BackupTool): ToolFields {
+export function backupToolFieldsOf(tool: BackupTool): BackupToolFields {
   return tool.kind === "pg_basebackup" ? { tool, directory: tool.directory } : { tool };
 }
 
@@ -125,7 +127,7 @@ export function toolFields(tool: BackupTool): ToolFields {
  * Returns the backup tool that a request to the supervisor names.
  * @throws {Error} if the request names none.
  */
-export function toolIn({ tool, directory }: ToolFields): BackupTool {
+export function backupToolInRequest({ tool, directory }: BackupToolFields): BackupTool {
   if (tool !== undefined) return tool;
   if (directory === undefined) throw new Error("the request names no backup tool");
   return { kind: "pg_basebackup", directory, walDirectory: null };

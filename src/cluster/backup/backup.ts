@@ -62,7 +62,7 @@ export interface Backup {
  * Checks whether a backup belongs to this cluster, since clusters that were built one after the other may
  * share a backup directory. A backup that is being removed does not belong to the cluster.
  */
-export function isBackupOf(
+export function isBackupOfCluster(
   { systemIdentifier, expiry }: Pick<ClusterState, "systemIdentifier" | "expiry">,
   backup: Backup,
 ): boolean {
@@ -133,9 +133,9 @@ export interface BackupReport {
  * commits a transaction and switches to a new WAL file. With `checkpoint-tablespaces`, it writes a checkpoint
  * if a tablespace is newer than the last checkpoint.
  */
-export type Preparation = "close-wal" | "checkpoint-tablespaces";
+export type WalPreparation = "close-wal" | "checkpoint-tablespaces";
 
-/** The position at which the primary's WAL ends after a `Preparation`, and the WAL file in which it ends. */
+/** The position at which the primary's WAL ends after a `WalPreparation`, and the WAL file in which it ends. */
 export interface WalEnd {
   readonly lsn: Lsn;
   readonly wal: string;
@@ -145,13 +145,17 @@ export interface WalEnd {
  * Returns the final message of a successful backup's operation. The operation's record has the backup's name
  * only in this message.
  */
-export function completeMessage(name: string, directory = "", remarks: readonly string[] = []): string {
+export function backupCompletedMessage(
+  name: string,
+  directory = "",
+  remarks: readonly string[] = [],
+): string {
   return [`${name} is complete in ${directory}`, ...remarks].join(". ");
 }
 
 /** Checks whether `name` is the last backup that the cluster state records as successful. */
 export function isLastSuccessfulBackup({ jobs }: Pick<ClusterState, "jobs">, name: string): boolean {
-  return jobs?.backup?.succeeded?.line.message?.startsWith(completeMessage(name)) === true;
+  return jobs?.backup?.succeeded?.line.message?.startsWith(backupCompletedMessage(name)) === true;
 }
 
 /** Returns the directory or the command from which a restore gets a backup that this report lists. */

@@ -1,12 +1,12 @@
 /** Declares the calls between hosts that concern backups, the WAL archive and restores. */
 import type { Ancestor } from "../failover/timelines.ts";
-import { hostCall, nothing, trusted } from "../host-call.ts";
-import type { OfferResult } from "./archive.ts";
-import type { ArchiveSetting, PgBackRestCall } from "./archive-setting.ts";
-import type { BackupReport, Preparation, WalEnd } from "./backup.ts";
+import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
+import type { ArchiveAttemptResult } from "./archive.ts";
+import type { ArchiveSetting, PgBackRestInvocation } from "./archive-setting.ts";
+import type { BackupReport, WalEnd, WalPreparation } from "./backup.ts";
 import type { BackupType } from "./backup-tool.ts";
 import type { Retention } from "./backups-spec.ts";
-import type { ExpiryReport, HostStorage, RemovalStep, StepResult } from "./expiry.ts";
+import type { ExpiryReport, HostStorage, RemovalStep, RemovalStepResult } from "./expiry.ts";
 import type { RestoreQuestion, RestoreReport } from "./restore.ts";
 import type { RestoreTestQuestion, RestoreTestReport } from "./restore-test.ts";
 import type { SearchOrCopyQuestion, SearchOrCopyReport } from "./search-or-copy.ts";
@@ -18,14 +18,14 @@ import type { SearchOrCopyQuestion, SearchOrCopyReport } from "./search-or-copy.
 export const BACKUPS = hostCall({
   method: "backups",
   deadlineMs: 10_000,
-  request: trusted<{
+  request: parseUnchecked<{
     readonly isNew: boolean;
     readonly type?: BackupType;
     /** The names of damaged backups that the new backup must not build on. */
     readonly unsound?: readonly string[];
     readonly operationId?: string;
   }>,
-  answer: trusted<BackupReport | null>,
+  answer: parseUnchecked<BackupReport | null>,
   answerField: "backups",
 });
 
@@ -36,7 +36,7 @@ export const BACKUPS = hostCall({
 export const TRY_ARCHIVE = hostCall({
   method: "try-archive",
   deadlineMs: 15_000,
-  request: trusted<
+  request: parseUnchecked<
     ArchiveSetting & {
       /** The cluster's system identifier. Absent until the cluster has one. */
       readonly system?: string;
@@ -51,10 +51,10 @@ export const TRY_ARCHIVE = hostCall({
       readonly trial?: number;
     }
   >,
-  answer: trusted<{
+  answer: parseUnchecked<{
     readonly problem: string | null;
     readonly isEmpty?: true;
-    readonly pgbackrest?: PgBackRestCall;
+    readonly pgbackrest?: PgBackRestInvocation;
   }>,
 });
 
@@ -62,8 +62,8 @@ export const TRY_ARCHIVE = hostCall({
 export const TRY_BACKUP_TOOL = hostCall({
   method: "try-backup-tool",
   deadlineMs: 3_000,
-  request: nothing,
-  answer: trusted<string | null>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<string | null>,
   answerField: "why",
 });
 
@@ -74,8 +74,8 @@ export const TRY_BACKUP_TOOL = hostCall({
 export const BACKUP_STORAGE = hostCall({
   method: "storage",
   deadlineMs: 15_000,
-  request: nothing,
-  answer: trusted<HostStorage>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<HostStorage>,
 });
 
 /**
@@ -85,19 +85,19 @@ export const BACKUP_STORAGE = hostCall({
 export const REMOVE_EXPIRED = hostCall({
   method: "remove-old",
   deadlineMs: 20_000,
-  request: trusted<{ readonly step: RemovalStep; readonly expiryId: string | null }>,
-  answer: trusted<StepResult>,
+  request: parseUnchecked<{ readonly step: RemovalStep; readonly expiryId: string | null }>,
+  answer: parseUnchecked<RemovalStepResult>,
 });
 
 /**
  * Asks the leader which backups the retention keeps. Unless `isDryRun` is set, the leader removes the other
  * backups first. If `retention` is given, it is evaluated in place of the spec's retention.
  */
-export const EXPIRE = hostCall({
+export const EXPIRE_BACKUPS = hostCall({
   method: "expire",
   deadlineMs: 55_000,
-  request: trusted<{ readonly isDryRun: boolean; readonly retention?: Retention }>,
-  answer: trusted<ExpiryReport>,
+  request: parseUnchecked<{ readonly isDryRun: boolean; readonly retention?: Retention }>,
+  answer: parseUnchecked<ExpiryReport>,
 });
 
 /**
@@ -107,8 +107,8 @@ export const EXPIRE = hostCall({
 export const PREPARE_WAL = hostCall({
   method: "prepare",
   deadlineMs: 25_000,
-  request: trusted<{ readonly what: Preparation; readonly point?: string }>,
-  answer: trusted<WalEnd | null>,
+  request: parseUnchecked<{ readonly what: WalPreparation; readonly point?: string }>,
+  answer: parseUnchecked<WalEnd | null>,
   answerField: "written",
 });
 
@@ -116,15 +116,15 @@ export const PREPARE_WAL = hostCall({
  * Makes a member archive a WAL file again. `ancestors` identifies the timeline history to which the file
  * belongs. The member acts only if the archive on its host returns one of the files in `probes`.
  */
-export const OFFER_WAL = hostCall({
+export const REARCHIVE_WAL = hostCall({
   method: "offer-wal",
   deadlineMs: 320_000,
-  request: trusted<{
+  request: parseUnchecked<{
     readonly wal: string;
     readonly ancestors: readonly Ancestor[];
     readonly probes: readonly string[];
   }>,
-  answer: trusted<OfferResult>,
+  answer: parseUnchecked<ArchiveAttemptResult>,
   answerField: "offered",
 });
 
@@ -135,8 +135,8 @@ export const OFFER_WAL = hostCall({
 export const RESTORE_TEST = hostCall({
   method: "rehearsal",
   deadlineMs: 20_000,
-  request: trusted<RestoreTestQuestion>,
-  answer: trusted<RestoreTestReport | null>,
+  request: parseUnchecked<RestoreTestQuestion>,
+  answer: parseUnchecked<RestoreTestReport | null>,
   answerField: "rehearsal",
 });
 
@@ -147,8 +147,8 @@ export const RESTORE_TEST = hostCall({
 export const RESTORE = hostCall({
   method: "restore",
   deadlineMs: 60_000,
-  request: trusted<RestoreQuestion>,
-  answer: trusted<RestoreReport | null>,
+  request: parseUnchecked<RestoreQuestion>,
+  answer: parseUnchecked<RestoreReport | null>,
   answerField: "restore",
 });
 
@@ -159,7 +159,7 @@ export const RESTORE = hostCall({
 export const SEARCH_OR_COPY = hostCall({
   method: "look-back",
   deadlineMs: 55_000,
-  request: trusted<SearchOrCopyQuestion>,
-  answer: trusted<SearchOrCopyReport | null>,
+  request: parseUnchecked<SearchOrCopyQuestion>,
+  answer: parseUnchecked<SearchOrCopyReport | null>,
   answerField: "report",
 });

@@ -23,7 +23,7 @@ export interface TimedWalPosition extends Position {
 }
 
 /** The progress of the archive check, from which another member or the next process can continue. */
-export interface CheckedWal {
+export interface ArchiveCheckProgress {
   /**
    * The version of this record, which each change increments. Of two records, the one with the higher count
    * is used.
@@ -60,8 +60,8 @@ export interface CheckedWal {
 }
 
 /** What the archive check concludes about the backups that one member sees. */
-export interface RestoreVerdict {
-  /** The fingerprint of the `restore_command` that was checked, as in `CheckedWal`. */
+export interface ArchiveCheckVerdict {
+  /** The fingerprint of the `restore_command` that was checked, as in `ArchiveCheckProgress`. */
   readonly commandMark: string;
   /**
    * The oldest backup from which all WAL was returned, and the period that can be restored from it. Null if
@@ -91,7 +91,7 @@ export interface RestoreVerdict {
 }
 
 /** A member's part in the archive check, which it publishes in its status. */
-export interface CheckStatus {
+export interface ArchiveCheckStatus {
   /**
    * The number of backups that the member's host has, on any timeline history. Null if they have not been
    * listed yet, or cannot be listed.
@@ -122,9 +122,9 @@ export interface CheckStatus {
    */
   readonly isUnable: boolean;
   /** The newest record of the check's progress that this member knows. */
-  readonly checked: CheckedWal | null;
+  readonly checked: ArchiveCheckProgress | null;
   /** The conclusion of the check. Only the member that runs the check has one. */
-  readonly verdict: RestoreVerdict | null;
+  readonly verdict: ArchiveCheckVerdict | null;
 }
 
 /**

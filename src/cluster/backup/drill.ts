@@ -6,7 +6,7 @@
  * on the live cluster, and `apply()` refuses each command that would bring any of it back. Because `apply()`
  * uses these rules, they may change only with the feature level.
  */
-import { type Applied, refuse } from "../applied.ts";
+import { type ApplyResult, refuse } from "../applied.ts";
 import { withoutUnconfirmed } from "../monitoring/apply-unconfirmed.ts";
 import { changedLayers, type ParameterLayers, type Parameters } from "../parameters/parameters.ts";
 import type { DeclaredSpec } from "../roles/declared.ts";
@@ -77,7 +77,7 @@ function withoutSubscriptions(declared: DeclaredSpec): DeclaredSpec {
  * Lists the names of the parts of a spec that would act on the live cluster, and that a drill must therefore
  * not have.
  */
-export function partsForbiddenInDrill({ backups, postgres, declared }: ClusterSpec): readonly string[] {
+export function settingsForbiddenInDrill({ backups, postgres, declared }: ClusterSpec): readonly string[] {
   const subscribers = Object.entries(declared?.databases ?? {}).filter(
     ([, { subscriptions = {} }]) => Object.keys(subscriptions).length > 0,
   );
@@ -97,10 +97,10 @@ function hasDrillValue({ cluster, primary, standby, members = {} }: ParameterLay
 }
 
 /** Refuses a command of any kind that would let a drill act on the live cluster. */
-export function enforceDrillIsolation(before: ClusterState, applied: Applied): Applied {
+export function enforceDrillIsolation(before: ClusterState, applied: ApplyResult): ApplyResult {
   const { state } = applied;
   if (before.isDrill !== true || state === null) return applied;
   const affectsLiveCluster =
-    state.link != null || (state.spec !== before.spec && partsForbiddenInDrill(state.spec).length > 0);
+    state.link != null || (state.spec !== before.spec && settingsForbiddenInDrill(state.spec).length > 0);
   return affectsLiveCluster ? refuse(before, "drill") : applied;
 }

@@ -4,7 +4,7 @@
  */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import { OPERATIONS } from "../history/operation-table.ts";
+import { OPERATION_RULES } from "../history/operation-table.ts";
 import type { Operation } from "../state.ts";
 import type { Backup } from "./backup.ts";
 import type { BackupTool, BackupType } from "./backup-tool.ts";
@@ -13,7 +13,7 @@ import type { BackupTool, BackupType } from "./backup-tool.ts";
  * Returns a running operation that reads backups or the archive, or that changes which backups are needed.
  */
 export function operationReadingBackups(operations: readonly Operation[]): Operation | undefined {
-  return operations.find(({ kind, status }) => status === "running" && OPERATIONS[kind].readsBackups);
+  return operations.find(({ kind, status }) => status === "running" && OPERATION_RULES[kind].readsBackups);
 }
 
 /** A supervisor's report on its backup storage, which is requested before and after a removal. */
@@ -62,7 +62,7 @@ export interface HostStorage extends StorageReport {
 }
 
 /** The boundary below which archived WAL is removed. */
-export interface WalCut {
+export interface WalRemovalBoundary {
   /** A WAL file name. The files at earlier positions than this file are removed. */
   readonly before: string;
   /**
@@ -80,9 +80,9 @@ export interface WalCut {
 /** One step of a removal on one host. `look-at-wal` only checks for old WAL, and removes nothing. */
 export type RemovalStep =
   | { readonly kind: "remove-backups"; readonly names: readonly string[] }
-  | { readonly kind: "look-at-wal" | "remove-wal"; readonly cut: WalCut };
+  | { readonly kind: "look-at-wal" | "remove-wal"; readonly cut: WalRemovalBoundary };
 
-export interface StepResult {
+export interface RemovalStepResult {
   /** Whether WAL from before the cut still exists after the step. */
   readonly hasOldWal?: boolean;
   /** Set if the step has not started because other work came first, or if it has not finished yet. */
@@ -109,7 +109,7 @@ export const KEEP_REASONS = [
 
 export type KeepReason = (typeof KEEP_REASONS)[number];
 
-export interface JudgedBackup {
+export interface BackupRetentionVerdict {
   readonly name: string;
   readonly type: BackupType;
   readonly endedAtMs: number;
@@ -131,7 +131,7 @@ export interface RetentionProblem {
 /** The leader's report on the retention. */
 export interface ExpiryReport {
   /** All backups with the decision on each, oldest first. */
-  readonly backups: readonly JudgedBackup[];
+  readonly backups: readonly BackupRetentionVerdict[];
   /**
    * The archive is retained from the position of this WAL file on. Null if the entire archive is retained.
    */

@@ -4,7 +4,7 @@
  */
 import type { ClusterState } from "../state.ts";
 import { type Backup, backupSetsOf } from "./backup.ts";
-import type { Fault, JobRecord, RestoreTestResult } from "./job-records.ts";
+import type { JobRecord, RestoreTestFault, RestoreTestResult } from "./job-records.ts";
 
 type StateWithJobs = Pick<ClusterState, "jobs">;
 
@@ -15,7 +15,7 @@ type StateWithJobs = Pick<ClusterState, "jobs">;
 const FAULTS_MAX = 100;
 
 /** Checks whether a fault is unresolved, which means that no restore test of a newer backup has succeeded. */
-export function isOpen({ passedAtMs }: Fault): boolean {
+export function isUnresolvedFault({ passedAtMs }: RestoreTestFault): boolean {
   return passedAtMs === undefined;
 }
 
@@ -23,7 +23,7 @@ export function isOpen({ passedAtMs }: Fault): boolean {
 export function withRestoreTestResult(
   { faults: earlierFaults = [], ...record }: JobRecord,
   { fault: kind, ...testResult }: RestoreTestResult,
-  run: Pick<Fault, "operationId" | "atMs">,
+  run: Pick<RestoreTestFault, "operationId" | "atMs">,
 ): JobRecord {
   const passedAtMs = Math.max(record.passedAtMs ?? 0, kind === undefined ? testResult.backupAtMs : 0);
   const hadPassedField = testResult.backupAtMs === record.passedAtMs ? ({ hadPassed: true } as const) : {};
@@ -32,10 +32,12 @@ export function withRestoreTestResult(
       (each) => each.backup !== testResult.backup || (kind !== undefined && kind !== each.kind),
     ),
     ...(kind === undefined ? [] : [{ ...testResult, kind, ...run, ...hadPassedField }]),
-  ].map((each: Fault) => (isOpen(each) && each.backupAtMs < passedAtMs ? { ...each, passedAtMs } : each));
+  ].map((each: RestoreTestFault) =>
+    isUnresolvedFault(each) && each.backupAtMs < passedAtMs ? { ...each, passedAtMs } : each,
+  );
   // The oldest open `contents` fault is retained beyond the limit, because it shows since when the cluster's
   // own data may be damaged.
-  const oldestContentsFault = faults.find((each) => isOpen(each) && each.kind === "contents");
+  const oldestContentsFault = faults.find((each) => isUnresolvedFault(each) && each.kind === "contents");
   return {
     ...record,
     ...(passedAtMs === 0 ? {} : { passedAtMs }),
@@ -44,8 +46,8 @@ export function withRestoreTestResult(
 }
 
 /** Lists the unresolved faults, oldest first. */
-export function openFaults({ jobs }: StateWithJobs): readonly Fault[] {
-  return jobs?.rehearsal?.faults?.filter(isOpen) ?? [];
+export function unresolvedFaults({ jobs }: StateWithJobs): readonly RestoreTestFault[] {
+  return jobs?.rehearsal?.faults?.filter(isUnresolvedFault) ?? [];
 }
 
 /**
@@ -58,7 +60,7 @@ export function openFaults({ jobs }: StateWithJobs): readonly Fault[] {
  */
 export const TRUST_LEVELS = ["sound", "doubted", "suspected", "damaged"] as const;
 
-export type Trust = (typeof TRUST_LEVELS)[number];
+export type BackupTrust = (typeof TRUST_LEVELS)[number];
 
 /** What restore tests and page checksums have shown about one backup. */
 export interface BackupAssessment {
@@ -68,7 +70,7 @@ export interface BackupAssessment {
    * only on request. Lost WAL does not lower the trust, because the target of a restore may lie before the
    * loss.
    */
-  readonly trust: Trust;
+  readonly trust: BackupTrust;
   /** True unless there is evidence that some moment since the backup's end cannot be restored from it. */
   readonly isRestorable: boolean;
   /**
@@ -91,12 +93,12 @@ export function assessBackups(state: StateWithJobs, backups: readonly Backup[]):
     fault,
     backups: new Set(backupsAffectedBy(fault, backups)),
   }));
-  const clusterDataFault = openFaults(state).find(({ kind }) => kind === "contents");
+  const clusterDataFault = unresolvedFaults(state).find(({ kind }) => kind === "contents");
   return backups.map((backup) => {
     const backupFaults = backupsByFault.flatMap((each) => (each.backups.has(backup) ? [each.fault] : []));
     const dataFaults = backupFaults.filter(({ kind }) => kind !== "wal");
     const doubtingFault = backup.endedAtMs > passedAtMs ? clusterDataFault : undefined;
-    const trustApplies: Readonly<Record<Trust, boolean>> = {
+    const trustApplies: Readonly<Record<BackupTrust, boolean>> = {
       sound: true,
       doubted: doubtingFault !== undefined,
       suspected: dataFaults.length > 0,
@@ -120,7 +122,7 @@ export function assessBackups(state: StateWithJobs, backups: readonly Backup[]):
  * Missing WAL is also needed by all older backups. Damage in the cluster's own data is also copied into later
  * backups.
  */
-function backupsAffectedBy(fault: Fault, backups: readonly Backup[]): readonly Backup[] {
+function backupsAffectedBy(fault: RestoreTestFault, backups: readonly Backup[]): readonly Backup[] {
   const { kind, backup, backupAtMs, passedAtMs = Infinity } = fault;
   if (kind === "files")
     return backupSetsOf(backups).find((set) => set.some(({ name }) => name === backup)) ?? [];

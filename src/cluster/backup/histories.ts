@@ -10,7 +10,7 @@ import type { TimelineId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
 import type { Ancestor } from "../failover/timelines.ts";
 import { restoreCommandOf } from "../parameters/parameters.ts";
-import type { ClusterState, EpochState, Lineage, ReplacedHistory } from "../state.ts";
+import type { ClusterState, EpochState, ReplacedHistory, TimelineLineage } from "../state.ts";
 import { timelineOfWal } from "./archive.ts";
 import type { Backup } from "./backup.ts";
 
@@ -22,7 +22,7 @@ const REPLACED_HISTORIES_MAX = 20;
  * recorded.
  * @returns null if the cluster has no data yet.
  */
-export function historyOf({ lineage, appointedAt }: EpochState): Lineage | null {
+export function historyOf({ lineage, appointedAt }: EpochState): TimelineLineage | null {
   return lineage ?? (appointedAt === null ? null : { timeline: appointedAt.timeline, ancestors: [] });
 }
 
@@ -66,7 +66,7 @@ export function withAbandonedHistory(
  *
  * @param before limits the result to histories that were abandoned before this timeline.
  */
-export function givenUpTimeline(
+export function highestAbandonedTimeline(
   { replacedHistories = [] }: Pick<ClusterState, "replacedHistories">,
   before = Number.POSITIVE_INFINITY,
 ): TimelineId | null {
@@ -177,7 +177,7 @@ function highestSeenTimeline(state: ClusterState): TimelineId {
  * numbers, so the new timeline must use none of them.
  */
 export function timelinesToSkip(state: ClusterState, reign: EpochState): Pick<EpochState, "takenTimeline"> {
-  const takenTimeline = reign.takenTimeline ?? givenUpTimeline(state);
+  const takenTimeline = reign.takenTimeline ?? highestAbandonedTimeline(state);
   return takenTimeline !== null && takenTimeline > (reign.appointedAt?.timeline ?? 0)
     ? { takenTimeline }
     : {};
@@ -187,7 +187,7 @@ export function timelinesToSkip(state: ClusterState, reign: EpochState): Pick<Ep
  * Checks whether all WAL up to a position is part of a timeline history. If the history's ancestors are not
  * recorded, every earlier timeline is assumed to be an ancestor.
  */
-export function isOnHistory({ timeline, lsn }: Position, history: Lineage): boolean {
+export function isOnHistory({ timeline, lsn }: Position, history: TimelineLineage): boolean {
   if (timeline === history.timeline) return true;
   if (history.ancestors.length === 0) return timeline < history.timeline;
   const index = history.ancestors.findIndex((each) => each.timeline === timeline);

@@ -58,7 +58,7 @@ export interface JobRecord {
   /**
    * The faults that restore tests have found, oldest first. Only the record of restore tests has this field.
    */
-  readonly faults?: readonly Fault[];
+  readonly faults?: readonly RestoreTestFault[];
   /** The end time of the newest backup that has passed a restore test. */
   readonly passedAtMs?: number;
 }
@@ -97,7 +97,7 @@ export interface DueRun {
    * `rehearsalId` are carried over from run to run, so that each cause is acted on only once.
    */
   readonly gap?: string;
-  /** The fingerprint of the tablespaces for which a backup was due, as in `CheckStatus`. */
+  /** The fingerprint of the tablespaces for which a backup was due, as in `ArchiveCheckStatus`. */
   readonly tablespaceMark?: string;
   /** The operation id of the failed restore test for which a backup was due. */
   readonly rehearsalId?: string;
@@ -143,7 +143,7 @@ export interface RestoreTestResult {
 /**
  * A fault that a restore test has found. It stays recorded until a restore test of the same backup succeeds.
  */
-export interface Fault extends Omit<RestoreTestResult, "fault"> {
+export interface RestoreTestFault extends Omit<RestoreTestResult, "fault"> {
   readonly kind: FaultKind;
   readonly operationId: string;
   readonly atMs: number;

@@ -6,7 +6,7 @@
  * `apply()` records the result, so these rules may change only with the feature level.
  */
 
-import type { Applied } from "../applied.ts";
+import type { ApplyResult } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { withoutUnconfirmed, withUnconfirmed } from "../monitoring/apply-unconfirmed.ts";
 import { PROTECTIONS, type Protection } from "../monitoring/unconfirmed.ts";
@@ -22,28 +22,27 @@ export function lostProtections(before: SpecAndMembers, spec: ClusterSpec): read
   return PROTECTIONS.filter((protection) =>
     protection === "archive"
       ? membersLosingArchiving(before, spec).length > 0
-      : IS_SET_BY_PROTECTION[protection](before.spec) && !IS_SET_BY_PROTECTION[protection](spec),
+      : PROTECTION_CHECKS[protection](before.spec) && !PROTECTION_CHECKS[protection](spec),
   );
 }
 
-const IS_SET_BY_PROTECTION: Readonly<Record<Exclude<Protection, "archive">, (spec: ClusterSpec) => boolean>> =
-  {
-    "restore-command": (spec) => !isNoOpCommand(restoreCommandOf(spec)),
-    "backup-schedule": ({ backups }) => backups?.schedule !== undefined,
-    "rehearsal-schedule": ({ backups }) => backups?.rehearsal?.schedule !== undefined,
-    retention: ({ backups }) => backups?.retention !== undefined,
-    "backup-keys": ({ backups }) => (backups?.publicKeys ?? []).length > 0,
-  };
+const PROTECTION_CHECKS: Readonly<Record<Exclude<Protection, "archive">, (spec: ClusterSpec) => boolean>> = {
+  "restore-command": (spec) => !isNoOpCommand(restoreCommandOf(spec)),
+  "backup-schedule": ({ backups }) => backups?.schedule !== undefined,
+  "rehearsal-schedule": ({ backups }) => backups?.rehearsal?.schedule !== undefined,
+  retention: ({ backups }) => backups?.retention !== undefined,
+  "backup-keys": ({ backups }) => (backups?.publicKeys ?? []).length > 0,
+};
 
 /** Checks whether the spec by itself provides a protection, whichever member is the primary. */
 export function hasProtection(cluster: SpecAndMembers, protection: Protection): boolean {
-  if (protection !== "archive") return IS_SET_BY_PROTECTION[protection](cluster.spec);
-  return archivingOf(cluster).every(({ parts }) => parts.every((part) => part === true));
+  if (protection !== "archive") return PROTECTION_CHECKS[protection](cluster.spec);
+  return archivingConditionsOf(cluster).every(({ parts }) => parts.every((part) => part === true));
 }
 
 /** Lists the names of the members on which the spec turns archiving off. */
 export function membersWithArchivingOff(cluster: SpecAndMembers): readonly string[] {
-  return archivingOf(cluster).flatMap(({ name, parts }) => (parts.includes(false) ? [name] : []));
+  return archivingConditionsOf(cluster).flatMap(({ name, parts }) => (parts.includes(false) ? [name] : []));
 }
 
 /**
@@ -52,8 +51,8 @@ export function membersWithArchivingOff(cluster: SpecAndMembers): readonly strin
  * one such parameter in the spec, or a `restore_command`, is taken as evidence of an archive.
  */
 export function membersLosingArchiving(before: SpecAndMembers, spec: ClusterSpec): readonly string[] {
-  const after = archivingOf({ members: before.members, spec });
-  return archivingOf(before).flatMap(({ name, parts }, at) => {
+  const after = archivingConditionsOf({ members: before.members, spec });
+  return archivingConditionsOf(before).flatMap(({ name, parts }, at) => {
     const hadArchive =
       !parts.includes(false) && (parts.includes(true) || hasProtection(before, "restore-command"));
     const isLost = after[at]?.parts.some((part, index) => part !== true && part !== parts[index]);
@@ -66,7 +65,7 @@ export function membersLosingArchiving(before: SpecAndMembers, spec: ClusterSpec
  * `archive_mode` is on, and whether a command or library archives. A condition is undefined if the spec does
  * not set its parameter.
  */
-function archivingOf({ spec, members }: SpecAndMembers) {
+function archivingConditionsOf({ spec, members }: SpecAndMembers) {
   return members
     .filter(({ kind }) => kind === "data")
     .map(({ id, name }) => {
@@ -104,8 +103,8 @@ export function isNoOpCommand(command: string): boolean {
 export function withProtectionsRecorded(
   before: ClusterState | null,
   command: Command,
-  applied: Applied,
-): Applied {
+  applied: ApplyResult,
+): ApplyResult {
   const { state } = applied;
   if (before === null || state === null || state.featureLevel < 7) return applied;
   // A drill is meant to have no protections.

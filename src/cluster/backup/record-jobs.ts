@@ -1,11 +1,11 @@
 /** Keeps the cluster state's records of backups and restore tests up to date. */
 import { isSameJson } from "../../base/json-hash.ts";
-import type { Applied } from "../applied.ts";
+import type { ApplyResult } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { type ClusterState, memberName, type Operation } from "../state.ts";
-import { withShorteningRecorded } from "./apply-expiry.ts";
+import { withRetentionShorteningRecorded } from "./apply-expiry.ts";
 import { schedulesOf } from "./backups-spec.ts";
-import { isOpen, withRestoreTestResult } from "./faults.ts";
+import { isUnresolvedFault, withRestoreTestResult } from "./faults.ts";
 import { JOBS, type Job, type JobRecord } from "./job-records.ts";
 import { hasProtection } from "./protections.ts";
 
@@ -18,14 +18,18 @@ export function withJobRecord(state: ClusterState, job: Job, record: JobRecord):
  * Updates the job records by comparing the state before and after each command. So the result of an operation
  * is recorded whichever command finishes it.
  */
-export function withJobsRecorded(before: ClusterState | null, command: Command, applied: Applied): Applied {
+export function withJobsRecorded(
+  before: ClusterState | null,
+  command: Command,
+  applied: ApplyResult,
+): ApplyResult {
   const { state } = applied;
   if (before === null || state === null || state === before || state.featureLevel < 6) return applied;
   const updatedState = JOBS.reduce(
     (accumulated, job) => {
       const oldRecord = accumulated.jobs?.[job] ?? {};
       const afterResults = operationsFinishedBetween(before, state, job).reduce(
-        (record, each) => withResult(state, withRestoreTestFinding(record, each, command), each),
+        (record, each) => withOperationResult(state, withRestoreTestFinding(record, each, command), each),
         oldRecord,
       );
       const afterSchedule = withScheduleStart(afterResults, before, state, job, command.atMs);
@@ -35,11 +39,11 @@ export function withJobsRecorded(before: ClusterState | null, command: Command, 
         accumulated,
       );
       const record = hasMajorChanged(before, state)
-        ? withoutSuccess(afterPendingRuns, command.atMs)
+        ? withoutLastSuccess(afterPendingRuns, command.atMs)
         : afterPendingRuns;
       return record === oldRecord ? accumulated : withJobRecord(accumulated, job, record);
     },
-    withShorteningRecorded(before, state, command.atMs),
+    withRetentionShorteningRecorded(before, state, command.atMs),
   );
   return updatedState === state ? applied : { ...applied, state: updatedState };
 }
@@ -60,7 +64,7 @@ function operationsFinishedBetween(
   );
 }
 
-function withResult(state: ClusterState, record: JobRecord, operation: Operation): JobRecord {
+function withOperationResult(state: ClusterState, record: JobRecord, operation: Operation): JobRecord {
   const { id: operationId, memberId, startedAtMs, finishedAtMs, status, log } = operation;
   const line = log.at(-1);
   if (line === undefined || finishedAtMs === null || isCancelledOrAbandoned(operation)) return record;
@@ -73,7 +77,7 @@ function withResult(state: ClusterState, record: JobRecord, operation: Operation
       ...(turn === undefined ? {} : { turn }),
       // The last failure stays recorded while a fault is open, because the success of an older backup says
       // nothing about the backup that failed.
-      ...(failed !== undefined && record.faults?.some(isOpen) === true ? { failed } : {}),
+      ...(failed !== undefined && record.faults?.some(isUnresolvedFault) === true ? { failed } : {}),
       ...(outdatedBut?.includes(operationId) === true
         ? { outdatedBut, ...(isOwed && { isOwed }), ...(isOwedToPromotion && { isOwedToPromotion }) }
         : {}),
@@ -149,7 +153,7 @@ function hasMajorChanged(before: ClusterState, after: ClusterState): boolean {
  * Drops the last success after a change of the major version, because the data that was backed up or tested
  * is not the cluster's data any more. The schedule starts anew at `atMs`.
  */
-function withoutSuccess(record: JobRecord, atMs: number): JobRecord {
+function withoutLastSuccess(record: JobRecord, atMs: number): JobRecord {
   const { succeeded, ...rest } = record;
   if (succeeded === undefined) return record;
   return rest.sinceMs === undefined ? rest : { ...rest, sinceMs: atMs };

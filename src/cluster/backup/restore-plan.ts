@@ -4,10 +4,16 @@
  */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { ClusterState, Lineage } from "../state.ts";
+import type { ClusterState, TimelineLineage } from "../state.ts";
 import { timelineOfWal } from "./archive.ts";
 import type { Backup } from "./backup.ts";
-import { givenUpTimeline, highestTimeline, historyOf, isOnHistory, replacedHistoryAt } from "./histories.ts";
+import {
+  highestAbandonedTimeline,
+  highestTimeline,
+  historyOf,
+  isOnHistory,
+  replacedHistoryAt,
+} from "./histories.ts";
 import { RESTORE_LOSS_TEXT, type RestoreExpectation, type RestoreTarget } from "./restore.ts";
 
 /** A restore target together with its parsed time or LSN. */
@@ -20,7 +26,7 @@ export interface ParsedTarget extends RestoreTarget {
  * Returns what the cluster expects of a restore to a target, except for how far the WAL must reach.
  * @param namedTimeline the timeline that the operator has chosen, which is used without any check.
  */
-export function expectationOf(
+export function restoreExpectationOf(
   state: ClusterState,
   { atMs }: ParsedTarget,
   namedTimeline: TimelineId | null,
@@ -35,7 +41,7 @@ export function expectationOf(
   const laterRestore = state.failovers?.find(
     (each) => namedTimeline === null && each.loss === RESTORE_LOSS_TEXT && each.atMs > (atMs ?? Infinity),
   );
-  const abandonedTimeline = givenUpTimeline(
+  const abandonedTimeline = highestAbandonedTimeline(
     state,
     targetHistory === currentHistory ? undefined : targetHistory?.timeline,
   );
@@ -53,9 +59,9 @@ export function expectationOf(
 
 function historyOfTimeline(
   { replacedHistories = [] }: ClusterState,
-  currentHistory: Lineage | null,
+  currentHistory: TimelineLineage | null,
   timeline: TimelineId,
-): Lineage {
+): TimelineLineage {
   // Abandoned histories are searched first. If two timelines have the same number, the archive has the one
   // that this site wrote.
   const abandonedHistories = replacedHistories.filter(({ givenUpTo }) => givenUpTo !== undefined);
@@ -82,7 +88,7 @@ function historyOfTimeline(
 export function chooseBackup(
   backups: readonly Backup[],
   { kind, atMs = Infinity, lsn = Infinity as Lsn }: ParsedTarget,
-  history: Lineage | undefined,
+  history: TimelineLineage | undefined,
   fromWal: string | null,
 ): Backup | null {
   const candidates = backups.filter(({ end, startWal, endedAtMs }) => {

@@ -6,7 +6,7 @@
 import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { Parameters } from "../parameters/parameters.ts";
-import type { Lineage } from "../state.ts";
+import type { TimelineLineage } from "../state.ts";
 import type { BackupTool } from "./backup-tool.ts";
 
 /**
@@ -35,7 +35,7 @@ export interface RestoreExpectation {
   /** Set if no primary could report where the cluster's WAL ends. */
   readonly isEndUnknown?: true;
   /** The timeline history to follow. If absent, the recovery follows the newest timeline in the archive. */
-  readonly history?: Lineage;
+  readonly history?: TimelineLineage;
   /** The highest timeline number that is already used. The new timeline gets a higher number. */
   readonly takenTimeline?: TimelineId;
   /**
@@ -111,7 +111,7 @@ export interface StandaloneRecoveryPlan {
 /** The result of a recovery on a host that belongs to no cluster. */
 export interface StandaloneRecoveryResult {
   readonly stateAtMs: number;
-  readonly history: Lineage;
+  readonly history: TimelineLineage;
   readonly endLsn: Lsn;
   /**
    * One clause for each timeline that continues in the archive beyond the point where `history` branches off.

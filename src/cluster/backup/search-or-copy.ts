@@ -4,13 +4,13 @@
  * host runs one search or copy at a time, in the same way as a restore test. In messages, `look-back` stands
  * for either step.
  */
-import type { Lineage } from "../state.ts";
+import type { TimelineLineage } from "../state.ts";
 import type { RestoreRequest } from "./restore.ts";
 import type { RestoreTestReport } from "./restore-test.ts";
 
-export interface SearchRequest {
+export interface WalSearchRequest {
   readonly restoreCommand: string;
-  readonly history: Lineage;
+  readonly history: TimelineLineage;
   /**
    * The WAL file in which the oldest backup starts. The search reads nothing before this file. Null if there
    * is no backup.
@@ -37,7 +37,7 @@ export interface FoundChange {
   readonly toLsn: string;
 }
 
-export interface CopyRequest extends RestoreRequest {
+export interface TemporaryCopyRequest extends RestoreRequest {
   /** The size of the backup, or 0 if guacamole does not know this backup. */
   readonly bytes: number;
   /** How long the copy stays open, counted from the end of its recovery. */
@@ -72,7 +72,9 @@ export interface SearchOrCopyReport extends Pick<RestoreTestReport, "operationId
   readonly found?: { readonly changes: FoundChange[]; readonly notes: string[] };
 }
 
-export type SearchOrCopyWork = { readonly search: SearchRequest } | { readonly copy: CopyRequest };
+export type SearchOrCopyWork =
+  | { readonly search: WalSearchRequest }
+  | { readonly copy: TemporaryCopyRequest };
 
 export type SearchOrCopyQuestion =
   | ({ readonly kind: "begin-look-back"; readonly operationId: string } & SearchOrCopyWork)

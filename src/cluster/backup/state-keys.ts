@@ -12,7 +12,7 @@ const KEY_ID_LENGTH = 12;
 const STATE_FILE_PATTERN = /^guacamole-state((?:\.[0-9a-f]{12})+)\.jwe$/;
 
 /** The encrypted cluster state, with the ids of the keys that can decrypt it. */
-export interface SealedState {
+export interface EncryptedClusterState {
   readonly keyIds: readonly string[];
   readonly text: string;
 }

@@ -15,7 +15,7 @@
 
 import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
-import type { Applied, ChangeOf } from "../applied.ts";
+import type { ApplyResult, ChangeOf } from "../applied.ts";
 import { accept, event, refuse } from "../applied.ts";
 import { takenTimelineForSuccessor, withReplacedHistory } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
@@ -25,7 +25,7 @@ import { cancelRemovalOrStop } from "../members/apply-removal.ts";
 import { createRestorePause } from "../replication/paused-subscriptions.ts";
 import { slotsBeforeLossAtPromotion } from "../replication/slots-before-loss.ts";
 import { updateSiteAfterAppointment, withOwnTimelineFingerprint } from "../site/apply-following.ts";
-import { afterForcedPromotion } from "../site/apply-mirror.ts";
+import { changesAfterForcedPromotion } from "../site/apply-mirror.ts";
 import { correctedPromotionPoint, promotionPointForNextEpoch } from "../site/promotion-point.ts";
 import type { ClusterState, EpochState, SyncStandbys } from "../state.ts";
 import { commitRulesOf, memberById, memberName, newestSyncStandbysId } from "../state.ts";
@@ -35,7 +35,7 @@ import {
   failoverRecordOf,
   withAppointmentRecorded,
   withPhaseRecorded,
-  withShortReplayRecorded,
+  withUnreplayedLossRecorded,
 } from "./failover-history.ts";
 import { nextUnusedEpoch } from "./next-unused-epoch.ts";
 
@@ -43,7 +43,7 @@ import { nextUnusedEpoch } from "./next-unused-epoch.ts";
  * Fences the epoch, which starts to end it. The standbys answer with pledges, after which they acknowledge no
  * more commits of this epoch.
  */
-export function fence(state: ClusterState, command: Command, change: ChangeOf<"fence">): Applied {
+export function fence(state: ClusterState, command: Command, change: ChangeOf<"fence">): ApplyResult {
   const reign = state.reign;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
@@ -62,7 +62,7 @@ export function fence(state: ClusterState, command: Command, change: ChangeOf<"f
 }
 
 /** Appoints the next primary, in a new epoch. The previous epoch must be fenced. */
-export function appoint(state: ClusterState, command: Command, change: ChangeOf<"appoint">): Applied {
+export function appoint(state: ClusterState, command: Command, change: ChangeOf<"appoint">): ApplyResult {
   const previous = state.reign;
   const { following = null, link } = state;
   if (((previous ?? following)?.epoch ?? EPOCH_ZERO) !== change.previousEpoch)
@@ -126,7 +126,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
       ? pauseSubscriptionsAtLoss(state, epoch, command.atMs)
       : {}),
     ...slotsBeforeLossAtPromotion(state, member.id, wasPlanned),
-    ...afterForcedPromotion(state, command, epoch),
+    ...changesAfterForcedPromotion(state, command, epoch),
   };
   return accept(
     withAppointmentRecorded(updateSiteAfterAppointment(appointed, command, change), command, change),
@@ -178,7 +178,7 @@ export function recordLineage(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"record-lineage">,
-): Applied {
+): ApplyResult {
   const { reign } = state;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
@@ -204,7 +204,7 @@ export function recordLineage(
   };
   return accept(
     {
-      ...withShortReplayRecorded(stateWithPhase, reign, lineage),
+      ...withUnreplayedLossRecorded(stateWithPhase, reign, lineage),
       reign: { ...promoted, ...correctedPromotionPoint(reign, lineage) },
     },
     event(command, "primary.promoted", {
@@ -219,11 +219,11 @@ export function recordLineage(
  * Allows the primary to start again from its clean shutdown at `fromLsn`, without a new epoch. This is
  * refused if the primary is known to have written WAL beyond that position.
  */
-export function allowResume(
+export function allowPrimaryResume(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"allow-resume">,
-): Applied {
+): ApplyResult {
   const { reign } = state;
   const { epoch, fromLsn, bootId } = change;
   if (reign?.epoch !== epoch || reign.fence !== null) return refuse(state, "stale-epoch");
@@ -238,11 +238,11 @@ export function allowResume(
 }
 
 /** Records that the primary runs again after its clean shutdown. */
-export function recordResumed(
+export function recordPrimaryResumed(
   state: ClusterState,
   command: Command,
   { epoch }: ChangeOf<"record-resumed">,
-): Applied {
+): ApplyResult {
   const { reign } = state;
   if (reign?.epoch !== epoch || reign.resume?.isUsed !== false) return refuse(state, "stale-epoch");
   return accept(
@@ -259,7 +259,7 @@ export function recordSuspectWal(
   state: ClusterState,
   _command: Command,
   { epoch, lsn }: ChangeOf<"doubt-wal">,
-): Applied {
+): ApplyResult {
   const { reign } = state;
   if (reign?.epoch !== epoch || lsn <= (reign.doubtedLsn ?? 0)) return refuse(state, "stale-epoch");
   return accept({ ...state, reign: { ...reign, doubtedLsn: lsn } });
@@ -279,7 +279,7 @@ export function recordPhase(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"record-phase">,
-): Applied {
+): ApplyResult {
   if (state.reign?.epoch !== change.epoch || failoverRecordOf(state, change.epoch) === undefined)
     return refuse(state, "stale-epoch");
   return accept(withPhaseRecorded(state, command, change));
@@ -293,7 +293,7 @@ export function changeSyncStandbys(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"change-cohort">,
-): Applied {
+): ApplyResult {
   const { reign } = state;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
@@ -323,7 +323,7 @@ export function settleSyncStandbys(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"settle-cohort">,
-): Applied {
+): ApplyResult {
   const { reign } = state;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");

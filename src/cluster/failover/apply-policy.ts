@@ -6,17 +6,17 @@
 import type { Generation } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import { comparePositions, formatPosition } from "../../base/lsn.ts";
-import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { refuseFor } from "../history/admit.ts";
+import { refuseAsBlockedBy } from "../history/admit.ts";
 import type { EventFields } from "../history/event-fields.ts";
 import { blocksPromotion } from "../major-upgrade/major-upgrade.ts";
 import { withoutRecordedData } from "../member.ts";
 import { withWindowRecordFor } from "../members/apply-window.ts";
 import { droppedSlotsAfterSpecChange } from "../replication/apply-slots.ts";
-import { restorePauseAfter } from "../replication/paused-subscriptions.ts";
+import { updatedRestorePause } from "../replication/paused-subscriptions.ts";
 import { slotsBeforeLossAfterSpecChange } from "../replication/slots-before-loss.ts";
-import { changedDeclaration, countDeclared, DECLARED_MAX } from "../roles/declared.ts";
+import { changedDeclaration, countDeclared, DECLARATIONS_MAX } from "../roles/declared.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import { changesBetween } from "../spec/spec-history.ts";
 import {
@@ -32,22 +32,26 @@ import { beginFailover } from "./failover-history.ts";
 const PAUSES_MAX = 20;
 
 /** Replaces the spec with its next generation, unless another change came first. */
-export function changeSpec(state: ClusterState, command: Command, change: ChangeOf<"change-spec">): Applied {
+export function changeSpec(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"change-spec">,
+): ApplyResult {
   if (change.generation !== state.generation) return refuse(state, "stale-generation");
   const generation = (state.generation + 1) as Generation;
   const spec = specAfter(state, change, generation);
-  if (countDeclared(spec.declared ?? null) > DECLARED_MAX) return refuse(state, "too-many-declared");
+  if (countDeclared(spec.declared ?? null) > DECLARATIONS_MAX) return refuse(state, "too-many-declared");
   return accept(
     {
-      ...withWindowRecordFor(withFailbackFor(state, spec), spec, command.atMs),
+      ...withWindowRecordFor(withStaleFailbackCleared(state, spec), spec, command.atMs),
       generation,
       spec,
       ...(change.fromFiles && {
         fromFiles: [...new Set(change.fromFiles.concat(state.fromFiles ?? []))].sort(),
       }),
-      reign: epochStateFor(state, spec),
+      reign: epochStateAfterSpecChange(state, spec),
       ...droppedSlotsAfterSpecChange(state, spec, generation),
-      ...restorePauseAfter(state.restorePause, spec.declared),
+      ...updatedRestorePause(state.restorePause, spec.declared),
       ...slotsBeforeLossAfterSpecChange(state, spec.declared),
     },
     event(command, "spec.changed", {
@@ -62,7 +66,7 @@ export function changeSpec(state: ClusterState, command: Command, change: Change
  * Returns the state for a new spec. If the placement has changed, the record of earlier failbacks is removed,
  * and a failback that has not started yet is cancelled.
  */
-function withFailbackFor(state: ClusterState, spec: ClusterSpec): ClusterState {
+function withStaleFailbackCleared(state: ClusterState, spec: ClusterSpec): ClusterState {
   const { zoneReturn, ...rest } = state;
   if (zoneReturn === undefined || isSameJson(state.spec.placement, spec.placement)) return state;
   return rest.scheduledSwitchover?.id === zoneReturn.operationId
@@ -103,7 +107,7 @@ function changedKeys(
  * Returns the epoch's state for a new spec. If the spec shortens the lease, the longer duration is recorded:
  * a lease from before the change keeps its duration, and a failover must wait that long.
  */
-function epochStateFor(state: ClusterState, spec: ClusterSpec): EpochState | null {
+function epochStateAfterSpecChange(state: ClusterState, spec: ClusterSpec): EpochState | null {
   const { reign } = state;
   const longestMs = longestLeaseMs(state);
   if (reign === null || longestMs <= leaseMsOf({ ...state, spec })) return reign;
@@ -111,7 +115,7 @@ function epochStateFor(state: ClusterState, spec: ClusterSpec): EpochState | nul
 }
 
 /** Pauses automatic failover, for the given reason. */
-export function pause(state: ClusterState, command: Command, change: ChangeOf<"pause">): Applied {
+export function pause(state: ClusterState, command: Command, change: ChangeOf<"pause">): ApplyResult {
   const pauses = state.pauses ?? [];
   if (pauses.some(({ reason }) => reason === change.reason) || pauses.length >= PAUSES_MAX)
     return refuse(state, "paused-already");
@@ -123,7 +127,7 @@ export function pause(state: ClusterState, command: Command, change: ChangeOf<"p
 }
 
 /** Removes the pause with the given reason, or all pauses if the reason is null. */
-export function resume(state: ClusterState, command: Command, change: ChangeOf<"resume">): Applied {
+export function resume(state: ClusterState, command: Command, change: ChangeOf<"resume">): ApplyResult {
   const pauses = state.pauses ?? [];
   const remainingPauses = pauses.filter(({ reason }) => change.reason !== null && reason !== change.reason);
   if (remainingPauses.length === pauses.length) return refuse(state, "not-paused");
@@ -137,12 +141,16 @@ export function resume(state: ClusterState, command: Command, change: ChangeOf<"
  * Records that an operator accepts a loss of data in order to promote a member. This also fences the epoch,
  * if it is not fenced yet. The leader still checks the member's WAL position before it appoints that member.
  */
-export function acceptLoss(state: ClusterState, command: Command, change: ChangeOf<"accept-loss">): Applied {
+export function acceptLoss(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"accept-loss">,
+): ApplyResult {
   const { reign } = state;
   const member = memberById(state, change.memberId);
   if (reign === null || reign.epoch !== change.epoch) return refuse(state, "stale-epoch");
   if (state.link?.own.offer != null) return refuse(state, "site-ceded");
-  if (blocksPromotion(state.upgrade)) return refuseFor(state, state.upgrade?.operationId);
+  if (blocksPromotion(state.upgrade)) return refuseAsBlockedBy(state, state.upgrade?.operationId);
   if (member === undefined) return refuse(state, "member-unknown");
   const isPrimary = member.id === reign.primaryId && change.isRestored !== true;
   if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");

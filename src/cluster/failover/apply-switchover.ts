@@ -4,13 +4,13 @@
  */
 
 import type { Epoch, MemberId } from "../../base/ids.ts";
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { admit, type RequestedOperation } from "../history/admit.ts";
+import { admitOperation, type RequestedOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../state.ts";
-import { BY_PREFERRED_ZONE, withFailback } from "./placement.ts";
+import { FAILBACK_AUTHOR, withFailback } from "./placement.ts";
 
 /**
  * Schedules a switchover. Only one can be scheduled at a time. Its conditions are checked when it is due, so
@@ -20,7 +20,7 @@ export function scheduleSwitchover(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"schedule-switchover">,
-): Applied {
+): ApplyResult {
   const { reign, pauses = [] } = state;
   const { scheduleId, primaryId, targetId, dueAtMs } = change;
   if (reign === null) return refuse(state, "not-initialized");
@@ -51,13 +51,13 @@ export function planFailback(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"plan-return">,
-): Applied {
+): ApplyResult {
   const { scheduleId, primaryId, targetId, generation, lastId } = change;
   if (generation !== state.generation) return refuse(state, "stale-generation");
   if (lastId !== (state.zoneReturn?.operationId ?? null)) return refuse(state, "stale-operation");
   const planned = scheduleSwitchover(
     state,
-    { ...command, by: BY_PREFERRED_ZONE },
+    { ...command, by: FAILBACK_AUTHOR },
     { kind: "schedule-switchover", scheduleId, primaryId, targetId, dueAtMs: command.atMs + 1 },
   );
   if (!planned.outcome.ok || planned.state === null) return planned;
@@ -73,7 +73,7 @@ export function cancelSwitchover(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"cancel-switchover">,
-): Applied {
+): ApplyResult {
   const scheduled = state.scheduledSwitchover;
   if (scheduled == null || scheduled.id !== change.scheduleId) return refuse(state, "not-scheduled");
   const { from, to } = namesOf(state, scheduled);
@@ -149,7 +149,7 @@ export function beginSwitchover(
   state: ClusterState,
   proposedCommand: Command,
   change: ChangeOf<"begin-switchover">,
-): Applied {
+): ApplyResult {
   const { reign } = state;
   const scheduled = change.scheduleId === undefined ? null : (state.scheduledSwitchover ?? null);
   // Several leaders may propose the same scheduled switchover. The first command removes the schedule, so the
@@ -162,7 +162,7 @@ export function beginSwitchover(
   if (target === undefined) return refuse(state, "member-unknown");
   if (reign.epoch !== change.epoch || reign.fence !== null) return refuse(state, "stale-epoch");
   const from = memberName(state, reign.primaryId);
-  const admitted = admit(state, command, {
+  const admitted = admitOperation(state, command, {
     ...switchoverRequestOf(change.operationId, target.id),
     id: change.operationId,
     handsOver: { primaryId: reign.primaryId, epoch: reign.epoch },
@@ -204,7 +204,7 @@ export function abortSwitchover(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"abort-switchover">,
-): Applied {
+): ApplyResult {
   if (state.switchover?.operationId !== change.operationId) return refuse(state, "stale-operation");
   if (state.link?.own.offer != null) return refuse(state, "site-ceded");
   const isMajorUpgrade = state.upgrade?.operationId === change.operationId;

@@ -3,15 +3,15 @@
  * and each later phase adds to it.
  */
 import { formatLsn, mayBeInsideRecord } from "../../base/lsn.ts";
-import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import {
   type ClusterState,
   type EpochState,
   type FailoverPhase,
   type FailoverRecord,
-  type Lineage,
   memberName,
+  type TimelineLineage,
 } from "../state.ts";
 
 const FAILOVER_RECORDS_MAX = 50;
@@ -97,10 +97,10 @@ export function withPhaseRecorded(
  * the WAL that it has received, but its promotion retains only the WAL that it can replay. A position at a
  * page boundary is no evidence of a loss, because it may have been inside a torn record.
  */
-export function withShortReplayRecorded(
+export function withUnreplayedLossRecorded(
   state: ClusterState,
   reign: EpochState,
-  lineage: Lineage,
+  lineage: TimelineLineage,
 ): ClusterState {
   const [record, { appointedAt }] = [failoverRecordOf(state, reign.epoch), reign];
   const timelineStartLsn = lineage.ancestors.at(-1)?.endLsn;
@@ -121,11 +121,11 @@ export function withShortReplayRecorded(
  * Records which unlogged tables and slots a failover has lost. An existing entry is not overwritten, because
  * the first observation is the closest to the failover.
  */
-export function recordLost(
+export function recordLostTablesAndSlots(
   state: ClusterState,
   _: Command,
   { epoch, lost }: ChangeOf<"record-lost">,
-): Applied {
+): ApplyResult {
   const record = failoverRecordOf(state, epoch);
   if (record === undefined) return refuse(state, "stale-epoch");
   return accept(withRecord(state, { lost, ...record }));

@@ -25,7 +25,7 @@ export const CHANGE_KINDS = [
  */
 export type ChangeKind = (typeof CHANGE_KINDS)[number];
 
-export const DOWNTIME_BASES = ["none", "measured", "forecast", "unknown"] as const;
+export const DOWNTIME_ESTIMATE_SOURCES = ["none", "measured", "forecast", "unknown"] as const;
 
 export interface ChangeImpact {
   readonly kind: ChangeKind;
@@ -69,7 +69,7 @@ export interface ChangeImpact {
 export interface WriteDowntime {
   /** The estimated downtime. Null if it is unknown. */
   readonly ms: number | null;
-  readonly basis: (typeof DOWNTIME_BASES)[number];
+  readonly basis: (typeof DOWNTIME_ESTIMATE_SOURCES)[number];
   /** The slowest WAL replay that the next commit has to wait for. Its time is included in `ms`. */
   readonly replay: (ReplayForecast & { readonly member: string }) | null;
   /**

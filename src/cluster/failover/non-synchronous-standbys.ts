@@ -3,7 +3,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../member.ts";
 import { delayOf } from "../replication/delays.ts";
 import { preferredUpstreams } from "../replication/upstreams.ts";
-import { isAcrossZones } from "../spec/spec.ts";
+import { prefersCrossZoneStandbys } from "../spec/spec.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
 
 /** Checks whether the primary and this member both have a zone, and the zones differ. */
@@ -37,7 +37,7 @@ export function whyNotSynchronous(state: ClusterState, primaryId: MemberId, memb
   const [upstreamId] = preferredUpstreams(state, primaryId, member);
   if (upstreamId !== undefined)
     return `follows ${memberName(state, upstreamId)} instead of the primary, and may lack commits`;
-  if (isAcrossZones(state.spec) && !isInOtherZone(state, primaryId, member))
+  if (prefersCrossZoneStandbys(state.spec) && !isInOtherZone(state, primaryId, member))
     return "is in the primary's zone, and may lack commits that only other zones have (--across-zones)";
   return null;
 }

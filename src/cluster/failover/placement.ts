@@ -35,7 +35,7 @@ export interface FailbackWait {
 }
 
 /** The author that is recorded for the switchovers of an automatic failback. */
-export const BY_PREFERRED_ZONE = "preferred zone";
+export const FAILBACK_AUTHOR = "preferred zone";
 
 const FAILBACK_DELAY_MS_MIN = 60_000;
 const FAILBACK_DELAY_MS_MAX = 6 * 3_600_000;

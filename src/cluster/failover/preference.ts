@@ -1,16 +1,16 @@
 /** Ranks members that could all become the primary. Every choice of a primary uses this order. */
 import { type Member, unconfirmedDamageOf } from "../member.ts";
-import { hasOtherCollationVersion, whyUnfit } from "../status/fitness.ts";
+import { hasOtherCollationVersion, whyUnfitForSomeClients } from "../status/fitness.ts";
 import { refusesAllClients } from "../status/refusal.ts";
 import { type RiskView, risksOf } from "./risks.ts";
 
-export interface Preference {
+export interface PrimaryPreference {
   /** Whether the member's PostgreSQL refuses the sessions of all applications. */
-  readonly refusesAll: boolean;
+  readonly refusesAllApplications: boolean;
   /** Whether a damaged page was found in the member's data, and that finding is still open. */
   readonly isDamaged: boolean;
   /** Whether another member cannot resolve this member's host name, and remembers no address for it. */
-  readonly isUnresolved: boolean;
+  readonly isHostNameUnresolved: boolean;
   /** Whether some applications would not work on this member. */
   readonly isUnfit: boolean;
   /**
@@ -37,11 +37,11 @@ export interface Preference {
  * Sorts the better member first: one without known defects, then one in the preferred zone, then the highest
  * `failover-priority`, then one that admits sessions.
  */
-export function byPreference(one: Preference, other: Preference): number {
+export function byPreference(one: PrimaryPreference, other: PrimaryPreference): number {
   return (
-    Number(one.refusesAll) - Number(other.refusesAll) ||
+    Number(one.refusesAllApplications) - Number(other.refusesAllApplications) ||
     Number(one.isDamaged) - Number(other.isDamaged) ||
-    Number(one.isUnresolved) - Number(other.isUnresolved) ||
+    Number(one.isHostNameUnresolved) - Number(other.isHostNameUnresolved) ||
     Number(one.isUnfit) - Number(other.isUnfit) ||
     Number(one.hasOtherCollation) - Number(other.hasOtherCollation) ||
     Number(one.lacksSocket) - Number(other.lacksSocket) ||
@@ -56,11 +56,11 @@ export function byPreference(one: Preference, other: Preference): number {
 export function preferenceByTags(
   preferredZone: string | undefined,
   { zone, failoverPriority }: { readonly zone?: string | null; readonly failoverPriority: number },
-): Preference {
+): PrimaryPreference {
   return {
-    refusesAll: false,
+    refusesAllApplications: false,
     isDamaged: false,
-    isUnresolved: false,
+    isHostNameUnresolved: false,
     isUnfit: false,
     admitsNoSessions: false,
     hasOtherCollation: false,
@@ -71,15 +71,17 @@ export function preferenceByTags(
 }
 
 /** Returns a member's preference from its tags and from the members' last statuses. */
-export function preferenceOf(hosts: RiskView, member: Member): Preference {
+export function preferenceOf(hosts: RiskView, member: Member): PrimaryPreference {
   const { id, tags } = member;
   const status = hosts.observations.get(id)?.status;
   return {
     ...preferenceByTags(hosts.state.spec.placement?.preferredZone, tags),
-    refusesAll: refusesAllClients(status?.checks?.refusal),
+    refusesAllApplications: refusesAllClients(status?.checks?.refusal),
     isDamaged: unconfirmedDamageOf(member) !== null,
-    isUnresolved: risksOf(hosts, member).some(({ kind, isGrave }) => kind === "name" && isGrave),
-    isUnfit: whyUnfit(hosts, status) !== null,
+    isHostNameUnresolved: risksOf(hosts, member).some(
+      ({ kind, blocksUnattendedChange: isGrave }) => kind === "name" && isGrave,
+    ),
+    isUnfit: whyUnfitForSomeClients(hosts, status) !== null,
     admitsNoSessions: status?.postgres.kind === "standby" && status.postgres.whyShut !== undefined,
     hasOtherCollation: hasOtherCollationVersion(hosts, status),
     lacksSocket: status?.checks?.refusal?.cause.startsWith("socket") === true,

@@ -148,7 +148,7 @@ export function findDataMismatch(
     const { checkpoint, page, tail } = recorded;
     if (!includesCheckpoint(found, recorded))
       return mismatch(`it lacks WAL up to ${formatPosition(checkpoint)}, which this member had`);
-    if (isReset(recorded, found))
+    if (wasWalReset(recorded, found))
       return mismatch("the WAL that this member had is gone, as after pg_resetwal");
     const isSamePrimary = recorded.isPrimary && found.newestTimeline === recorded.newestTimeline;
     // A base backup is exempt, because its control file is that of the server from which it was taken.
@@ -180,7 +180,7 @@ export function findDataMismatch(
  * the checkpoint ahead on the same timeline. And `pg_resetwal` refuses to run while the recorded server's
  * `postmaster.pid` is there.
  */
-function isReset(recorded: RecordedData, found: FoundData): boolean {
+function wasWalReset(recorded: RecordedData, found: FoundData): boolean {
   if (found.lacksSentinel !== true || found.isBackup || found.pages.length > 0) return false;
   const isSameServer = found.server !== undefined && found.server === recorded.server;
   const isAhead =

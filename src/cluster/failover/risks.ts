@@ -12,7 +12,7 @@ export interface Risk {
   /** The risk, as the end of a sentence that starts with the member's name. */
   readonly why: string;
   /** Whether an unattended change waits because of this risk. The impact mentions the risk in either case. */
-  readonly isGrave: boolean;
+  readonly blocksUnattendedChange: boolean;
 }
 
 export type RiskView = FitnessView & { readonly state: ClusterState };
@@ -36,7 +36,11 @@ export function risksOf(
   // Damage is no reason to wait while the current primary is damaged too.
   const isPrimarySound = primary === undefined || unconfirmedDamageOf(primary) === null;
   if (damage !== null)
-    risks.push({ kind: "damage", why: `has ${formatDamagedPage(damage)}`, isGrave: isPrimarySound });
+    risks.push({
+      kind: "damage",
+      why: `has ${formatDamagedPage(damage)}`,
+      blocksUnattendedChange: isPrimarySound,
+    });
   const host = member.postgresAddress.slice(0, member.postgresAddress.lastIndexOf(":"));
   for (const [id, { isConnected, status }] of observations) {
     const unresolvedName = status.obstacles?.names?.find((each) => each.host === host);
@@ -44,10 +48,18 @@ export function risksOf(
     if (unresolvedName === undefined || !isConnected || !mustConnect || id === member.id) continue;
     const why = `has a host name that ${memberName(state, id)} cannot resolve (${host})`;
     const isGrave = unresolvedName.isRemembered !== true;
-    risks.push({ kind: "name", why: isGrave ? why : `${why}, so the name's last address is used`, isGrave });
+    risks.push({
+      kind: "name",
+      why: isGrave ? why : `${why}, so the name's last address is used`,
+      blocksUnattendedChange: isGrave,
+    });
   }
   if (hasOtherCollationVersion(view, observations.get(member.id)?.status))
-    risks.push({ kind: "collation", why: "has another version of a collation", isGrave: true });
+    risks.push({
+      kind: "collation",
+      why: "has another version of a collation",
+      blocksUnattendedChange: true,
+    });
   return risks;
 }
 
@@ -57,6 +69,9 @@ export function risksOf(
  */
 export function whyRisky(view: RiskView, id: MemberId): string | null {
   const member = memberById(view.state, id);
-  const risk = member === undefined ? undefined : risksOf(view, member).find(({ isGrave }) => isGrave);
+  const risk =
+    member === undefined
+      ? undefined
+      : risksOf(view, member).find(({ blocksUnattendedChange: isGrave }) => isGrave);
   return risk === undefined ? null : `${memberName(view.state, id)} ${risk.why}`;
 }

@@ -10,7 +10,7 @@
  */
 
 import { type ClusterSpec, failoverOf, type Timing } from "../spec/spec.ts";
-import { REFUSAL_MS_MAX } from "../status/refusal.ts";
+import { REFUSAL_GRACE_MS } from "../status/refusal.ts";
 
 export interface FailureTimeouts {
   /** How long a host, or the network to it, may be unresponsive. */
@@ -52,10 +52,10 @@ const RELAYED_CONTACT_MS = 650;
 /** The minimum of `frozenMs`. A debugger stops a postmaster for less than this. */
 const FROZEN_MS_MIN = 700;
 /** The minimum of `serverMs`. A shorter timeout would replace servers that are only busy. */
-const SERVER_MS_MIN = 4_000;
+const SERVER_STALL_MS_MIN = 4_000;
 /** The minimum of `cutOffMs`. A standby reconnects in less than this. */
 const CUT_OFF_MS_MIN = 2_000;
-const COMMITS_MS_MIN = 3_000;
+const COMMIT_STALL_MS_MIN = 3_000;
 /** The time from the end of an outage until a new connection carries data. */
 const RECONNECT_MS = 1_000;
 /**
@@ -162,10 +162,10 @@ export function failureTimeoutsOf(spec: ClusterSpec): FailureTimeouts {
     relayedContactMs: RELAYED_CONTACT_MS + idleHeartbeatExtraMsOf(spec.timing),
     diskMs: diskStallMs,
     frozenMs: Math.max(FROZEN_MS_MIN, toleratedPauseMs),
-    serverMs: Math.max(SERVER_MS_MIN, toleratedPauseMs, diskStallMs),
-    refusalMs: Math.max(REFUSAL_MS_MAX, toleratedPauseMs),
+    serverMs: Math.max(SERVER_STALL_MS_MIN, toleratedPauseMs, diskStallMs),
+    refusalMs: Math.max(REFUSAL_GRACE_MS, toleratedPauseMs),
     streamMs: suspectMs + RECONNECT_MS,
-    commitsMs: Math.max(COMMITS_MS_MIN, suspectMs + 2 * RECONNECT_MS),
+    commitsMs: Math.max(COMMIT_STALL_MS_MIN, suspectMs + 2 * RECONNECT_MS),
     cutOffMs: Math.max(CUT_OFF_MS_MIN, suspectMs),
     leaseMs: leaseMs ?? defaultLeaseMs ?? HEARTBEAT_TIMEOUTS_PER_LEASE * suspectMs,
   };

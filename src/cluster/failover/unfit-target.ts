@@ -1,7 +1,7 @@
 /** Determines which standbys an operator can name as the target of an immediate or scheduled switchover. */
 import type { MemberId } from "../../base/ids.ts";
 import { type ClusterState, type EpochState, memberById } from "../state.ts";
-import { type FitnessView, whyUnfit } from "../status/fitness.ts";
+import { type FitnessView, whyUnfitForSomeClients } from "../status/fitness.ts";
 import { whyNotSynchronous } from "./non-synchronous-standbys.ts";
 
 /** The feature level from which the target of a switchover need not be a synchronous standby. */
@@ -21,7 +21,7 @@ export function isExcludedOnlyAsUnfit(
   const member = memberById(state, id);
   if (member === undefined || state.featureLevel < NON_SYNC_TARGET_LEVEL || isInSyncStandbys(reign, id))
     return false;
-  const isUnfit = whyUnfit(hosts, hosts.observations.get(id)?.status) !== null;
+  const isUnfit = whyUnfitForSomeClients(hosts, hosts.observations.get(id)?.status) !== null;
   return isUnfit && whyNotSynchronous(state, reign.primaryId, member) === null;
 }
 

@@ -83,7 +83,7 @@ function keyOfRule(rule: HbaRule): string {
 }
 
 /** A rule that would admit more privileged roles after a change than before. */
-export interface Exposure {
+export interface PrivilegedRoleExposure {
   /** The rule's number, starting at 1. */
   readonly rule: number;
   /** The part of the change that would admit more privileged roles, as text for the refusal. */
@@ -97,11 +97,11 @@ export interface Exposure {
  *
  * @param wanted the new rules, as `withUntrustedIndices` returns them.
  */
-export function checkExposure(
+export function checkPrivilegedRoleExposure(
   present: AccessSpec | undefined,
   wanted: AccessSpec,
   privilegedRoles: PowerfulRoles,
-): Result<null, Exposure> {
+): Result<null, PrivilegedRoleExposure> {
   const wantedKeys = wanted.hba.map(keyOfRule);
   const currentRules = (present?.hba ?? []).map((rule, index) => ({ rule, index, key: keyOfRule(rule) }));
   const isTrusted = (untrusted: readonly number[] | undefined, index: number) =>
@@ -283,7 +283,7 @@ function quoteRoleName(name: string): string {
  * Returns the entries to write to `pg_ident.conf`. An untrusted entry for a single role is left out if that
  * role is privileged, or if the privileged roles are unknown.
  */
-export function entriesInForce(
+export function identEntriesInForce(
   { identMaps = [], untrusted }: AccessSpec,
   privilegedRoles: PowerfulRoles,
 ): readonly IdentMap[] {

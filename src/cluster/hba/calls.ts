@@ -1,4 +1,4 @@
-import { hostCall, trusted } from "../host-call.ts";
+import { hostCall, parseUnchecked } from "../host-call.ts";
 import type { AccessLines } from "../managed-settings.ts";
 import type { AccessTestResult } from "./access-test-result.ts";
 
@@ -8,7 +8,7 @@ export const TRY_ACCESS = hostCall({
   // PostgreSQL reads the rules in a tenth of a second. But a test may have to wait for another test, and on a
   // host without data for an `initdb`.
   deadlineMs: 25_000,
-  request: trusted<{ readonly lines: AccessLines }>,
-  answer: trusted<AccessTestResult>,
+  request: parseUnchecked<{ readonly lines: AccessLines }>,
+  answer: parseUnchecked<AccessTestResult>,
   answerField: "trial",
 });

@@ -2,17 +2,17 @@
  * Splits the text of `pg_hba.conf` or `pg_ident.conf` into lines, and turns comment lines into the comment of
  * a rule.
  */
-import { describeHiddenCharacter, plainText } from "../../base/plain-text.ts";
+import { describeHiddenCharacter, normalizeBomAndNewlines } from "../../base/plain-text.ts";
 import { COMMENT_LENGTH_MAX } from "./hba-rule.ts";
 
 /**
  * Splits a text into numbered lines. As in PostgreSQL, a line that ends with a backslash continues on the
  * next line.
  */
-export function joinLines(text: string): readonly { readonly line: number; readonly text: string }[] {
+export function logicalLinesOf(text: string): readonly { readonly line: number; readonly text: string }[] {
   const joinedLines: { line: number; text: string }[] = [];
   let isContinuation = false;
-  for (const [index, raw] of plainText(text).split("\n").entries()) {
+  for (const [index, raw] of normalizeBomAndNewlines(text).split("\n").entries()) {
     const line = raw.replace(/\r+$/, "");
     const endsWithBackslash = line.endsWith("\\");
     const content = endsWithBackslash ? line.slice(0, -1) : line;
@@ -31,7 +31,7 @@ export function joinLines(text: string): readonly { readonly line: number; reado
  * @param paragraphStart the number of comment lines above the last empty line.
  */
 export function commentOf(comments: readonly string[], paragraphStart: number): string {
-  const lines = comments.map((line) => withoutControls(line));
+  const lines = comments.map((line) => withoutControlCharacters(line));
   const fullComment = lines.join("\n");
   if (fullComment.length <= COMMENT_LENGTH_MAX) return fullComment;
   let [firstLineIndex, length] = [lines.length, -1];
@@ -47,7 +47,7 @@ export function commentOf(comments: readonly string[], paragraphStart: number): 
     : (lines.at(-1) ?? "").slice(0, COMMENT_LENGTH_MAX);
 }
 
-function withoutControls(text: string): string {
+function withoutControlCharacters(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: a tab above all, between the words of a head line.
   return text.replace(/[\u0000-\u001f\u007f]/g, " ");
 }

@@ -3,7 +3,7 @@
  */
 import { assertAllFieldsHandled } from "../../base/assert.ts";
 import { containsNetwork, formatIpNetwork, isMappedIpv4, parseIpNetwork } from "../../base/ip-network.ts";
-import { OWN_RULES } from "./hba-own.ts";
+import { INTERNAL_RULES } from "./hba-own.ts";
 import { HBA_ROLES, type HbaRule, type HbaType } from "./hba-rule.ts";
 import { tokenOf } from "./hba-text.ts";
 
@@ -70,7 +70,7 @@ function indexByUser(rules: readonly HbaRule[]): ReadonlyMap<string, readonly nu
  * Returns the index of the first earlier rule that matches every connection of the rule at `index`, or null
  * if there is none.
  */
-function firstCovering(
+function firstShadowingRuleIndex(
   rules: readonly HbaRule[],
   index: number,
   byUser: ReadonlyMap<string, readonly number[]>,
@@ -98,12 +98,12 @@ function whyNeverMatches(
   const addressProblem = whyAddressNeverMatches(rule);
   if (addressProblem !== null)
     return { code: "unmet-address", message: `it never matches: ${addressProblem}` };
-  const ownRuleIndex = OWN_RULES.findIndex((each) => covers(each, rule));
+  const ownRuleIndex = INTERNAL_RULES.findIndex((each) => covers(each, rule));
   if (ownRuleIndex !== -1) {
     const message = `it never matches: guacamole's own rule ${ownRuleIndex + 1} comes first, and matches the same connections`;
     return { code: "shadowed", message };
   }
-  const coveringIndex = firstCovering(rules, index, byUser);
+  const coveringIndex = firstShadowingRuleIndex(rules, index, byUser);
   const coveringRule = coveringIndex === null ? undefined : rules[coveringIndex];
   if (coveringIndex === null || coveringRule === undefined) return null;
   const isDuplicate = covers(rule, coveringRule);

@@ -8,7 +8,7 @@ import { POOLER_DATABASE, POOLER_ROLE } from "../pooler/pooler-access.ts";
 import type { PowerfulRoles } from "../roles/declared.ts";
 import { LINK_ROLE } from "../site/link.ts";
 import type { ClusterState } from "../state.ts";
-import { entriesInForce, type RuleInForce, rulesInForce } from "./access-trust.ts";
+import { identEntriesInForce, type RuleInForce, rulesInForce } from "./access-trust.ts";
 import { type AccessSpec, type HbaRole, type HbaRule, isForMember } from "./hba-rule.ts";
 import { renderIdentLine, renderRule } from "./hba-text.ts";
 
@@ -35,7 +35,7 @@ function rule(
  * The databases to which `pg_rewind` may connect to read files. It uses the first one that accepts the
  * connection.
  */
-export const MEMBER_DATABASES = ["postgres", "template1"] as const;
+export const REWIND_DATABASES = ["postgres", "template1"] as const;
 
 /**
  * guacamole's own rules. They come first, so that no configured rule can lock members out:
@@ -45,23 +45,23 @@ export const MEMBER_DATABASES = ["postgres", "template1"] as const;
  * - Other members log in with that role by certificate.
  * - Every other network connection with that role is rejected.
  */
-export const OWN_RULES: readonly HbaRule[] = [
+export const INTERNAL_RULES: readonly HbaRule[] = [
   rule("local", "all", "postgres", "peer", SUPERUSER_MAP),
   rule("local", "replication", "postgres", "peer", SUPERUSER_MAP),
   rule("local", "all", REPLICATION_ROLE, "peer", SUPERUSER_MAP),
   rule("local", "replication", REPLICATION_ROLE, "peer", SUPERUSER_MAP),
   rule("hostssl", "replication", REPLICATION_ROLE, "cert", MEMBER_MAP),
-  rule("hostssl", MEMBER_DATABASES, REPLICATION_ROLE, "cert", MEMBER_MAP),
+  rule("hostssl", REWIND_DATABASES, REPLICATION_ROLE, "cert", MEMBER_MAP),
   rule("host", "all", REPLICATION_ROLE, "reject"),
   rule("host", "replication", REPLICATION_ROLE, "reject"),
 ];
 
 /**
- * The variant of `OWN_RULES` for a server that may trust other CAs. Another CA could sign a certificate with
+ * The variant of `INTERNAL_RULES` for a server that may trust other CAs. Another CA could sign a certificate with
  * a member's name, so members need a password too. The certificate is still required, because a failover
  * stops a standby from receiving WAL by removing its WAL receiver's key.
  */
-const PASSWORD_RULES: readonly HbaRule[] = OWN_RULES.map((each) =>
+const INTERNAL_RULES_WITH_PASSWORD: readonly HbaRule[] = INTERNAL_RULES.map((each) =>
   each.method === "cert" ? { ...each, method: "scram-sha-256", options: { clientcert: "verify-ca" } } : each,
 );
 
@@ -79,9 +79,9 @@ const POOLER_RULES: readonly HbaRule[] = [
  * The rules for the role of a linked site. The other site has no certificate from this site's CA, so it logs
  * in by password. It uses SCRAM channel binding, which requires TLS.
  */
-const LINK_RULES: readonly HbaRule[] = [
+const SITE_LINK_RULES: readonly HbaRule[] = [
   rule("hostssl", "replication", LINK_ROLE, "scram-sha-256"),
-  rule("hostssl", MEMBER_DATABASES, LINK_ROLE, "scram-sha-256"),
+  rule("hostssl", REWIND_DATABASES, LINK_ROLE, "scram-sha-256"),
   ...(["host", "local"] as const).flatMap((type) =>
     ["all", "replication"].map((databases) => rule(type, databases, LINK_ROLE, "reject")),
   ),
@@ -99,16 +99,16 @@ function withLinkRoleRejected(each: HbaRule): HbaRule {
  * Returns guacamole's own rules for a server. `asksPassword` changes only the authentication method, so the
  * same connections match these rules on every server.
  */
-export function ownRules(
+export function internalRules(
   asksPassword: boolean,
   admitsPoolers: boolean,
   admitsLink: boolean,
 ): readonly HbaRule[] {
-  const memberRules = asksPassword ? PASSWORD_RULES : OWN_RULES;
+  const memberRules = asksPassword ? INTERNAL_RULES_WITH_PASSWORD : INTERNAL_RULES;
   return [
     ...(admitsLink ? memberRules : memberRules.map(withLinkRoleRejected)),
     ...(admitsPoolers ? POOLER_RULES : []),
-    ...(admitsLink ? LINK_RULES : []),
+    ...(admitsLink ? SITE_LINK_RULES : []),
   ];
 }
 
@@ -123,14 +123,14 @@ export const DEFAULT_RULES: readonly HbaRule[] = [
  * The default rules of a cluster with `requiresTls`. As in `DEFAULT_RULES`, the third rule is the one for
  * other hosts, so scripts that change or remove rule 3 work with both lists.
  */
-const TLS_RULES: readonly HbaRule[] = [
+const DEFAULT_TLS_RULES: readonly HbaRule[] = [
   ...DEFAULT_RULES.slice(0, 2),
   rule("hostssl", "all", "all", "scram-sha-256"),
   rule("host", "all", "all", "scram-sha-256", undefined, "samehost"),
 ];
 
 const DEFAULT_ACCESS: AccessSpec = { revision: 0, hba: DEFAULT_RULES };
-const TLS_ACCESS: AccessSpec = { revision: 0, hba: TLS_RULES };
+const DEFAULT_TLS_ACCESS: AccessSpec = { revision: 0, hba: DEFAULT_TLS_RULES };
 
 type AccessState = Pick<ClusterState, "spec" | "requiresTls">;
 
@@ -139,7 +139,7 @@ type AccessState = Pick<ClusterState, "spec" | "requiresTls">;
  * `DEFAULT_RULES` apply.
  */
 export function accessForMembers({ spec, requiresTls }: AccessState): AccessSpec | undefined {
-  return spec.access ?? (requiresTls === true ? TLS_ACCESS : undefined);
+  return spec.access ?? (requiresTls === true ? DEFAULT_TLS_ACCESS : undefined);
 }
 
 /** Returns the cluster's effective rules: the configured ones, or else its default rules. */
@@ -189,7 +189,7 @@ export function accessLinesFor(
   const lines = {
     revision: access.revision,
     hba: rulesFor(access, member, privilegedRoles).flatMap((each) => renderRule(each.rule)),
-    identMaps: entriesInForce(access, privilegedRoles).map(renderIdentLine),
+    identMaps: identEntriesInForce(access, privilegedRoles).map(renderIdentLine),
   };
   linesCache.set(access, { role, name, privilegedRoles, lines });
   return lines;

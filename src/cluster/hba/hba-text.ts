@@ -2,7 +2,7 @@
 import { assertAllFieldsHandled } from "../../base/assert.ts";
 import { parseIpAddress, prefixOfMask } from "../../base/ip-network.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { commentOf, hiddenCharacterHint, joinLines } from "./hba-lines.ts";
+import { commentOf, hiddenCharacterHint, logicalLinesOf } from "./hba-lines.ts";
 import {
   checkIdentMap,
   checkRule,
@@ -17,7 +17,7 @@ import {
 import { formatToken, readLine, readToken, type Token } from "./hba-token.ts";
 
 /** An error in a line. */
-export interface LineFault {
+export interface LineError {
   /** The line number, starting at 1. */
   readonly line: number;
   readonly message: string;
@@ -29,11 +29,11 @@ type Fields = readonly (readonly Token[])[];
  * Parses the text of a `pg_hba.conf`. A comment belongs to the rule on its line, or else to the next rule. A
  * text without rules gives an empty list.
  */
-export function parseHba(text: string): Result<readonly HbaRule[], readonly LineFault[]> {
+export function parseHba(text: string): Result<readonly HbaRule[], readonly LineError[]> {
   const rules: HbaRule[] = [];
-  const faults: LineFault[] = [];
+  const faults: LineError[] = [];
   let preceding = noPrecedingComments();
-  for (const { line, text: lineText } of joinLines(text)) {
+  for (const { line, text: lineText } of logicalLinesOf(text)) {
     const parsedLine = readHbaLine(lineText, preceding);
     if (!parsedLine.ok) faults.push({ line, message: `${parsedLine.error}${hiddenCharacterHint(lineText)}` });
     else if ("rule" in parsedLine.value) rules.push(parsedLine.value.rule);
@@ -124,8 +124,8 @@ function readRule(fields: Fields): Result<HbaRule, string> {
   if (!options.ok) return options;
   return ok({
     type,
-    databases: databases.map(asWritten),
-    users: users.map(asWritten),
+    databases: databases.map(formatWithOriginalQuotes),
+    users: users.map(formatWithOriginalQuotes),
     ...(address === null ? {} : { address }),
     method,
     options: options.value,
@@ -168,7 +168,7 @@ function singleTokenText(field: readonly Token[] | undefined): string | null {
 }
 
 /** Formats a token with the quotes that it had. `checkRule` later removes the quotes that have no effect. */
-function asWritten({ text, isQuoted }: Token): string {
+function formatWithOriginalQuotes({ text, isQuoted }: Token): string {
   return formatToken(text, isQuoted);
 }
 
@@ -231,11 +231,11 @@ export function renderHbaText(rules: readonly HbaRule[]): string {
  * Parses the text of a `pg_ident.conf`. Entries have no comments, so comments are dropped, except that `#
  * guacamole: name=…` names the next entry.
  */
-export function parseIdent(text: string): Result<readonly IdentMap[], readonly LineFault[]> {
+export function parseIdent(text: string): Result<readonly IdentMap[], readonly LineError[]> {
   const maps: IdentMap[] = [];
-  const faults: LineFault[] = [];
+  const faults: LineError[] = [];
   let preceding: EntryName = {};
-  for (const { line, text: lineText } of joinLines(text)) {
+  for (const { line, text: lineText } of logicalLinesOf(text)) {
     const parsedLine = readIdentLine(lineText, preceding);
     if (!parsedLine.ok) faults.push({ line, message: `${parsedLine.error}${hiddenCharacterHint(lineText)}` });
     else if ("entry" in parsedLine.value) maps.push(parsedLine.value.entry);
@@ -258,7 +258,7 @@ function readIdentLine(
     return nameResult.ok ? ok({ above: { ...preceding, ...nameResult.value } }) : nameResult;
   }
   const [map, systemUser, databaseUser, ...rest] = fields.map((field) =>
-    field.length === 1 && field[0] !== undefined ? asWritten(field[0]) : null,
+    field.length === 1 && field[0] !== undefined ? formatWithOriginalQuotes(field[0]) : null,
   );
   if (map == null || systemUser == null || databaseUser == null || rest.length > 0)
     return err("a line must have three fields: a map, a system user and a database user");

@@ -4,7 +4,7 @@
  */
 
 import { hashJson } from "../../base/json-hash.ts";
-import { nearest } from "../../base/nearest.ts";
+import { mostSimilarName } from "../../base/nearest.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 
 export interface ListItem {
@@ -57,7 +57,7 @@ export class ItemFinder {
     const index = items.findIndex((item) => item.name === name);
     if (index !== -1) return ok(index);
     const names = items.flatMap((item) => item.name ?? []);
-    const nearestName = nearest(name, names);
+    const nearestName = mostSimilarName(name, names);
     const suggestion = nearestName === null ? "" : `, but one is called '${nearestName}'`;
     return err({
       kind: "unknown",

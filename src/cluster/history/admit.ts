@@ -5,20 +5,20 @@
  * conflict if one of them owns a resource that the other owns or shares. A conflict refuses the new
  * operation, unless the running operation yields to its kind, or the new kind is never refused (`neverAsks`).
  *
- * Below the feature level `CLAIMS_LEVEL`, commands are admitted by the rules of release 0.4.0 instead.
+ * Below the feature level `OPERATION_CLAIMS_LEVEL`, commands are admitted by the rules of release 0.4.0 instead.
  */
 import { err, ok, type Result } from "../../base/result.ts";
-import { type Applied, refuse } from "../applied.ts";
+import { type ApplyResult, refuse } from "../applied.ts";
 import type { BlockingOperation, Command } from "../command.ts";
 import { endedBy, isExcluded } from "../release-0-4-0/exclusion.ts";
 import { type ClusterState, memberName, type Operation } from "../state.ts";
 import { line } from "./operation-lines.ts";
-import { type Claims, OPERATIONS } from "./operation-table.ts";
+import { type Claims, OPERATION_RULES } from "./operation-table.ts";
 import {
   beginOperation,
-  CLAIMS_LEVEL,
-  closeOperations,
+  failOperations,
   type NewOperation,
+  OPERATION_CLAIMS_LEVEL,
   operationById,
 } from "./operations.ts";
 
@@ -35,22 +35,22 @@ export interface RequestedOperation extends Pick<Operation, "kind" | "memberId" 
  * @returns the state in which the operation runs and the conflicting operations that yield to it with `ends`
  * have failed. The error is the refusal of the command.
  */
-export function admit(
+export function admitOperation(
   state: ClusterState,
   command: Command,
   requested: NewOperation & RequestedOperation,
-): Result<ClusterState, Applied> {
-  const refusal = refusalOf(state, requested);
+): Result<ClusterState, ApplyResult> {
+  const refusal = refusalIfBlocked(state, requested);
   if (refusal !== null) return err(refusal);
   const isRemovalOrReinit = requested.kind === "remove" || requested.kind === "reinitialize";
   const closingLine = isRemovalOrReinit ? requested.line : line("member.otherwise", { by: command.by });
   const operationsToEnd = conflictingOperationsOf(state, requested).filter(
-    ({ kind }) => OPERATIONS[kind].yieldsTo?.[requested.kind] === "ends",
+    ({ kind }) => OPERATION_RULES[kind].yieldsTo?.[requested.kind] === "ends",
   );
-  const stateWithoutConflicts = closeOperations(
+  const stateWithoutConflicts = failOperations(
     state,
     command,
-    state.featureLevel < CLAIMS_LEVEL ? endedBy(state, requested) : operationsToEnd,
+    state.featureLevel < OPERATION_CLAIMS_LEVEL ? endedBy(state, requested) : operationsToEnd,
     closingLine,
   );
   return ok(beginOperation(stateWithoutConflicts, command, requested));
@@ -60,51 +60,54 @@ export function admit(
  * Returns the refusal with which `apply` answers if another operation blocks the requested one, or null if
  * none does.
  */
-export function refusalOf(state: ClusterState, requested: RequestedOperation): Applied | null {
-  if (state.featureLevel < CLAIMS_LEVEL)
+export function refusalIfBlocked(state: ClusterState, requested: RequestedOperation): ApplyResult | null {
+  if (state.featureLevel < OPERATION_CLAIMS_LEVEL)
     return isExcluded(state, requested) ? refuse(state, "operation-running") : null;
-  const holder = holderOf(state, requested);
-  return holder === null ? null : refuseFor(state, holder.id);
+  const holder = findBlockingOperation(state, requested);
+  return holder === null ? null : refuseAsBlockedBy(state, holder.id);
 }
 
 /**
  * Returns the oldest running operation that blocks the requested one, or null if none does. This function
  * uses the claims at every feature level.
  */
-export function holderOf(state: ClusterState, requested: RequestedOperation): BlockingOperation | null {
-  if (OPERATIONS[requested.kind].neverAsks) return null;
+export function findBlockingOperation(
+  state: ClusterState,
+  requested: RequestedOperation,
+): BlockingOperation | null {
+  if (OPERATION_RULES[requested.kind].neverAsks) return null;
   const blocker = conflictingOperationsOf(state, requested).find(
-    ({ kind }) => OPERATIONS[kind].yieldsTo?.[requested.kind] === undefined,
+    ({ kind }) => OPERATION_RULES[kind].yieldsTo?.[requested.kind] === undefined,
   );
-  return blocker === undefined ? null : asHolder(state, blocker);
+  return blocker === undefined ? null : toBlockingOperation(state, blocker);
 }
 
 /**
- * Refuses a command because the operation with this id is running. From `CLAIMS_LEVEL` on, the refusal names
+ * Refuses a command because the operation with this id is running. From `OPERATION_CLAIMS_LEVEL` on, the refusal names
  * that operation.
  */
-export function refuseFor(state: ClusterState, operationId: string | undefined): Applied {
+export function refuseAsBlockedBy(state: ClusterState, operationId: string | undefined): ApplyResult {
   const operation = operationById(state, operationId);
-  const shouldNameHolder = operation !== undefined && state.featureLevel >= CLAIMS_LEVEL;
-  const holderField = shouldNameHolder ? { holder: asHolder(state, operation) } : {};
+  const shouldNameHolder = operation !== undefined && state.featureLevel >= OPERATION_CLAIMS_LEVEL;
+  const holderField = shouldNameHolder ? { holder: toBlockingOperation(state, operation) } : {};
   return { state, outcome: { ok: false, code: "operation-running", ...holderField }, events: [] };
 }
 
 /** Describes the blocking operation, as a clause for use in a sentence. */
 export function describeBlockingOperation({ id, kind, member }: BlockingOperation): string {
-  return `the ${OPERATIONS[kind].name} is running (operation ${id}, on ${member})`;
+  return `the ${OPERATION_RULES[kind].name} is running (operation ${id}, on ${member})`;
 }
 
-function asHolder(state: ClusterState, { id, kind, memberId }: Operation): BlockingOperation {
+function toBlockingOperation(state: ClusterState, { id, kind, memberId }: Operation): BlockingOperation {
   return { id, kind, member: memberName(state, memberId) };
 }
 
 /** Returns the running operations whose claims conflict with those of the requested operation. */
 function conflictingOperationsOf(state: ClusterState, requested: RequestedOperation): readonly Operation[] {
-  const requestedClaims = OPERATIONS[requested.kind].claims(requested, state);
+  const requestedClaims = OPERATION_RULES[requested.kind].claims(requested, state);
   return state.operations.filter((operation) => {
     if (operation.status !== "running" || operation.id === requested.partOf) return false;
-    const runningClaims = OPERATIONS[operation.kind].claims(operation, state);
+    const runningClaims = OPERATION_RULES[operation.kind].claims(operation, state);
     return ownsResourceOf(requestedClaims, runningClaims) || ownsResourceOf(runningClaims, requestedClaims);
   });
 }

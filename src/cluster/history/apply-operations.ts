@@ -1,10 +1,10 @@
 /** Applies the commands with which members report the progress and the end of an operation. */
 
-import type { Applied, ChangeOf } from "../applied.ts";
+import type { ApplyResult, ChangeOf } from "../applied.ts";
 import { accept, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { withDataState } from "../members/apply-members.ts";
-import { withoutStop } from "../members/apply-stop.ts";
+import { withStoppedFlagCleared } from "../members/apply-stop.ts";
 import { type ClusterState, memberById } from "../state.ts";
 import { closeOperation, isRunning, logOperation } from "./operations.ts";
 
@@ -13,7 +13,7 @@ export function progressOperation(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"progress-operation">,
-): Applied {
+): ApplyResult {
   // A cancelled operation keeps its phase until it finishes.
   const isCancelled = state.operations.some(
     ({ id, cancelledBy }) => id === change.operationId && cancelledBy !== undefined,
@@ -30,7 +30,7 @@ export function finishOperation(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"finish-operation">,
-): Applied {
+): ApplyResult {
   const operation = state.operations.find(({ id }) => id === change.operationId);
   if (operation?.status !== "running") return refuse(state, "stale-operation");
   const closed = closeOperation(state, command, change.operationId, change.status, change.message);
@@ -39,7 +39,7 @@ export function finishOperation(
   const mayInitializeAgain =
     operation.kind === "initialize" && change.status === "failed" && state.systemIdentifier === null;
   const hasStopFailed = operation.kind === "stop" && change.status === "failed";
-  const afterStop = hasStopFailed ? withoutStop(closed, operation.memberId) : closed;
+  const afterStop = hasStopFailed ? withStoppedFlagCleared(closed, operation.memberId) : closed;
   const memberKeepingData = change.keepsData === true ? memberById(afterStop, operation.memberId) : undefined;
   const finished = {
     ...(memberKeepingData?.data === "replace"

@@ -6,7 +6,7 @@
  */
 
 import { isRecord, ownProperty } from "../../base/records.ts";
-import type { Applied } from "../applied.ts";
+import type { ApplyResult } from "../applied.ts";
 import type { AuditedValue, Command } from "../command.ts";
 import {
   defaultHidingRule,
@@ -24,7 +24,7 @@ import {
 } from "../spec/secrets.ts";
 import type { ClusterState } from "../state.ts";
 
-const VALUES_MAX = 20;
+const VALUES_PER_ENTRY_MAX = 20;
 const VALUE_LENGTH_MAX = 300;
 const MASK_JSON = JSON.stringify(MASK);
 /** The masking rule for a list of names, which contains no secrets. */
@@ -44,11 +44,15 @@ const UNAUDITED_FIELDS: ReadonlySet<string> = new Set([
   "signedOut",
 ]);
 /** Adds the audit entry for a change that came through the API. A refused change gets no entry. */
-export function withAuditEntry(before: ClusterState | null, command: Command, applied: Applied): Applied {
+export function withAuditEntry(
+  before: ClusterState | null,
+  command: Command,
+  applied: ApplyResult,
+): ApplyResult {
   const { asked, by, atMs, change } = command;
   if (asked === undefined || !applied.outcome.ok || applied.state === null) return applied;
   // When a cluster is formed, every value would be listed as new, so the entry lists no values.
-  const values = before === null ? [] : compare(before, applied.state, maskingOf(applied.state));
+  const values = before === null ? [] : diffStates(before, applied.state, maskingOf(applied.state));
   const byName = before?.tokens.find(({ id }) => id === by)?.name ?? asked.callerName ?? null;
   const entry = {
     name: `audit.${change.kind}`,
@@ -61,8 +65,8 @@ export function withAuditEntry(before: ClusterState | null, command: Command, ap
       request: asked.request,
       ...(asked.reason === undefined ? {} : { reason: asked.reason }),
       ...(asked.member === undefined ? {} : { member: asked.member }),
-      values: values.slice(0, VALUES_MAX),
-      untold: Math.max(0, values.length - VALUES_MAX),
+      values: values.slice(0, VALUES_PER_ENTRY_MAX),
+      untold: Math.max(0, values.length - VALUES_PER_ENTRY_MAX),
     },
   };
   return { ...applied, events: [...applied.events, entry] };
@@ -82,12 +86,12 @@ function maskingOf(state: ClusterState): Masking {
 
 type Masking = { readonly hides: HidingRule; readonly inText: typeof maskedText };
 
-function compare(before: ClusterState, after: ClusterState, masking: Masking): readonly AuditedValue[] {
+function diffStates(before: ClusterState, after: ClusterState, masking: Masking): readonly AuditedValue[] {
   const [a, b] = [asRecord(before), asRecord(after)];
   return keysOf(a, b).flatMap((key) =>
     UNAUDITED_FIELDS.has(key)
       ? []
-      : difference(
+      : diffValues(
           { path: key, place: layoutOfKey(STATE_LAYOUT, key, masking.hides), masking },
           ownProperty(a, key),
           ownProperty(b, key),
@@ -102,7 +106,7 @@ interface ValueContext {
   readonly masking: Masking;
 }
 
-function difference(
+function diffValues(
   { path, place, masking }: ValueContext,
   before: unknown,
   after: unknown,
@@ -112,10 +116,10 @@ function difference(
   const isComparedByField = isRecord(before) && isRecord(after) && place.kind !== "secret";
   if (!isComparedByField && JSON.stringify(before) === JSON.stringify(after)) return [];
   if (place.kind === "secret") return [{ path, before: maskOf(before), after: maskOf(after) }];
-  const lists = listsOf(before, after);
-  const parts = lists === null ? partsOf(before, after) : keyedListsOf(...lists);
+  const lists = listPairOf(before, after);
+  const parts = lists === null ? objectPairOf(before, after) : keyedListsOf(...lists);
   if (parts === null && lists !== null)
-    return listDifference({ path, place: layoutOfListItems(place), masking }, ...lists);
+    return diffLists({ path, place: layoutOfListItems(place), masking }, ...lists);
   if (parts === null)
     return [
       {
@@ -127,7 +131,7 @@ function difference(
   const [a, b] = parts;
   const differences = keysOf(a, b).flatMap((key) => {
     const partRule = lists === null ? layoutOfKey(place, key, masking.hides) : layoutOfListItems(place);
-    return difference(
+    return diffValues(
       { path: `${path}.${key}`, place: partRule, masking },
       ownProperty(a, key),
       ownProperty(b, key),
@@ -144,9 +148,9 @@ function difference(
   ];
 }
 
-type Parts = Readonly<Record<string, unknown>>;
+type JsonObject = Readonly<Record<string, unknown>>;
 
-function partsOf(before: unknown, after: unknown): readonly [Parts, Parts] | null {
+function objectPairOf(before: unknown, after: unknown): readonly [JsonObject, JsonObject] | null {
   return isRecord(before) && isRecord(after) ? [before, after] : null;
 }
 
@@ -155,14 +159,14 @@ type List = readonly unknown[];
 /**
  * Returns both values as lists, or null if they are not lists. A missing list is treated as an empty list.
  */
-function listsOf(before: unknown, after: unknown): readonly [List, List] | null {
+function listPairOf(before: unknown, after: unknown): readonly [List, List] | null {
   if (!Array.isArray(before) && !Array.isArray(after)) return null;
   const [a, b] = [before ?? [], after ?? []];
   return Array.isArray(a) && Array.isArray(b) ? [a, b] : null;
 }
 
 /** Compares two ordered lists, and returns the items between their common prefix and their common suffix. */
-function listDifference(
+function diffLists(
   { path, place, masking }: ValueContext,
   before: List,
   after: List,
@@ -190,7 +194,7 @@ function listDifference(
  * Converts both lists to objects that are keyed by the items' names, or else by their ids. Returns null if
  * neither field identifies every item.
  */
-function keyedListsOf(before: List, after: List): readonly [Parts, Parts] | null {
+function keyedListsOf(before: List, after: List): readonly [JsonObject, JsonObject] | null {
   for (const key of ["name", "id"]) {
     const keyedLists = [keyedBy(key, before), keyedBy(key, after)] as const;
     if (keyedLists[0] !== null && keyedLists[1] !== null) return [keyedLists[0], keyedLists[1]];
@@ -202,7 +206,7 @@ function keyedListsOf(before: List, after: List): readonly [Parts, Parts] | null
  * Converts a list to an object that is keyed by each item's field `key`. Returns null if an item lacks that
  * field, or if two items have the same value in it.
  */
-function keyedBy(key: string, list: readonly unknown[]): Parts | null {
+function keyedBy(key: string, list: readonly unknown[]): JsonObject | null {
   const entries = list.flatMap((each) => {
     const name = isRecord(each) ? each[key] : undefined;
     return typeof name === "string" ? [[name, each] as const] : [];
@@ -222,10 +226,10 @@ function formatMaskedValue(value: unknown, place: SecretLayout, masking: Masking
   return text.length <= VALUE_LENGTH_MAX ? text : `${text.slice(0, VALUE_LENGTH_MAX)}…`;
 }
 
-function keysOf(a: Parts, b: Parts): readonly string[] {
+function keysOf(a: JsonObject, b: JsonObject): readonly string[] {
   return [...new Set([...Object.keys(a), ...Object.keys(b)])].sort();
 }
 
-function asRecord(state: ClusterState): Parts {
-  return state as unknown as Parts;
+function asRecord(state: ClusterState): JsonObject {
+  return state as unknown as JsonObject;
 }

@@ -98,8 +98,8 @@ export interface EventFields {
   readonly "switchover.not-done": ScheduleFields & { reason: string };
   readonly "host-operation.begun": MemberField & OperationField & { kind: HostOperationKind; detail: string };
   readonly "host-operation.cancelled": MemberField & OperationField & { kind: string };
-  readonly "operation.succeeded": EndedOperation;
-  readonly "operation.failed": EndedOperation;
+  readonly "operation.succeeded": FinishedOperationFields;
+  readonly "operation.failed": FinishedOperationFields;
   readonly "restart.planned": { members: string; operation: string };
   readonly "restart.member": MemberField & OperationField & { method: RestartStep["method"] };
   /** `detail` describes what the leader observed when the member was back. */
@@ -112,11 +112,11 @@ export interface EventFields {
    */
   readonly "restart.cancelled": OperationField & { waitsFor: string | null };
   readonly "authority.replacing": { fingerprint: string; operation: string };
-  readonly "authority.signing": OperationField & AuthoritySigning;
-  readonly "authority.replaced": OperationField & AuthorityReplaced;
+  readonly "authority.signing": OperationField & CaSigningFields;
+  readonly "authority.replaced": OperationField & CaReplacedFields;
   readonly "authority.held": OperationField;
   readonly "authority.resumed": OperationField;
-  readonly "authority.cancelled": OperationField & AuthorityCancelled;
+  readonly "authority.cancelled": OperationField & CaCancelledFields;
   readonly "spec.changed": {
     generation: number;
     durability: string;
@@ -184,7 +184,7 @@ type GrantFields = { grant: string; role: string; address: string; durationMs: n
  * The fields of a finished operation. `detail` is the result, as worded by the member that finished the
  * operation.
  */
-type EndedOperation = { operation: string; kind: OperationKind; detail: string };
+type FinishedOperationFields = { operation: string; kind: OperationKind; detail: string };
 
 /**
  * The fields of a scheduled switchover. `to` is null if the target is whichever standby is best at that time.
@@ -211,14 +211,14 @@ export type SyncStandbysFields = { standbys: string; k: number; isLeased: boolea
  * The fields of the step in which another CA starts to sign. `endedJoinTokens` is the number of unused join
  * tokens that became invalid, because they named the CA that signed before.
  */
-export type AuthoritySigning = { fingerprint: string; endedJoinTokens: number };
+export type CaSigningFields = { fingerprint: string; endedJoinTokens: number };
 /**
  * The fields of the last step of a CA replacement. `cancelledBy` is the operator who cancelled the
  * replacement, in which case the old CA has stayed.
  */
-export type AuthorityReplaced = { fingerprint: string; cancelledBy: string | null };
+export type CaReplacedFields = { fingerprint: string; cancelledBy: string | null };
 /**
  * The fields of a cancelled CA replacement. If `wasSigning` is true, members already have certificates of the
  * new CA, and first get certificates of the old CA again.
  */
-export type AuthorityCancelled = { wasSigning: boolean; endedJoinTokens: number };
+export type CaCancelledFields = { wasSigning: boolean; endedJoinTokens: number };

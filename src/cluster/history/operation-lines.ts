@@ -5,7 +5,7 @@
  */
 
 import type { RestartStep } from "../members/restart.ts";
-import type { AuthorityCancelled, AuthorityReplaced, AuthoritySigning } from "./event-fields.ts";
+import type { CaCancelledFields, CaReplacedFields, CaSigningFields } from "./event-fields.ts";
 import type { HostOperationKind } from "./operation-kind.ts";
 
 export type LineCode = keyof LineFields;
@@ -69,11 +69,11 @@ export interface LineFields {
   readonly "restart.resumed": { by: string };
   readonly "restart.cancelled": { by: string; waitsFor: string | null };
   readonly "authority.replacing": { fingerprint: string; isHeld: boolean };
-  readonly "authority.signing": AuthoritySigning;
-  readonly "authority.replaced": AuthorityReplaced;
+  readonly "authority.signing": CaSigningFields;
+  readonly "authority.replaced": CaReplacedFields;
   readonly "authority.held": { by: string };
   readonly "authority.resumed": { by: string };
-  readonly "authority.cancelled": { by: string } & AuthorityCancelled;
+  readonly "authority.cancelled": { by: string } & CaCancelledFields;
   readonly "cluster.recovering": { member: string; clusterId: string; was: string };
   readonly "cluster.member-lost": { member: string };
   /** If `isAbandoned` is true, an operator has to choose the next primary. */

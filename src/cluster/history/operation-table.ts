@@ -87,7 +87,7 @@ const RESTORE_RULES: Omit<OperationRules, "name"> = {
   readsBackups: true,
 };
 
-export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = {
+export const OPERATION_RULES: { readonly [Kind in OperationKind]: OperationRules } = {
   initialize: {
     name: "initialization",
     // Once there is a primary, the operation does not claim its member's server, because another member can

@@ -11,14 +11,14 @@ import type { CodedLine, OperationLine } from "./operation-lines.ts";
  * From this feature level on, operations exclude each other by their claims, and a running operation is never
  * removed from the list.
  */
-export const CLAIMS_LEVEL = 7;
+export const OPERATION_CLAIMS_LEVEL = 7;
 
 const OPERATIONS_MAX = 50;
 /**
  * How many finished backups are retained in the list, and how many finished restore tests. Both run on a
  * schedule, and must not push all other operations out of the list.
  */
-const FINISHED_JOBS_MAX = 10;
+const FINISHED_PER_SCHEDULED_KIND_MAX = 10;
 const OPERATION_LOG_MAX = 100;
 
 export interface NewOperation {
@@ -54,11 +54,11 @@ export function beginOperation(
   const surplusJobs = JOBS.map((job) =>
     state.operations
       .filter(({ kind, status }) => kind === job && status !== "running")
-      .at(-FINISHED_JOBS_MAX - 1),
+      .at(-FINISHED_PER_SCHEDULED_KIND_MAX - 1),
   );
   const retained = state.operations.filter((each) => !surplusJobs.includes(each));
   const removable = retained.filter(
-    ({ status }) => status !== "running" || state.featureLevel < CLAIMS_LEVEL,
+    ({ status }) => status !== "running" || state.featureLevel < OPERATION_CLAIMS_LEVEL,
   );
   const oldest = removable.slice(0, Math.max(0, retained.length + 1 - OPERATIONS_MAX));
   return { ...state, operations: [...retained.filter((each) => !oldest.includes(each)), operation] };
@@ -130,7 +130,7 @@ export function runningOperationsOn(
 }
 
 /** Marks these operations as failed. */
-export function closeOperations(
+export function failOperations(
   state: ClusterState,
   command: Command,
   operations: readonly Pick<Operation, "id">[],

@@ -3,27 +3,27 @@
  * resume and cancel the rotation.
  */
 
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { admit } from "../history/admit.ts";
+import { admitOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { closeOperation, isRunning, logOperation } from "../history/operations.ts";
 import { isPasswordFrozen } from "../site/member-login.ts";
 import type { ClusterState } from "../state.ts";
-import { type AuthorityChange, authorityPhase, nextAuthorityStep } from "./authority-change.ts";
-import { withoutOtherAuthority } from "./trusted-authorities.ts";
+import { type CaRotation, caRotationPhaseOf, nextCaRotationTransition } from "./authority-change.ts";
+import { withoutNonSigningAuthority } from "./trusted-authorities.ts";
 
 /**
  * Starts a CA rotation. The members begin to trust both CAs, but the new CA does not sign their certificates
  * yet.
  */
-export function replaceAuthority(
+export function startCaRotation(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"replace-authority">,
-): Applied {
+): ApplyResult {
   const { operationId, memberId, authority: other, isHeld, fingerprint } = change;
-  const admitted = admit(state, command, {
+  const admitted = admitOperation(state, command, {
     id: operationId,
     kind: "authority-change",
     memberId,
@@ -34,7 +34,7 @@ export function replaceAuthority(
   if (isPasswordFrozen(state)) return refuse(state, "password-unshared");
   // The new CA was created as the successor of a CA that is not the present one.
   if (state.authority.certificatePem !== change.presentPem) return refuse(state, "stale-generation");
-  const authorityChange: AuthorityChange = {
+  const authorityChange: CaRotation = {
     operationId,
     step: "trust",
     other,
@@ -49,21 +49,21 @@ export function replaceAuthority(
 }
 
 /** Moves the rotation to its next step, after the leader has seen that every member is ready for it. */
-export function advanceAuthority(
+export function advanceCaRotation(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"advance-authority">,
-): Applied {
+): ApplyResult {
   const { authorityChange } = state;
   if (authorityChange?.operationId !== change.operationId) return refuse(state, "stale-operation");
   if (authorityChange.isHeld === true) return refuse(state, "operation-running");
-  if (change.step !== nextAuthorityStep(authorityChange)) return refuse(state, "stale-operation");
+  if (change.step !== nextCaRotationTransition(authorityChange)) return refuse(state, "stale-operation");
   return change.step === "sign"
     ? startSigning(state, command, authorityChange)
-    : dropOtherAuthority(state, command, authorityChange);
+    : dropNonSigningCa(state, command, authorityChange);
 }
 
-function startSigning(state: ClusterState, command: Command, change: AuthorityChange): Applied {
+function startSigning(state: ClusterState, command: Command, change: CaRotation): ApplyResult {
   const { operationId } = change;
   const { swapped, ended } = swapAuthorities(state, { ...change, step: "sign" });
   const fields = { fingerprint: change.otherFingerprint, endedJoinTokens: ended };
@@ -71,12 +71,12 @@ function startSigning(state: ClusterState, command: Command, change: AuthorityCh
   return accept(logged, event(command, "authority.signing", { operation: operationId, ...fields }));
 }
 
-function dropOtherAuthority(state: ClusterState, command: Command, change: AuthorityChange): Applied {
+function dropNonSigningCa(state: ClusterState, command: Command, change: CaRotation): ApplyResult {
   const { operationId, otherFingerprint: fingerprint, cancelledBy = null } = change;
   const fields = { fingerprint, cancelledBy };
   const status = cancelledBy === null ? "succeeded" : "failed";
   const lastLine = line("authority.replaced", fields);
-  const closed = closeOperation(withoutOtherAuthority(state), command, operationId, status, lastLine);
+  const closed = closeOperation(withoutNonSigningAuthority(state), command, operationId, status, lastLine);
   return accept(closed, event(command, "authority.replaced", { operation: operationId, ...fields }));
 }
 
@@ -86,7 +86,7 @@ function dropOtherAuthority(state: ClusterState, command: Command, change: Autho
  */
 function swapAuthorities(
   state: ClusterState,
-  change: AuthorityChange,
+  change: CaRotation,
 ): { readonly swapped: ClusterState; readonly ended: number } {
   const { fingerprint, otherFingerprint, other } = change;
   const joinTokens = state.joinTokens.filter(({ usedBy }) => usedBy !== null);
@@ -108,11 +108,11 @@ function swapAuthorities(
  * Holds, resumes or cancels the rotation for an operator. Once the new CA has begun to sign, a cancellation
  * swaps the CAs back and goes through the same steps.
  */
-export function controlAuthorityChange(
+export function controlCaRotation(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"steer-authority">,
-): Applied {
+): ApplyResult {
   const { authorityChange } = state;
   const { operationId } = change;
   if (authorityChange?.operationId !== operationId)
@@ -123,7 +123,7 @@ export function controlAuthorityChange(
     nextState: ClusterState,
     name: "authority.held" | "authority.resumed",
     phase: string,
-  ): Applied =>
+  ): ApplyResult =>
     accept(
       logOperation(nextState, command, operationId, phase, line(name, { by })),
       event(command, name, { operation: operationId }),
@@ -135,22 +135,28 @@ export function controlAuthorityChange(
     }
     case "resume": {
       const resumed = { ...state, authorityChange: unheldChange };
-      return acceptAndLog(resumed, "authority.resumed", authorityPhase(unheldChange));
+      return acceptAndLog(resumed, "authority.resumed", caRotationPhaseOf(unheldChange));
     }
     default:
       return unheldChange.cancelledBy === undefined
-        ? cancel(state, command, unheldChange)
+        ? cancelCaRotation(state, command, unheldChange)
         : refuse(state, "not-steerable");
   }
 }
 
-function cancel(state: ClusterState, command: Command, unheldChange: AuthorityChange): Applied {
+function cancelCaRotation(state: ClusterState, command: Command, unheldChange: CaRotation): ApplyResult {
   const { operationId } = unheldChange;
   const { by } = command;
   if (unheldChange.step === "trust") {
     const fields = { wasSigning: false, endedJoinTokens: 0 };
     const lastLine = line("authority.cancelled", { by, ...fields });
-    const closed = closeOperation(withoutOtherAuthority(state), command, operationId, "failed", lastLine);
+    const closed = closeOperation(
+      withoutNonSigningAuthority(state),
+      command,
+      operationId,
+      "failed",
+      lastLine,
+    );
     return accept(closed, event(command, "authority.cancelled", { operation: operationId, ...fields }));
   }
   const { swapped, ended } = swapAuthorities(state, { ...unheldChange, cancelledBy: by });

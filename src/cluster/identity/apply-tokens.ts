@@ -1,5 +1,5 @@
 /** Applies the commands that create and revoke API tokens, and that record a token's last use. */
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ApiToken, ClusterState } from "../state.ts";
 
@@ -10,7 +10,7 @@ export function createToken(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"create-token">,
-): Applied {
+): ApplyResult {
   const { tokenId, secretHash, scope, name, expiresAtMs } = change;
   const validTokens = state.tokens.filter((token) => !isExpired(token, command.atMs));
   if (name !== undefined && validTokens.some((token) => token.name === name))
@@ -43,7 +43,7 @@ export function revokeToken(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"revoke-token">,
-): Applied {
+): ApplyResult {
   const token = state.tokens.find(({ id }) => id === change.tokenId);
   if (token === undefined) return refuse(state, "token-unknown");
   return accept(
@@ -61,7 +61,7 @@ export function recordTokenUse(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-token-use">,
-): Applied {
+): ApplyResult {
   const token = state.tokens.find(({ id }) => id === change.tokenId);
   if (token === undefined) return refuse(state, "token-unknown");
   const used: ApiToken = { ...token, lastUsedAtMs: Math.max(command.atMs, token.lastUsedAtMs ?? 0) };

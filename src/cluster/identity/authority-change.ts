@@ -7,7 +7,7 @@
  * A CA rotation in progress, during which the members trust two CAs. `ClusterState.authority` is always the
  * CA that signs.
  */
-export interface AuthorityChange {
+export interface CaRotation {
   readonly operationId: string;
   /**
    * In the step `trust`, the members start to trust the CA `other`. In the step `sign`, they get new
@@ -37,10 +37,10 @@ export interface AuthorityChange {
  * The step of a rotation. `back` is the rollback after a cancellation in the step `sign`. Each step occurs at
  * most once in a rotation, although the same CA may sign in two of them.
  */
-export type AuthorityStep = AuthorityChange["step"] | "back";
+export type CaRotationStep = CaRotation["step"] | "back";
 
 /** Returns the present step, in the form in which members report it. */
-export function authorityStep({ step, cancelledBy }: AuthorityChange): AuthorityStep {
+export function caRotationStepOf({ step, cancelledBy }: CaRotation): CaRotationStep {
   return cancelledBy === undefined ? step : "back";
 }
 
@@ -54,15 +54,15 @@ const NEXT_TRANSITION = { trust: "sign", sign: "forget", back: "give-up" } as co
  * A transition of a rotation. `sign` swaps the CAs, `forget` drops the old CA, and `give-up` keeps the old CA
  * and drops the new one.
  */
-export type AuthorityAdvance = (typeof NEXT_TRANSITION)[AuthorityStep];
+export type CaRotationTransition = (typeof NEXT_TRANSITION)[CaRotationStep];
 
 /** Returns the transition that follows once every member has completed the present step. */
-export function nextAuthorityStep(change: AuthorityChange): AuthorityAdvance {
-  return NEXT_TRANSITION[authorityStep(change)];
+export function nextCaRotationTransition(change: CaRotation): CaRotationTransition {
+  return NEXT_TRANSITION[caRotationStepOf(change)];
 }
 
 /** Returns the phase that the operation shows while it waits for no unresponsive member. */
-export function authorityPhase({ isHeld, cancelledBy, step }: AuthorityChange): string {
+export function caRotationPhaseOf({ isHeld, cancelledBy, step }: CaRotation): string {
   if (isHeld === true) return "held";
   if (cancelledBy !== undefined) return "going-back";
   return step === "trust" ? "trusting" : "signing";

@@ -1,5 +1,5 @@
 /** What a member reports about its certificates. */
-import type { AuthorityStep } from "./authority-change.ts";
+import type { CaRotationStep } from "./authority-change.ts";
 import type { CustomTlsInUse } from "./custom-tls.ts";
 
 /** A member's status of its certificates. All times are milliseconds since 1970. */
@@ -27,7 +27,7 @@ export interface CertificatesStatus {
    * The step of the CA rotation that the member knew when it created this status. Absent if there was no
    * rotation.
    */
-  readonly step?: AuthorityStep;
+  readonly step?: CaRotationStep;
   /**
    * The value of `ClusterState.revocationCount` up to which PostgreSQL refuses all revoked certificates.
    * Absent if it refuses none.

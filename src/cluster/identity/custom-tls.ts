@@ -61,7 +61,7 @@ export const NO_CUSTOM_TLS: CustomTlsInUse = {
 };
 
 /** Checks whether any member's PostgreSQL asks the other members for the replication password. */
-export function isPasswordAsked({ members }: Pick<ClusterState, "members">): boolean {
+export function isReplicationPasswordRequired({ members }: Pick<ClusterState, "members">): boolean {
   return members.some(({ asksPassword }) => asksPassword === true);
 }
 

@@ -96,7 +96,7 @@ export function providersOf(spec: { readonly identity?: IdentitySpec }): readonl
  * Returns the settings in the form that the spec stores, or null if there are neither providers nor client
  * certificates.
  */
-export function identityWith(
+export function identitySpecOf(
   providers: readonly IdentityProvider[],
   clientCertificates: ClientCertificates | undefined,
 ): IdentitySpec | null {
@@ -128,11 +128,11 @@ function validateUniqueness({ name, issuer }: IdentityProvider, others: readonly
 }
 
 function validateProvider({ issuer, jwksUri, caCertificate }: IdentityProvider) {
-  const issuerFlaw = validateUrl(issuer);
+  const issuerFlaw = whyKeysUrlIsRefused(issuer);
   if (issuerFlaw !== null) return { field: "issuer", flaw: issuerFlaw };
   // The author of a change is recorded as `issuer#subject`, which must be unambiguous.
   if (/[#?]/.test(issuer)) return { field: "issuer", flaw: "must have no query and no fragment" };
-  const uriFlaw = jwksUri === undefined ? null : validateUrl(jwksUri);
+  const uriFlaw = jwksUri === undefined ? null : whyKeysUrlIsRefused(jwksUri);
   if (uriFlaw !== null) return { field: "jwksUri", flaw: uriFlaw };
   if (caCertificate !== undefined && !PEM_CERTIFICATES.test(caCertificate))
     return { field: "caCertificate", flaw: "must be one or more certificates in PEM, and nothing else" };
@@ -143,7 +143,7 @@ function validateProvider({ issuer, jwksUri, caCertificate }: IdentityProvider) 
  * Returns only the PEM certificates in a text, without anything around them. A text without certificates is
  * returned unchanged, and is refused later.
  */
-export function plainCertificates(text: string): string {
+export function extractPemCertificates(text: string): string {
   if (PEM_CERTIFICATES.test(text)) return text;
   const certificates = certificatesIn(text);
   return certificates.ok ? certificates.value.join("") : text;
@@ -156,7 +156,7 @@ export const PEM_CERTIFICATES = /^\s*(?:-----BEGIN CERTIFICATE-----[^-]+-----END
  * Returns why keys must not be downloaded from this URL, or null if they may. Without TLS, somebody could
  * replace the keys in transit.
  */
-export function validateUrl(text: string): string | null {
+export function whyKeysUrlIsRefused(text: string): string | null {
   const url = URL.canParse(text) ? new URL(text) : null;
   if (url === null || /[\s\p{Cc}]/u.test(text)) return "must be a URL";
   if (url.username !== "" || url.password !== "") return "must have no user and no password";

@@ -2,7 +2,7 @@
 
 import type { RoleCertificate } from "../roles/role-certificate.ts";
 import type { ClusterState } from "../state.ts";
-import { type AuthorityChange, authorityStep, type CertificateAuthority } from "./authority-change.ts";
+import { type CaRotation, type CertificateAuthority, caRotationStepOf } from "./authority-change.ts";
 import type { CertificatesStatus } from "./certificates-status.ts";
 
 /** How many replaced CAs the cluster state remembers in `formerAuthorities`. */
@@ -21,7 +21,7 @@ export function trustedAuthorities({
  * certificates are removed. From feature level 7 on, a role's newest certificate stays on record with
  * `isEnded`, for a warning.
  */
-export function withoutOtherAuthority(state: ClusterState): ClusterState {
+export function withoutNonSigningAuthority(state: ClusterState): ClusterState {
   const { authorityChange, formerAuthorities = [], roleCertificates } = state;
   if (authorityChange == null) return state;
   const { otherFingerprint } = authorityChange;
@@ -45,17 +45,17 @@ export function withoutOtherAuthority(state: ClusterState): ClusterState {
  * (`old-release`), does not trust both CAs yet (`trust`), or does not use a certificate of the signing CA yet
  * (`certificate`).
  */
-export type AuthorityWait = "silent" | "old-release" | "trust" | "certificate";
+export type RotationWaitReason = "silent" | "old-release" | "trust" | "certificate";
 
 /**
  * Returns why the rotation waits for a member, or null if the member has completed the present step.
  * @param certificates the member's status of its certificates. Null if the member is unresponsive, and
  * undefined if it reports none.
  */
-export function whyAuthorityWaits(
-  change: AuthorityChange,
+export function whyRotationWaitsForMember(
+  change: CaRotation,
   certificates: CertificatesStatus | null | undefined,
-): AuthorityWait | null {
+): RotationWaitReason | null {
   if (certificates === null) return "silent";
   if (certificates?.trusted === undefined) return "old-release";
   const { step, fingerprint, otherFingerprint } = change;
@@ -64,6 +64,6 @@ export function whyAuthorityWaits(
   if (step === "trust") return null;
   // The reported step must match too. A member that has not learnt of a cancellation may be about to use a
   // certificate of the CA that will be dropped.
-  const isDone = issuer === fingerprint && certificates.step === authorityStep(change);
+  const isDone = issuer === fingerprint && certificates.step === caRotationStepOf(change);
   return isDone ? null : "certificate";
 }

@@ -32,7 +32,7 @@ export interface DesiredPods {
  * Checks whether a member's pod is beyond the desired number of pods. A member that is not named like these
  * pods, such as a witness outside of Kubernetes, is never surplus.
  */
-export function isSurplus({ prefix, count }: DesiredPods, name: string): boolean {
+export function isSurplusPod({ prefix, count }: DesiredPods, name: string): boolean {
   const ordinal = name.startsWith(`${prefix}-`) ? name.slice(prefix.length + 1) : "";
   return /^(?:0|[1-9]\d*)$/.test(ordinal) && Number(ordinal) >= count;
 }

@@ -4,13 +4,13 @@
  */
 
 import { unreachable } from "../../base/assert.ts";
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { beginFailover, failoverRecordOf } from "../failover/failover-history.ts";
-import { admit, refusalOf, refuseFor } from "../history/admit.ts";
+import { admitOperation, refusalIfBlocked, refuseAsBlockedBy } from "../history/admit.ts";
 import { type CodedLine, line } from "../history/operation-lines.ts";
 import { closeOperation, logOperation } from "../history/operations.ts";
-import { withoutStop } from "../members/apply-stop.ts";
+import { withStoppedFlagCleared } from "../members/apply-stop.ts";
 import {
   LINKED_UPGRADE_LEVEL,
   upgradedSiteRollbackWindowOf,
@@ -29,14 +29,14 @@ export function beginUpgrade(
   state: ClusterState,
   command: Command,
   { operationId, plan, notes }: ChangeOf<"begin-upgrade">,
-): Applied {
+): ApplyResult {
   const { reign } = state;
   if (reign === null) return refuse(state, state.following == null ? "not-initialized" : "following");
   if (isBlockedByLink(state, plan)) return refuse(state, "site-linked");
   if (state.wayBack != null || upgradedSiteRollbackWindowOf(state) !== null)
     return refuse(state, "way-back-open");
   const { goal, from, to } = plan;
-  const admission = admit(state, command, {
+  const admission = admitOperation(state, command, {
     id: operationId,
     kind: "upgrade",
     memberId: plan.primaryId,
@@ -92,7 +92,7 @@ export function advanceUpgrade(
   before: ClusterState,
   command: Command,
   { operationId, advance, notes }: ChangeOf<"advance-upgrade">,
-): Applied {
+): ApplyResult {
   const { upgrade, reign } = before;
   if (
     upgrade?.operationId !== operationId ||
@@ -114,8 +114,13 @@ export function advanceUpgrade(
       if (reign.epoch !== epoch || reign.fence !== null || reign.lineage === null)
         return refuse(before, "stale-epoch");
       const stop = { kind: "upgrade", memberId: primaryId, phase: "stopping", partOf: operationId } as const;
-      if (refusalOf(state, stop) !== null || isBlockedByLink(state, upgrade))
-        return fail(state, command, upgrade, "another operation has begun meanwhile. Nothing was changed");
+      if (refusalIfBlocked(state, stop) !== null || isBlockedByLink(state, upgrade))
+        return failUpgrade(
+          state,
+          command,
+          upgrade,
+          "another operation has begun meanwhile. Nothing was changed",
+        );
       const { interrupts } = upgrade;
       const switchover = { operationId, epoch, targetId: primaryId, ...(interrupts ? { interrupts } : {}) };
       const stopping = enterPhase({ ...upgrade, phase: "stopping" }, line("upgrade.stopping", { member }));
@@ -159,7 +164,7 @@ export function advanceUpgrade(
     case "undoing": {
       const { why } = advance;
       if (upgrade.phase === "checking" || upgrade.phase === "rehearsing")
-        return fail(state, command, upgrade, `${why}. Nothing was changed`);
+        return failUpgrade(state, command, upgrade, `${why}. Nothing was changed`);
       return accept(
         enterPhase({ ...upgrade, phase: "undoing", why }, line("upgrade.undoing", { from, why })),
       );
@@ -169,7 +174,12 @@ export function advanceUpgrade(
   }
 }
 
-function fail(state: ClusterState, command: Command, { operationId }: MajorUpgrade, detail: string): Applied {
+function failUpgrade(
+  state: ClusterState,
+  command: Command,
+  { operationId }: MajorUpgrade,
+  detail: string,
+): ApplyResult {
   return accept(
     { ...closeOperation(state, command, operationId, "failed", detail), upgrade: null },
     event(command, "operation.failed", { operation: operationId, kind: "upgrade", detail }),
@@ -184,7 +194,7 @@ export function beginRollback(
   state: ClusterState,
   command: Command,
   { operationId }: ChangeOf<"begin-rollback">,
-): Applied {
+): ApplyResult {
   const { wayBack, reign } = state;
   if (wayBack == null || reign === null) return refuse(state, "no-way-back");
   const upgrade: MajorUpgrade = {
@@ -198,7 +208,7 @@ export function beginRollback(
     standbyIds: [],
     keeps: null,
   };
-  const admission = admit(state, command, {
+  const admission = admitOperation(state, command, {
     id: operationId,
     kind: "rollback",
     memberId: wayBack.memberId,
@@ -228,16 +238,16 @@ export function closeRollbackWindow(
   state: ClusterState,
   command: Command,
   { why, isOfMember }: ChangeOf<"end-way-back">,
-): Applied {
+): ApplyResult {
   const { wayBack, link } = state;
   const linkedSiteWindow = isOfMember === true ? null : upgradedSiteRollbackWindowOf(state);
   if (wayBack == null && linkedSiteWindow === null) return refuse(state, "no-way-back");
-  if (state.upgrade?.phase === "ending") return refuseFor(state, state.upgrade.operationId);
+  if (state.upgrade?.phase === "ending") return refuseAsBlockedBy(state, state.upgrade.operationId);
   const windowClosedEvent = (member: string, from: number) =>
     event(command, "postgres.way-back-ended", { member, from, why });
   return accept(
     {
-      ...(wayBack == null ? state : { ...withoutStop(state, wayBack.memberId), wayBack: null }),
+      ...(wayBack == null ? state : { ...withStoppedFlagCleared(state, wayBack.memberId), wayBack: null }),
       ...(linkedSiteWindow === null || link == null ? {} : { link: withoutSiteRollbackWindow(link) }),
     },
     ...(wayBack == null ? [] : [windowClosedEvent(memberName(state, wayBack.memberId), wayBack.from)]),

@@ -1,5 +1,5 @@
 /** The calls between hosts that a major upgrade uses. */
-import { hostCall, nothing, trusted } from "../host-call.ts";
+import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import type { Parameters } from "../parameters/parameters.ts";
 
 /** A position in the upgrade's bundle, or in a file of the upgraded data. */
@@ -13,28 +13,28 @@ export interface PiecePosition {
  * Reads a piece of the data that `pg_upgrade` has created, encoded in base64. An empty answer means that the
  * file ends at that offset.
  */
-export const READ_UPGRADED = hostCall({
+export const READ_UPGRADED_DATA = hostCall({
   method: "read-upgraded",
   deadlineMs: 10_000,
-  request: trusted<PiecePosition & { readonly operationId: string }>,
-  answer: trusted<string>,
+  request: parseUnchecked<PiecePosition & { readonly operationId: string }>,
+  answer: parseUnchecked<string>,
 });
 
 /** Lists the roles whose code `pg_upgrade` may run as the superuser. */
-export const CODE_AUTHORS = hostCall({
+export const LIST_CODE_AUTHORS = hostCall({
   method: "code-authors",
   deadlineMs: 8_000,
-  request: nothing,
-  answer: trusted<readonly string[]>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<readonly string[]>,
 });
 
 /**
  * Checks whether the host could run a copy of its data under the given major version. Otherwise the call
  * fails with a message that says what the host lacks.
  */
-export const CHECK_MAJOR = hostCall({
+export const CHECK_MAJOR_VERSION = hostCall({
   method: "check-major",
   deadlineMs: 50_000,
-  request: trusted<{ readonly major: number; readonly parameters: Parameters }>,
-  answer: nothing,
+  request: parseUnchecked<{ readonly major: number; readonly parameters: Parameters }>,
+  answer: parseEmptyRequest,
 });

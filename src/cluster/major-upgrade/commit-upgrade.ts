@@ -13,7 +13,7 @@ import { nextUnusedEpoch } from "../failover/next-unused-epoch.ts";
 import { withTimeline } from "../failover/timelines.ts";
 import { type StoppedMember, withoutRecordedData } from "../member.ts";
 import { withDataState } from "../members/apply-members.ts";
-import { withoutStop } from "../members/apply-stop.ts";
+import { withStoppedFlagCleared } from "../members/apply-stop.ts";
 import { ARCHIVE_COMMANDS } from "../parameters/parameter-rules.ts";
 import {
   changedLayers,
@@ -26,12 +26,12 @@ import { declaredLogicalSlots } from "../roles/declared.ts";
 import type { SiteData } from "../site/link.ts";
 import { withReplacedData } from "../site/site-major.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
-import { isLeased, synchronousStandbysOf } from "../spec/spec.ts";
+import { isAsyncDurability, synchronousStandbysOf } from "../spec/spec.ts";
 import { type ClusterState, type EpochState, memberById } from "../state.ts";
-import { formerArchivesAfter } from "./former-archives.ts";
-import { KEEPS_REPLICATION_FROM, type MajorUpgrade, type RollbackWindow } from "./major-upgrade.ts";
+import { updatedFormerArchiveHashes } from "./former-archives.ts";
+import { KEEPS_REPLICATION_FROM_MAJOR, type MajorUpgrade, type RollbackWindow } from "./major-upgrade.ts";
 
-const FORMER_SYSTEMS_MAX = 8;
+const FORMER_SYSTEM_IDS_MAX = 8;
 
 /**
  * Returns the cluster state after the upgrade's commit point. Returns null if the state lacks something that
@@ -71,7 +71,7 @@ export function commitUpgrade(
     cohort: { standbyIds, k: standbyIds.length },
     lineage: { timeline: FIRST_TIMELINE, ancestors: [] },
     timelines: [{ timeline: FIRST_TIMELINE, epoch }],
-    pauses: from < KEEPS_REPLICATION_FROM,
+    pauses: from < KEEPS_REPLICATION_FROM_MAJOR,
   });
   const members = next.members.map((member) =>
     member.id === wayBack?.memberId
@@ -82,7 +82,7 @@ export function commitUpgrade(
   const { timeline, ancestors } = reign.lineage;
   const mark = state.link?.marks?.find((each) => each.timeline === timeline)?.mark ?? null;
   const history = { timeline, ancestors, mark };
-  const linkUpdate = linkUpdateOf(state, from, {
+  const linkUpdate = siteLinkUpdateOf(state, from, {
     systemIdentifier: made.systemIdentifier,
     major: to,
     upgradedFrom: { systemIdentifier, major: from, history, endLsn, atMs: command.atMs },
@@ -95,7 +95,7 @@ export function commitUpgrade(
  * Returns the link with the identity of the new data. The linked site learns from this site's report that the
  * data has changed.
  */
-function linkUpdateOf(
+function siteLinkUpdateOf(
   { link, systemIdentifier }: ClusterState,
   from: number,
   data: Omit<SiteData, "step">,
@@ -138,15 +138,18 @@ export function commitRollback(
   const { wayBack, spec, members } = state;
   if (wayBack == null || memberById(state, wayBack.memberId) === undefined) return null;
   const others = members.filter(({ id, kind }) => kind === "data" && id !== wayBack.memberId);
-  const next = withIncomingData(withoutStop(state, wayBack.memberId), command, upgrade, {
+  const next = withIncomingData(withStoppedFlagCleared(state, wayBack.memberId), command, upgrade, {
     ...wayBack,
     holderIds: [wayBack.memberId],
     // As after a restore, commits wait until the first standby has been cloned.
-    cohort: { standbyIds: [], k: isLeased(spec) ? 0 : Math.min(synchronousStandbysOf(spec), others.length) },
+    cohort: {
+      standbyIds: [],
+      k: isAsyncDurability(spec) ? 0 : Math.min(synchronousStandbysOf(spec), others.length),
+    },
     pauses: true,
   });
   const { replacedHistories } = wayBack;
-  const linkUpdate = linkUpdateOf(state, wayBack.to, {
+  const linkUpdate = siteLinkUpdateOf(state, wayBack.to, {
     systemIdentifier: wayBack.systemIdentifier,
     major: wayBack.from,
   });
@@ -179,12 +182,12 @@ function withIncomingData(
     restorePause: _pause,
     replacedHistories: _histories,
     ...rest
-  } = withArchive(state, { cluster: incomingData.archive });
+  } = withArchiveSettings(state, { cluster: incomingData.archive });
   const { declared } = state.spec;
   return {
     ...rest,
     systemIdentifier,
-    formerSystems: formerSystemsAfter(state, state.systemIdentifier, systemIdentifier),
+    formerSystems: updatedFormerSystemIds(state, state.systemIdentifier, systemIdentifier),
     members: state.members.map((member) => {
       const isReplaced = member.data !== "none" && !holderIds.includes(member.id);
       return withoutRecordedData(
@@ -237,20 +240,20 @@ function withIncomingData(
  * Returns the list of former system identifiers, with the outgoing identifier added and the incoming
  * identifier removed.
  */
-export function formerSystemsAfter(
+export function updatedFormerSystemIds(
   { formerSystems = [] }: ClusterState,
   outgoing: string | null,
   incoming: string | null,
 ): readonly string[] {
   const all = [...formerSystems.filter((each) => each !== outgoing), outgoing ?? ""];
-  return all.filter((each) => each !== incoming).slice(-FORMER_SYSTEMS_MAX);
+  return all.filter((each) => each !== incoming).slice(-FORMER_SYSTEM_IDS_MAX);
 }
 
 /**
  * Changes the spec's archive settings, and records the replaced commands in `formerArchives`. The new data
  * needs another archive, because its WAL files have names that the old archive already contains.
  */
-export function withArchive(state: ClusterState, change: ParameterLayersChange): ClusterState {
+export function withArchiveSettings(state: ClusterState, change: ParameterLayersChange): ClusterState {
   const { spec, generation, members } = state;
   const currentLayers = spec.postgres?.parameters ?? {};
   const ids = members.map(({ id }) => id);
@@ -258,7 +261,7 @@ export function withArchive(state: ClusterState, change: ParameterLayersChange):
   if (isSameParameters(changedLayers(currentLayers, {}, ids), parameters)) return state;
   return {
     ...state,
-    formerArchives: formerArchivesAfter(state, change.cluster ?? {}),
+    formerArchives: updatedFormerArchiveHashes(state, change.cluster ?? {}),
     generation: (generation + 1) as Generation,
     spec: { ...spec, postgres: { ...spec.postgres, parameters } },
   };

@@ -4,7 +4,7 @@
  */
 
 import { hashJson } from "../../base/json-hash.ts";
-import { directoryCommands, directoryOfMajor } from "../backup/archive-setting.ts";
+import { directoryArchiveCommands, directoryOfMajor } from "../backup/archive-setting.ts";
 import { ARCHIVE_COMMANDS } from "../parameters/parameter-rules.ts";
 import type { ParameterChanges } from "../parameters/parameters.ts";
 import { leavesOf } from "../spec/spec-history.ts";
@@ -25,7 +25,7 @@ export const PGBACKREST_ONLY_PATTERN = `^\\s*(\\S*/)?pgbackrest\\s${OPTIONS_PATT
  * Returns the hashes of the former archives' commands after `next` has replaced the current commands. Every
  * spelling of a command in the spec's history is included.
  */
-export function formerArchivesAfter(state: ClusterState, next: ParameterChanges): readonly string[] {
+export function updatedFormerArchiveHashes(state: ClusterState, next: ParameterChanges): readonly string[] {
   const { spec, specHistory = [], formerArchives = [] } = state;
   const earlierValues = specHistory.flatMap(({ changes }) =>
     changes.flatMap(({ path, before }) => leavesOf(before, path)),
@@ -45,7 +45,7 @@ export function formerArchivesAfter(state: ClusterState, next: ParameterChanges)
  * version, or null if it cannot.
  * @param isForAll true for the layer that applies to all members.
  */
-export function whyFormerArchive(
+export function whyMayReuseFormerArchive(
   { formerArchives }: ClusterState,
   layer: ParameterChanges,
   isForAll: boolean,
@@ -74,7 +74,7 @@ export function unusedArchiveDirectoryOf(
     const directory = directoryOfMajor(currentDirectory, major, attempt);
     if (
       directory !== currentDirectory &&
-      whyFormerArchive(state, directoryCommands(directory), true) === null
+      whyMayReuseFormerArchive(state, directoryArchiveCommands(directory), true) === null
     )
       return directory;
   }

@@ -3,7 +3,7 @@
  * survive a major upgrade.
  */
 import { renderBytes } from "../../base/byte-size.ts";
-import { KEEPS_REPLICATION_FROM, type UpgradeFacts, type UpgradePlan } from "./major-upgrade.ts";
+import { KEEPS_REPLICATION_FROM_MAJOR, type UpgradeFacts, type UpgradePlan } from "./major-upgrade.ts";
 
 /**
  * The maximum lag of a logical slot's consumer. During the primary's shutdown, the consumer gets only a few
@@ -35,7 +35,7 @@ function* replicationObjections(plan: UpgradePlan, participants: ParticipantFact
   const lost = describeLostReplication(plan, participants);
   if (lost !== null && plan.givesUpReplication !== true)
     yield `${lost}. Remove them first, or accept that with --give-up-replication`;
-  if (plan.from < KEEPS_REPLICATION_FROM) return;
+  if (plan.from < KEEPS_REPLICATION_FROM_MAJOR) return;
   for (const { name, isActive, lagBytes } of participants.primary.slots) {
     if (!isActive)
       yield `no consumer reads the logical slot ${name}, but pg_upgrade needs all its changes to be consumed. Start the consumer, or drop the slot`;
@@ -58,7 +58,7 @@ export function describeLostReplication(
   const physical = new Set([primary, ...standbys].flatMap(({ physicalSlots = [] }) => physicalSlots));
   const undeclared = [...physical].filter((name) => !declaredSlots.includes(name));
   const parts = [
-    ...(from >= KEEPS_REPLICATION_FROM
+    ...(from >= KEEPS_REPLICATION_FROM_MAJOR
       ? []
       : [
           ...phraseOf("the logical slots", namesOf(primary)),

@@ -3,13 +3,13 @@
  * subscriptions that `pg_upgrade` does not preserve. This file prevents any route from adding them after the
  * checks have started.
  */
-import type { Applied } from "../applied.ts";
-import { refuseFor } from "../history/admit.ts";
+import type { ApplyResult } from "../applied.ts";
+import { refuseAsBlockedBy } from "../history/admit.ts";
 import { delayOf } from "../replication/delays.ts";
 import { declaredLogicalSlots } from "../roles/declared.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import { type ClusterState, memberName } from "../state.ts";
-import { KEEPS_REPLICATION_FROM, type MajorUpgrade, type UpgradePhase } from "./major-upgrade.ts";
+import { KEEPS_REPLICATION_FROM_MAJOR, type MajorUpgrade, type UpgradePhase } from "./major-upgrade.ts";
 
 /**
  * The phases in which the old major version's data is still the cluster's data, and is yet to be upgraded.
@@ -23,23 +23,27 @@ const PHASES_BEFORE_COMMIT: readonly UpgradePhase[] = [
 ];
 
 /** Refuses a command of any kind that adds something which the running upgrade would lose. */
-export function unlessLostInUpgrade(before: ClusterState, applied: Applied): Applied {
+export function refuseAdditionsLostInUpgrade(before: ClusterState, applied: ApplyResult): ApplyResult {
   const { upgrade, featureLevel } = before;
   const spec = applied.state?.spec ?? before.spec;
   if (featureLevel < 7 || spec === before.spec || upgrade?.goal !== "upgrade") return applied;
   if (!PHASES_BEFORE_COMMIT.includes(upgrade.phase)) return applied;
-  const alreadyLost = new Set(lossesOf(upgrade, before, before.spec));
-  return lossesOf(upgrade, before, spec).every((each) => alreadyLost.has(each))
+  const alreadyLost = new Set(objectsLostInUpgrade(upgrade, before, before.spec));
+  return objectsLostInUpgrade(upgrade, before, spec).every((each) => alreadyLost.has(each))
     ? applied
-    : refuseFor(before, upgrade.operationId);
+    : refuseAsBlockedBy(before, upgrade.operationId);
 }
 
 /**
  * Returns an identifier for each delay, logical slot and subscription in `spec` that the upgrade would lose.
  */
-function lossesOf(upgrade: MajorUpgrade, state: ClusterState, spec: ClusterSpec): readonly string[] {
+function objectsLostInUpgrade(
+  upgrade: MajorUpgrade,
+  state: ClusterState,
+  spec: ClusterSpec,
+): readonly string[] {
   const delayed = upgrade.standbyIds.filter((id) => delayOf(spec, memberName(state, id)) !== null);
-  if (upgrade.from >= KEEPS_REPLICATION_FROM || upgrade.givesUpReplication === true) return delayed;
+  if (upgrade.from >= KEEPS_REPLICATION_FROM_MAJOR || upgrade.givesUpReplication === true) return delayed;
   const subscriptions = Object.entries(spec.declared?.databases ?? {}).flatMap(
     ([database, { subscriptions = {} }]) =>
       Object.keys(subscriptions)

@@ -94,7 +94,7 @@ export interface UpgradedData {
   readonly tookMs: number;
 }
 
-/** A timeline with its ancestors, in the same form as `Lineage`. */
+/** A timeline with its ancestors, in the same form as `TimelineLineage`. */
 interface History {
   readonly timeline: TimelineId;
   readonly ancestors: readonly Ancestor[];
@@ -171,7 +171,7 @@ export interface UpgradeFacts {
  * `pg_upgrade` preserves logical slots, and the state of the subscriptions' tables, if the old major version
  * is at least this one.
  */
-export const KEEPS_REPLICATION_FROM = 17;
+export const KEEPS_REPLICATION_FROM_MAJOR = 17;
 
 /** Checks whether the upgrade is in a phase in which no successor may be promoted. */
 export function blocksPromotion(upgrade: MajorUpgrade | null | undefined): boolean {

@@ -2,7 +2,7 @@
  * Records the former clusters, from which this one was recovered, and whether their members must stop
  * (`former-clusters.ts`).
  */
-import { type Applied, accept, type ChangeOf, event } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import type { FormerCluster } from "./former-clusters.ts";
@@ -11,7 +11,7 @@ import type { FormerCluster } from "./former-clusters.ts";
 const FORMER_CLUSTERS_MAX = 8;
 
 /** Returns the list of former clusters after a recovery from the state `before`. */
-export function formerClustersAfter(
+export function formerClustersAfterRecovery(
   before: ClusterState,
   command: Command,
   { memberId, newcomer, former }: ChangeOf<"recover-group">,
@@ -36,7 +36,7 @@ export function formerClustersAfter(
 }
 
 /** Applies an operator's confirmation that this cluster replaces all clusters from which it was recovered. */
-export function confirmRecovery(state: ClusterState, command: Command): Applied {
+export function confirmRecovery(state: ClusterState, command: Command): ApplyResult {
   const { formerClusters = [] } = state;
   if (formerClusters.every(({ claim }) => claim === "confirmed")) return accept(state);
   return accept(

@@ -2,7 +2,7 @@
  * Applies the reports that members make about their hosts. Except for the list of privileged roles, each only
  * adds an event to the history.
  */
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { type ClusterState, memberById } from "../state.ts";
 
@@ -11,7 +11,7 @@ export function recordHookResult(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-hook">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { hook, isOk, attempts, detail } = change;
@@ -26,7 +26,7 @@ export function recordConfigDrift(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-drift">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { place, isLeft } = change;
@@ -44,7 +44,7 @@ export function recordReplayUnblocked(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-replay-freed">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { how, sessions } = change;
@@ -60,7 +60,7 @@ export function recordLeftoverPrivilegedRoles(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-powerful-roles">,
-): Applied {
+): ApplyResult {
   const { role } = change;
   const names = change.names.join(", ");
   return accept(state, event(command, "break-glass.left-behind", { role, names }));
@@ -73,6 +73,6 @@ export function recordPrivilegedRoles(
   state: ClusterState,
   _command: Command,
   { roles }: ChangeOf<"record-powerful-roles">,
-): Applied {
+): ApplyResult {
   return accept({ ...state, powerfulRoles: roles });
 }

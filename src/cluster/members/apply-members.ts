@@ -4,11 +4,11 @@
  */
 
 import type { LogIndex, MemberId } from "../../base/ids.ts";
-import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { admit } from "../history/admit.ts";
+import { admitOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { closeOperations, runningOperationsOn } from "../history/operations.ts";
+import { failOperations, runningOperationsOn } from "../history/operations.ts";
 import { DEFAULT_TAGS, type Member, type MemberTags, type TagChange, withTags } from "../member.ts";
 import { shouldCloneFromBackup } from "../replication/backup-clone.ts";
 import { followedEpochStateOf } from "../site/source-epoch.ts";
@@ -23,7 +23,7 @@ export function createJoinToken(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"create-join-token">,
-): Applied {
+): ApplyResult {
   const { replaces } = change;
   if (replaces !== undefined) {
     const replaced = memberById(state, replaces);
@@ -52,7 +52,11 @@ export function createJoinToken(
  * Adds a member, and marks its join token as used. If the token is bound to an existing member, the new
  * member replaces that one.
  */
-export function addMember(state: ClusterState, command: Command, change: ChangeOf<"add-member">): Applied {
+export function addMember(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"add-member">,
+): ApplyResult {
   const token = state.joinTokens.find(({ id }) => id === change.joinTokenId);
   if (token === undefined) return refuse(state, "join-token-unknown");
   if (token.usedBy !== null) return refuse(state, "join-token-used");
@@ -81,7 +85,7 @@ function replaceMember(
   member: Member,
   token: JoinToken,
   replacedId: MemberId,
-): Applied {
+): ApplyResult {
   const replaced = memberById(state, replacedId);
   if (replaced === undefined) return refuse(state, "member-unknown");
   if (replaced.name !== member.name) return refuse(state, "name-bound");
@@ -128,7 +132,7 @@ function inheritedTags(replaced: Member, { tags, apiAddress }: Member): MemberTa
 /**
  * Returns the new member with a unique `standbyName` if another PostgreSQL may have streamed under its name.
  */
-export function withStandbyName(state: ClusterState, member: Member): Member {
+export function withUniqueStandbyName(state: ClusterState, member: Member): Member {
   return wasNameUsed(state, member.name)
     ? { ...member, standbyName: `${member.name}-${shortId(member.id)}` }
     : member;
@@ -136,7 +140,7 @@ export function withStandbyName(state: ClusterState, member: Member): Member {
 
 /** Adds the member to the state, and marks the join token as used by it. */
 function withJoinedMember(state: ClusterState, token: JoinToken, member: Member): ClusterState {
-  const members = [...state.members, withStandbyName(state, member)].sort((a, b) =>
+  const members = [...state.members, withUniqueStandbyName(state, member)].sort((a, b) =>
     a.name < b.name ? -1 : 1,
   );
   const joinTokens = state.joinTokens.map((each) =>
@@ -159,11 +163,11 @@ function shortId(id: MemberId): string {
 }
 
 /** Stores the addresses that a member reports, so that the others can reach it. */
-export function moveMember(
+export function recordMemberAddresses(
   state: ClusterState,
   command: Command,
   { memberId, addresses: { apiAddress, peerAddress, postgresAddress } }: ChangeOf<"move-member">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const addresses = { apiAddress, peerAddress, postgresAddress };
@@ -181,7 +185,7 @@ export function recordAsksPassword(
   state: ClusterState,
   _: Command,
   change: ChangeOf<"ask-password">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { asksPassword: _before, shows: _shown, ...others } = member;
@@ -193,7 +197,11 @@ export function recordAsksPassword(
  * Records whether a member's host has a pooler. Each host reports that for itself, according to its
  * configuration file.
  */
-export function recordHasPooler(state: ClusterState, _: Command, change: ChangeOf<"note-pooler">): Applied {
+export function recordHasPooler(
+  state: ClusterState,
+  _: Command,
+  change: ChangeOf<"note-pooler">,
+): ApplyResult {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { hasPooler: _before, ...others } = member;
@@ -208,7 +216,7 @@ export function recordLogPositions(
   state: ClusterState,
   { atMs }: Command,
   change: ChangeOf<"note-log">,
-): Applied {
+): ApplyResult {
   let next = state;
   for (const { memberId, index, data } of [change, ...(change.others ?? [])]) {
     const member = memberById(state, memberId);
@@ -226,7 +234,7 @@ export function setMemberVoting(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"set-member-voting">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   if (member.isLeaving) return refuse(state, "member-leaving");
@@ -247,7 +255,7 @@ export function setMemberTags(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"set-member-tags">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { tags } = withTags(member, change.tags);
@@ -269,8 +277,8 @@ export function withTagsOfSpec(
   before: ClusterState,
   command: Command,
   tags: readonly TagChange[],
-  applied: Applied,
-): Applied {
+  applied: ApplyResult,
+): ApplyResult {
   let result = applied;
   for (const change of tags) {
     if (!result.outcome.ok || result.state === null) break;
@@ -290,7 +298,7 @@ export function markDataReady(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"mark-data-ready">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   return accept(
@@ -313,7 +321,7 @@ export function reinitializeMember(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"reinitialize-member">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   if (followedEpochStateOf(state) === null) return refuse(state, "not-initialized");
@@ -324,13 +332,13 @@ export function reinitializeMember(
   // A request to clone from the primary supersedes a running clone from a backup.
   const isSuperseding = change.from === "primary" && shouldCloneFromBackup(state, member.id);
   const superseded = isSuperseding ? runningOperationsOn(state, member.id, "reinitialize") : [];
-  const withoutSuperseded = closeOperations(
+  const withoutSuperseded = failOperations(
     state,
     command,
     superseded,
     line("reinitialize.superseded", { by: command.by }),
   );
-  const started = admit(withoutSuperseded, command, {
+  const started = admitOperation(withoutSuperseded, command, {
     id: change.operationId,
     kind: "reinitialize",
     memberId: member.id,

@@ -7,9 +7,9 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { admit } from "../history/admit.ts";
+import { admitOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { closeOperation, runningOperationsOn } from "../history/operations.ts";
 import { type Member, shouldRun } from "../member.ts";
@@ -25,7 +25,7 @@ export function removeMember(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"remove-member">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const started = startRemoval(state, command, member, change.operationId);
@@ -52,11 +52,11 @@ export function startRemoval(
   command: Command,
   member: Member,
   operationId: string,
-): Result<ClusterState, Applied> {
+): Result<ClusterState, ApplyResult> {
   if (member.isLeaving) return err(refuse(state, "member-leaving"));
   if (state.reign?.primaryId === member.id) return err(refuse(state, "member-is-primary"));
   if (isPasswordFrozen(state)) return err(refuse(state, "password-unshared"));
-  const started = admit(state, command, {
+  const started = admitOperation(state, command, {
     id: operationId,
     kind: "remove",
     memberId: member.id,
@@ -71,7 +71,7 @@ export function forgetMember(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"forget-member">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const isNeeded = isNeededByEpoch(state, member.id) || state.following?.headId === member.id;
@@ -94,7 +94,7 @@ export function recordSecretsErased(
   state: ClusterState,
   command: Command,
   { memberId }: ChangeOf<"note-erased">,
-): Applied {
+): ApplyResult {
   const { removed = [] } = state;
   const tombstone = removed.find(({ id }) => id === memberId);
   if (tombstone === undefined) return refuse(state, "member-unknown");

@@ -4,9 +4,9 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command, RefusalCode } from "../command.ts";
-import { admit, type RequestedOperation, refusalOf } from "../history/admit.ts";
+import { admitOperation, type RequestedOperation, refusalIfBlocked } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { NEXT_STEP_PHASE } from "../history/operation-table.ts";
 import { closeOperation, isRunning, logOperation } from "../history/operations.ts";
@@ -19,7 +19,7 @@ export function planRestart(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"plan-restart">,
-): Applied {
+): ApplyResult {
   const reign = followedEpochStateOf(state);
   if (reign === null) return refuse(state, "not-initialized");
   const [first] = change.targets;
@@ -27,7 +27,7 @@ export function planRestart(
   const targets = change.targets.map((target) => ({ ...target, restarts: 0 }));
   const restart = { operationId, strategy, isPendingOnly, mayStall, timeoutMs, targets, step: null };
   const names = targets.map(({ memberId }) => memberName(state, memberId)).join(", ");
-  const started = admit(state, command, {
+  const started = admitOperation(state, command, {
     id: operationId,
     kind: "restart",
     memberId: first?.memberId ?? reign.primaryId,
@@ -69,17 +69,17 @@ export function startRestartStep(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"begin-restart-step">,
-): Applied {
+): ApplyResult {
   const [reign, { restart }] = [followedEpochStateOf(state), state];
   if (restart?.operationId !== change.operationId) return refuse(state, "stale-operation");
   const isBlocked = restart.step !== null || restart.isPaused === true || restart.cancelledBy !== undefined;
   if (isBlocked) return refuse(state, "operation-running");
-  const refusal = refusalOf(state, restartStepRequest(restart, change.memberId));
+  const refusal = refusalIfBlocked(state, restartStepRequest(restart, change.memberId));
   if (refusal !== null) return refusal;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
   const { memberId, instance, method, epoch } = change;
-  if (!fitsRole(reign, memberId, method)) return refuse(state, "member-unsuitable");
+  if (!restartMethodFitsRole(reign, memberId, method)) return refuse(state, "member-unsuitable");
   const name = memberName(state, memberId);
   const logLine = line("restart.member", { member: name, method });
   const loggedState = logOperation(state, command, restart.operationId, name, logLine);
@@ -93,7 +93,11 @@ export function startRestartStep(
  * Checks whether the method fits the member's role: `in-place` for the primary, and `standby` for any other
  * member.
  */
-function fitsRole({ primaryId }: EpochState, memberId: MemberId, method: "standby" | "in-place"): boolean {
+function restartMethodFitsRole(
+  { primaryId }: EpochState,
+  memberId: MemberId,
+  method: "standby" | "in-place",
+): boolean {
   return (memberId === primaryId) === (method === "in-place");
 }
 
@@ -105,7 +109,7 @@ export function finishRestartStep(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"end-restart-step">,
-): Applied {
+): ApplyResult {
   const { restart } = state;
   const isCurrentStep =
     restart?.operationId === change.operationId && restart.step?.memberId === change.memberId;
@@ -136,7 +140,7 @@ export function controlRestart(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"steer-restart">,
-): Applied {
+): ApplyResult {
   const { restart } = state;
   if (restart?.operationId !== change.operationId) {
     const isOtherOperation = isRunning(state, change.operationId);

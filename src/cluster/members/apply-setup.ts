@@ -5,14 +5,14 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Generation } from "../../base/ids.ts";
-import type { Applied, ChangeOf } from "../applied.ts";
+import type { ApplyResult, ChangeOf } from "../applied.ts";
 import { accept, event, refuse } from "../applied.ts";
-import { withInheritedArchive } from "../backup/apply-stanza.ts";
+import { withLegacyArchiveCommandRecorded } from "../backup/apply-stanza.ts";
 import type { Command } from "../command.ts";
 import { FEATURE_LEVEL } from "../feature-level.ts";
-import { admit } from "../history/admit.ts";
+import { admitOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { CLAIMS_LEVEL } from "../history/operations.ts";
+import { OPERATION_CLAIMS_LEVEL } from "../history/operations.ts";
 import { resetDefaultAfterUpgrade } from "../pooler/reset-default.ts";
 import { withoutOrphans } from "../release-0-4-0/orphans.ts";
 import { droppedSlotsAtInitialization } from "../replication/apply-slots.ts";
@@ -20,7 +20,7 @@ import type { ClusterState } from "../state.ts";
 import { memberById, memberName } from "../state.ts";
 
 /** Creates the initial cluster state. `form` is the first command of every Raft log. */
-export function form(command: Command, change: ChangeOf<"form">): Applied {
+export function applyFormCluster(command: Command, change: ChangeOf<"form">): ApplyResult {
   const state: ClusterState = {
     clusterId: change.clusterId,
     name: change.name,
@@ -54,7 +54,11 @@ export function form(command: Command, change: ChangeOf<"form">): Applied {
  * Chooses the member that provides the cluster's first PostgreSQL, either by running `initdb` or by adopting
  * an existing server.
  */
-export function initialize(state: ClusterState, command: Command, change: ChangeOf<"initialize">): Applied {
+export function initialize(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"initialize">,
+): ApplyResult {
   if (state.initialization !== null) return refuse(state, "already-initialized");
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
@@ -65,7 +69,7 @@ export function initialize(state: ClusterState, command: Command, change: Change
     options: change.options,
   };
   const isExisting = change.options.isExisting === true;
-  const started = admit(state, command, {
+  const started = admitOperation(state, command, {
     id: change.operationId,
     kind: "initialize",
     memberId: change.memberId,
@@ -87,7 +91,7 @@ export function recordSystemIdentifier(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"record-system">,
-): Applied {
+): ApplyResult {
   if (state.initialization?.memberId !== change.memberId) return refuse(state, "member-unsuitable");
   if (state.systemIdentifier !== null) return refuse(state, "already-initialized");
   return accept(
@@ -104,21 +108,22 @@ export function raiseFeatureLevel(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"raise-feature-level">,
-): Applied {
+): ApplyResult {
   // A binary that was downgraded must stop here, instead of misreading the entries that follow.
   assert(
     change.level <= FEATURE_LEVEL,
     `the log is of feature level ${change.level}; this binary understands up to ${FEATURE_LEVEL} (upgrade it)`,
   );
   if (change.level <= state.featureLevel) return refuse(state, "feature-level-reached");
-  const migrated = state.featureLevel < 7 && change.level >= 7 ? withInheritedArchive(state) : state;
+  const migrated =
+    state.featureLevel < 7 && change.level >= 7 ? withLegacyArchiveCommandRecorded(state) : state;
   const raised = {
     ...migrated,
     ...resetDefaultAfterUpgrade(state, change.level),
     featureLevel: change.level,
   };
   return accept(
-    change.level < CLAIMS_LEVEL ? raised : withoutOrphans(raised, command),
+    change.level < OPERATION_CLAIMS_LEVEL ? raised : withoutOrphans(raised, command),
     event(command, "cluster.feature-level", { level: change.level }),
   );
 }

@@ -4,18 +4,22 @@
  * member out of the synchronous standbys (`roadmap/0017-upstreams.md`).
  */
 
-import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { admit } from "../history/admit.ts";
+import { admitOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { type Member, shouldRun } from "../member.ts";
 import { followedEpochStateOf } from "../site/source-epoch.ts";
 import { isOnlyPossibleStandbyLeader } from "../site/standby-leader.ts";
-import { mayDegrade } from "../spec/spec.ts";
+import { mayDegradeQuorum } from "../spec/spec.ts";
 import { type ClusterState, type EpochState, memberById } from "../state.ts";
 
 /** Records that the member is to be stopped, unless commits would block without it. */
-export function stopMember(state: ClusterState, command: Command, change: ChangeOf<"stop-member">): Applied {
+export function stopMember(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"stop-member">,
+): ApplyResult {
   const { memberId, operationId, reason, isHostAway } = change;
   const [member, reign] = [memberById(state, memberId), followedEpochStateOf(state)];
   if (member === undefined) return refuse(state, "member-unknown");
@@ -23,7 +27,7 @@ export function stopMember(state: ClusterState, command: Command, change: Change
   if (member.kind !== "data") return refuse(state, "member-unsuitable");
   if (member.isLeaving) return refuse(state, "member-leaving");
   if (member.stopped !== undefined) return refuse(state, "member-stopped");
-  const started = admit(state, command, {
+  const started = admitOperation(state, command, {
     id: operationId,
     kind: "stop",
     memberId,
@@ -59,7 +63,7 @@ export function stopMember(state: ClusterState, command: Command, change: Change
 function wouldBlockCommits({ members, spec }: ClusterState, reign: EpochState, id: Member["id"]): boolean {
   const remaining = members.filter((each) => each.id !== id && each.kind === "data" && shouldRun(each));
   const { k } = reign.pendingCohort ?? reign.cohort;
-  return remaining.length === 0 || (remaining.length - 1 < k && !mayDegrade(spec));
+  return remaining.length === 0 || (remaining.length - 1 < k && !mayDegradeQuorum(spec));
 }
 
 /**
@@ -69,14 +73,14 @@ export function startMember(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"start-member">,
-): Applied {
+): ApplyResult {
   const { memberId, operationId } = change;
   const member = memberById(state, memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   if (member.isLeaving) return refuse(state, "member-leaving");
   if (member.stopped === undefined) return refuse(state, "member-not-stopped");
   if (state.wayBack?.memberId === memberId) return refuse(state, "way-back-open");
-  const started = admit(state, command, {
+  const started = admitOperation(state, command, {
     id: operationId,
     kind: "start",
     memberId,
@@ -85,13 +89,13 @@ export function startMember(
   });
   if (!started.ok) return started.error;
   return accept(
-    withoutStop(started.value, memberId),
+    withStoppedFlagCleared(started.value, memberId),
     event(command, "member.starting", { member: member.name, operation: operationId }),
   );
 }
 
 /** Returns the state without the member's field `stopped`. */
-export function withoutStop(state: ClusterState, id: Member["id"]): ClusterState {
+export function withStoppedFlagCleared(state: ClusterState, id: Member["id"]): ClusterState {
   const member = memberById(state, id);
   if (member?.stopped === undefined) return state;
   const { stopped: _stopped, ...running } = member;

@@ -2,7 +2,7 @@
  * Applies the commands that record the use of maintenance windows. No schedule is evaluated here, because
  * members may have different time zone databases, and must still compute the same state.
  */
-import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
@@ -17,7 +17,7 @@ export function startWindowRestart(
   state: ClusterState,
   command: Command,
   { startMs, ...plan }: ChangeOf<"begin-window-restart">,
-): Applied {
+): ApplyResult {
   const { windows } = state;
   if (windows === undefined || startMs <= windows.afterMs) return refuse(state, "time-passed");
   const change = { ...plan, kind: "plan-restart", isPendingOnly: true, mayStall: false } as const;
@@ -41,7 +41,7 @@ export function recordPendingRestart(
   state: ClusterState,
   _: Command,
   change: ChangeOf<"note-window">,
-): Applied {
+): ApplyResult {
   if (state.windows === undefined || change.generation !== state.generation)
     return refuse(state, "stale-generation");
   const { pending: _pending, ...rest } = state.windows;

@@ -99,14 +99,14 @@ export interface LocalClusterKnowledge {
   readonly isSurvivorConnected: boolean;
   /**
    * When the member last had a command or a leader before this process started. The current process is judged
-   * by `led` instead, because members that boot again soon have commands and a leader, too.
+   * by `hadLeader` instead, because members that boot again soon have commands and a leader, too.
    */
   readonly workedAtMs: number | null;
   /**
    * When this process first and last had a leader, regardless of gaps in between. Null if it has never had
    * one.
    */
-  readonly led: { readonly fromMs: number; readonly untilMs: number } | null;
+  readonly hadLeader: { readonly fromMs: number; readonly untilMs: number } | null;
   /** The objection that this member has already raised against this recovery, or null. */
   readonly objection: Objection | null;
 }
@@ -115,7 +115,10 @@ export interface LocalClusterKnowledge {
  * Decides how a member responds to a notice that its cluster was replaced: it stops, agrees to stop, or
  * objects.
  */
-export function judgeNotice(notice: ReplacementNotice, knowledge: LocalClusterKnowledge): NoticeVerdict {
+export function decideOnReplacementNotice(
+  notice: ReplacementNotice,
+  knowledge: LocalClusterKnowledge,
+): NoticeVerdict {
   if (notice.force === "confirmed") return "stops";
   const objection = knowledge.objection ?? objectionTo(notice, knowledge) ?? notice.objection;
   return objection ?? (notice.force === "question" ? "agrees" : "stops");
@@ -130,7 +133,7 @@ function objectionTo(
   const hasSurvivorAdvanced = logIndex !== undefined && (survivor.logIndex ?? 0) > logIndex;
   if (survivorId === knowledge.selfId || knowledge.isSurvivorConnected || hasSurvivorAdvanced)
     return "survivor-takes-part";
-  const { fromMs, untilMs } = knowledge.led ?? { fromMs: 0, untilMs: 0 };
+  const { fromMs, untilMs } = knowledge.hadLeader ?? { fromMs: 0, untilMs: 0 };
   const hadLeaderAfterRecovery =
     recoveredAtMs < untilMs && (fromMs < recoveredAtMs || untilMs - fromMs > IN_USE_AFTER_MS);
   return hadLeaderAfterRecovery || (knowledge.workedAtMs ?? 0) > recoveredAtMs ? "lived-on" : null;

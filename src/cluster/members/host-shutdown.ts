@@ -50,7 +50,7 @@ export interface ShutdownDeadlines {
   readonly stopMs: number;
 }
 
-const WITHDRAW_MS_MAX = 5_000;
+const POOLER_WITHDRAWAL_MS_MAX = 5_000;
 const CHECKPOINT_RESERVE_MS_MIN = 15_000;
 
 /**
@@ -62,7 +62,7 @@ export function shutdownDeadlinesOf(withinMs: number, drainMs?: number): Shutdow
   const stopMs = withinMs - Math.max(withinMs / 3, Math.min(withinMs / 2, CHECKPOINT_RESERVE_MS_MIN));
   const drainMsMax = (stopMs * 3) / 4;
   return {
-    withdrawMs: Math.min(WITHDRAW_MS_MAX, drainMsMax / 3),
+    withdrawMs: Math.min(POOLER_WITHDRAWAL_MS_MAX, drainMsMax / 3),
     drainMs: Math.min(drainMs ?? drainMsMax, drainMsMax),
     stopMs,
   };

@@ -21,20 +21,20 @@
  */
 
 import type { ClusterId, Epoch, MemberId } from "../../base/ids.ts";
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import { asDrill } from "../backup/drill.ts";
 import { takenTimelineWithoutPosition } from "../backup/histories.ts";
 import type { Change, Command } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, closeOperation, closeOperations, logOperation } from "../history/operations.ts";
-import { withoutOtherAuthority } from "../identity/trusted-authorities.ts";
+import { beginOperation, closeOperation, failOperations, logOperation } from "../history/operations.ts";
+import { withoutNonSigningAuthority } from "../identity/trusted-authorities.ts";
 import { type Member, withoutRecordedData } from "../member.ts";
 import { withUnconfirmed } from "../monitoring/apply-unconfirmed.ts";
-import { recoverFollowing } from "../site/apply-following.ts";
+import { recoverStandbyCluster } from "../site/apply-following.ts";
 import type { Link } from "../site/link.ts";
 import { type ApiToken, type ClusterState, type EpochState, memberById } from "../state.ts";
-import { formerClustersAfter } from "./apply-former.ts";
-import { withStandbyName } from "./apply-members.ts";
+import { formerClustersAfterRecovery } from "./apply-former.ts";
+import { withUniqueStandbyName } from "./apply-members.ts";
 import { withoutMembers } from "./apply-removal.ts";
 
 /**
@@ -46,7 +46,7 @@ const EPOCHS_SKIPPED = 1_000;
  * The feature level from which members understand a recovery that names its epoch and records the former
  * cluster.
  */
-const RECOVERY_LEVEL = 7;
+const RECOVERY_EPOCH_FEATURE_LEVEL = 7;
 const RECOVERY_FENCE_REASON = "recovered";
 
 export interface RecoveryRequest {
@@ -82,8 +82,8 @@ export function recoveryChanges(
     nowMs > highestKnownEpoch ? nowMs : highestKnownEpoch + EPOCHS_SKIPPED + (nowMs % EPOCHS_SKIPPED)
   ) as Epoch;
   const recovery: Change = { kind: "recover-group", ...request, epoch, former };
-  return state.featureLevel < RECOVERY_LEVEL
-    ? [{ kind: "raise-feature-level", level: RECOVERY_LEVEL }, recovery]
+  return state.featureLevel < RECOVERY_EPOCH_FEATURE_LEVEL
+    ? [{ kind: "raise-feature-level", level: RECOVERY_EPOCH_FEATURE_LEVEL }, recovery]
     : [recovery];
 }
 
@@ -96,10 +96,12 @@ export function recoverGroup(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"recover-group">,
-): Applied {
+): ApplyResult {
   const { newcomer } = change;
   const survivor =
-    newcomer === undefined ? memberById(state, change.memberId) : withStandbyName(state, newcomer.member);
+    newcomer === undefined
+      ? memberById(state, change.memberId)
+      : withUniqueStandbyName(state, newcomer.member);
   if (survivor === undefined) return refuse(state, "member-unknown");
   const canBePrimary = state.systemIdentifier !== null && survivor.kind === "data";
   if (change.makePrimary && !canBePrimary) return refuse(state, "member-unsuitable");
@@ -109,7 +111,7 @@ export function recoverGroup(
   const lostMembers = state.members.filter(({ id }) => id !== survivor.id);
   // A replacement of the CA is completed, because the members that still needed the other CA are left behind.
   const survivorOnlyState = withoutMembers(
-    withoutOtherAuthority(closeRunningOperations(state, command)),
+    withoutNonSigningAuthority(closeRunningOperations(state, command)),
     command,
     lostMembers,
   );
@@ -128,7 +130,7 @@ export function recoverGroup(
         ? { ...withoutRecordedData(resetSurvivor), tags: { ...resetSurvivor.tags, isNoFailover: false } }
         : resetSurvivor,
     ],
-    ...formerClustersAfter(state, command, change),
+    ...formerClustersAfterRecovery(state, command, change),
     joinTokens: [],
     switchover: null,
     ...(survivorOnlyState.restart == null ? {} : { restart: null }),
@@ -141,12 +143,12 @@ export function recoverGroup(
         ? null
         : recoverEpochState(state, abandonIfSiteSwitchover(state, state.reign), command, change),
     epochFloor,
-    ...(state.link == null ? {} : { link: recoverLink(state, state.link, change) }),
+    ...(state.link == null ? {} : { link: siteLinkAfterRecovery(state, state.link, change) }),
   };
   const adjusted = newcomer === undefined ? recovered : adjustStateFromBackup(recovered, command, change);
   return accept(
     logRecoveryOperation(
-      recoverFollowing(adjusted, command),
+      recoverStandbyCluster(adjusted, command),
       command,
       survivor,
       lostMembers,
@@ -194,7 +196,7 @@ export function recoveredTokens({ tokens }: ClusterState, atMs: number): readonl
  * knows, unless the state came from a backup: such a cluster may run beside the original, so the other site
  * must not trust it.
  */
-function recoverLink(
+function siteLinkAfterRecovery(
   { clusterId }: ClusterState,
   { knownAs = clusterId, ...link }: Link,
   { newcomer }: ChangeOf<"recover-group">,
@@ -261,7 +263,7 @@ function remainingInitialization(state: ClusterState, survivorId: MemberId): Clu
 
 function closeRunningOperations(state: ClusterState, command: Command): ClusterState {
   const running = state.operations.filter(({ status }) => status === "running");
-  return closeOperations(state, command, running, line("operation.left-behind", {}));
+  return failOperations(state, command, running, line("operation.left-behind", {}));
 }
 
 /** Adds a finished operation to the history, whose log describes the recovery and names the lost members. */

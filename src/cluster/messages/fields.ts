@@ -228,7 +228,7 @@ export const accessLines: Reader<AccessLines> = object({
  * Reads the certificates that the operator supplies for PostgreSQL, and the members' password. An absent part
  * is also absent in the result.
  */
-export const ownTls: Reader<CustomTls> = object({
+export const customTls: Reader<CustomTls> = object({
   shown: optional(nullable(object({ certificatePem: multilineText, privateKeyPem: multilineText }))),
   clients: optional(
     nullable(

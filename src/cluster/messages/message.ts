@@ -21,9 +21,9 @@ import type { ObjectOf, Shape } from "./fields.ts";
  * - `front`: The handler runs immediately on the main thread, which never waits for a disk. The disk thread
  *   only adds the report to the response.
  */
-export type Lane = "beside" | "queue" | "interruptible" | "front";
+export type SchedulingLane = "beside" | "queue" | "interruptible" | "front";
 
-interface Declaration<Request extends Shape, Answer, MessageLane extends Lane> {
+interface Declaration<Request extends Shape, Answer, MessageLane extends SchedulingLane> {
   /** A reader for each field of the request. If absent, the request has no fields. */
   readonly request?: Request;
   /**
@@ -46,7 +46,7 @@ interface Declaration<Request extends Shape, Answer, MessageLane extends Lane> {
   readonly isOpenToOldMember?: true;
 }
 
-export interface Message<Request extends Shape, Answer, MessageLane extends Lane>
+export interface Message<Request extends Shape, Answer, MessageLane extends SchedulingLane>
   extends Declaration<Request, Answer, MessageLane> {
   readonly request: Request;
   readonly lane: MessageLane;
@@ -56,7 +56,7 @@ export interface Message<Request extends Shape, Answer, MessageLane extends Lane
 export function message<
   Request extends Shape = Record<never, never>,
   Answer = undefined,
-  MessageLane extends Lane = "beside",
+  MessageLane extends SchedulingLane = "beside",
 >(declaration: Declaration<Request, Answer, MessageLane>): NoInfer<Message<Request, Answer, MessageLane>> {
   return { request: {} as Request, lane: "beside" as MessageLane, ...declaration };
 }

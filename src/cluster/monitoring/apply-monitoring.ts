@@ -2,10 +2,10 @@
  * Applies the commands that record which warnings are open, and up to which event notifications have been
  * delivered.
  */
-import { type Applied, accept, type ChangeOf, event } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
-import { mayBegin, warningKeyOf } from "./open-warnings.ts";
+import { mayOpenWarning, warningKeyOf } from "./open-warnings.ts";
 import { deliveredUpTo } from "./receivers.ts";
 
 /**
@@ -16,7 +16,7 @@ export function recordWarnings(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-warnings">,
-): Applied {
+): ApplyResult {
   const endedKeys = new Set(change.ended.map(warningKeyOf));
   const openBefore = state.openWarnings ?? [];
   const openWarnings = openBefore.filter((warning) => !endedKeys.has(warningKeyOf(warning)));
@@ -27,7 +27,7 @@ export function recordWarnings(
     );
   for (const { code, member, about, text, hint, reporters } of change.begun) {
     const warning = { code, member, about, text };
-    if (!mayBegin(openWarnings, warning)) continue;
+    if (!mayOpenWarning(openWarnings, warning)) continue;
     openWarnings.push({ ...warning, reporters, begunAtMs: command.atMs });
     events.push(event(command, "warning.begun", { ...warning, hint }));
   }
@@ -48,7 +48,7 @@ export function recordDelivery(
   state: ClusterState,
   _command: Command,
   { receiverId, eventId }: ChangeOf<"note-delivery">,
-): Applied {
+): ApplyResult {
   const others = (state.deliveries ?? []).filter((each) => each.receiverId !== receiverId);
   if (eventId === null) return accept({ ...state, deliveries: others });
   const delivery = { receiverId, eventId: Math.max(eventId, deliveredUpTo(state, receiverId) ?? 0) };

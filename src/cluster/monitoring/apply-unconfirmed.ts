@@ -3,7 +3,7 @@ import type { Command } from "../command.ts";
 import { unconfirmedDamageOf } from "../member.ts";
 import type { ClusterState } from "../state.ts";
 import { withDamageConfirmed } from "../status/damage.ts";
-import type { ConfirmableSubject, Unconfirmed } from "./unconfirmed.ts";
+import type { ConfirmableSubject, UnconfirmedWarning } from "./unconfirmed.ts";
 
 /**
  * Records the subjects as unconfirmed, replacing their earlier entries. Below feature level 7 nothing is
@@ -12,7 +12,7 @@ import type { ConfirmableSubject, Unconfirmed } from "./unconfirmed.ts";
 export function withUnconfirmed(
   state: ClusterState,
   { atMs, by }: Pick<Command, "atMs" | "by">,
-  subjects: readonly Unconfirmed["subject"][],
+  subjects: readonly UnconfirmedWarning["subject"][],
 ): ClusterState {
   if (state.featureLevel < 7 || subjects.length === 0) return state;
   const { unconfirmed = [] } = withoutUnconfirmed(state, subjects);

@@ -1,5 +1,5 @@
 /** The calls between hosts for test notifications and support bundles. */
-import { hostCall, nothing, trusted } from "../host-call.ts";
+import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import type { ReceiverTestResult } from "./receivers.ts";
 import { SUPPORT_FILES, type SupportFile } from "./support-files.ts";
 
@@ -10,8 +10,8 @@ import { SUPPORT_FILES, type SupportFile } from "./support-files.ts";
 export const TEST_RECEIVERS = hostCall({
   method: "test-receivers",
   deadlineMs: 23_000,
-  request: nothing,
-  answer: trusted<readonly ReceiverTestResult[]>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<readonly ReceiverTestResult[]>,
 });
 
 /** Fetches one file for a support bundle. Secrets are removed before the file leaves its host. */
@@ -21,10 +21,10 @@ export const SUPPORT_FILE = hostCall({
   // one hangs.
   deadlineMs: 8_000,
   request: (sent) => {
-    const fields = trusted<{ readonly name: unknown }>(sent);
+    const fields = parseUnchecked<{ readonly name: unknown }>(sent);
     const name = SUPPORT_FILES.find((each) => each === fields.name);
     if (name === undefined) throw new Error("this release has no such file for a support bundle");
     return { name };
   },
-  answer: trusted<SupportFile>,
+  answer: parseUnchecked<SupportFile>,
 });

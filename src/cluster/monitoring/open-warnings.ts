@@ -29,7 +29,7 @@ export interface OpenWarning extends Omit<BegunWarning, "hint"> {
  * The limit on open warnings for each code, so that a flood of one kind hides no other kind. Further warnings
  * begin when earlier ones have ended.
  */
-export const OPEN_PER_CODE_MAX = 20;
+export const OPEN_WARNINGS_PER_CODE_MAX = 20;
 
 /** Returns a string that is equal for two occurrences of the same warning. */
 export function warningKeyOf({ code, member, about }: WarningKey): string {
@@ -37,10 +37,10 @@ export function warningKeyOf({ code, member, about }: WarningKey): string {
 }
 
 /** Checks whether `warning` can be added to `open`: it is not open yet, and its code is below the limit. */
-export function mayBegin(open: readonly WarningKey[], warning: WarningKey): boolean {
+export function mayOpenWarning(open: readonly WarningKey[], warning: WarningKey): boolean {
   const withSameCode = open.filter(({ code }) => code === warning.code);
   return (
-    withSameCode.length < OPEN_PER_CODE_MAX &&
+    withSameCode.length < OPEN_WARNINGS_PER_CODE_MAX &&
     !withSameCode.some((each) => warningKeyOf(each) === warningKeyOf(warning))
   );
 }

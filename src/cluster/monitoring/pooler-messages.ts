@@ -37,7 +37,7 @@ const PGBOUNCER_TEXT = new RegExp(
 const AGE_SUFFIX = / \(age=\d+s\)$/;
 
 /** Returns the filtered log, with one line for each message. */
-export function poolerMessages(log: string): string {
+export function maskPoolerLog(log: string): string {
   return log.split("\n").map(maskLine).join("");
 }
 

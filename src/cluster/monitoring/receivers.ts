@@ -34,7 +34,7 @@ export interface MonitoringReport {
 }
 
 /** A receiver's position in the cluster's events. */
-export interface Delivery {
+export interface DeliveryPosition {
   readonly receiverId: string;
   /**
    * The id of the last event that the receiver does not need any more, because it was delivered or skipped.
@@ -54,7 +54,7 @@ export interface ReceiverTestResult {
  * no position for this receiver.
  */
 export function deliveredUpTo(
-  { deliveries = [] }: { readonly deliveries?: readonly Delivery[] },
+  { deliveries = [] }: { readonly deliveries?: readonly DeliveryPosition[] },
   id: string,
 ): number | null {
   return deliveries.find(({ receiverId }) => receiverId === id)?.eventId ?? null;

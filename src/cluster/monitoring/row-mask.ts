@@ -4,7 +4,7 @@
  * as it consists of known words and the names of objects.
  */
 import { MASK } from "../spec/secrets.ts";
-import { ABOUT_SERVER, FATAL_SEVERITIES, type LogFormat, severityOf } from "./server-messages.ts";
+import { FATAL_SEVERITIES, type LogFormat, SERVER_MESSAGE_START, severityOf } from "./server-messages.ts";
 
 /**
  * The kinds of objects. After one of these words, the text that PostgreSQL quotes is a name and not a value.
@@ -40,7 +40,7 @@ const oneOf = (words: string) => `(?:${words.split(/\s+/).join("|")})`;
  * Matches the start of a message that is safe to keep. The match ends at the first unknown word, colon or
  * bracket, where values may follow.
  */
-const KNOWN_START = new RegExp(
+const SAFE_MESSAGE_START = new RegExp(
   String.raw`^(?:(?:${KNOWN_PHRASES.join("|")}|${oneOf(OBJECT_KINDS)} "[\w.$-]+"|${oneOf(KNOWN_WORDS)}(?![\w@'-]|\.\w))[,.;]? ?)*`,
   "i",
 );
@@ -68,7 +68,7 @@ export class RowMask {
    * The line prefix of the last message if that message was about the server itself, and otherwise null. The
    * message's detail and hint have the same prefix, and are not masked either.
    */
-  #serverPrefix: string | null = null;
+  #lastServerMessagePrefix: string | null = null;
 
   shown(text: string, format: LogFormat): string {
     if (format === "csvlog") return this.#maskCsv(text);
@@ -113,10 +113,10 @@ export class RowMask {
     if (/^(?:STATEMENT|LOCATION|BACKTRACE)$/.test(label)) return text;
     const isDetailOrHint = label === "DETAIL" || label === "HINT";
     const [isFatal, isLog] = [FATAL_SEVERITIES.has(severityOf(label)), LOG_SEVERITY.test(severityOf(label))];
-    const isAboutServer = ABOUT_SERVER.test(text);
-    if (!isDetailOrHint) this.#serverPrefix = isFatal || (isLog && isAboutServer) ? prefix : null;
-    if (isLog || this.#serverPrefix === prefix) return text;
-    const safeStart = (isAboutServer ? /.*/ : KNOWN_START).exec(text)?.[0] ?? "";
+    const isAboutServer = SERVER_MESSAGE_START.test(text);
+    if (!isDetailOrHint) this.#lastServerMessagePrefix = isFatal || (isLog && isAboutServer) ? prefix : null;
+    if (isLog || this.#lastServerMessagePrefix === prefix) return text;
+    const safeStart = (isAboutServer ? /.*/ : SAFE_MESSAGE_START).exec(text)?.[0] ?? "";
     return safeStart === text ? text : `${safeStart.replace(/[^\s=]$/, "$& ")}${MASK}`;
   }
 }

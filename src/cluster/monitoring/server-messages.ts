@@ -17,7 +17,7 @@ export interface Message {
 }
 
 /** Matches the start of the messages that are about the server itself, in PostgreSQL 15 to 18. */
-export const ABOUT_SERVER = new RegExp(
+export const SERVER_MESSAGE_START = new RegExp(
   `^(?:${[
     "starting (?:PostgreSQL|backup recovery|archive recovery|point-in-time recovery|logical decoding)",
     "listening on |ending log output|redirecting log output|Future log output",
@@ -90,15 +90,15 @@ export function severityOf(label: string): string {
  * Returns each message of a log, with an English severity. A detail, hint or context is a separate entry. The
  * texts are not masked, and may quote anything.
  */
-export function messagesIn(log: string, format: LogFormat): readonly Message[] {
-  return READERS[format](log).map((each) => ({ ...each, severity: severityOf(each.severity) }));
+export function parseServerLog(log: string, format: LogFormat): readonly Message[] {
+  return LOG_PARSERS_BY_FORMAT[format](log).map((each) => ({ ...each, severity: severityOf(each.severity) }));
 }
 
 /**
  * Returns the messages about the server itself, one on each line, and counts of the others. The log may start
  * in the middle of a message.
  */
-export function serverMessages(log: string, format: LogFormat): string {
+export function filterServerLog(log: string, format: LogFormat): string {
   const lines: string[] = [];
   const omittedCounts = new Map<string, number>();
   let firstOmittedOrigin = "";
@@ -108,7 +108,7 @@ export function serverMessages(log: string, format: LogFormat): string {
     omittedCounts.clear();
   };
   let wasKept = false;
-  for (const message of READERS[format](log)) {
+  for (const message of LOG_PARSERS_BY_FORMAT[format](log)) {
     const { origin, severity } = message;
     const text = safeTextOf(message);
     if (SUPPLEMENT_LABELS.test(severity)) {
@@ -132,14 +132,14 @@ export function serverMessages(log: string, format: LogFormat): string {
  * Filters the PostgreSQL messages in a text of guacamole's that ends with lines of PostgreSQL's log, or with
  * the output of one of PostgreSQL's programs.
  */
-export function withServerMessages(text: string): string {
+export function filterEmbeddedServerLog(text: string): string {
   const severityIndex = text.search(SEVERITY);
   if (severityIndex === -1) return text;
   // The first message's prefix stays with the preceding text. A space stands in for it, so that the line is
   // not taken for the output of a command.
   const prefix = severityIndex === 0 || text[severityIndex - 1] === "\n" ? "" : " ";
   return (
-    text.slice(0, severityIndex) + serverMessages(prefix + text.slice(severityIndex), "stderr").trimEnd()
+    text.slice(0, severityIndex) + filterServerLog(prefix + text.slice(severityIndex), "stderr").trimEnd()
   );
 }
 
@@ -148,7 +148,7 @@ function safeTextOf({ severity, text }: Message): string | null {
   const [line = ""] = text.split("\n", 1);
   if (severity === "CONTEXT") return /^WAL redo at [0-9A-F/]+ for [\w/+]+/.exec(line)?.[0] ?? null;
   if (severity === "STATEMENT" || severity === "QUERY") return null;
-  if (ABOUT_SERVER.test(line)) return line.replace(SENSITIVE_TAIL, `$1${MASK}`);
+  if (SERVER_MESSAGE_START.test(line)) return line.replace(SENSITIVE_TAIL, `$1${MASK}`);
   if (!FATAL_SEVERITIES.has(severity)) return null;
   // The quoted text is masked, but the reason that often follows a file name is kept. After a colon the text
   // may be anybody's, so it is kept only if it looks like an error message of the operating system.
@@ -158,7 +158,7 @@ function safeTextOf({ severity, text }: Message): string | null {
 
 const JSON_FIELDS = ["timestamp", "pid", "error_severity", "message", "detail", "hint", "context"];
 
-const READERS: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> = {
+const LOG_PARSERS_BY_FORMAT: Readonly<Record<LogFormat, (log: string) => readonly Message[]>> = {
   stderr: (log) => {
     const hasPrefix = PREFIXED_LINE.test(log);
     return log.split("\n").flatMap((line) => {

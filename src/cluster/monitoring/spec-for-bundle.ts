@@ -8,36 +8,36 @@ import type { ClusterSpec } from "../spec/spec.ts";
 /**
  * The harmless parts of an object, by field name. `*` stands for any name. A list has the shape of its items.
  */
-interface Fields {
-  readonly [field: string]: Shape;
+interface HarmlessFields {
+  readonly [field: string]: MaskingShape;
 }
 /**
  * How a field is shown. `text` is a harmless string, such as a name, a time or one of a few words.
  * `parameters` is a map from parameter names to values, which `parameterForBundle` judges one by one.
  */
-type Shape = "text" | "parameters" | Fields;
+type MaskingShape = "text" | "parameters" | HarmlessFields;
 
-const textFields = (...fields: readonly string[]): Fields =>
+const textFields = (...fields: readonly string[]): HarmlessFields =>
   Object.fromEntries(fields.map((field) => [field, "text"]));
-const byName = (each: Shape): Fields => ({ "*": each });
+const mapOfShape = (each: MaskingShape): HarmlessFields => ({ "*": each });
 
-const GRANTS = byName("text");
-const DEFAULT_GRANTS = byName(byName(GRANTS));
-const GRANTS_BY_OBJECT = byName(GRANTS);
+const GRANTS = mapOfShape("text");
+const DEFAULT_GRANTS = mapOfShape(mapOfShape(GRANTS));
+const GRANTS_BY_OBJECT = mapOfShape(GRANTS);
 
-const ROLE_SHAPE: Fields = {
+const ROLE_SHAPE: HarmlessFields = {
   validUntil: "text",
-  memberOf: byName("text"),
+  memberOf: mapOfShape("text"),
   settings: "parameters",
-  databaseSettings: byName("parameters"),
+  databaseSettings: mapOfShape("parameters"),
   logins: { newest: "text", previous: textFields("login", "until") },
 };
 
-const DATABASE_SHAPE: Fields = {
+const DATABASE_SHAPE: HarmlessFields = {
   ...textFields("owner", "template", "encoding", "locale"),
   settings: "parameters",
-  extensions: byName(textFields("schema", "version")),
-  schemas: byName({
+  extensions: mapOfShape(textFields("schema", "version")),
+  schemas: mapOfShape({
     owner: "text",
     privileges: GRANTS,
     tables: GRANTS_BY_OBJECT,
@@ -49,18 +49,18 @@ const DATABASE_SHAPE: Fields = {
   }),
   privileges: GRANTS,
   defaultPrivileges: DEFAULT_GRANTS,
-  publications: byName({
+  publications: mapOfShape({
     ...textFields("schemas", "operations"),
-    tables: byName(byName(textFields("columns"))),
+    tables: mapOfShape(mapOfShape(textFields("columns"))),
   }),
-  subscriptions: byName({
+  subscriptions: mapOfShape({
     source: textFields("hosts", "database", "user", "tls", "caFile"),
     publications: "text",
   }),
-  logicalSlots: byName(textFields("plugin")),
+  logicalSlots: mapOfShape(textFields("plugin")),
 };
 
-const SPEC_SHAPE: Fields = {
+const SPEC_SHAPE: HarmlessFields = {
   durability: textFields("mode", "onQuorumLoss", "staleReads"),
   failover: textFields("onCrash"),
   placement: textFields("preferredZone"),
@@ -69,18 +69,18 @@ const SPEC_SHAPE: Fields = {
       cluster: "parameters",
       primary: "parameters",
       standby: "parameters",
-      members: byName("parameters"),
+      members: mapOfShape("parameters"),
     },
     drift: "text",
   },
-  replication: { slots: "text", upstreams: byName("text") },
+  replication: { slots: "text", upstreams: mapOfShape("text") },
   backups: {
     ...textFields("timeZone", "cloneFrom", "publicKeys"),
     schedule: textFields("full", "differential", "incremental"),
     rehearsal: { schedule: "text", checks: textFields("database") },
   },
   maintenance: textFields("schedule", "timeZone"),
-  pooler: { ...textFields("mode", "readFallback"), roles: byName(textFields("mode")) },
+  pooler: { ...textFields("mode", "readFallback"), roles: mapOfShape(textFields("mode")) },
   access: {
     hba: {
       ...textFields("name", "type", "databases", "users", "address", "method", "roles", "members"),
@@ -88,7 +88,7 @@ const SPEC_SHAPE: Fields = {
     },
     identMaps: textFields("name", "map", "systemUser", "databaseUser"),
   },
-  declared: { drift: "text", roles: byName(ROLE_SHAPE), databases: byName(DATABASE_SHAPE) },
+  declared: { drift: "text", roles: mapOfShape(ROLE_SHAPE), databases: mapOfShape(DATABASE_SHAPE) },
   identity: {
     providers: {
       ...textFields("name", "issuer", "algorithms", "nameClaim"),
@@ -135,7 +135,7 @@ export function specForBundle(spec: ClusterSpec): unknown {
   return maskByShape(spec, SPEC_SHAPE);
 }
 
-function maskByShape(value: unknown, shape: Shape | undefined): unknown {
+function maskByShape(value: unknown, shape: MaskingShape | undefined): unknown {
   if (typeof value === "string") return shape === "text" ? value : MASK;
   if (Array.isArray(value)) return value.map((each) => maskByShape(each, shape));
   if (typeof value !== "object" || value === null) return value;

@@ -35,7 +35,7 @@ export const CONFIRMABLE_SUBJECTS = [
 ] as const;
 export type ConfirmableSubject = (typeof CONFIRMABLE_SUBJECTS)[number];
 
-export interface Unconfirmed {
+export interface UnconfirmedWarning {
   /** Damaged pages are not in this list, because they are recorded with their member (`status/damage.ts`). */
   readonly subject: Exclude<ConfirmableSubject, "damaged-pages">;
   /** The time of the command that caused the entry. `by` is that command's author. */

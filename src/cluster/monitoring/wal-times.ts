@@ -17,7 +17,7 @@ const SAMPLES_MAX = 2_048;
 /** Older samples are kept further apart. A computed age is therefore too small by at most this fraction. */
 const AGE_ERROR_FRACTION = 1 / 50;
 
-export class WalTimes {
+export class PrimaryLsnHistory {
   /** The samples, in ascending order of both time and LSN. */
   #samples: LsnSample[] = [];
 
@@ -34,7 +34,7 @@ export class WalTimes {
   }
 
   /** Returns how long ago the primary was first seen beyond `lsn`, or 0 if it was not. */
-  ageBeyondMs(lsn: Lsn, nowMs: number): number {
+  lagMsOf(lsn: Lsn, nowMs: number): number {
     return nowMs - (this.#samples.find((each) => each.lsn > lsn)?.atMs ?? nowMs);
   }
 

@@ -5,7 +5,7 @@
 import { parseJson } from "../../base/nesting.ts";
 import { defaultHidingRule, MASK, masked, maskedText, STATE_LAYOUT } from "../spec/secrets.ts";
 import type { ClusterState } from "../state.ts";
-import { withServerMessages } from "./server-messages.ts";
+import { filterEmbeddedServerLog } from "./server-messages.ts";
 import { PLAIN_VALUE } from "./spec-for-bundle.ts";
 
 /** Matches a variable or a command-line option whose name suggests a secret, and its value. */
@@ -98,7 +98,7 @@ export function documentWithoutSecrets(
   knownSecrets: readonly string[],
   isInsideHook = false,
 ): unknown {
-  if (typeof value === "string") return textWithoutSecrets(withServerMessages(value), knownSecrets);
+  if (typeof value === "string") return textWithoutSecrets(filterEmbeddedServerLog(value), knownSecrets);
   if (Array.isArray(value))
     return value.map((each) => documentWithoutSecrets(each, knownSecrets, isInsideHook));
   if (!isObject(value)) return value;
@@ -137,7 +137,7 @@ export function logWithoutSecrets(log: string, knownSecrets: readonly string[]):
         .replace(/( (?:hook|notify|audit)\.\S+ .*?\b(?:detail|problem|changes|values)=).*/, `$1${MASK}`)
         .replaceAll("\\n", "\n");
       const escapedSecrets = knownSecrets.map((secret) => JSON.stringify(secret).slice(1, -1));
-      return textWithoutSecrets(withServerMessages(truncatedLine), [
+      return textWithoutSecrets(filterEmbeddedServerLog(truncatedLine), [
         ...knownSecrets,
         ...escapedSecrets,
       ]).replaceAll("\n", "\\n");

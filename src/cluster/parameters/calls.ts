@@ -1,5 +1,5 @@
 /** The calls with which one member asks another about its hardware and its PostgreSQL parameters. */
-import { hostCall, nothing, trusted } from "../host-call.ts";
+import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import type { MachineFacts } from "./machine-facts.ts";
 import type { Parameters } from "./parameters.ts";
 import type { ParameterTestResult, ServerSettings } from "./server-settings.ts";
@@ -8,8 +8,8 @@ import type { ParameterTestResult, ServerSettings } from "./server-settings.ts";
 export const DESCRIBE_MACHINE = hostCall({
   method: "describe-machine",
   deadlineMs: 5_000,
-  request: nothing,
-  answer: trusted<MachineFacts>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<MachineFacts>,
 });
 
 /**
@@ -22,10 +22,10 @@ export const READ_SETTINGS = hostCall({
   // failover. The API's client waits longer.
   deadlineMs: 8_000,
   request: (sent): { readonly names: readonly string[] | null } => {
-    const { names } = trusted<{ readonly names: unknown }>(sent);
+    const { names } = parseUnchecked<{ readonly names: unknown }>(sent);
     return { names: Array.isArray(names) ? names.map(String) : null };
   },
-  answer: trusted<ServerSettings>,
+  answer: parseUnchecked<ServerSettings>,
 });
 
 /**
@@ -37,10 +37,10 @@ export const TRY_PARAMETERS = hostCall({
   // The deadline is longer than the test may take, including an `initdb` on a host without data. It is
   // shorter than the time that the API's client waits.
   deadlineMs: 25_000,
-  request: trusted<{
+  request: parseUnchecked<{
     readonly parameters: Parameters;
     readonly major?: number;
     readonly names?: readonly string[];
   }>,
-  answer: trusted<ParameterTestResult>,
+  answer: parseUnchecked<ParameterTestResult>,
 });

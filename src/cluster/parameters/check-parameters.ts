@@ -12,7 +12,7 @@ import {
   WAL_SENDERS_MIN,
   whyManagedByGuacamole,
 } from "./parameter-rules.ts";
-import { normalizeValue, validateText } from "./parameter-value.ts";
+import { normalizeValue, whyValueTextInvalid } from "./parameter-value.ts";
 import {
   type DesiredParameter,
   desiredParameters,
@@ -61,7 +61,7 @@ export function checkNames(change: ParameterLayersChange): readonly ParameterIss
     const ownerHint = whyManagedByGuacamole(name);
     if (ownerHint !== null && !FORMERLY_SETTABLE.has(name))
       return [{ name, code: "parameter-owned", message: `${name} is managed by guacamole: ${ownerHint}.` }];
-    const flaw = validateText(value);
+    const flaw = whyValueTextInvalid(value);
     if (flaw !== null) return [invalidIssue(name, flaw)];
     if (name === RESTORE_COMMAND_PARAMETER && layer !== "cluster")
       return [
@@ -86,7 +86,7 @@ export function checkNames(change: ParameterLayersChange): readonly ParameterIss
  * Checks whether a library or an application defines the parameter. The names of PostgreSQL's own parameters
  * have no dot.
  */
-export function isCustom(name: string): boolean {
+export function isCustomParameter(name: string): boolean {
   return name.includes(".");
 }
 
@@ -126,7 +126,7 @@ function checkChange(
 ): ParameterIssue | null {
   const { name, value, layer } = change;
   const setting = definitionOf(name, server);
-  if (setting === null) return checkUndefined(name, layersAfter, server, isDeclaredCustom(name));
+  if (setting === null) return checkUnknownParameter(name, layersAfter, server, isDeclaredCustom(name));
   if (setting.context === "internal")
     return invalidIssue(name, "cannot be set: it was fixed when PostgreSQL was built or initialized");
   if (setting.context === "postmaster" && (layer === "primary" || layer === "standby")) {
@@ -158,7 +158,7 @@ function definitionOf(name: string, { answer, libraries }: ServerAnswer): Settin
 }
 
 /** Checks a parameter that neither the server nor its libraries define. */
-function checkUndefined(
+function checkUnknownParameter(
   name: string,
   layersAfter: ParameterLayers,
   server: ServerAnswer,
@@ -169,12 +169,13 @@ function checkUndefined(
     code: "parameter-unknown" as const,
     message: `${name} ${why}.`,
   });
-  if (!isCustom(name)) return unknownIssue("is not a parameter of this PostgreSQL");
+  if (!isCustomParameter(name)) return unknownIssue("is not a parameter of this PostgreSQL");
   const { answer, libraries } = server;
   const prefix = name.slice(0, name.indexOf("."));
   if ([...answer.prefixes, ...(libraries?.prefixes ?? [])].includes(prefix))
     return unknownIssue(`is not a parameter of the extension '${prefix}'`);
-  if (isDeclaredCustom || (libraries === undefined && awaitsLibrary(layersAfter, server))) return null;
+  if (isDeclaredCustom || (libraries === undefined && hasPendingPreloadLibrary(layersAfter, server)))
+    return null;
   const library = ownProperty(libraries?.unloaded, name);
   return unknownIssue(
     library === undefined
@@ -187,7 +188,7 @@ function checkUndefined(
  * Returns the names that the running server cannot check, so that the libraries must be asked. Asking them
  * costs an `initdb`, for which no other change should have to wait.
  */
-export function namesForLibraries(
+export function namesOnlyLibrariesCanCheck(
   change: ParameterLayersChange,
   layersAfter: ParameterLayers,
   server: ServerAnswer,
@@ -197,14 +198,16 @@ export function namesForLibraries(
     const setting = settingNamed(server.answer, name);
     // Only the library that defines a string parameter knows which values it accepts.
     return setting === null
-      ? !isDeclaredCustom(name) || awaitsLibrary(layersAfter, server)
+      ? !isDeclaredCustom(name) || hasPendingPreloadLibrary(layersAfter, server)
       : setting.type === "string";
   };
-  return changesOf(change).flatMap(({ name }) => (isCustom(name) && needsLibraryCheck(name) ? [name] : []));
+  return changesOf(change).flatMap(({ name }) =>
+    isCustomParameter(name) && needsLibraryCheck(name) ? [name] : [],
+  );
 }
 
 /** Checks whether the changed spec preloads a library that the server has not loaded yet. */
-function awaitsLibrary(layersAfter: ParameterLayers, { memberId, answer }: ServerAnswer): boolean {
+function hasPendingPreloadLibrary(layersAfter: ParameterLayers, { memberId, answer }: ServerAnswer): boolean {
   const desiredLibraries =
     desiredParameters(layersAfter, memberId, "standby").get(SHARED_PRELOAD_LIBRARIES)?.value ?? "";
   const loadedLibraries =
@@ -223,7 +226,7 @@ function awaitsLibrary(layersAfter: ParameterLayers, { memberId, answer }: Serve
  * @param isBeforeStart true if no server has run yet, so that nothing waits for a restart or a new
  * connection.
  */
-export function noticesOf(
+export function delayedEffectNoticesOf(
   change: ParameterLayersChange,
   servers: readonly ServerAnswer[],
   keepsAlterSystemValues = false,
@@ -268,7 +271,7 @@ export function noticesOf(
   const namesByLoadNotice = Map.groupBy(
     changedNames.filter(
       (name) =>
-        (!isBeforeStart || isCustom(name)) &&
+        (!isBeforeStart || isCustomParameter(name)) &&
         servers.every(({ answer }) => settingNamed(answer, name) === null),
     ),
     (name) => describeWhenLoaded(name, servers),

@@ -22,7 +22,7 @@ export interface JudgedCommand {
  */
 const programPattern = (names: string) => new RegExp(String.raw`(?:^|[\s;&|(/'"])(?:${names})['"]?\s`);
 
-const SAFE_TOOL = /\bguacamole wal archive |pgbackrest\b.*\sarchive-push\s/;
+const SAFE_ARCHIVE_TOOL = /\bguacamole wal archive |pgbackrest\b.*\sarchive-push\s/;
 const COPY_PROGRAM = programPattern("cp|scp|cat|gzip|bzip2|xz|lz4|zstd|install");
 /**
  * Matches the clients of remote storage. With these programs, the command's text does not show how the file
@@ -40,14 +40,14 @@ const OVERWRITE_GUARD =
  * Matches the `archive_command` that PostgreSQL's manual gives as an example, and that guacamole's manual
  * gave until release 0.4.0.
  */
-const PLAIN_COPY = /^test ! -f (\/[\w./-]+)\/%f && cp %p \1\/%f$/;
+const PLAIN_COPY_COMMAND = /^test ! -f (\/[\w./-]+)\/%f && cp %p \1\/%f$/;
 
 /**
  * Judges an `archive_command`. Only known tools get a `yes`. A copy that looks careful is still `unknown`,
  * because the order of its steps is not checked.
  */
 export function judgeArchiveCommand(command: string): JudgedCommand {
-  if (SAFE_TOOL.test(command)) return { isDurable: "yes", keepsExistingFile: "yes" };
+  if (SAFE_ARCHIVE_TOOL.test(command)) return { isDurable: "yes", keepsExistingFile: "yes" };
   if (!COPY_PROGRAM.test(command) || REMOTE_STORAGE_PROGRAM.test(command))
     return { isDurable: "unknown", keepsExistingFile: "unknown" };
   return {
@@ -57,11 +57,11 @@ export function judgeArchiveCommand(command: string): JudgedCommand {
 }
 
 /**
- * Returns the archive directory of a command that matches `PLAIN_COPY` exactly, or null for any other
+ * Returns the archive directory of a command that matches `PLAIN_COPY_COMMAND` exactly, or null for any other
  * command.
  */
 export function directoryOfPlainCopy(archiveCommand: string): string | null {
-  return PLAIN_COPY.exec(archiveCommand.trim())?.[1] ?? null;
+  return PLAIN_COPY_COMMAND.exec(archiveCommand.trim())?.[1] ?? null;
 }
 
 /**
@@ -79,7 +79,7 @@ const SECRET_PATTERNS = [
 ];
 
 /** Whether a command or a connection string seems to hold a key or a password. */
-export function seemsToHoldKey(text: string): boolean {
+export function seemsToContainSecret(text: string): boolean {
   return SECRET_PATTERNS.some((pattern) => pattern.test(text));
 }
 
@@ -91,7 +91,7 @@ export function describeKeysInCommands(
   parameters: Iterable<readonly [string, string | null]>,
 ): readonly string[] {
   const names = [...parameters].flatMap(([name, value]) =>
-    /^(archive|restore)_command$/i.test(name) && seemsToHoldKey(value ?? "") ? name.toLowerCase() : [],
+    /^(archive|restore)_command$/i.test(name) && seemsToContainSecret(value ?? "") ? name.toLowerCase() : [],
   );
   return [...new Set(names)].map(
     (name) =>

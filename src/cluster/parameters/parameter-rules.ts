@@ -195,10 +195,10 @@ export function isAdminOnly(name: string, value: string | null = null): boolean 
     ADMIN_ONLY_EXTENSION_PARAMETER.test(name)
   )
     return true;
-  return value !== null && (hidesCatalog(name, value) || hidesBackslashes(name, value));
+  return value !== null && (shadowsPgCatalog(name, value) || isBackslashHidingEncoding(name, value));
 }
 
-function hidesBackslashes(name: string, value: string): boolean {
+function isBackslashHidingEncoding(name: string, value: string): boolean {
   return (
     name === "client_encoding" &&
     BACKSLASH_HIDING_ENCODING.test(value.toLowerCase().replace(/[^a-z0-9]/g, ""))
@@ -209,7 +209,7 @@ function hidesBackslashes(name: string, value: string): boolean {
  * Checks whether a `search_path` puts a schema before `pg_catalog`. Functions in that schema would override
  * PostgreSQL's own, and a superuser's next query would run them.
  */
-function hidesCatalog(name: string, value: string): boolean {
+function shadowsPgCatalog(name: string, value: string): boolean {
   return name === "search_path" && (namesInSetting(name, value) ?? []).indexOf("pg_catalog") > 0;
 }
 

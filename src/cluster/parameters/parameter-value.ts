@@ -15,7 +15,7 @@ const VALUE_LENGTH_MAX = 4_000;
  * value.
  */
 export function normalizeValue(text: string, definition: ValueDefinition): Result<string, string> {
-  const flaw = validateText(text);
+  const flaw = whyValueTextInvalid(text);
   if (flaw !== null) return err(flaw);
   switch (definition.type) {
     case "bool":
@@ -40,7 +40,7 @@ export function textOfValue(value: string | number | boolean): string {
 }
 
 /** Returns why no parameter can have this text as its value, or null if the text is acceptable. */
-export function validateText(text: string): string | null {
+export function whyValueTextInvalid(text: string): string | null {
   if (text.length > VALUE_LENGTH_MAX) return `must have at most ${VALUE_LENGTH_MAX} characters`;
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what would break the line.
   return /[\u0000-\u001f\u007f]/.test(text) ? "must be one line without control characters" : null;
@@ -61,7 +61,7 @@ function parseBool(text: string): Result<string, string> {
 function parseEnum(text: string, choices: readonly string[]): Result<string, string> {
   const word = text.trim().toLowerCase();
   const isChoice = (each: string) => choices.some((choice) => choice.toLowerCase() === each);
-  const canonicalWord = isChoice(word) ? word : translateHiddenWord(word, isChoice("on") && isChoice("off"));
+  const canonicalWord = isChoice(word) ? word : resolveEnumAlias(word, isChoice("on") && isChoice("off"));
   const found = [...choices, ...(isChoice("notice") ? ["info"] : [])].find(
     (choice) => choice.toLowerCase() === canonicalWord,
   );
@@ -73,7 +73,7 @@ function parseEnum(text: string, choices: readonly string[]): Result<string, str
  * `off` also accepts the other words for a boolean, and a few values have an old name. These are the entries
  * marked as hidden in PostgreSQL's `guc_tables.c`.
  */
-function translateHiddenWord(word: string, hasOnAndOff: boolean): string {
+function resolveEnumAlias(word: string, hasOnAndOff: boolean): string {
   if (hasOnAndOff && TRUE_WORDS.includes(word)) return "on";
   if (hasOnAndOff && FALSE_WORDS.includes(word)) return "off";
   return OLD_ENUM_NAMES.get(word) ?? word;
@@ -90,17 +90,17 @@ const NUMBER = /^\s*([+-]?(?:0[xX][0-9a-fA-F]+|(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d
 function parseNumber(text: string, definition: ValueDefinition): Result<string, string> {
   const [, digits = "", unit = ""] = NUMBER.exec(text) ?? [];
   if (digits === "") return err(`must be a number${describeAllowedUnits(definition.unit)}`);
-  const scaled = convertUnit(readNumber(digits), unit, definition.unit);
+  const scaled = convertUnit(parseCNumber(digits), unit, definition.unit);
   if (scaled === null) return err(describeWrongUnit(definition.unit));
   const value = definition.type === "integer" ? roundEven(scaled) : scaled;
   const min = definition.min === null ? Number.NEGATIVE_INFINITY : Number(definition.min);
   const max = definition.max === null ? Number.POSITIVE_INFINITY : Number(definition.max);
-  if (!(value >= min && value <= max)) return err(`must be ${rangeOf(definition)}`);
+  if (!(value >= min && value <= max)) return err(`must be ${describeAllowedValues(definition)}`);
   return ok(formatNumber(value));
 }
 
 /** Parses a number like C's `strtol` with base 0, where a leading zero makes a whole number octal. */
-export function readNumber(digits: string): number {
+export function parseCNumber(digits: string): number {
   const [, sign = "", body = ""] = /^([+-]?)(.*)$/.exec(digits) ?? [];
   const isOctal = /^0[0-7]+$/.test(body);
   const value = isOctal ? Number.parseInt(body, 8) : Number(body);
@@ -153,7 +153,7 @@ function describeWrongUnit(base: string | null): string {
 }
 
 /** Describes the allowed values of a parameter, for a message to the user. */
-export function rangeOf({ type, unit, min, max, choices }: ValueDefinition): string {
+export function describeAllowedValues({ type, unit, min, max, choices }: ValueDefinition): string {
   if (type === "bool") return "on or off";
   if (type === "enum") return `one of ${(choices ?? []).join(", ")}`;
   if (type === "string" || min === null || max === null) return "text";

@@ -129,18 +129,18 @@ export function changedLayers(
 }
 
 /** Returns the change that turns the layers `from` into the layers `to`. */
-export function layersChange(from: ParameterLayers, to: ParameterLayers): ParameterLayersChange {
+export function diffLayers(from: ParameterLayers, to: ParameterLayers): ParameterLayersChange {
   const ids = [
     ...new Set([...Object.keys(from.members ?? {}), ...Object.keys(to.members ?? {})]),
   ] as MemberId[];
   const members = ids.flatMap((id) => {
-    const changes = parametersChange(from.members?.[id], to.members?.[id]);
+    const changes = diffParameters(from.members?.[id], to.members?.[id]);
     return Object.keys(changes).length === 0 ? [] : [[id, changes] as const];
   });
   const allLayers = {
-    cluster: parametersChange(from.cluster, to.cluster),
-    primary: parametersChange(from.primary, to.primary),
-    standby: parametersChange(from.standby, to.standby),
+    cluster: diffParameters(from.cluster, to.cluster),
+    primary: diffParameters(from.primary, to.primary),
+    standby: diffParameters(from.standby, to.standby),
     members: Object.fromEntries(members),
   };
   return Object.fromEntries(Object.entries(allLayers).filter(([, layer]) => Object.keys(layer).length > 0));
@@ -148,10 +148,10 @@ export function layersChange(from: ParameterLayers, to: ParameterLayers): Parame
 
 /** Checks whether two sets of layers have the same values in every layer. */
 export function isSameParameters(a: ParameterLayers, b: ParameterLayers): boolean {
-  return Object.keys(layersChange(a, b)).length === 0;
+  return Object.keys(diffLayers(a, b)).length === 0;
 }
 
-function parametersChange(from: Parameters = {}, to: Parameters = {}): ParameterChanges {
+function diffParameters(from: Parameters = {}, to: Parameters = {}): ParameterChanges {
   const names = [...new Set([...Object.keys(from), ...Object.keys(to)])].sort();
   return Object.fromEntries(
     names.filter((name) => from[name] !== to[name]).map((name) => [name, to[name] ?? null] as const),

@@ -13,7 +13,7 @@ export const PREPARED_LIMIT_PARAMETER = "max_prepared_transactions";
  * Returns why `wanted` is too low for the prepared transactions that exist, as a sentence without its full
  * stop. Returns null if the value is high enough, or if their number is unknown.
  */
-export function whyTooFewPrepared(wanted: number, inUse: number | null | undefined): string | null {
+export function whyPreparedLimitTooLow(wanted: number, inUse: number | null | undefined): string | null {
   if (inUse == null || !(wanted < inUse)) return null;
   const preparedText = inUse === 1 ? "a transaction is prepared" : `${inUse} transactions are prepared`;
   return `${PREPARED_LIMIT_PARAMETER} cannot be ${wanted} while ${preparedText}: pg_prepared_xacts lists them, and COMMIT PREPARED or ROLLBACK PREPARED ends one`;
@@ -25,7 +25,7 @@ export function whyTooFewPrepared(wanted: number, inUse: number | null | undefin
  */
 export function whyPreparedLimitCannotApply(primary: MemberStatus | null | undefined): string | null {
   const limit = primary?.limits?.[PREPARED_LIMIT_PARAMETER];
-  return limit === undefined ? null : whyTooFewPrepared(limit.wanted, limit.inUse);
+  return limit === undefined ? null : whyPreparedLimitTooLow(limit.wanted, limit.inUse);
 }
 
 /**

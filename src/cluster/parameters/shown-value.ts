@@ -2,7 +2,7 @@
  * Compares a configured value with the value in `pg_settings`. PostgreSQL shows some values in another
  * spelling than the one that was configured.
  */
-import { readNumber } from "./parameter-value.ts";
+import { parseCNumber } from "./parameter-value.ts";
 import type { ServerSetting } from "./server-settings.ts";
 
 type ShownSetting = Pick<ServerSetting, "name" | "type" | "setting">;
@@ -13,7 +13,7 @@ type ShownSetting = Pick<ServerSetting, "name" | "type" | "setting">;
  */
 export function isSameValue(wanted: string, { name, type, setting }: ShownSetting): boolean {
   // Numbers are compared by value, because PostgreSQL shows file modes in octal.
-  if (type === "integer" || type === "real") return readNumber(wanted) === readNumber(setting);
+  if (type === "integer" || type === "real") return parseCNumber(wanted) === parseCNumber(setting);
   if (wanted === setting) return true;
   switch (name.toLowerCase()) {
     case "wal_compression":

@@ -15,7 +15,7 @@ export function megabytesOf(value: string): number | null {
  * without knowing that size.
  * @returns the cause and the remedy, each without a full stop, or null if all sizes are large enough.
  */
-export function whyWalTooSmall(
+export function whyWalSizesTooSmall(
   spec: ClusterSpec,
   segmentMb: number,
 ): { readonly cause: string; readonly wayOut: string } | null {

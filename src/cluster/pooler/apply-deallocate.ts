@@ -2,7 +2,7 @@
  * Records failed `DEALLOCATE` statements in the cluster state, and moves the affected role to session
  * pooling. `failed-deallocate.ts` explains why such a failure can lose commits.
  */
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { changeSpec } from "../failover/apply-policy.ts";
 import { type ClusterState, memberById } from "../state.ts";
@@ -28,7 +28,7 @@ export function recordFailedDeallocate(
   state: ClusterState,
   command: Command,
   { memberId, failure, moves }: ChangeOf<"note-deallocate">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const recordedRoles = failedDeallocates(state).flatMap(({ role }) => role ?? []);
@@ -59,7 +59,7 @@ export function recordFailedDeallocate(
   return { ...moveResult, events: [...events, ...moveResult.events] };
 }
 
-function moveToSessionPooling(state: ClusterState, command: Command, role: string): Applied {
+function moveToSessionPooling(state: ClusterState, command: Command, role: string): ApplyResult {
   const pooler = poolerOf(state.spec);
   const roles = { ...pooler.roles, [role]: { ...pooledRoleOf(pooler, role), mode: "session" as const } };
   const spec = { ...state.spec, pooler: { ...pooler, roles } };

@@ -1,9 +1,9 @@
 /** The calls between hosts that concern poolers. */
 import type { LogIndex, MemberId } from "../../base/ids.ts";
-import { hostCall, trusted } from "../host-call.ts";
+import { hostCall, parseUnchecked } from "../host-call.ts";
 import type { PooledTransaction, PoolerReport } from "./pooler.ts";
 import { PAUSE_TIMEOUT_MS_MAX } from "./pooler-spec.ts";
-import type { JudgedChange, RolesQuestion } from "./refusals.ts";
+import type { RoleAccessChange, RolesQuestion } from "./refusals.ts";
 import { DISCONNECT_WAIT_MS_MAX, type DisconnectResult } from "./renewal.ts";
 
 /** A primary's request that the poolers pause before it stops. */
@@ -34,8 +34,8 @@ export interface DrainRequest {
 export const DRAIN_POOLER = hostCall({
   method: "drain-pooler",
   deadlineMs: PAUSE_TIMEOUT_MS_MAX + 5_000,
-  request: trusted<DrainRequest>,
-  answer: trusted<readonly PooledTransaction[]>,
+  request: parseUnchecked<DrainRequest>,
+  answer: parseUnchecked<readonly PooledTransaction[]>,
   answerField: "running",
 });
 
@@ -43,8 +43,8 @@ export const DRAIN_POOLER = hostCall({
 export const RESUME_POOLER = hostCall({
   method: "resume-pooler",
   deadlineMs: 2_000,
-  request: trusted<Pick<PauseRequest, "id">>,
-  answer: trusted<object>,
+  request: parseUnchecked<Pick<PauseRequest, "id">>,
+  answer: parseUnchecked<object>,
 });
 
 /**
@@ -54,8 +54,8 @@ export const RESUME_POOLER = hostCall({
 export const DESCRIBE_POOLER = hostCall({
   method: "describe-pooler",
   deadlineMs: 1_000,
-  request: trusted<{ readonly isFresh?: true }>,
-  answer: trusted<PoolerReport | null>,
+  request: parseUnchecked<{ readonly isFresh?: true }>,
+  answer: parseUnchecked<PoolerReport | null>,
   answerField: "report",
 });
 
@@ -66,8 +66,8 @@ export const DESCRIBE_POOLER = hostCall({
 export const JUDGE_ROLES = hostCall({
   method: "judge-roles",
   deadlineMs: 5_000,
-  request: trusted<RolesQuestion>,
-  answer: trusted<readonly JudgedChange[]>,
+  request: parseUnchecked<RolesQuestion>,
+  answer: parseUnchecked<readonly RoleAccessChange[]>,
   answerField: "roles",
 });
 
@@ -78,14 +78,14 @@ export const JUDGE_ROLES = hostCall({
 export const RECONNECT_POOLER = hostCall({
   method: "reconnect-pooler",
   deadlineMs: DISCONNECT_WAIT_MS_MAX + 3_000,
-  request: trusted<{ readonly database: string | null }>,
-  answer: trusted<DisconnectResult>,
+  request: parseUnchecked<{ readonly database: string | null }>,
+  answer: parseUnchecked<DisconnectResult>,
 });
 
 /** Disconnects the clients of the given roles from a host's pooler. */
 export const END_POOLED_CLIENTS = hostCall({
   method: "end-pooled-clients",
   deadlineMs: DISCONNECT_WAIT_MS_MAX + 3_000,
-  request: trusted<{ readonly roles: readonly string[] }>,
-  answer: trusted<DisconnectResult>,
+  request: parseUnchecked<{ readonly roles: readonly string[] }>,
+  answer: parseUnchecked<DisconnectResult>,
 });

@@ -19,7 +19,7 @@ export interface CountedPool {
   readonly hasSpare: boolean;
 }
 
-export interface Census extends ConnectionLimits {
+export interface ConnectionCensus extends ConnectionLimits {
   /** The connections of all clients, including direct clients and guacamole itself. */
   readonly connections: number;
   /** The connections that serve the poolers' clients. */
@@ -36,7 +36,7 @@ const FREE_CONNECTIONS_MIN = 3;
  * Returns the budget, how much of it the poolers use, and how much of it direct clients have left available.
  */
 export function budgetUseFromCensus(
-  census: Census,
+  census: ConnectionCensus,
   poolerCount: number,
   reserve?: number,
 ): Omit<BudgetUse, "waiting"> {
@@ -57,7 +57,7 @@ export function budgetUseFromCensus(
  * of the census.
  */
 export function otherPoolsOf(
-  { pools }: Census,
+  { pools }: ConnectionCensus,
   ownConnectionsByRole: ReadonlyMap<string, number>,
   spec: PoolerSpec,
 ): readonly OtherPool[] {

@@ -36,7 +36,7 @@ export interface LoggedFailure {
    * True if a refused login could have forged the log lines, under its own process id. The failure is then
    * trusted only if the process is a pooler's session.
    */
-  readonly needsSession: boolean;
+  readonly mayBeForged: boolean;
   /**
    * True if the log shows that the transaction had no transaction id. At most a write to a foreign table or a
    * notification was then rolled back.

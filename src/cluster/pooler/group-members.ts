@@ -43,13 +43,13 @@ export function groupsOfAccess({ byGroups }: PoolerAccess): GroupsQuestion | nul
 }
 
 /** Returns the access settings with each group in the rules replaced by the names of its members. */
-export function accessWithMembers(access: PoolerAccess, knownGroups: GroupMembers | null): PoolerAccess {
+export function expandGroupsInAccess(access: PoolerAccess, knownGroups: GroupMembers | null): PoolerAccess {
   if (access.byGroups === undefined) return access;
   const { primaryRules, standbyRules } = access.byGroups;
   return {
     ...access,
-    primaryRules: withMembers(primaryRules, knownGroups),
-    standbyRules: withMembers(standbyRules, knownGroups),
+    primaryRules: expandGroupsInRules(primaryRules, knownGroups),
+    standbyRules: expandGroupsInRules(standbyRules, knownGroups),
   };
 }
 
@@ -57,7 +57,7 @@ export function accessWithMembers(access: PoolerAccess, knownGroups: GroupMember
  * Replaces the groups in rules by their members. Where not all members are known, a rule that admits lists
  * only the known members, and a rule that rejects applies to everybody.
  */
-export function withMembers(
+export function expandGroupsInRules(
   rules: readonly PooledRule[],
   knownGroups: GroupMembers | null,
 ): readonly PooledRule[] {

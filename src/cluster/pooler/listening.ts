@@ -16,8 +16,8 @@
  * - `unheard`: an unreachable pooler that comes later in the connection string may be serving.
  * - `unheard-before`: only unreachable poolers that come earlier in the connection string may be serving.
  */
-export const OTHER_POOLERS = ["serve", "wait", "fail", "unheard", "unheard-before"] as const;
-export type OtherPoolers = (typeof OTHER_POOLERS)[number];
+export const OTHER_POOLERS_STATES = ["serve", "wait", "fail", "unheard", "unheard-before"] as const;
+export type OtherPoolers = (typeof OTHER_POOLERS_STATES)[number];
 
 /** The reasons for which a pooler's port is closed, each as a clause for a message. */
 export const WHY_CLOSED = {
@@ -29,7 +29,7 @@ export const WHY_CLOSED = {
     "the pg_hba.conf rules have changed, and guacamole on that host has not given it the new ones",
   ending: "its host or pod is shutting down",
 } as const;
-export type ClosedFor = keyof typeof WHY_CLOSED;
+export type PortClosedReason = keyof typeof WHY_CLOSED;
 
 /** An ongoing failure of the queries that check a pooler. */
 export interface PoolerFailure {
@@ -45,7 +45,7 @@ export interface PoolerFailure {
 
 export interface ListeningView {
   /** Why the port is closed at present. Null if the pooler listens. */
-  readonly closedFor: ClosedFor | null;
+  readonly closedFor: PortClosedReason | null;
   /** True if the pooler listens only for readers at present, and leaves writers unanswered. */
   readonly holdsWriters: boolean;
   /**
@@ -70,14 +70,14 @@ export interface ListeningView {
    * Since when the primary has published newer `pg_hba.conf` rules than the pooler has. Null if the pooler's
    * rules are current.
    */
-  readonly staleSinceMs: number | null;
+  readonly rulesStaleSinceMs: number | null;
   /** The heartbeat timeout. */
   readonly patienceMs: number;
   readonly nowMs: number;
 }
 
-export type Listening =
-  | { readonly listens: false; readonly reason: ClosedFor }
+export type ListeningDecision =
+  | { readonly listens: false; readonly reason: PortClosedReason }
   | {
       readonly listens: true;
       /**
@@ -98,8 +98,15 @@ const STALE_RULES_GRACE_MS_MIN = 5_000;
  * Decides whether the port is open, and why. Closing the port disconnects the connected clients, so each
  * cause is tolerated for at least the heartbeat timeout.
  */
-export function decideListening(view: ListeningView): Listening {
-  const { closedFor, check, others, staleSinceMs, patienceMs: heartbeatTimeoutMs, nowMs } = view;
+export function decideListening(view: ListeningView): ListeningDecision {
+  const {
+    closedFor,
+    check,
+    others,
+    rulesStaleSinceMs: staleSinceMs,
+    patienceMs: heartbeatTimeoutMs,
+    nowMs,
+  } = view;
   const isClosed = closedFor !== null;
   const unchanged = isClosed ? closed(closedFor) : open(view.holdsWriters ? "readers" : "borne");
   const hasGraceExpired = (sinceMs: number, toleratedMs: number) =>
@@ -131,8 +138,8 @@ export function decideListening(view: ListeningView): Listening {
     : open("readers");
 }
 
-const closed = (reason: ClosedFor): Listening => ({ listens: false, reason });
-const open = (reason: Extract<Listening, { listens: true }>["reason"]): Listening => ({
+const closed = (reason: PortClosedReason): ListeningDecision => ({ listens: false, reason });
+const open = (reason: Extract<ListeningDecision, { listens: true }>["reason"]): ListeningDecision => ({
   listens: true,
   reason,
 });

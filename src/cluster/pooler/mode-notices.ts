@@ -6,10 +6,10 @@ import type { Pool } from "./pooler.ts";
 import {
   isModeChosen,
   modeOf,
-  ownModesOf,
   POOL_MODES,
   type PoolerSpec,
   type PoolMode,
+  roleModeOverridesOf,
 } from "./pooler-spec.ts";
 
 export const DRIVER_WORKAROUNDS =
@@ -33,7 +33,7 @@ export const TRANSACTION_POOLING_CAVEATS = [
 ].join(" ");
 
 /** What a move to each mode means for connected clients. The supervisor's `ModeChange` disconnects them. */
-const CONSEQUENCES: Readonly<Record<PoolMode, string>> = {
+const MODE_CHANGE_CONSEQUENCES: Readonly<Record<PoolMode, string>> = {
   session:
     "Connected clients that have prepared statements are disconnected. From then on each client needs a server connection of its own, and is disconnected when the primary changes.",
   transaction: "Connected clients are disconnected, because they would lose the state of their sessions.",
@@ -48,7 +48,9 @@ const ITEMS_LISTED_MAX = 10;
  * @param pools the pools of all hosts that have answered.
  */
 export function describeModeChange(before: PoolerSpec, after: PoolerSpec, pools: readonly Pool[]): string[] {
-  const rolesWithOwnMode = [...new Set([...ownModesOf(before), ...ownModesOf(after)].map(([role]) => role))];
+  const rolesWithOwnMode = [
+    ...new Set([...roleModeOverridesOf(before), ...roleModeOverridesOf(after)].map(([role]) => role)),
+  ];
   const moveNotices = POOL_MODES.flatMap((mode) => {
     const isMoved = (role: string) => modeOf(before, role) !== mode && modeOf(after, role) === mode;
     const remainingRolesText =
@@ -57,7 +59,9 @@ export function describeModeChange(before: PoolerSpec, after: PoolerSpec, pools:
     const movedRoles = [...(isClusterMoved ? [remainingRolesText] : []), ...rolesWithOwnMode.filter(isMoved)];
     if (movedRoles.length === 0) return [];
     const clients = describeClients(pools.filter(({ role }) => isMoved(role)));
-    return [`This moves ${formatList(movedRoles)} to ${mode} pooling. ${CONSEQUENCES[mode]} ${clients}`];
+    return [
+      `This moves ${formatList(movedRoles)} to ${mode} pooling. ${MODE_CHANGE_CONSEQUENCES[mode]} ${clients}`,
+    ];
   });
   const choosesTransactionPooling = (role?: string) => {
     const [modeBefore, modeAfter] = [before, after].map((spec) =>
@@ -76,7 +80,8 @@ export function describeModeChange(before: PoolerSpec, after: PoolerSpec, pools:
 /** Checks whether a notice comes from `describeModeChange`. */
 export function isModeNotice(notice: string): boolean {
   return (
-    notice === TRANSACTION_POOLING_CAVEATS || POOL_MODES.some((mode) => notice.includes(CONSEQUENCES[mode]))
+    notice === TRANSACTION_POOLING_CAVEATS ||
+    POOL_MODES.some((mode) => notice.includes(MODE_CHANGE_CONSEQUENCES[mode]))
   );
 }
 

@@ -69,7 +69,7 @@ export const PLACEHOLDER_RANGES: HostRanges = { samehost: ["all"], samenet: ["al
  * Checks whether poolers match groups in rules. Below `ACCESS_FEATURE_LEVEL` some poolers cannot, and all
  * poolers must admit the same clients.
  */
-export function matchesGroups({ featureLevel }: Pick<ClusterState, "featureLevel">): boolean {
+export function canPoolersMatchGroups({ featureLevel }: Pick<ClusterState, "featureLevel">): boolean {
   return featureLevel >= ACCESS_FEATURE_LEVEL;
 }
 
@@ -81,7 +81,7 @@ export function rulesOfPoolers(state: ClusterState): PoolerRules {
     return pooledRules(
       serverRules.map(({ rule }) => rule),
       PLACEHOLDER_RANGES,
-      matchesGroups(state),
+      canPoolersMatchGroups(state),
     );
   };
   return {
@@ -93,7 +93,7 @@ export function rulesOfPoolers(state: ClusterState): PoolerRules {
 /**
  * Translates a list of rules.
  * @param ranges null if the host's address ranges are unknown.
- * @param hasGroups true if the result may name groups, which `withMembers` then expands.
+ * @param hasGroups true if the result may name groups, which `expandGroupsInRules` then expands.
  */
 export function pooledRules(
   rules: readonly HbaRule[],

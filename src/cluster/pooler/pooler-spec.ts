@@ -70,7 +70,7 @@ export const DEFAULT_POOLER: PoolerSpec = {
 export const POOLER_FEATURE_LEVEL = 6;
 
 /** The feature level from which the section has `isChosen`, `roles` and `reserve`. */
-export const CHOICE_FEATURE_LEVEL = 7;
+export const MODE_CHOICE_FEATURE_LEVEL = 7;
 
 export const PAUSE_TIMEOUT_MS_MAX = 30_000;
 
@@ -102,7 +102,9 @@ export function isModeChosen(spec: PoolerSpec, role?: string): boolean {
 }
 
 /** Returns the roles that have a mode of their own, sorted by name. */
-export function ownModesOf({ roles = {} }: PoolerSpec): readonly (readonly [role: string, mode: PoolMode])[] {
+export function roleModeOverridesOf({
+  roles = {},
+}: PoolerSpec): readonly (readonly [role: string, mode: PoolMode])[] {
   return Object.keys(roles)
     .sort()
     .flatMap((role) => (roles[role]?.mode === undefined ? [] : [[role, roles[role].mode] as const]));
@@ -116,7 +118,7 @@ type PooledSpec = { readonly pooler?: PoolerSpec; readonly declared?: DeclaredSp
  */
 export function poolerSpecByLogin(spec: PooledSpec): PoolerSpec {
   const pooler = poolerOf(spec);
-  const loginEntries = ownModesOf(pooler)
+  const loginEntries = roleModeOverridesOf(pooler)
     .filter(([role]) => spec.declared?.roles?.[role]?.logins !== undefined)
     .flatMap(([role, mode]) =>
       [loginName(role, "a"), loginName(role, "b")].map((name) => [

@@ -5,7 +5,7 @@
 
 import type { Upstream } from "../managed-settings.ts";
 import type { BudgetUse } from "./budget.ts";
-import type { ClosedFor } from "./listening.ts";
+import type { PortClosedReason } from "./listening.ts";
 import type { PoolerAccess } from "./pooler-access.ts";
 import type { PoolerSpec } from "./pooler-spec.ts";
 import type { RefusedRole } from "./refusals.ts";
@@ -143,7 +143,7 @@ export interface PoolerStatus {
    */
   readonly problem?: string;
   /** Why the port is closed. Absent unless the state is `closed`. */
-  readonly closedFor?: ClosedFor;
+  readonly closedFor?: PortClosedReason;
   /** Set if the last test query through the pooler has failed, even if `state` does not show that yet. */
   readonly hasFailed?: true;
   /**

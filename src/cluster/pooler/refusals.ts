@@ -6,8 +6,8 @@ import type { ObservedRole } from "../roles/catalog.ts";
 import {
   type DeclaredChanges,
   type DeclaredSpec,
-  POWERFUL_FLAGS,
-  POWERFUL_ROLES,
+  PRIVILEGED_PREDEFINED_ROLES,
+  PRIVILEGED_ROLE_FLAGS,
   roleSpecOf,
 } from "../roles/declared.ts";
 import { loginName } from "../roles/login-pair.ts";
@@ -52,8 +52,8 @@ const IS_PRIVILEGED_SQL = `EXISTS (
       WITH RECURSIVE held(id) AS (
         SELECT asked.oid UNION SELECT roleid FROM pg_catalog.pg_auth_members JOIN held ON member = id)
       SELECT FROM held JOIN pg_catalog.pg_authid ON oid = id
-      WHERE ${POWERFUL_FLAGS.map((power) => `rol${power === "superuser" ? "super" : power}`).join(" OR ")}
-        OR rolname IN (${[...POWERFUL_ROLES].map((name) => `'${name}'`).join(", ")}))`;
+      WHERE ${PRIVILEGED_ROLE_FLAGS.map((power) => `rol${power === "superuser" ? "super" : power}`).join(" OR ")}
+        OR rolname IN (${[...PRIVILEGED_PREDEFINED_ROLES].map((name) => `'${name}'`).join(", ")}))`;
 
 /**
  * The reasons for refusing a role. The first one that applies is reported, so the reasons that leave clients
@@ -195,7 +195,7 @@ export interface RolesQuestion {
 }
 
 /** A role's access to the poolers before (`now`) and after a planned change. */
-export interface JudgedChange {
+export interface RoleAccessChange {
   readonly name: string;
   readonly now: RoleAccess;
   readonly after: RoleAccess;

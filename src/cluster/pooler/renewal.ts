@@ -5,7 +5,7 @@
 import type { Pool } from "./pooler.ts";
 
 /** A value that a session takes from the server at login, and keeps until it disconnects. */
-export interface SessionFact {
+export interface LoginTimeValue {
   /**
    * `identity` is the OID behind a role's or database's name. `settings` is a hash of the session's default
    * settings.
@@ -18,17 +18,18 @@ export interface SessionFact {
 }
 
 /** A pool's role, and the database to which the pool's name leads. */
-export type Login = Pick<SessionFact, "role" | "database">;
+export type Login = Pick<LoginTimeValue, "role" | "database">;
 
 /**
  * Returns the logins for which a new session may differ from an earlier session. New facts are included,
  * because between two checks even a new name may have meant two different roles.
  */
 export function changedLogins(
-  before: readonly SessionFact[],
-  after: readonly SessionFact[],
+  before: readonly LoginTimeValue[],
+  after: readonly LoginTimeValue[],
 ): readonly Login[] {
-  const textOf = ({ kind, role, database, value }: SessionFact) => [kind, role, database, value].join("\0");
+  const textOf = ({ kind, role, database, value }: LoginTimeValue) =>
+    [kind, role, database, value].join("\0");
   const [textsBefore, textsAfter] = [new Set(before.map(textOf)), new Set(after.map(textOf))];
   return [
     ...before.filter((fact) => !textsAfter.has(textOf(fact))),
@@ -37,7 +38,7 @@ export function changedLogins(
 }
 
 /** Checks whether a login is in the list. An empty name in the list matches every name. */
-export function isAmong(logins: readonly Login[], { role, database }: Login): boolean {
+export function includesLogin(logins: readonly Login[], { role, database }: Login): boolean {
   return logins.some((each) => ["", role].includes(each.role) && ["", database].includes(each.database));
 }
 
@@ -72,14 +73,14 @@ export type IdleCounters = ReadonlyMap<string, { readonly uses: string; readonly
  * How long a database name must be unused before its server connections are closed. With one check each
  * second, that happens 2 to 3 s after the last client. `DROP DATABASE` waits 5 s for the database's sessions.
  */
-const UNUSED_MS = 1_500;
+const NAME_UNUSED_AFTER_MS = 1_500;
 
 /**
- * Finds the database names that have been unused for `UNUSED_MS`.
+ * Finds the database names that have been unused for `NAME_UNUSED_AFTER_MS`.
  * @param uses PgBouncer's usage counts of the `namesWithoutClients`. They reveal clients that came and left
  * between two checks.
  */
-export function findUnused(
+export function findUnusedNames(
   before: IdleCounters,
   uses: ReadonlyMap<string, string>,
   nowMs: number,
@@ -88,7 +89,9 @@ export function findUnused(
     const earlier = before.get(name);
     return [name, earlier?.uses === count ? earlier : { uses: count, sinceMs: nowMs }] as const;
   });
-  const unused = rests.filter(([, { sinceMs }]) => nowMs - sinceMs >= UNUSED_MS).map(([name]) => name);
+  const unused = rests
+    .filter(([, { sinceMs }]) => nowMs - sinceMs >= NAME_UNUSED_AFTER_MS)
+    .map(([name]) => name);
   return { rests: new Map(rests), unused };
 }
 

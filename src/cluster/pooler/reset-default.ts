@@ -5,7 +5,7 @@
  */
 import type { ClusterState } from "../state.ts";
 import { hasPoolers } from "./pooler-access.ts";
-import { CHOICE_FEATURE_LEVEL, poolerOf } from "./pooler-spec.ts";
+import { MODE_CHOICE_FEATURE_LEVEL, poolerOf } from "./pooler-spec.ts";
 
 export type PooledCluster = Pick<ClusterState, "spec" | "featureLevel" | "pooledWithoutReset">;
 
@@ -14,7 +14,7 @@ export const RESET_OFF_NOTICE =
 
 /** Checks whether the reset is on if the spec does not set `reset`. */
 export function resetsByDefault({ featureLevel, pooledWithoutReset }: PooledCluster): boolean {
-  return featureLevel >= CHOICE_FEATURE_LEVEL && pooledWithoutReset !== true;
+  return featureLevel >= MODE_CHOICE_FEATURE_LEVEL && pooledWithoutReset !== true;
 }
 
 /** Checks whether server connections are reset after each transaction. */
@@ -31,6 +31,7 @@ export function resetDefaultAfterUpgrade(
   state: ClusterState,
   level: number,
 ): Pick<ClusterState, "pooledWithoutReset"> {
-  const crossesChoiceLevel = state.featureLevel < CHOICE_FEATURE_LEVEL && level >= CHOICE_FEATURE_LEVEL;
+  const crossesChoiceLevel =
+    state.featureLevel < MODE_CHOICE_FEATURE_LEVEL && level >= MODE_CHOICE_FEATURE_LEVEL;
   return crossesChoiceLevel && hasPoolers(state) ? { pooledWithoutReset: true } : {};
 }

@@ -9,7 +9,7 @@ import { HBA_ROLES, type HbaRule } from "../hba/hba-rule.ts";
 import type { Member } from "../member.ts";
 import type { ClusterState } from "../state.ts";
 import {
-  matchesGroups,
+  canPoolersMatchGroups,
   PLACEHOLDER_RANGES,
   pooledRules,
   rulesOfServer,
@@ -60,7 +60,7 @@ export function ruleNotices(state: ClusterState): RuleNotices {
     postgresAddress,
     hasPooler,
   ]);
-  const key = JSON.stringify([members, state.powerfulRoles == null, matchesGroups(state)]);
+  const key = JSON.stringify([members, state.powerfulRoles == null, canPoolersMatchGroups(state)]);
   const cached = noticeCache.get(access);
   if (cached?.key === key) return cached.notices;
   const addresses = poolers.map(addressOf);
@@ -69,7 +69,7 @@ export function ruleNotices(state: ClusterState): RuleNotices {
     options?.["clientcert"] === "verify-ca" && addresses.includes(address);
   const notices = {
     unenforced: access.hba.flatMap((rule, index) => {
-      const message = isForPoolerItself(rule) ? null : describeDeviation(rule, matchesGroups(state));
+      const message = isForPoolerItself(rule) ? null : describeDeviation(rule, canPoolersMatchGroups(state));
       return message === null ? [] : [{ rule: index + 1, message }];
     }),
     refusedHosts: poolers.flatMap((pooler) => refusedHostOf(state, pooler) ?? []),
@@ -118,7 +118,7 @@ function refusedHostOf(state: ClusterState, pooler: Member): RefusedHost | null 
       const rules = matchableRules.map(({ rule }) => rule);
       let comparisonsRemaining = COMPARISONS_MAX;
       for (const { rule, index } of serverRules) {
-        const [pooled] = pooledRules([rule], PLACEHOLDER_RANGES, matchesGroups(state));
+        const [pooled] = pooledRules([rule], PLACEHOLDER_RANGES, canPoolersMatchGroups(state));
         if (pooled === undefined || pooled.method === "reject" || comparisonsRemaining < 0) continue;
         const { index: matchedIndex, open: undecidedRules } = matchRule(
           rules,

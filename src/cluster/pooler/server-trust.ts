@@ -58,7 +58,7 @@ export function serversTrustOf(
  * servers, so an attacker who disturbs DNS must not be able to switch that check off. With only the cluster's
  * CA the check is not needed, because members also trust that CA by itself.
  */
-export function poolersNeedNames(
+export function poolersNeedHostNames(
   state: Pick<ClusterState, "members" | "featureLevel">,
   wallMs: number,
 ): boolean {
@@ -90,7 +90,7 @@ function whyUnverified(shows: ServerCertificateTrust | undefined, wallMs: number
 }
 
 /** Combines two trust records into one that verifies the certificates of both. */
-export function trustOfBoth(
+export function mergeCertificateTrust(
   one: ServerCertificateTrust,
   other: ServerCertificateTrust,
 ): ServerCertificateTrust {

@@ -51,12 +51,12 @@ export interface BudgetShare {
    * True if a transaction pool has more than its fair share, and is too busy to have an idle connection that
    * could be closed.
    */
-  readonly takesBack: boolean;
+  readonly shouldShrinkBusyPool: boolean;
   /**
    * True if little of the budget is free, so that a client of any host may soon need the slot of an idle
    * connection.
    */
-  readonly isCrowded: boolean;
+  readonly isBudgetNearlyUsed: boolean;
   /**
    * True if `isCrowded` is true, and a pool whose clients have all disconnected still has a server
    * connection.
@@ -115,8 +115,8 @@ export function shareBudget(server: ServerDemand, poolSize: number): BudgetShare
   return {
     size,
     admitsSessions,
-    takesBack,
-    isCrowded,
+    shouldShrinkBusyPool: takesBack,
+    isBudgetNearlyUsed: isCrowded,
     hasLeftovers,
     most: Math.max(1, held + free),
     waiting,

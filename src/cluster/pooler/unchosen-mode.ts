@@ -1,12 +1,12 @@
 import type { ClusterState } from "../state.ts";
-import { CHOICE_FEATURE_LEVEL, isModeChosen, poolerOf } from "./pooler-spec.ts";
+import { isModeChosen, MODE_CHOICE_FEATURE_LEVEL, poolerOf } from "./pooler-spec.ts";
 
 /**
  * Checks whether the cluster has poolers although nobody has chosen their mode. It is false below
- * `CHOICE_FEATURE_LEVEL`, where a choice of transaction pooling cannot be recorded, and so could not clear
+ * `MODE_CHOICE_FEATURE_LEVEL`, where a choice of transaction pooling cannot be recorded, and so could not clear
  * the warning.
  */
 export function lacksChosenMode({ spec, members, featureLevel }: ClusterState): boolean {
   const hasPoolers = members.some(({ hasPooler }) => hasPooler === true);
-  return hasPoolers && featureLevel >= CHOICE_FEATURE_LEVEL && !isModeChosen(poolerOf(spec));
+  return hasPoolers && featureLevel >= MODE_CHOICE_FEATURE_LEVEL && !isModeChosen(poolerOf(spec));
 }

@@ -9,7 +9,7 @@
  * being upgraded from that release stays below level 5 until all of its members are upgraded.
  */
 import { defined } from "../../base/assert.ts";
-import type { Applied } from "../applied.ts";
+import type { ApplyResult } from "../applied.ts";
 import type { ClusterEvent, Outcome } from "../command.ts";
 import type { OperationLine } from "../history/operation-lines.ts";
 import type { ClusterState, Operation } from "../state.ts";
@@ -21,7 +21,7 @@ import { REFUSALS } from "./refusals.ts";
  * Returns the result of a command in the form that release 0.2.0 writes.
  * @param before the state before the command.
  */
-export function asRelease020(before: ClusterState | null, applied: Applied): Applied {
+export function asRelease020(before: ClusterState | null, applied: ApplyResult): ApplyResult {
   const { state, outcome, events } = applied;
   return {
     state: withLogSentences(before, state),

@@ -46,7 +46,7 @@ export function isExcluded(state: ClusterState, requested: RequestedOperation): 
 
 /** Returns the running operations that fail when the requested operation starts. */
 export function endedBy(state: ClusterState, { kind, memberId }: RequestedOperation): readonly Operation[] {
-  const memberOperations = runningOn(state, memberId);
+  const memberOperations = operationsRunningOn(state, memberId);
   switch (kind) {
     case "stop":
     case "start":
@@ -68,7 +68,7 @@ export function endedBy(state: ClusterState, { kind, memberId }: RequestedOperat
   }
 }
 
-function runningOn({ operations }: ClusterState, id: MemberId): readonly Operation[] {
+function operationsRunningOn({ operations }: ClusterState, id: MemberId): readonly Operation[] {
   return operations.filter(({ status, memberId }) => status === "running" && memberId === id);
 }
 
@@ -82,7 +82,7 @@ function isMemberBusy(state: ClusterState, requested: RequestedOperation): boole
   const supersededOperations = endedBy(state, requested);
   const isClusterWide = (kind: OperationKind) =>
     kind === "authority-change" || (kind === "restart" && featureLevel >= 5);
-  const hasMemberOperation = runningOn(state, requested.memberId).some(
+  const hasMemberOperation = operationsRunningOn(state, requested.memberId).some(
     (each) =>
       !supersededOperations.includes(each) &&
       !isClusterWide(each.kind) &&

@@ -7,7 +7,7 @@ import type { Command } from "../command.ts";
 import type { OperationKind } from "../history/operation-kind.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, isRunning } from "../history/operations.ts";
-import { authorityPhase } from "../identity/authority-change.ts";
+import { caRotationPhaseOf } from "../identity/authority-change.ts";
 import type { ClusterState } from "../state.ts";
 
 /**
@@ -47,7 +47,7 @@ export function withoutOrphans(state: ClusterState, command: Command): ClusterSt
       authorityChange.operationId,
       "authority-change",
       members[0].id,
-      authorityPhase(authorityChange),
+      caRotationPhaseOf(authorityChange),
     );
   return repaired;
 }

@@ -3,11 +3,11 @@
  * that list until every member has dropped it.
  */
 import type { Generation } from "../../base/ids.ts";
-import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
-import { declaredSlots, type FormerSlot } from "./replication-slots.ts";
+import { declaredSlots, type PreAdoptionSlot } from "./replication-slots.ts";
 
 /**
  * Returns `droppedSlots` after a change of the spec. The result has no such field if the state had none and
@@ -34,7 +34,7 @@ export function droppedSlotsAfterSpecChange(
  */
 export function droppedSlotsAtInitialization(
   { droppedSlots: earlierEntries, generation, spec }: ClusterState,
-  formerSlots: readonly FormerSlot[] = [],
+  formerSlots: readonly PreAdoptionSlot[] = [],
 ): Pick<ClusterState, "droppedSlots"> {
   const added = formerSlots
     .filter(({ name, isCopy }) => isCopy !== true && !declaredSlots(spec).includes(name))
@@ -54,7 +54,7 @@ export function forgetSlots(
   state: ClusterState,
   _command: Command,
   { slots }: ChangeOf<"forget-slots">,
-): Applied {
+): ApplyResult {
   const dropped = state.droppedSlots ?? [];
   const remainingEntries = dropped.filter(
     ({ name, generation }) => !slots.some((slot) => slot.name === name && slot.generation === generation),

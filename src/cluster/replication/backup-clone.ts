@@ -3,7 +3,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { BackupReport } from "../backup/backup.ts";
 import type { RestoreRequest } from "../backup/restore.ts";
 import type { Parameters } from "../parameters/parameters.ts";
-import { type ClusterState, type Lineage, memberById } from "../state.ts";
+import { type ClusterState, memberById, type TimelineLineage } from "../state.ts";
 
 /** The prefix of each phase of a clone from a backup. The backup's name follows the prefix. */
 export const BACKUP_PHASE_PREFIX = "from backup ";
@@ -17,7 +17,7 @@ export function shouldCloneFromBackup(state: ClusterState, id: MemberId): boolea
 }
 
 /** The progress of a running clone from a backup. */
-export interface BackupAttempt {
+export interface BackupCloneProgress {
   /** The backup's name, followed by the clone's present step. */
   readonly step: string;
   /** The time from the start of the clone to its latest progress. */
@@ -30,7 +30,7 @@ export interface BackupAttempt {
  * The backup from which a member is cloned, and the primary's timeline history, which leads from the backup
  * to the present.
  */
-export interface BackupToClone extends Pick<Lineage, "timeline" | "ancestors"> {
+export interface BackupToClone extends Pick<TimelineLineage, "timeline" | "ancestors"> {
   readonly name: string;
   readonly bytes: number;
   readonly source: RestoreRequest["source"];

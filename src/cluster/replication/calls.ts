@@ -1,6 +1,6 @@
 /** The calls between hosts that concern logical replication and the warming of standbys' caches. */
-import { hostCall, nothing, trusted } from "../host-call.ts";
-import type { HotPart } from "./hot-blocks.ts";
+import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
+import type { HotFileRange } from "./hot-blocks.ts";
 import type { ReplicationReport } from "./logical-replication.ts";
 import type { ObservedLogicalSlots } from "./logical-slots.ts";
 import type { PublicationChanges, PublicationEffects } from "./replica-identity.ts";
@@ -12,30 +12,30 @@ import type { PublicationChanges, PublicationEffects } from "./replica-identity.
 export const PREDICT_PUBLICATION_EFFECTS = hostCall({
   method: "foresee-publications",
   deadlineMs: 8_000,
-  request: trusted<Readonly<Record<string, PublicationChanges>>>,
-  answer: trusted<readonly PublicationEffects[]>,
+  request: parseUnchecked<Readonly<Record<string, PublicationChanges>>>,
+  answer: parseUnchecked<readonly PublicationEffects[]>,
 });
 
 /** Asks a member for the present state of the logical slots on its PostgreSQL. */
 export const LOGICAL_SLOTS = hostCall({
   method: "logical-slots",
   deadlineMs: 3_000,
-  request: nothing,
-  answer: trusted<ObservedLogicalSlots>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<ObservedLogicalSlots>,
 });
 
 /** Asks the primary's member for its databases and the state of their subscriptions. */
 export const REPLICATION_REPORT = hostCall({
   method: "replication-report",
   deadlineMs: 8_000,
-  request: nothing,
-  answer: trusted<ReplicationReport>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<ReplicationReport>,
 });
 
 /** Asks the primary's member for one batch of its list of hot blocks, starting at the index `from`. */
 export const HOT_BLOCKS = hostCall({
   method: "hot-blocks",
   deadlineMs: 8_000,
-  request: trusted<{ readonly from: number }>,
-  answer: trusted<readonly HotPart[]>,
+  request: parseUnchecked<{ readonly from: number }>,
+  answer: parseUnchecked<readonly HotFileRange[]>,
 });

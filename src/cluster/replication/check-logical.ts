@@ -4,7 +4,7 @@
  */
 
 import { hasControlCharacters } from "../../base/plain-text.ts";
-import { validateText } from "../parameters/parameter-value.ts";
+import { whyValueTextInvalid } from "../parameters/parameter-value.ts";
 import { validateName } from "../roles/check-role.ts";
 import type { DatabaseSpec } from "../roles/declared.ts";
 import {
@@ -68,7 +68,7 @@ function validatePublication(spec: PublicationSpec): string | null {
     const flattenedFilter = where?.replace(/[\t\n\r]/g, " ");
     if (flattenedFilter !== undefined && hasControlCharacters(flattenedFilter))
       return `${name}: the condition contains control characters`;
-    const filterProblem = flattenedFilter === undefined ? null : validateText(flattenedFilter);
+    const filterProblem = flattenedFilter === undefined ? null : whyValueTextInvalid(flattenedFilter);
     if (filterProblem !== null || where?.trim() === "")
       return `${name}: the condition ${filterProblem ?? "is empty"}`;
   }
@@ -86,7 +86,10 @@ function validateSubscription(
   const problem = [database, ...publications].map(validateName).find((each) => each !== null) ?? null;
   if (problem !== null) return problem;
   if (source.caFile !== undefined && source.tls !== "verify-full") return "caFile is for tls = verify-full";
-  if (source.caFile !== undefined && (!source.caFile.startsWith("/") || validateText(source.caFile) !== null))
+  if (
+    source.caFile !== undefined &&
+    (!source.caFile.startsWith("/") || whyValueTextInvalid(source.caFile) !== null)
+  )
     return "caFile is the whole path of a file on each host";
   if (hosts === undefined)
     return user === undefined && source.tls === undefined && password === undefined
@@ -101,7 +104,7 @@ function validateSubscription(
       ? null
       : password.length > PASSWORD_LENGTH_MAX
         ? "is too long"
-        : validateText(password);
+        : whyValueTextInvalid(password);
   return validateName(user) ?? (passwordProblem === null ? null : `the password ${passwordProblem}`);
 }
 

@@ -39,7 +39,10 @@ export function hasReplayedPast({ untilMs, replayedAtMs }: DelayedStatus, moment
 export const DELAY_MS_MAX = 2 ** 31 - 1;
 
 /** Returns a sentence that says why the delays in a new spec cannot be applied now, or null if they can. */
-export function whyNotDelays({ members, reign, spec }: ClusterState, newSpec: ClusterSpec): string | null {
+export function whyDelaysAreRefused(
+  { members, reign, spec }: ClusterState,
+  newSpec: ClusterSpec,
+): string | null {
   const { delays = {} } = newSpec.replication ?? {};
   const names = Object.keys(delays);
   for (const name of names) {

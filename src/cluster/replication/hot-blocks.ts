@@ -7,10 +7,10 @@
  * Relation files are listed in ranges of this number of blocks. A range never crosses the end of a relation's
  * segment file.
  */
-export const BLOCKS_PER_PART = 1_024;
+export const BLOCKS_PER_FILE_RANGE = 1_024;
 
 /** One range of blocks in a relation's file. */
-export interface FilePart {
+export interface FileRange {
   /** The file's path, relative to the data directory. */
   readonly path: string;
   readonly offset: number;
@@ -23,7 +23,7 @@ export interface FilePart {
  */
 export type BlockBitmap = string;
 
-export interface HotPart extends FilePart {
+export interface HotFileRange extends FileRange {
   /**
    * The range's blocks in three tiers, the hottest first: blocks that were used repeatedly in shared buffers,
    * other blocks in shared buffers, and blocks that are only in the kernel's cache.
@@ -35,13 +35,13 @@ export interface HotPart extends FilePart {
  * How many blocks of a range of a file exist on a host, and which of them are in the kernel's cache. A
  * missing file has no blocks.
  */
-export interface ObservedFilePart {
+export interface ObservedFileRange {
   readonly blockCount: number;
   readonly cached: BlockBitmap;
 }
 
 /** A range of adjacent blocks that a single read fetches. */
-export interface BlockRun {
+export interface AdjacentBlocks {
   readonly offset: number;
   readonly bytes: number;
 }
@@ -56,16 +56,19 @@ export interface CacheStatus {
 }
 
 /** Converts a set of blocks to a bit mask. An absent tier is treated as empty. */
-export const bitsOf = (blocks: BlockBitmap = ""): bigint => BigInt(`0x0${blocks}`);
+export const blockMaskOf = (blocks: BlockBitmap = ""): bigint => BigInt(`0x0${blocks}`);
 
 /** Appends the last tier to a range: the blocks that are in the kernel's cache and in no earlier tier. */
-export function withKernelCacheTier(part: HotPart, observedPart: ObservedFilePart | undefined): HotPart {
+export function withKernelCacheTier(
+  part: HotFileRange,
+  observedPart: ObservedFileRange | undefined,
+): HotFileRange {
   const kernelOnlyBits = part.tiers.reduce(
-    (bits, tier) => bits & ~bitsOf(tier),
-    bitsOf(observedPart?.cached),
+    (bits, tier) => bits & ~blockMaskOf(tier),
+    blockMaskOf(observedPart?.cached),
   );
   return { ...part, tiers: [...part.tiers, kernelOnlyBits === 0n ? "" : kernelOnlyBits.toString(16)] };
 }
 
 /** The maximum number of file ranges in one message between members or to the supervisor. */
-export const PARTS_PER_BATCH_MAX = 64;
+export const FILE_RANGES_PER_BATCH_MAX = 64;

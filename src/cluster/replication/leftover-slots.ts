@@ -3,7 +3,7 @@
  * subscription was dropped. Each leftover slot causes a warning until the slot is gone or an operator
  * confirms it.
  */
-import { type Applied, accept, type ChangeOf } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { parseConninfoPairs } from "../conninfo-value.ts";
 import type { ClusterState } from "../state.ts";
@@ -32,7 +32,7 @@ export function recordLeftoverSlot(
   state: ClusterState,
   { atMs, by }: Command,
   { leftSlot, isGone }: ChangeOf<"note-left-slot">,
-): Applied {
+): ApplyResult {
   const { unconfirmed: earlierEntries = [], ...rest } = state;
   const isOtherSlot = (each: LeftoverSlot | undefined) =>
     each === undefined || slotLabelOf(each) !== slotLabelOf(leftSlot);

@@ -94,7 +94,7 @@ export interface LocalSocket {
  * Returns the name of the replication origin which records in the data that a declared slot was once created.
  * The origin prevents a lost slot from being recreated without its consumer noticing the gap.
  */
-export function slotOriginOf(slot: string): string {
+export function slotCreationOriginOf(slot: string): string {
   return `guacamole_slot_${slot}`;
 }
 
@@ -188,7 +188,7 @@ export interface ColumnDefinition {
  * Lists the reasons why the subscriber's tables cannot store the rows of the published tables, in one phrase
  * each.
  */
-export function whyNotStorable(
+export function whyRowsCannotBeStored(
   published: readonly TableDefinition[],
   localTables: readonly TableDefinition[],
 ): readonly string[] {

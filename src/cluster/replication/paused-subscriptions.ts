@@ -96,7 +96,7 @@ export function includesSubscription(
  * Returns the cluster state's `restorePause` after the declarations have changed or a subscription was
  * resumed. A subscription that is dropped and declared again is a new one, and is not paused.
  */
-export function restorePauseAfter(
+export function updatedRestorePause(
   pause: RestorePause | undefined,
   declared: DeclaredSpec | undefined,
   resumed?: SubscriptionRef,

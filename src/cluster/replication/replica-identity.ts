@@ -16,7 +16,7 @@ export interface PublicationEntry extends TableName {
 /**
  * A publication without the texts of its row filters, because reading those texts needs a lock on the tables.
  */
-export interface PublicationShape extends PublicationOptions {
+export interface PublicationWithoutFilterTexts extends PublicationOptions {
   readonly name: string;
   readonly allTables: boolean;
   readonly schemas: readonly string[];
@@ -50,7 +50,7 @@ export interface TableWithIdentity extends TableName {
 
 export interface ObservedIdentities {
   /** All publications of the database, including those that were created with SQL. */
-  readonly publications: readonly PublicationShape[];
+  readonly publications: readonly PublicationWithoutFilterTexts[];
   /**
    * The published tables, except those that use a plain primary key as their identity and are published
    * without a row filter or column list.

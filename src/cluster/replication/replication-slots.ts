@@ -19,14 +19,14 @@ export interface DroppedSlot {
   /** The generation of the spec from which on the slot is no longer declared. */
   readonly generation: Generation;
   /**
-   * Set for a `FormerSlot`, which is retained until these members run in the cluster. If absent, the slot is
+   * Set for a `PreAdoptionSlot`, which is retained until these members run in the cluster. If absent, the slot is
    * dropped immediately.
    */
   readonly after?: readonly MemberId[];
 }
 
 /** A slot that a server had before its adoption, and that nothing uses afterwards. */
-export interface FormerSlot {
+export interface PreAdoptionSlot {
   readonly name: string;
   /** The members whose servers streamed through this physical slot. The slot itself may be on any member. */
   readonly memberIds: readonly MemberId[];

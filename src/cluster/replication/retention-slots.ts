@@ -27,7 +27,7 @@ export function isRetentionSlot(name: string): boolean {
  * Returns the members that have retention slots for each other. A delayed standby is excluded, because it
  * reads the archive and no member streams from it.
  */
-export function retainingMembers({ spec, members }: ClusterState): readonly Member[] {
+export function membersWithRetentionSlots({ spec, members }: ClusterState): readonly Member[] {
   if (spec.replication?.memberSlots !== true) return [];
   return members.filter(
     ({ name, kind, isLeaving }) => kind === "data" && isLeaving !== true && delayOf(spec, name) === null,

@@ -3,7 +3,7 @@
  * statements that change them.
  */
 import type { SubscriptionSpec } from "./logical-replication.ts";
-import type { TableEntries, TableRecord } from "./table-record.ts";
+import type { CatalogEntriesByTable, TableGapRecord } from "./table-record.ts";
 
 export interface ObservedSubscription {
   readonly isEnabled: boolean;
@@ -29,9 +29,9 @@ export interface ObservedSubscription {
   readonly sharesSlotWith: string | null;
   /** The subscribed tables, as `schema.table`. */
   readonly tables: readonly string[];
-  /** The part of the subscription's comment that users wrote, without guacamole's `TableRecord`. */
+  /** The part of the subscription's comment that users wrote, without guacamole's `TableGapRecord`. */
   readonly comment: string;
-  readonly record: TableRecord | null;
+  readonly record: TableGapRecord | null;
   readonly ownership: SubscriptionOwnership;
 }
 
@@ -74,7 +74,7 @@ export interface SubscriptionRole {
 }
 
 /** A table that an ordinary role owns, and that has code which PostgreSQL runs as the superuser. */
-export interface ExposedTable {
+export interface TableWithSuperuserCode {
   /** The table's name, qualified with its database and schema. */
   readonly table: string;
   readonly role: string;
@@ -84,9 +84,9 @@ export interface ExposedTable {
  * The first few tables of a subscription whose code would run as the superuser: among the subscribed tables
  * (`here`), and among the tables that it copies from another database of this cluster (`atSource`).
  */
-export interface ExposedTables {
-  readonly here: readonly ExposedTable[];
-  readonly atSource: readonly ExposedTable[];
+export interface TablesWithSuperuserCode {
+  readonly here: readonly TableWithSuperuserCode[];
+  readonly atSource: readonly TableWithSuperuserCode[];
 }
 
 /** The observed state of the server from which a subscription receives changes. */
@@ -102,12 +102,12 @@ export interface ObservedPublisher {
   /** The end of the publisher's WAL, or its replay position if it is a standby. */
   readonly lsn: number;
   /** The tables of the declared publications, with the catalog entries that publish them. */
-  readonly tables: TableEntries;
+  readonly tables: CatalogEntriesByTable;
   /**
    * Like `tables`, but for the publications that the subscription uses at present. Null if those are the
    * declared publications, or if one of them is missing on the publisher.
    */
-  readonly formerTables: TableEntries | null;
+  readonly formerTables: CatalogEntriesByTable | null;
   /** The tables that an initial sync would copy and that already have rows on the subscriber. */
   readonly filled: readonly string[];
   /**
@@ -237,7 +237,7 @@ export interface SubscriptionSample {
   readonly receivedLsn?: number | null;
   /** Present only after a thorough probe, which also queries each database and its publishers. */
   readonly marks?: ProgressFingerprints;
-  readonly exposed?: ExposedTables;
+  readonly exposed?: TablesWithSuperuserCode;
 }
 
 /**
@@ -263,7 +263,7 @@ export interface SubscriptionProblem {
    * - `stalled`: the subscription makes no progress.
    * - `unsafe`: it confirms changes before the standbys have them.
    * - `unmet`: it is not as declared, or rows are missing.
-   * - `exposed`, `exposed-source`: it has `ExposedTables`. Reported from feature level 7 on.
+   * - `exposed`, `exposed-source`: it has `TablesWithSuperuserCode`. Reported from feature level 7 on.
    * - `left-slot`: `detail` says why a `LeftoverSlot` is not dropped, and `name` is the slot with its publisher.
    *   Also reported from feature level 7 on.
    */

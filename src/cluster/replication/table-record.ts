@@ -15,16 +15,16 @@ import { parseJson } from "../../base/nesting.ts";
  * The catalog entries that publish each table, keyed by `schema.table`. An empty list means that the table
  * has had a gap.
  */
-export type TableEntries = Readonly<Record<string, readonly string[]>>;
+export type CatalogEntriesByTable = Readonly<Record<string, readonly string[]>>;
 
 /**
  * The record that guacamole stores in a subscription's comment. A publication has such a record too, in which
  * `tables` maps each entry to the earlier entries that it replaced in one transaction.
  */
-export interface TableRecord {
+export interface TableGapRecord {
   /** The system identifier of the publisher. The entries have no meaning on any other server. */
   readonly system: string;
-  readonly tables: TableEntries;
+  readonly tables: CatalogEntriesByTable;
   /**
    * Set once the subscription's slot was found missing or invalidated. A later slot of the same name would
    * lack changes, or belong to another subscriber.
@@ -50,7 +50,7 @@ const RECORD_PREFIX = "guacamole: ";
 const REPLACED_ENTRIES_MAX = 20;
 
 /** Returns the full comment of an object: the text that users wrote, followed by a line with the record. */
-export function commentWithRecord(userComment: string, record: TableRecord): string {
+export function commentWithRecord(userComment: string, record: TableGapRecord): string {
   return `${userComment === "" ? "" : `${userComment}\n`}${RECORD_PREFIX}${JSON.stringify(record)}`;
 }
 
@@ -58,7 +58,10 @@ export function commentWithRecord(userComment: string, record: TableRecord): str
  * Splits a comment into the text that users wrote and the record. A last line that is not a valid record
  * belongs to the users' text.
  */
-export function readComment(text: string): { readonly comment: string; readonly record: TableRecord | null } {
+export function splitCommentAndRecord(text: string): {
+  readonly comment: string;
+  readonly record: TableGapRecord | null;
+} {
   const lastLineStart = text.lastIndexOf("\n") + 1;
   const record = text.startsWith(RECORD_PREFIX, lastLineStart)
     ? parseRecord(text.slice(lastLineStart + RECORD_PREFIX.length))
@@ -66,14 +69,14 @@ export function readComment(text: string): { readonly comment: string; readonly 
   return { comment: record === null ? text : text.slice(0, Math.max(0, lastLineStart - 1)), record };
 }
 
-function parseRecord(text: string): TableRecord | null {
+function parseRecord(text: string): TableGapRecord | null {
   try {
     const record = (parseJson(text) ?? {}) as Record<string, unknown>;
     const { system, tables } = record;
     const isList = (each: unknown) => Array.isArray(each) && each.every((one) => typeof one === "string");
     const hasRequiredFields = typeof system === "string" && typeof tables === "object" && tables !== null;
     return hasRequiredFields && Object.values(tables).every(isList)
-      ? (record as unknown as TableRecord)
+      ? (record as unknown as TableGapRecord)
       : null;
   } catch (error) {
     if (error instanceof Error) return null;
@@ -85,11 +88,11 @@ function parseRecord(text: string): TableRecord | null {
  * Returns the entries of a subscription's tables after a check of the publisher. A table with a gap retains
  * its empty list until the table is no longer subscribed.
  */
-export function entriesAfter(
-  record: TableRecord | null,
+export function updatedCatalogEntries(
+  record: TableGapRecord | null,
   subscribed: readonly string[],
-  { system, tables: published }: Pick<TableRecord, "system" | "tables">,
-): TableEntries {
+  { system, tables: published }: Pick<TableGapRecord, "system" | "tables">,
+): CatalogEntriesByTable {
   const entries = subscribed.toSorted().flatMap((name) => {
     const [recordedEntries, publishedEntries] = [record?.tables[name], published[name]];
     // A table that is neither recorded nor published is skipped, because it may have been renamed on the
@@ -105,7 +108,10 @@ export function entriesAfter(
 }
 
 /** Returns the entries of a publication's tables, extended by the earlier entries that they have replaced. */
-export function withReplacedEntries(tables: TableEntries, replaced: readonly TableEntries[]): TableEntries {
+export function withReplacedEntries(
+  tables: CatalogEntriesByTable,
+  replaced: readonly CatalogEntriesByTable[],
+): CatalogEntriesByTable {
   const olderOf = (entry: string) => replaced.flatMap((each) => each[entry] ?? []);
   return Object.fromEntries(
     Object.entries(tables).map(([name, presentEntries]) => [
@@ -121,7 +127,10 @@ export function withReplacedEntries(tables: TableEntries, replaced: readonly Tab
  *
  * @param before the entries before the change, including the entries that they had themselves replaced.
  */
-export function replacedEntriesBetween(before: TableEntries, after: TableEntries): TableEntries {
+export function replacedEntriesBetween(
+  before: CatalogEntriesByTable,
+  after: CatalogEntriesByTable,
+): CatalogEntriesByTable {
   const pairs = Object.entries(after).flatMap(([name, entries]) =>
     entries.map(
       (entry) =>

@@ -3,7 +3,7 @@
  * (`roadmap/0017-upstreams.md`).
  *
  * The upstreams can never form a cycle, even if members disagree about who is down:
- * 1. Upstreams that are configured by name form no cycle (`whyNotUpstreams`).
+ * 1. Upstreams that are configured by name form no cycle (`whyUpstreamsAreRefused`).
  * 2. `nearest` resolves only to a member that streams from the primary, or to one that comes earlier in the
  *    list of members and also uses `nearest`.
  * 3. Every other member streams from the primary.
@@ -80,13 +80,13 @@ function isAboutToGoDown(state: ClusterState, { id, data }: Member): boolean {
 }
 
 /** Returns a sentence that says why the given upstreams cannot be configured, or null if they can. */
-export function whyNotUpstreams(
+export function whyUpstreamsAreRefused(
   { members, spec }: Pick<ClusterState, "members" | "spec">,
   upstreams: Upstreams,
 ): string | null {
   for (const [name, choice] of Object.entries(upstreams)) {
     if (delayOf(spec, choice) !== null) return `${choice} replays WAL with a delay, and sends none`;
-    const why = whyNotUpstream(members, name, choice);
+    const why = whyUpstreamIsRefused(members, name, choice);
     if (why !== null) return why;
   }
   const [first, ...others] = findCycle(upstreams) ?? [];
@@ -95,7 +95,7 @@ export function whyNotUpstreams(
     : `${first} would follow ${others.join(", which follows ")}: that is a circle`;
 }
 
-function whyNotUpstream(members: readonly Member[], name: string, choice: string): string | null {
+function whyUpstreamIsRefused(members: readonly Member[], name: string, choice: string): string | null {
   for (const each of choice === NEAREST ? [name] : [name, choice]) {
     const member = members.find((other) => other.name === each);
     if (member === undefined) return `there is no member '${each}'`;

@@ -3,7 +3,7 @@
  * records a grant. Each member ends the access on time by itself.
  */
 
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { ClusterEvent, Command } from "../command.ts";
 import type { EventFields } from "../history/event-fields.ts";
 import { isIdentityAuthor } from "../identity/identity.ts";
@@ -23,7 +23,7 @@ export function requestBreakGlass(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"request-break-glass">,
-): Applied {
+): ApplyResult {
   if (state.reign === null) return refuse(state, "not-initialized");
   const grants = state.breakGlass ?? [];
   const policy = breakGlassPolicyOf(state.spec);
@@ -73,8 +73,8 @@ function approvalsNeededFor(state: ClusterState, { by, atMs }: Command): number 
     // Changes over the Unix socket are ignored. That socket is for the host's owner, who needs no break-glass
     // access.
     .filter((version) => version.by !== "local" && atMs - version.atMs < LOWERED_APPROVALS_DELAY_MS)
-    .filter((version) => isSameCaller(state, { by: version.by, requestedAtMs: version.atMs }, by))
-    .flatMap(({ changes }) => changes.map(approvalsBefore));
+    .filter((version) => mayBeRequester(state, { by: version.by, requestedAtMs: version.atMs }, by))
+    .flatMap(({ changes }) => changes.map(approvalsNeededBeforeChange));
   return Math.max(approvals, ...previousCounts);
 }
 
@@ -82,7 +82,7 @@ function approvalsNeededFor(state: ClusterState, { by, atMs }: Command): number 
  * Returns how many approvals the policy required before a change of the spec, or 0 if the change concerns
  * something else.
  */
-function approvalsBefore({ path, before }: SpecChange): number {
+function approvalsNeededBeforeChange({ path, before }: SpecChange): number {
   const [section, field] = path;
   if (section !== "breakGlass") return 0;
   const policy = field === undefined ? before : { [field]: before };
@@ -95,13 +95,13 @@ export function approveBreakGlass(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"approve-break-glass">,
-): Applied {
+): ApplyResult {
   const grant = grantOf(state, change.grantId);
   if (grant === undefined) return refuse(state, "break-glass-unknown");
   if (grant.ended !== null) return refuse(state, "break-glass-ended");
   if (grant.openedAtMs !== null) return refuse(state, "break-glass-open");
   const { by, atMs } = command;
-  if (isSameCaller(state, grant, by) || grant.approvals.some((approval) => approval.by === by))
+  if (mayBeRequester(state, grant, by) || grant.approvals.some((approval) => approval.by === by))
     return refuse(state, "break-glass-same-asker");
   const approvals = [...grant.approvals, { by, atMs }];
   const isEnough = approvals.length >= grant.approvalsNeeded;
@@ -122,7 +122,7 @@ export function extendBreakGlass(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"extend-break-glass">,
-): Applied {
+): ApplyResult {
   const grant = grantOf(state, change.grantId);
   if (grant === undefined) return refuse(state, "break-glass-unknown");
   if (grant.ended !== null) return refuse(state, "break-glass-ended");
@@ -130,7 +130,7 @@ export function extendBreakGlass(
   const { by, atMs } = command;
   const durationMs = grant.durationMs + change.durationMs;
   if (durationMs > breakGlassPolicyOf(state.spec).durationMsMax) return refuse(state, "break-glass-too-long");
-  if (grant.approvalsNeeded > 0 && isSameCaller(state, grant, by))
+  if (grant.approvalsNeeded > 0 && mayBeRequester(state, grant, by))
     return refuse(state, "break-glass-same-asker");
   const extensions = [...grant.extensions, { by, atMs, durationMs: change.durationMs }];
   return accept(
@@ -147,7 +147,7 @@ export function endBreakGlass(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"end-break-glass">,
-): Applied {
+): ApplyResult {
   const grant = grantOf(state, change.grantId);
   if (grant === undefined) return refuse(state, "break-glass-unknown");
   if (grant.ended !== null) return refuse(state, "break-glass-ended");
@@ -203,7 +203,7 @@ function withoutOldestEndedGrants(state: ClusterState): ClusterState {
  * If the request came over the Unix socket, the creator of a token is not compared, because it is unknown
  * which person used the socket.
  */
-export function isSameCaller(
+export function mayBeRequester(
   state: ClusterState,
   grant: Pick<BreakGlassGrant, "by" | "requestedAtMs">,
   by: string,

@@ -4,22 +4,26 @@
  */
 
 import type { Generation } from "../../base/ids.ts";
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { restorePauseAfter } from "../replication/paused-subscriptions.ts";
+import { updatedRestorePause } from "../replication/paused-subscriptions.ts";
 import { slotsBeforeLossAfterSpecChange } from "../replication/slots-before-loss.ts";
 import type { ClusterState } from "../state.ts";
-import { changedDeclaration, countDeclared, DECLARED_MAX } from "./declared.ts";
+import { changedDeclaration, countDeclared, DECLARATIONS_MAX } from "./declared.ts";
 
 const NAMES_LISTED_MAX = 10;
 
 /** Changes these declarations, which creates the next generation of the spec. */
-export function declare(state: ClusterState, command: Command, change: ChangeOf<"declare">): Applied {
+export function applyDeclaredChanges(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"declare">,
+): ApplyResult {
   if (change.generation !== state.generation) return refuse(state, "stale-generation");
   const generation = (state.generation + 1) as Generation;
   const { declared: before, ...rest } = state.spec;
   const declared = changedDeclaration(before, change.changes, generation);
-  if (countDeclared(declared) > DECLARED_MAX) return refuse(state, "too-many-declared");
+  if (countDeclared(declared) > DECLARATIONS_MAX) return refuse(state, "too-many-declared");
   const spec = declared === null ? rest : { ...rest, declared };
   const { roles = {}, databases = {}, resumes } = change.changes;
   const names = [...Object.keys(roles), ...Object.keys(databases)];
@@ -28,7 +32,7 @@ export function declare(state: ClusterState, command: Command, change: ChangeOf<
       ...state,
       generation,
       spec,
-      ...restorePauseAfter(state.restorePause, declared ?? undefined, resumes),
+      ...updatedRestorePause(state.restorePause, declared ?? undefined, resumes),
       ...slotsBeforeLossAfterSpecChange(state, declared ?? undefined),
     },
     event(command, "spec.declared", {
@@ -48,7 +52,7 @@ export function recordDeclaredInForce(
   state: ClusterState,
   _command: Command,
   change: ChangeOf<"note-declared">,
-): Applied {
+): ApplyResult {
   const { declared } = state.spec;
   if (declared === undefined || change.revision > declared.revision) return refuse(state, "stale-generation");
   if (change.revision <= (state.declaredInForce ?? 0)) return refuse(state, "stale-generation");

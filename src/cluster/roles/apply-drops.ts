@@ -2,7 +2,7 @@
  * Maintains `dropTargets` in the cluster state, which records the object (by OID) that each declared drop
  * refers to (`drop-targets.ts`).
  */
-import { type Applied, accept, type ChangeOf, event } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event } from "../applied.ts";
 import type { Change, Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import { databaseSpecOf } from "./declared.ts";
@@ -10,21 +10,21 @@ import {
   DROP_TARGETS_LEVEL,
   type DropTargets,
   declaredDrops,
-  holdsData,
-  isForOneObject,
+  isOneTimeDrop,
+  mayDestroyData,
   objectKeyOfDrop,
   parseDropKey,
 } from "./drop-targets.ts";
 
 /** The maximum number of drops whose targets are remembered after their declarations were removed. */
-const UNDECLARED_DROPS_MAX = 1_000;
+const FORMER_DROP_TARGETS_MAX = 1_000;
 
 /** Records the targets of declared drops. A target that is already recorded is never replaced. */
 export function recordDropTargets(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-drops">,
-): Applied {
+): ApplyResult {
   const keys = new Set(declaredDrops(state.spec.declared).map(({ key }) => key));
   const newTargets = Object.entries(change.targets).filter(([key]) => keys.has(key));
   const events = change.dropped === undefined ? [] : [event(command, "role.dropped", change.dropped)];
@@ -39,8 +39,8 @@ export function recordDropTargets(
 export function withDropTargetsUpdated(
   before: ClusterState | null,
   change: Change,
-  applied: Applied,
-): Applied {
+  applied: ApplyResult,
+): ApplyResult {
   const after = applied.state;
   if (before === null || after === null || after.featureLevel < DROP_TARGETS_LEVEL) return applied;
   const { restorePause: pause } = after;
@@ -69,7 +69,7 @@ export function withDropTargetsUpdated(
   const earlierDrops = new Map(
     Object.entries(after.dropTargets ?? {})
       .map(([key, target]) => ({ ...parseDropKey(key), target }))
-      .filter((drop) => holdsData(drop) && !isDeclaredToExist(after, drop))
+      .filter((drop) => mayDestroyData(drop) && !isDeclaredToExist(after, drop))
       .filter(({ name, inside }) => !Object.hasOwn(explicitlyDropped ?? {}, inside ?? name))
       .map((drop) => [objectKeyOfDrop(drop), drop]),
   );
@@ -85,9 +85,9 @@ export function withDropTargetsUpdated(
   // contain the drop and declare it again.
   const undeclaredDrops = [...earlierDrops.values()]
     .sort((one, other) => other.since - one.since || (one.key < other.key ? -1 : 1))
-    .slice(0, UNDECLARED_DROPS_MAX);
+    .slice(0, FORMER_DROP_TARGETS_MAX);
   const entries = [...declaredDropsWithTargets, ...undeclaredDrops].flatMap((drop) => {
-    const target = isDataReplaced || (hasUnrecordedDrops && isForOneObject(drop)) ? null : drop.target;
+    const target = isDataReplaced || (hasUnrecordedDrops && isOneTimeDrop(drop)) ? null : drop.target;
     return target === undefined ? [] : [[drop.key, target] as const];
   });
   return { ...applied, state: withTargets(after, Object.fromEntries(entries)) };

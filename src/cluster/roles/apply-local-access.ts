@@ -2,7 +2,7 @@
  * Records a use of `guacamole break-glass local` in the cluster state, once the host's member runs again and
  * reports it.
  */
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { type ClusterState, memberName } from "../state.ts";
 import { LOCAL_ACCESS_RECORDS_MAX } from "./local-access.ts";
@@ -15,7 +15,7 @@ export function recordLocalAccess(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-local-access">,
-): Applied {
+): ApplyResult {
   const recorded = state.localAccess ?? [];
   const { access } = change;
   if (recorded.some(({ id }) => id === access.id)) return refuse(state, "noted-already");

@@ -2,7 +2,7 @@
  * Applies the commands that record and revoke the client certificates of PostgreSQL's roles
  * (`roadmap/0014-identity.md`).
  */
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import { roleSpecOf } from "./declared.ts";
@@ -18,7 +18,7 @@ export function recordRoleCertificate(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"note-role-certificate">,
-): Applied {
+): ApplyResult {
   const { serial, role, authority, expiresAtMs } = change;
   const withoutObsolete = (state.roleCertificates ?? []).filter(
     (each) => each.role !== role || each.isEnded !== true,
@@ -55,7 +55,7 @@ export function revokeRoleCertificates(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"revoke-role-certificates">,
-): Applied {
+): ApplyResult {
   const { role, serial } = change;
   const isRequested = (each: RoleCertificate) =>
     each.role === role && (serial === null || each.serial === serial);
@@ -70,8 +70,8 @@ export function revokeRoleCertificates(
 export function revokeCertificatesOfDroppedRoles(
   before: ClusterState | null,
   command: Command,
-  applied: Applied,
-): Applied {
+  applied: ApplyResult,
+): ApplyResult {
   const { state } = applied;
   if (state === null || state === before) return applied;
   const { declared } = state.spec;
@@ -81,11 +81,11 @@ export function revokeCertificatesOfDroppedRoles(
 }
 
 function revoke(
-  applied: Applied,
+  applied: ApplyResult,
   state: ClusterState,
   command: Command,
   isSelected: (certificate: RoleCertificate) => boolean,
-): Applied {
+): ApplyResult {
   const { roleCertificates = [], revocationCount = 0 } = state;
   const shouldRevoke = (each: RoleCertificate) => each.revoked === undefined && isSelected(each);
   const toRevoke = roleCertificates.filter(shouldRevoke);

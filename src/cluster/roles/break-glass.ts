@@ -79,7 +79,7 @@ export function isOpen(grant: BreakGlassGrant): boolean {
 }
 
 /** A grant as a member sends it to its supervisor, which enforces its expiry. */
-export interface GuardedGrant {
+export interface SupervisedGrant {
   readonly id: string;
   readonly role: string;
   readonly address: string;
@@ -99,7 +99,7 @@ export interface GuardedGrant {
 }
 
 /** A supervisor's report about a grant. */
-export interface GuardedStatus {
+export interface SupervisedGrantStatus {
   readonly id: string;
   readonly role: string;
   readonly durationMs: number;
@@ -121,7 +121,7 @@ export interface BreakGlassRole {
 
 /** A member's report about break-glass access on its host. */
 export interface BreakGlassStatus {
-  readonly grants: readonly GuardedStatus[];
+  readonly grants: readonly SupervisedGrantStatus[];
   /** What prevents the member from applying the grants of the cluster state. Null if nothing does. */
   readonly problem: string | null;
 }

@@ -1,5 +1,5 @@
 /** The calls about roles and databases that one member can make to another. */
-import { hostCall, nothing, trusted } from "../host-call.ts";
+import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import { DISCONNECT_WAIT_MS_MAX, type DisconnectResult } from "../pooler/renewal.ts";
 import type { DeclaredReport, ObjectNames } from "./catalog.ts";
 
@@ -7,16 +7,16 @@ import type { DeclaredReport, ObjectNames } from "./catalog.ts";
 export const DECLARED_REPORT = hostCall({
   method: "declared-report",
   deadlineMs: 3_000,
-  request: nothing,
-  answer: trusted<DeclaredReport>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<DeclaredReport>,
 });
 
 /** Asks a member for the names of the objects on its server, and in one of its databases. */
 export const OBJECT_NAMES = hostCall({
   method: "object-names",
   deadlineMs: 3_000,
-  request: trusted<{ readonly database: string | null }>,
-  answer: trusted<ObjectNames>,
+  request: parseUnchecked<{ readonly database: string | null }>,
+  answer: parseUnchecked<ObjectNames>,
 });
 
 /** The result of terminating the sessions of some roles on one server. */
@@ -29,6 +29,6 @@ export interface EndedSessions extends DisconnectResult {
 export const END_SESSIONS = hostCall({
   method: "end-sessions",
   deadlineMs: DISCONNECT_WAIT_MS_MAX + 5_000,
-  request: trusted<{ readonly roles: readonly string[] }>,
-  answer: trusted<EndedSessions>,
+  request: parseUnchecked<{ readonly roles: readonly string[] }>,
+  answer: parseUnchecked<EndedSessions>,
 });

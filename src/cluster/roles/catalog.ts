@@ -66,19 +66,19 @@ export interface ObservedDatabaseContents {
    * The default privileges of each role that the query asked for, by the name of the role that creates the
    * objects.
    */
-  readonly defaults: ReadonlyMap<string, ObservedDefaults>;
+  readonly defaults: ReadonlyMap<string, ObservedDefaultPrivileges>;
   /**
    * The state of logical replication. Absent if the database declares no publication, subscription or logical
    * slot.
    */
-  readonly logical?: ObservedLogical;
+  readonly logical?: ObservedLogicalReplication;
 }
 
 /**
  * The state on the server of a database's declared publications, subscriptions and logical slots. The maps
  * contain, by name, those that exist.
  */
-export interface ObservedLogical {
+export interface ObservedLogicalReplication {
   /** The socket directory and the port on which this server listens. */
   readonly place: LocalSocket;
   readonly publications: ObservedPublications;
@@ -94,7 +94,7 @@ export interface ObservedLogical {
    * cluster.
    */
   readonly subscribedSlots: readonly { readonly slot: string; readonly isOwn: boolean }[];
-  /** The replication origins which record that a declared slot was created once (`slotOriginOf`). */
+  /** The replication origins which record that a declared slot was created once (`slotCreationOriginOf`). */
   readonly slotMarks: ReadonlySet<string>;
   /**
    * What each subscription's publisher reported, or why it could not be asked, by the subscription's name.
@@ -122,7 +122,7 @@ export interface ObjectName {
 }
 
 /** The default privileges on the objects that a role creates. */
-export interface ObservedDefaults {
+export interface ObservedDefaultPrivileges {
   readonly everywhere: Readonly<Record<CreatableKind, ObservedPrivileges>>;
   /** The additional default privileges in single schemas, by the schema's name. */
   readonly schemas: ReadonlyMap<string, Readonly<Partial<Record<CreatableKind, ObservedPrivileges>>>>;

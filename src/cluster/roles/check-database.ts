@@ -10,7 +10,7 @@ import {
   validateOwner,
   validateSchemaGrants,
 } from "./check-grants.ts";
-import { adminOnlySettings, mergedMap, validateName, validateSettings } from "./check-role.ts";
+import { adminOnlySettings, mergedMapField, validateName, validateSettings } from "./check-role.ts";
 import { type DatabaseSpec, type SchemaSpec, SYSTEM_DATABASES } from "./declared.ts";
 import { mergedGrants, OBJECT_KINDS } from "./grants.ts";
 
@@ -125,13 +125,13 @@ export function mergedDatabase(present: DatabaseFields | null, change: DatabaseF
   return {
     ...plainFields,
     ...change,
-    ...mergedMap("settings", settings, change.settings),
-    ...mergedMap("extensions", extensions, change.extensions),
-    ...mergedMap("privileges", privileges, change.privileges),
-    ...mergedMap("publications", publications, change.publications),
-    ...mergedMap("subscriptions", subscriptions, change.subscriptions),
-    ...mergedMap("logicalSlots", logicalSlots, change.logicalSlots),
-    ...mergedMap("schemas", schemas, mergedSchemas(schemas, change.schemas)),
+    ...mergedMapField("settings", settings, change.settings),
+    ...mergedMapField("extensions", extensions, change.extensions),
+    ...mergedMapField("privileges", privileges, change.privileges),
+    ...mergedMapField("publications", publications, change.publications),
+    ...mergedMapField("subscriptions", subscriptions, change.subscriptions),
+    ...mergedMapField("logicalSlots", logicalSlots, change.logicalSlots),
+    ...mergedMapField("schemas", schemas, mergedSchemas(schemas, change.schemas)),
     ...(defaults === undefined ? {} : { defaultPrivileges: defaults }),
   };
 }
@@ -143,7 +143,10 @@ type Subscriptions = NonNullable<DatabaseFields["subscriptions"]>;
  * the present password, provided that the subscription names a publisher's hosts and still connects as the
  * same role.
  */
-export function mergedPasswords(present: Subscriptions = {}, change: Subscriptions = {}): Subscriptions {
+export function withSubscriptionPasswords(
+  present: Subscriptions = {},
+  change: Subscriptions = {},
+): Subscriptions {
   return Object.fromEntries(
     Object.entries(change).map(([name, spec]) => {
       const before = Object.hasOwn(present, name) ? (present[name] ?? null) : null;
@@ -174,7 +177,7 @@ function mergedSchemas(
       {
         ...before,
         ...schema,
-        ...mergedMap("privileges", before.privileges, schema.privileges),
+        ...mergedMapField("privileges", before.privileges, schema.privileges),
         ...Object.fromEntries(grants),
       },
     ];

@@ -5,7 +5,7 @@ import { CREATABLE_KINDS, type DefaultGrants, EVERY_OBJECT, OBJECT_KINDS } from 
 
 const ENTRIES_MAX = 200;
 /** The length limit for a function's name with its argument types, or a table's name with a column. */
-const DETAILED_NAME_LENGTH_MAX = 2_000;
+const SIGNATURE_OR_COLUMN_LENGTH_MAX = 2_000;
 
 /** Returns why a role with this name cannot own a declared object, or null if it can. */
 export function validateOwner(name: string): string | null {
@@ -39,7 +39,7 @@ export function validateSchemaGrants(schema: SchemaSpec): string | null {
 function validateObjectName(kind: string, name: string): string | null {
   if (name === EVERY_OBJECT) return null;
   if (kind !== "functions" && kind !== "columns") return validateName(name);
-  if (name.length > DETAILED_NAME_LENGTH_MAX) return "the name is too long";
+  if (name.length > SIGNATURE_OR_COLUMN_LENGTH_MAX) return "the name is too long";
   return (
     validateName(name.slice(0, 1)) ??
     ([...name].some((each) => each < " ") ? "it contains control characters" : null)

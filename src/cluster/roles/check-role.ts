@@ -4,9 +4,14 @@ import { hasControlCharacters } from "../../base/plain-text.ts";
 import { isScramVerifier } from "../../base/scram.ts";
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import { isAdminOnly } from "../parameters/parameter-rules.ts";
-import { validateText } from "../parameters/parameter-value.ts";
+import { whyValueTextInvalid } from "../parameters/parameter-value.ts";
 import { parseParameterName } from "../parameters/parameters.ts";
-import { POWERFUL_FLAGS, POWERFUL_ROLES, type RoleSettings, type RoleSpec } from "./declared.ts";
+import {
+  PRIVILEGED_PREDEFINED_ROLES,
+  PRIVILEGED_ROLE_FLAGS,
+  type RoleSettings,
+  type RoleSpec,
+} from "./declared.ts";
 
 type RoleFields = Omit<RoleSpec, "since">;
 
@@ -95,7 +100,7 @@ export function validateSettings(settings: RoleSettings): string | null {
       return `settings: '${name.slice(0, 80)}' is not the name of a parameter in lower case`;
     if (SESSION_ROLE_PARAMETERS.has(name))
       return `settings: ${name} would change the sessions' role; use a membership instead`;
-    const problem = validateText(settings[name] ?? "");
+    const problem = whyValueTextInvalid(settings[name] ?? "");
     if (problem !== null) return `settings: the value of ${name} ${problem}`;
   }
   return null;
@@ -106,9 +111,9 @@ export function validateSettings(settings: RoleSettings): string | null {
  * shows that.
  */
 export function adminOnlyRoleParts(role: RoleFields): readonly string[] {
-  const flags = POWERFUL_FLAGS.filter((flag) => role[flag] === true);
+  const flags = PRIVILEGED_ROLE_FLAGS.filter((flag) => role[flag] === true);
   const roles = Object.entries(role.memberOf ?? {}).flatMap(([name, membership]) =>
-    membership !== "none" && POWERFUL_ROLES.has(name) ? [`memberOf ${name}`] : [],
+    membership !== "none" && PRIVILEGED_PREDEFINED_ROLES.has(name) ? [`memberOf ${name}`] : [],
   );
   const settingMaps = [role.settings ?? {}, ...Object.values(role.databaseSettings ?? {})];
   return [...flags, ...roles, ...adminOnlySettings(settingMaps)];
@@ -145,8 +150,8 @@ export function mergedRole(present: RoleSpec | null, change: RoleFields): RoleFi
   return {
     ...plainFields,
     ...change,
-    ...mergedMap("memberOf", memberOf, change.memberOf),
-    ...mergedMap("settings", settings, change.settings),
+    ...mergedMapField("memberOf", memberOf, change.memberOf),
+    ...mergedMapField("settings", settings, change.settings),
     ...(Object.keys(databases).length === 0 ? {} : { databaseSettings: databases }),
   };
 }
@@ -155,7 +160,7 @@ export function mergedRole(present: RoleSpec | null, change: RoleFields): RoleFi
  * Merges two maps, and returns the result as the field `key` of an object that can be spread. The object is
  * empty if both maps are empty.
  */
-export function mergedMap<T>(
+export function mergedMapField<T>(
   key: string,
   present: Readonly<Record<string, T>> | undefined,
   change: Readonly<Record<string, T>> | undefined,

@@ -209,10 +209,15 @@ export type RoleFlag = (typeof ROLE_FLAGS)[number];
  * The attributes that give the rights of a superuser, or bypass privileges. Only a caller with the scope
  * `admin` may give them.
  */
-export const POWERFUL_FLAGS: readonly RoleFlag[] = ["superuser", "createrole", "replication", "bypassrls"];
+export const PRIVILEGED_ROLE_FLAGS: readonly RoleFlag[] = [
+  "superuser",
+  "createrole",
+  "replication",
+  "bypassrls",
+];
 
 /** PostgreSQL's predefined roles whose members have rights like a superuser's, or bypass privileges. */
-export const POWERFUL_ROLES: ReadonlySet<string> = new Set([
+export const PRIVILEGED_PREDEFINED_ROLES: ReadonlySet<string> = new Set([
   "pg_checkpoint",
   "pg_create_subscription",
   "pg_execute_server_program",
@@ -232,7 +237,7 @@ export type PowerfulRoles = Readonly<Record<string, readonly string[]>> | null;
  * The maximum number of declarations. They are limited because each member holds all of them in memory and in
  * every snapshot.
  */
-export const DECLARED_MAX = 20_000;
+export const DECLARATIONS_MAX = 20_000;
 
 /**
  * A set of changes to the declarations. A null value removes an entry, so that the role or database is not
@@ -324,7 +329,7 @@ export function declaredLogicalSlots(
 }
 
 /** What must be read from inside a database to compare the database with its declaration. */
-export interface ContentsRequest {
+export interface DatabaseContentsRequest {
   /** The extensions for which to check whether they are available on the host. */
   readonly extensions: readonly string[];
   /** The schemas for whose objects the privileges must be read. */
@@ -341,11 +346,13 @@ export interface ContentsRequest {
 }
 
 /** Returns what must be read from each database whose contents are declared, by the database's name. */
-export function contentsRequestsOf({ databases = {} }: DeclaredSpec): ReadonlyMap<string, ContentsRequest> {
+export function contentsRequestsOf({
+  databases = {},
+}: DeclaredSpec): ReadonlyMap<string, DatabaseContentsRequest> {
   return new Map(
     Object.entries(databases).flatMap(([name, spec]) => {
       const { extensions, schemas, defaultPrivileges } = spec;
-      const logical = logicalOf(spec);
+      const logical = declaredLogicalReplicationOf(spec);
       if ((extensions ?? schemas ?? defaultPrivileges ?? logical) == null) return [];
       const schemaEntries = Object.entries(schemas ?? {});
       const creators = schemaEntries.flatMap(([, spec]) => Object.keys(spec?.defaultPrivileges ?? {}));
@@ -363,11 +370,11 @@ export function contentsRequestsOf({ databases = {} }: DeclaredSpec): ReadonlyMa
   );
 }
 
-function logicalOf({
+function declaredLogicalReplicationOf({
   publications,
   subscriptions,
   logicalSlots,
-}: DatabaseSpec): NonNullable<ContentsRequest["logical"]> | null {
+}: DatabaseSpec): NonNullable<DatabaseContentsRequest["logical"]> | null {
   const fields = {
     ...(publications === undefined ? {} : { publications }),
     ...(subscriptions === undefined ? {} : { subscriptions }),

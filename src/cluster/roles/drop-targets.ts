@@ -39,7 +39,7 @@ export const DROP_TARGETS_LEVEL = 7;
  * Checks whether dropping the object can destroy data. The drop of any other kind of object fails if the
  * object has contents.
  */
-export function holdsData({ sort }: DeclaredDrop): boolean {
+export function mayDestroyData({ sort }: DeclaredDrop): boolean {
   return sort === "database" || sort === "extension";
 }
 
@@ -47,8 +47,8 @@ export function holdsData({ sort }: DeclaredDrop): boolean {
  * Checks whether the drop refers to one particular object, so that a later object of the same name is not
  * dropped.
  */
-export function isForOneObject(drop: DeclaredDrop): boolean {
-  return holdsData(drop) || drop.isOnce === true;
+export function isOneTimeDrop(drop: DeclaredDrop): boolean {
+  return mayDestroyData(drop) || drop.isOnce === true;
 }
 
 /**

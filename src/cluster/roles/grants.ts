@@ -63,7 +63,7 @@ export const EVERY_OBJECT = "*";
  * Normalizes the spacing in a function's name with its argument types, or in a table's name with a column, to
  * the form that PostgreSQL writes.
  */
-export function normalizeDetailedName(text: string): string {
+export function normalizeSignatureOrColumn(text: string): string {
   return text
     .trim()
     .replace(/\s*\(\s*/, "(")
@@ -71,7 +71,7 @@ export function normalizeDetailedName(text: string): string {
     .replace(/\s*\)$/, ")");
 }
 
-type Tree = { readonly [key: string]: Tree | readonly string[] };
+type GrantTree = { readonly [key: string]: GrantTree | readonly string[] };
 
 /**
  * Merges a change into the present privileges. Each entry of the change replaces the present entry, role by
@@ -79,10 +79,10 @@ type Tree = { readonly [key: string]: Tree | readonly string[] };
  */
 export function mergedGrants<T extends object>(present: T | undefined, change: T | undefined): T | undefined {
   if (present === undefined || change === undefined) return change ?? present;
-  return mergeTrees(present as unknown as Tree, change as unknown as Tree) as unknown as T;
+  return mergeTrees(present as unknown as GrantTree, change as unknown as GrantTree) as unknown as T;
 }
 
-function mergeTrees(present: Tree, change: Tree): Tree {
+function mergeTrees(present: GrantTree, change: GrantTree): GrantTree {
   const entries = Object.entries(change).map(([key, value]) => {
     const before = Object.hasOwn(present, key) ? present[key] : undefined;
     return [key, isTree(before) && isTree(value) ? mergeTrees(before, value) : value] as const;
@@ -90,6 +90,6 @@ function mergeTrees(present: Tree, change: Tree): Tree {
   return { ...present, ...Object.fromEntries(entries) };
 }
 
-function isTree(value: Tree | readonly string[] | undefined): value is Tree {
+function isTree(value: GrantTree | readonly string[] | undefined): value is GrantTree {
   return value !== undefined && !Array.isArray(value);
 }

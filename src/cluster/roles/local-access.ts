@@ -2,7 +2,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { parseJson } from "../../base/nesting.ts";
 
 /** A record that access through `guacamole break-glass local` has started or ended on a host. */
-export interface LocalAccess {
+export interface LocalBreakGlassRecord {
   /** A unique id, which ensures that the record is added to the audit trail only once. */
   readonly id: string;
   /** An id that the records of the start and the end of one access share. */
@@ -25,7 +25,7 @@ export interface LocalAccess {
 }
 
 /** A record as it is stored in the cluster state, with the id of the host's member. */
-export interface RecordedLocalAccess extends LocalAccess {
+export interface RecordedLocalAccess extends LocalBreakGlassRecord {
   readonly memberId: MemberId;
 }
 
@@ -35,9 +35,11 @@ export const LOCAL_ACCESS_RECORDS_MAX = 100;
 const TEXT_LENGTH_MAX = 500;
 
 /** Parses the text of a record's file. Returns null if the text is not a valid record. */
-export function parseLocalAccess(text: string): LocalAccess | null {
+export function parseLocalAccess(text: string): LocalBreakGlassRecord | null {
   try {
-    const { id, session, what, who, systemUser, reason, atMs, exitCode } = parseJson(text) as LocalAccess;
+    const { id, session, what, who, systemUser, reason, atMs, exitCode } = parseJson(
+      text,
+    ) as LocalBreakGlassRecord;
     const texts = [id, session, who, systemUser, reason];
     const hasValidTexts = texts.every((each) => typeof each === "string" && each.length <= TEXT_LENGTH_MAX);
     if (!hasValidTexts || (what !== "opened" && what !== "closed") || typeof atMs !== "number") return null;

@@ -30,7 +30,7 @@ export function previousLoginState({ previous }: LoginPair, now: string): "overl
  * Returns the names of the roles whose overlap has ended, as one string. The string changes when another
  * overlap ends.
  */
-export function endedOverlaps({ roles = {} }: DeclaredSpec, now: string): string {
+export function expiredOldPasswordsKey({ roles = {} }: DeclaredSpec, now: string): string {
   return Object.entries(roles)
     .filter(([, { logins }]) => logins !== undefined && previousLoginState(logins, now) === "ended")
     .map(([name]) => name)
@@ -100,7 +100,7 @@ export function withOverlapEndingAt(
  * Carries the state of the rotation over to a new declaration of the role, which cannot set that state
  * itself. A declaration without `rotation` ends the rotation.
  */
-export function withLogins(before: RoleFields | null, role: RoleFields): RoleFields {
+export function withRotationStateCarriedOver(before: RoleFields | null, role: RoleFields): RoleFields {
   const { logins: _, ...rest } = role;
   if (before?.logins === undefined || before.isAbsent === true) return rest;
   // A declaration that drops the role retains the rotation's state without the verifiers, so that the logins

@@ -10,15 +10,15 @@
  */
 
 import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { nextUnusedEpoch } from "../failover/next-unused-epoch.ts";
 import { epochOfTimeline, withTimeline } from "../failover/timelines.ts";
-import { admit, refuseFor } from "../history/admit.ts";
+import { admitOperation, refuseAsBlockedBy } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { closeOperation, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
-import { branchPointOf, type Link, NO_SITE_DECISIONS, nextTerm, openOffer } from "./link.ts";
+import { branchPointOf, type Link, NO_SITE_DECISIONS, nextSiteTerm, openOffer } from "./link.ts";
 import { withSpentSecrets } from "./shared-secret.ts";
 import { differingSiteDataOf } from "./site-major.ts";
 import {
@@ -27,9 +27,9 @@ import {
   historyWithFingerprints,
   isOlderThanFingerprints,
   isSameHistory,
+  newestSharedTimeline,
   type PendingPromotion,
   type StandbyClusterState,
-  sharedTimeline,
 } from "./standby-cluster.ts";
 
 /**
@@ -40,7 +40,7 @@ export function initializeStandbyCluster(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"follow">,
-): Applied {
+): ApplyResult {
   const { operationId, headId, systemIdentifier, address, history, from, notices = [] } = change;
   if (state.initialization !== null) return refuse(state, "already-initialized");
   const standbyLeader = memberById(state, headId);
@@ -58,7 +58,7 @@ export function initializeStandbyCluster(
     ending: null,
   };
   const fields = { member: standbyLeader.name, source: address };
-  const admitted = admit(state, command, {
+  const admitted = admitOperation(state, command, {
     id: operationId,
     kind: "initialize",
     memberId: headId,
@@ -89,10 +89,10 @@ export function changeSource(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"change-source">,
-): Applied {
+): ApplyResult {
   const { following } = state;
   if (following == null) return refuse(state, "not-following");
-  if (following.ending !== null) return refuseFor(state, following.ending.operationId);
+  if (following.ending !== null) return refuseAsBlockedBy(state, following.ending.operationId);
   if ((change.source === null) !== (state.link != null)) return refuse(state, "site-linked");
   // Data of another major version can only be taken over with `begin-renewal`.
   if (change.isAnew === true && differingSiteDataOf(state) !== null) return refuse(state, "stale-operation");
@@ -119,8 +119,8 @@ export function recordSource(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"record-source">,
-): Applied {
-  const following = followingInEpoch(state, change);
+): ApplyResult {
+  const following = standbyClusterIfInEpoch(state, change);
   if (following === null || following.halt !== undefined) return refuse(state, "stale-epoch");
   const { address, history } = change;
   const movedEvent = event(command, "site.source-moved", { source: address, timeline: history.timeline });
@@ -137,8 +137,8 @@ export function recordSource(
     earlierMarks: reportedLastShared == null ? [] : (state.link?.theirs.tookMarks ?? []),
   };
   const seeminglyShared = Math.min(
-    sharedTimeline(following.history, history),
-    sharedTimeline(following.history, reportedHistory),
+    newestSharedTimeline(following.history, history),
+    newestSharedTimeline(following.history, reportedHistory),
     reportedLastShared ?? Number.POSITIVE_INFINITY,
   ) as TimelineId;
   // That report covers only the other site's last promotion. Earlier divergences show in the timelines'
@@ -171,11 +171,11 @@ export function haltFollowing(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"halt-following">,
-): Applied {
-  const following = followingInEpoch(state, change);
+): ApplyResult {
+  const following = standbyClusterIfInEpoch(state, change);
   if (following === null || following.halt !== undefined) return refuse(state, "stale-epoch");
   return accept(
-    { ...state, following: { ...withoutSource(state, command, following), halt: change.why } },
+    { ...state, following: { ...inNextEpochWithoutSource(state, command, following), halt: change.why } },
     event(command, "site.halted", { why: change.why }),
   );
 }
@@ -188,8 +188,8 @@ export function moveStandbyLeader(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"move-head">,
-): Applied {
-  const following = followingInEpoch(state, change);
+): ApplyResult {
+  const following = standbyClusterIfInEpoch(state, change);
   if (following === null) return refuse(state, "stale-epoch");
   const standbyLeader = memberById(state, change.memberId);
   if (standbyLeader?.kind !== "data") return refuse(state, "member-unsuitable");
@@ -207,12 +207,13 @@ export function beginPromotion(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"begin-promotion">,
-): Applied {
+): ApplyResult {
   const { following, link } = state;
   const { operationId, position, loss } = change;
   if (following == null) return refuse(state, "not-following");
   if (following.epoch !== change.epoch) return refuse(state, "stale-epoch");
-  if (following.ending !== null && loss === null) return refuseFor(state, following.ending.operationId);
+  if (following.ending !== null && loss === null)
+    return refuseAsBlockedBy(state, following.ending.operationId);
   // A linked site restarts its primary by itself, so only its offer proves that it has stopped writing for
   // good.
   if (link != null && loss === null) return refuse(state, "site-linked");
@@ -227,7 +228,7 @@ export function beginPromotion(
           line("member.otherwise", { by: command.by }),
         );
   const ownStanding =
-    link == null ? null : { ...link.own, tookAt: nextTerm(link), wasOffered: false, tookFrom: null };
+    link == null ? null : { ...link.own, tookAt: nextSiteTerm(link), wasOffered: false, tookFrom: null };
   const ending = { operationId, position, loss, ...(loss === null ? { isLast: true as const } : {}) };
   return fenceStandbyCluster(
     link == null || ownStanding === null
@@ -248,9 +249,9 @@ export function fenceStandbyCluster(
   command: Command,
   following: StandbyClusterState,
   ending: Omit<PendingPromotion, "atMs">,
-): Applied {
+): ApplyResult {
   const { operationId, loss } = ending;
-  const admitted = admit(state, command, {
+  const admitted = admitOperation(state, command, {
     id: operationId,
     kind: "promotion",
     memberId: following.headId,
@@ -360,13 +361,13 @@ export function withOwnTimelineFingerprint(
  * later epochs than its cluster state does, so the source has to be recorded again in an epoch above all of
  * them.
  */
-export function recoverFollowing(state: ClusterState, command: Command): ClusterState {
+export function recoverStandbyCluster(state: ClusterState, command: Command): ClusterState {
   const { following, link } = state;
   if (following == null) return state;
   // An open offer of the other site is treated as refused. The lost members may have refused it, and then the
   // other site has resumed writing.
   const refused = Math.max(link?.own.refused ?? 0, link?.theirs.offer?.term ?? 0);
-  const next = withoutSource(state, command, following);
+  const next = inNextEpochWithoutSource(state, command, following);
   return {
     ...state,
     following: { ...next, endedEpoch: (next.epoch - 1) as Epoch, ending: following.ending },
@@ -382,20 +383,20 @@ export function abortPromotion(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"abort-promotion">,
-): Applied {
+): ApplyResult {
   const { following } = state;
   if (following?.ending?.operationId !== change.operationId || state.link != null)
     return refuse(state, "stale-operation");
   const closed = closeOperation(state, command, change.operationId, "failed", change.reason);
   const fields = { operation: change.operationId, kind: "promotion" as const, detail: change.reason };
   return accept(
-    { ...closed, following: withoutSource(state, command, following) },
+    { ...closed, following: inNextEpochWithoutSource(state, command, following) },
     event(command, "operation.failed", fields),
   );
 }
 
 /** Starts a new epoch, in which no member receives WAL until the source is recorded again. */
-export function withoutSource(
+export function inNextEpochWithoutSource(
   state: ClusterState,
   command: Command,
   following: StandbyClusterState,
@@ -425,7 +426,7 @@ function inNextEpoch(
 /**
  * Returns the standby cluster's state if it is still in this epoch and is not being promoted, or else null.
  */
-function followingInEpoch(
+function standbyClusterIfInEpoch(
   { following }: ClusterState,
   { epoch }: { readonly epoch: number },
 ): StandbyClusterState | null {

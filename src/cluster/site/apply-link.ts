@@ -14,26 +14,26 @@
  */
 
 import type { TimelineId } from "../../base/ids.ts";
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import { withAbandonedHistory } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
 import { nextUnusedEpoch } from "../failover/next-unused-epoch.ts";
 import { epochOfTimeline } from "../failover/timelines.ts";
-import { admit, refuseFor } from "../history/admit.ts";
+import { admitOperation, refuseAsBlockedBy } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { OPERATIONS } from "../history/operation-table.ts";
-import { closeOperation, closeOperations, isRunning, logOperation } from "../history/operations.ts";
-import { withoutStop } from "../members/apply-stop.ts";
+import { OPERATION_RULES } from "../history/operation-table.ts";
+import { closeOperation, failOperations, isRunning, logOperation } from "../history/operations.ts";
+import { withStoppedFlagCleared } from "../members/apply-stop.ts";
 import { createRestorePause } from "../replication/paused-subscriptions.ts";
 import { refusesStaleReads } from "../spec/spec.ts";
 import { type ClusterState, commitRulesOf, type EpochState, memberName } from "../state.ts";
-import { fenceStandbyCluster, withoutSource } from "./apply-following.ts";
+import { fenceStandbyCluster, inNextEpochWithoutSource } from "./apply-following.ts";
 import {
   branchPointOf,
-  isOutranked,
+  isOtherSiteNewerPrimary,
   type Link,
   NO_SITE_DECISIONS,
-  nextTerm,
+  nextSiteTerm,
   openOffer,
   withReport,
 } from "./link.ts";
@@ -46,9 +46,9 @@ import { withoutLink, withoutSupersededLinks } from "./unlinked.ts";
  * Creates the link that a standby cluster can then use. A cluster has at most one link, and only a cluster
  * with a primary creates one, so links form no cycle. A link that no site has used yet is replaced.
  */
-export function addLink(state: ClusterState, command: Command, change: ChangeOf<"add-link">): Applied {
+export function addLink(state: ClusterState, command: Command, change: ChangeOf<"add-link">): ApplyResult {
   if (state.link?.other != null) return refuse(state, "site-linked");
-  if (state.upgrade != null) return refuseFor(state, state.upgrade.operationId);
+  if (state.upgrade != null) return refuseAsBlockedBy(state, state.upgrade.operationId);
   if (state.wayBack != null) return refuse(state, "way-back-open");
   if (state.reign === null) return refuse(state, state.following == null ? "not-initialized" : "following");
   const { sharedHash } = change;
@@ -71,7 +71,7 @@ export function updateLink(
   state: ClusterState,
   command: Command,
   { linkId, other, secret }: ChangeOf<"update-link">,
-): Applied {
+): ApplyResult {
   const { link } = state;
   if (link?.id !== linkId) return refuse(state, "link-unknown");
   const isAnotherSite =
@@ -79,7 +79,8 @@ export function updateLink(
   if (isAnotherSite || other.clusterId === state.clusterId) return refuse(state, "site-linked");
   // No site may start to use the link during a major upgrade or its rollback window, because the upgrade's
   // checks have not considered another site.
-  if (link.other === null && state.upgrade != null) return refuseFor(state, state.upgrade.operationId);
+  if (link.other === null && state.upgrade != null)
+    return refuseAsBlockedBy(state, state.upgrade.operationId);
   if (link.other === null && state.wayBack != null) return refuse(state, "way-back-open");
   const events = link.other === null ? [event(command, "site.linked", { site: other.name })] : [];
   const { expiresAtMs: _, sharedHash, ...usedLink } = link;
@@ -97,13 +98,17 @@ export function updateLink(
  * Removes the link. Only a site that writes may do that: a site that follows or has made an offer would
  * forget that the other site may be writing.
  */
-export function removeLink(state: ClusterState, command: Command, change: ChangeOf<"remove-link">): Applied {
+export function removeLink(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"remove-link">,
+): ApplyResult {
   const { link } = state;
   if (link?.id !== change.linkId) return refuse(state, "link-unknown");
   if (change.isUnused === true && link.other !== null) return refuse(state, "site-linked");
   if (state.reign === null) return refuse(state, "following");
   if (state.switchover?.toSite !== undefined || link.own.offer !== null)
-    return refuseFor(state, state.switchover?.operationId);
+    return refuseAsBlockedBy(state, state.switchover?.operationId);
   return accept(
     withoutLink(withSpentSecrets(state, change.spentHashes), command),
     event(command, "site.unlinked", { site: link.other?.name ?? "" }),
@@ -118,12 +123,12 @@ export function applySiteReport(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"hear-site">,
-): Applied {
+): ApplyResult {
   if (state.link?.id !== change.linkId) return refuse(state, "link-unknown");
   const link = { ...state.link, theirs: withReport(state.link.theirs, change.report) };
   const withReportRecorded = { ...state, link };
   const mayWrite = state.reign !== null || state.following?.ending != null;
-  if (mayWrite && isOutranked(link)) return demoteSite(withReportRecorded, command, link);
+  if (mayWrite && isOtherSiteNewerPrimary(link)) return demoteSite(withReportRecorded, command, link);
   const { offer } = link.own;
   if (offer === null || link.theirs.refused < offer.term) return accept(withReportRecorded);
   const site = link.other?.name ?? "";
@@ -137,7 +142,7 @@ export function applySiteReport(
  * Turns this site into a standby cluster. The primary stops at once, and every member preserves the WAL that
  * the other site lacks.
  */
-function demoteSite(state: ClusterState, command: Command, link: Link): Applied {
+function demoteSite(state: ClusterState, command: Command, link: Link): ApplyResult {
   const { own, theirs } = link;
   const site = link.other?.name ?? "";
   const isPlanned = theirs.wasOffered && theirs.tookAt === own.offer?.term;
@@ -146,9 +151,9 @@ function demoteSite(state: ClusterState, command: Command, link: Link): Applied 
     ({ id, kind }) =>
       isRunning(state, id) &&
       id !== siteSwitchoverId &&
-      (OPERATIONS[kind].needsPrimary || id === state.upgrade?.operationId),
+      (OPERATION_RULES[kind].needsPrimary || id === state.upgrade?.operationId),
   );
-  const withOperationsClosed = closeOperations(
+  const withOperationsClosed = failOperations(
     state,
     command,
     abortedOperations,
@@ -165,7 +170,7 @@ function demoteSite(state: ClusterState, command: Command, link: Link): Applied 
           line("handover.taken", { site }),
         );
   const lastFollowing =
-    state.following ?? (state.reign === null ? null : followingFromEpoch(state.reign, link, command));
+    state.following ?? (state.reign === null ? null : standbyClusterFromEpoch(state.reign, link, command));
   if (lastFollowing === null) return accept(state);
   const mayHoldLease =
     state.reign !== null &&
@@ -187,7 +192,7 @@ function demoteSite(state: ClusterState, command: Command, link: Link): Applied 
       scheduledSwitchover: null,
       restart: null,
       acceptedLoss: null,
-      following: { ...withoutSource(state, command, lastFollowing), ...leaseField, ...slotsField },
+      following: { ...inNextEpochWithoutSource(state, command, lastFollowing), ...leaseField, ...slotsField },
       link: withoutSiteRollbackWindow({ ...link, own: { ...own, offer: null } }),
     },
     event(command, "site.gave-way", { site, isPlanned }),
@@ -202,7 +207,7 @@ function withoutUpgrade(state: ClusterState): ClusterState {
   const { upgrade, wayBack } = state;
   if (upgrade == null && wayBack == null) return state;
   return {
-    ...(wayBack == null ? state : withoutStop(state, wayBack.memberId)),
+    ...(wayBack == null ? state : withStoppedFlagCleared(state, wayBack.memberId)),
     upgrade: null,
     wayBack: null,
   };
@@ -212,7 +217,7 @@ function withoutUpgrade(state: ClusterState): ClusterState {
  * Converts the site's last epoch into the state of a standby cluster, so that the site's own history can be
  * compared with the other site's.
  */
-function followingFromEpoch(
+function standbyClusterFromEpoch(
   { epoch, primaryId, lineage, appointedAt, timelines }: EpochState,
   { marks = [] }: Link,
   { atMs }: Command,
@@ -239,7 +244,7 @@ export function beginSiteSwitchover(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"begin-handover">,
-): Applied {
+): ApplyResult {
   const { reign, link } = state;
   const { operationId, epoch, mark, slots, interrupts } = change;
   if (link?.other == null) return refuse(state, "link-unknown");
@@ -248,7 +253,7 @@ export function beginSiteSwitchover(
   if (reign.epoch !== epoch || reign.fence !== null || reign.lineage === null)
     return refuse(state, "stale-epoch");
   const fields = { from: memberName(state, reign.primaryId), site: link.other.name };
-  const admitted = admit(state, command, {
+  const admitted = admitOperation(state, command, {
     id: operationId,
     kind: "handover",
     memberId: reign.primaryId,
@@ -271,7 +276,11 @@ export function beginSiteSwitchover(
 }
 
 /** Offers the writes to the other site, with the position of the stopped primary's last WAL record. */
-export function cede(state: ClusterState, command: Command, { epoch, lsn }: ChangeOf<"cede">): Applied {
+export function offerPrimaryRole(
+  state: ClusterState,
+  command: Command,
+  { epoch, lsn }: ChangeOf<"cede">,
+): ApplyResult {
   const { reign, link, switchover } = state;
   if (reign?.epoch !== epoch || reign.fence === null || reign.lineage === null)
     return refuse(state, "stale-epoch");
@@ -283,7 +292,7 @@ export function cede(state: ClusterState, command: Command, { epoch, lsn }: Chan
   )
     return refuse(state, "stale-operation");
   const { mark, ...slotsField } = switchover.toSite;
-  const offer = { term: nextTerm(link), history: { ...reign.lineage, mark }, lsn, ...slotsField };
+  const offer = { term: nextSiteTerm(link), history: { ...reign.lineage, mark }, lsn, ...slotsField };
   const site = link.other?.name ?? "";
   const logged = logOperation(
     state,
@@ -306,7 +315,7 @@ export function takeOffer(
   state: ClusterState,
   command: Command,
   { term, epoch }: ChangeOf<"take-offer">,
-): Applied {
+): ApplyResult {
   const { link, following } = state;
   const offer = link == null ? null : openOffer(link);
   if (link == null || offer?.term !== term) return refuse(state, "stale-operation");
@@ -327,7 +336,7 @@ export function refuseOffer(
   state: ClusterState,
   command: Command,
   { term, why }: ChangeOf<"refuse-offer">,
-): Applied {
+): ApplyResult {
   const { link } = state;
   if (link == null || openOffer(link)?.term !== term) return refuse(state, "stale-operation");
   return accept(
@@ -340,16 +349,16 @@ export function refuseOffer(
  * Lets an operator resume writing on this site without an answer to its offer. The new term is above the
  * offer's, so a site that has taken the offer is demoted when it learns of this.
  */
-export function reclaim(
+export function reclaimPrimaryRole(
   state: ClusterState,
   command: Command,
   { operationId, term, loss }: ChangeOf<"reclaim">,
-): Applied {
+): ApplyResult {
   const { link, reign } = state;
   if (link?.own.offer?.term !== term || reign === null) return refuse(state, "stale-operation");
   const ownStanding = {
     ...link.own,
-    tookAt: nextTerm(link),
+    tookAt: nextSiteTerm(link),
     wasOffered: false,
     ...branchPointOf(link, link.own.offer.history.timeline, state.featureLevel),
   };
@@ -359,7 +368,7 @@ export function reclaim(
     { ...link, own: ownStanding },
     line("member.otherwise", { by: command.by }),
   );
-  const admitted = admit(withoutOffer, command, {
+  const admitted = admitOperation(withoutOffer, command, {
     id: operationId,
     kind: "promotion",
     memberId: reign.primaryId,

@@ -4,7 +4,7 @@
  */
 import type { Epoch, Generation } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
-import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { changeSpec } from "../failover/apply-policy.ts";
 import { createRestorePause } from "../replication/paused-subscriptions.ts";
@@ -15,7 +15,11 @@ import { mirrorHashOf, mirrorOf } from "./mirror.ts";
 /**
  * Applies one step towards the writing site's declarations and rules, as a new version of this site's spec.
  */
-export function mirrorSite(state: ClusterState, command: Command, change: ChangeOf<"mirror-site">): Applied {
+export function applyMirrorStep(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"mirror-site">,
+): ApplyResult {
   const { linkId, generation, step, fromFiles } = change;
   if (state.link?.id !== linkId) return refuse(state, "link-unknown");
   if (state.following?.ending !== null) return refuse(state, "not-following");
@@ -53,7 +57,7 @@ export function mirrorSite(state: ClusterState, command: Command, change: Change
  * Refuses a change of the mirrored parts of the spec on a linked standby cluster. It also does so during a
  * site switchover, because the other site would not learn of the change.
  */
-export function unlessMirrored(before: ClusterState, applied: Applied): Applied {
+export function refuseMirroredSpecChange(before: ClusterState, applied: ApplyResult): ApplyResult {
   const isMirroring =
     before.link != null && (before.following != null || before.switchover?.toSite !== undefined);
   if (!isMirroring || applied.state === null || mirrorHashOf(before) === mirrorHashOf(applied.state))
@@ -68,7 +72,7 @@ export function unlessMirrored(before: ClusterState, applied: Applied): Applied 
  * come back, so differences are only reported and not corrected. Subscriptions are paused, because they would
  * miss the changes that the other site has consumed.
  */
-export function afterForcedPromotion(
+export function changesAfterForcedPromotion(
   state: ClusterState,
   command: Command,
   epoch: Epoch,

@@ -4,11 +4,11 @@
  * that copy.
  */
 import type { MemberId } from "../../base/ids.ts";
-import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
-import { archiveDirectoryOf, directoryCommands } from "../backup/archive-setting.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { archiveDirectoryOf, directoryArchiveCommands } from "../backup/archive-setting.ts";
 import { isNoOpCommand } from "../backup/protections.ts";
 import type { Command } from "../command.ts";
-import { formerSystemsAfter, withArchive } from "../major-upgrade/commit-upgrade.ts";
+import { updatedFormerSystemIds, withArchiveSettings } from "../major-upgrade/commit-upgrade.ts";
 import { PGBACKREST_ONLY_PATTERN, unusedArchiveDirectoryOf } from "../major-upgrade/former-archives.ts";
 import { withoutRecordedData } from "../member.ts";
 import { withDataState } from "../members/apply-members.ts";
@@ -21,7 +21,7 @@ import {
   parametersOf,
 } from "../parameters/parameters.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
-import { withoutSource } from "./apply-following.ts";
+import { inNextEpochWithoutSource } from "./apply-following.ts";
 import { differingSiteDataOf, withReplacedData } from "./site-major.ts";
 import type { MajorReclone, StandbyClusterState } from "./standby-cluster.ts";
 
@@ -29,23 +29,23 @@ import type { MajorReclone, StandbyClusterState } from "./standby-cluster.ts";
  * Lets the standby leader start cloning the new data. Nothing is given up yet: until `renew-site` the cluster
  * has its present data, and can be promoted with it.
  */
-export function beginRenewal(
+export function beginMajorReclone(
   state: ClusterState,
   command: Command,
   { epoch, renewal }: ChangeOf<"begin-renewal">,
-): Applied {
+): ApplyResult {
   const { following } = state;
   if (following?.epoch !== epoch || following.ending !== null) return refuse(state, "stale-epoch");
   const otherSiteData = differingSiteDataOf(state);
   if (otherSiteData?.systemIdentifier !== renewal.systemIdentifier) return refuse(state, "stale-operation");
   if (otherSiteData.wayBackUntilMs !== undefined) return refuse(state, "way-back-open");
-  const { halt: _halt, ...withoutHalt } = withoutSource(state, command, following);
+  const { halt: _halt, ...withoutHalt } = inNextEpochWithoutSource(state, command, following);
   return accept(
     {
       ...state,
       // The new system identifier is listed as a former one. If this site is promoted meanwhile, the standby
       // leader's copy is then recognized as data that the cluster has abandoned.
-      formerSystems: formerSystemsAfter(state, renewal.systemIdentifier, state.systemIdentifier),
+      formerSystems: updatedFormerSystemIds(state, renewal.systemIdentifier, state.systemIdentifier),
       following: { ...withoutHalt, renewal },
     },
     event(command, "site.source-set", { hosts: "", isAnew: true }),
@@ -56,19 +56,19 @@ export function beginRenewal(
  * Switches the cluster to the new data, of which this member has a complete copy. The member becomes the
  * standby leader, and all other members clone it.
  */
-export function renewSite(
+export function completeMajorReclone(
   state: ClusterState,
   command: Command,
   { epoch, memberId }: ChangeOf<"renew-site">,
-): Applied {
+): ApplyResult {
   const { following, link } = state;
   if (following?.epoch !== epoch || following.ending !== null || following.renewal === undefined)
     return refuse(state, "stale-epoch");
   if (link == null || memberById(state, memberId)?.kind !== "data") return refuse(state, "member-unsuitable");
   const { renewal } = following;
   const { major: to } = renewal;
-  const withNewArchive = withArchive(state, archiveOfMajor(state, to));
-  const next = withRenewedData(withNewArchive, { ...following, headId: memberId }, renewal);
+  const withNewArchive = withArchiveSettings(state, archiveChangesForMajor(state, to));
+  const next = withReclonedData(withNewArchive, { ...following, headId: memberId }, renewal);
   const data = { systemIdentifier: renewal.systemIdentifier, major: to };
   return accept(
     {
@@ -84,7 +84,7 @@ export function renewSite(
  * Returns the state in which the cluster has the other site's system identifier, and every member's data is
  * to be replaced. The epoch does not change, because the standby leader's copy was made in it.
  */
-export function withRenewedData(
+export function withReclonedData(
   state: ClusterState,
   following: StandbyClusterState,
   renewal: MajorReclone,
@@ -95,7 +95,7 @@ export function withRenewedData(
   return {
     ...rest,
     systemIdentifier,
-    formerSystems: formerSystemsAfter(state, state.systemIdentifier, systemIdentifier),
+    formerSystems: updatedFormerSystemIds(state, state.systemIdentifier, systemIdentifier),
     members: state.members.map((member) =>
       withoutRecordedData(member.kind === "data" ? withDataState(member, "replace") : member),
     ),
@@ -109,7 +109,7 @@ export function withRenewedData(
  * separates the versions by itself. For a user's own command and for an `archive_library` no other location
  * is known, so they are removed from every layer.
  */
-export function archiveOfMajor(state: ClusterState, major: number): ParameterLayersChange {
+export function archiveChangesForMajor(state: ClusterState, major: number): ParameterLayersChange {
   const layers = state.spec.postgres?.parameters ?? {};
   const { cluster = {}, primary, standby, members = {} } = layers;
   const directory = archiveDirectoryOf(state.spec);
@@ -117,7 +117,7 @@ export function archiveOfMajor(state: ClusterState, major: number): ParameterLay
   const canKeepRestoreCommand = isNoOpCommand(restore) || isPgBackRest(archive) || /pgbackrest/.test(restore);
   const commands =
     directory !== null
-      ? directoryCommands(unusedArchiveDirectoryOf(state, directory, major))
+      ? directoryArchiveCommands(unusedArchiveDirectoryOf(state, directory, major))
       : canKeepRestoreCommand
         ? {}
         : { restore_command: null };

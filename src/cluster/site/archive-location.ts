@@ -1,5 +1,5 @@
 /** Works out where an `archive_command` stores WAL, as far as the command's text shows. */
-import { directoryInCommand, toolInCommand } from "../backup/archive-setting.ts";
+import { directoryInCommand, pgbackrestInCommand } from "../backup/archive-setting.ts";
 import type { PgBackRest } from "../backup/backup-tool.ts";
 import { directoryOfPlainCopy } from "../parameters/judge-commands.ts";
 
@@ -30,7 +30,7 @@ export function archiveLocationOf(command: string): ArchiveLocation | null {
   const managedDirectory = directoryInCommand(command);
   const directory = managedDirectory ?? directoryOfPlainCopy(command);
   if (directory !== null) return { kind: "directory", directory, isManaged: managedDirectory !== null };
-  const generatedStanza = toolInCommand(command);
+  const generatedStanza = pgbackrestInCommand(command);
   if (generatedStanza !== null) return generatedStanza;
   const quotedWords = command.match(/(?:[^\s']|'[^']*')+/g) ?? [];
   if (!quotedWords.every((word) => PLAIN_WORD.test(word))) return null;

@@ -1,6 +1,6 @@
 /** The calls between hosts that standby clusters and site switchovers use. */
 import type { Position } from "../../base/lsn.ts";
-import { hostCall, nothing, trusted } from "../host-call.ts";
+import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import { FRESH_TEST_MS_MAX, type HandoverRequirements } from "./readiness.ts";
 import type {
   ReadinessTestResult,
@@ -30,8 +30,8 @@ interface SourceSurvey {
 export const SURVEY_SOURCE = hostCall({
   method: "survey-source",
   deadlineMs: 15_000,
-  request: trusted<{ readonly source: Source }>,
-  answer: trusted<SourceSurvey>,
+  request: parseUnchecked<{ readonly source: Source }>,
+  answer: parseUnchecked<SourceSurvey>,
 });
 
 /**
@@ -41,16 +41,16 @@ export const SURVEY_SOURCE = hostCall({
 export const WAL_END = hostCall({
   method: "wal-end",
   deadlineMs: 8_000,
-  request: nothing,
-  answer: trusted<(Position & { readonly isShutdown: boolean }) | null>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<(Position & { readonly isShutdown: boolean }) | null>,
 });
 
 /** Runs one step of the readiness test of the host's WAL archive and backup storage. */
 export const TEST_STORAGE = hostCall({
   method: "try-storage",
   deadlineMs: 50_000,
-  request: trusted<StorageTestFiles & { readonly step: (typeof STORAGE_TEST_STEPS)[number] }>,
-  answer: trusted<StorageTestResult>,
+  request: parseUnchecked<StorageTestFiles & { readonly step: (typeof STORAGE_TEST_STEPS)[number] }>,
+  answer: parseUnchecked<StorageTestResult>,
 });
 
 /**
@@ -61,7 +61,7 @@ export const TEST_STORAGE = hostCall({
 export const TEST_SITE_READINESS = hostCall({
   method: "try-site",
   deadlineMs: FRESH_TEST_MS_MAX + 1_000,
-  request: trusted<{ readonly needs?: HandoverRequirements }>,
-  answer: trusted<ReadinessTestResult | null>,
+  request: parseUnchecked<{ readonly needs?: HandoverRequirements }>,
+  answer: parseUnchecked<ReadinessTestResult | null>,
   answerField: "trial",
 });

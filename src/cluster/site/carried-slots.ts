@@ -28,7 +28,7 @@ export const SITE_SLOT = `${MEMBER_SLOT_PREFIX}site`;
 export const FEEDBACK_MS_MAX = 300_000;
 
 /** The most logical slots that the sites report to each other. */
-export const CARRIED_SLOTS_MAX = 1_000;
+export const REPORTED_LOGICAL_SLOTS_MAX = 1_000;
 
 /**
  * A logical slot with its positions. It is either a complete copy, or the original that a copy has to catch
@@ -52,7 +52,7 @@ export interface SiteSlotCopies {
  * Checks whether this site takes part in synchronizing logical slots between sites, as the writing site or as
  * the standby cluster.
  */
-export function carriesSlots({ link, featureLevel, spec }: ClusterState): boolean {
+export function syncsSlotsBetweenSites({ link, featureLevel, spec }: ClusterState): boolean {
   return link?.other != null && featureLevel >= 7 && hasLogicalWalLevel(spec);
 }
 
@@ -65,7 +65,7 @@ export function siteSlotCopiesOf(
   observations: ReadonlyMap<MemberId, Observation>,
 ): SiteSlotCopies | null {
   const standbyLeader = state.following == null ? undefined : memberById(state, state.following.headId);
-  if (standbyLeader === undefined || !carriesSlots(state)) return null;
+  if (standbyLeader === undefined || !syncsSlotsBetweenSites(state)) return null;
   const observation = observations.get(standbyLeader.id);
   const noCopies = (why: string) => ({
     slots: [],
@@ -88,7 +88,7 @@ export function siteSlotCopiesOf(
     return noCopies(
       `has a logical slot ${localSlot.name} of its own, which is dropped when nothing reads it`,
     );
-  const isBlockedByQuery = logical?.overdue === "query" && !wantsFeedback(state, standbyLeader.id);
+  const isBlockedByQuery = logical?.overdue === "query" && !wantsHotStandbyFeedback(state, standbyLeader.id);
   return {
     ...(isBlockedByQuery
       ? noCopies("has a long-running transaction, and synchronizes no slots until that ends")
@@ -101,7 +101,7 @@ export function siteSlotCopiesOf(
  * Checks whether operators have turned on `hot_standby_feedback` for this standby, so that it holds back
  * VACUUM.
  */
-export function wantsFeedback({ spec }: ClusterState, id: MemberId): boolean {
+export function wantsHotStandbyFeedback({ spec }: ClusterState, id: MemberId): boolean {
   const value = parametersOf(spec.postgres?.parameters, id, "standby")?.["hot_standby_feedback"];
   return /^(?:on|true|yes|1)$/i.test(value ?? "");
 }
@@ -112,7 +112,7 @@ export function positionedSlotsOf(slots: readonly LogicalSlot[]): readonly Posit
     .flatMap(({ name, isKept, isLost, reach }) =>
       isKept && !isLost && reach !== undefined ? [{ name, reach }] : [],
     )
-    .slice(0, CARRIED_SLOTS_MAX);
+    .slice(0, REPORTED_LOGICAL_SLOTS_MAX);
 }
 
 /**

@@ -37,12 +37,13 @@ export function certificateNeedsOf(
   const { root = null, names = [] } = primary?.inUse?.shown?.path ?? {};
   const isCommon = (name: string) =>
     hosts.every(
-      ({ member, inUse }) => inUse?.shown?.path?.names?.includes(name) && !covers([name], hostOf(member)),
+      ({ member, inUse }) =>
+        inUse?.shown?.path?.names?.includes(name) && !anyNameMatchesHost([name], hostOf(member)),
     );
   return {
     root,
     names: names.filter(isCommon),
-    isHostNamed: primary !== undefined && covers(names, hostOf(primary.member)),
+    isHostNamed: primary !== undefined && anyNameMatchesHost(names, hostOf(primary.member)),
     clientAuthorities: (primary?.inUse?.clientAuthorities ?? []).map(({ sha256 }) => sha256),
   };
 }
@@ -55,7 +56,7 @@ function hostOf({ postgresAddress }: Member): string {
  * Checks whether one of a certificate's names matches the host. An IP address has several spellings, and a
  * wildcard stands for one label.
  */
-function covers(names: readonly string[], host: string): boolean {
+function anyNameMatchesHost(names: readonly string[], host: string): boolean {
   const address = parseIpAddress(host)?.join();
   if (address !== undefined) return names.some((name) => parseIpAddress(name)?.join() === address);
   return names.includes(host) || names.includes(host.replace(/^[^.]+/, "*"));
@@ -94,13 +95,14 @@ export function certificateVerdict(
       );
   }
   const commonNames = needs?.names ?? [];
-  const missingNames = names === undefined ? [] : commonNames.filter((name) => !covers(names, name));
+  const missingNames =
+    names === undefined ? [] : commonNames.filter((name) => !anyNameMatchesHost(names, name));
   // It is not known which name clients use, so any one of the names is enough.
   if (
     needs?.isHostNamed === true &&
     names !== undefined &&
     missingNames.length === commonNames.length &&
-    !covers(names, hostOf(member))
+    !anyNameMatchesHost(names, hostOf(member))
   )
     findings.push(
       `PostgreSQL's certificate does not name ${[hostOf(member), ...commonNames].join(" or ")}, so clients with sslmode=verify-full refuse it`,

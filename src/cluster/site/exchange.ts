@@ -101,7 +101,7 @@ export interface SenderView {
 }
 
 /** Describes this site for the other site: its addresses, its CAs and its capabilities. */
-export function siteOf(state: ClusterState): OtherSite {
+export function describeOwnSite(state: ClusterState): OtherSite {
   const { clusterId, link, name, members } = state;
   return {
     clusterId: link?.knownAs ?? clusterId,
@@ -142,7 +142,7 @@ export function siteMessageOf(sender: SenderView): SiteMessage | null {
     ...(copies === null ? {} : { copies }),
     report,
     heard: state.link.theirs,
-    site: siteOf(state),
+    site: describeOwnSite(state),
     isLeader: raft.role === "leader" && raft.isReady,
     wal: siteWalOf(sender),
     mirrorHash: state.reign === null ? null : mirrorHashOf(state),
@@ -221,6 +221,6 @@ export function changesFromMessage(
 }
 
 /** Returns the author that is recorded for changes which the other site causes in this cluster. */
-export function authorOf({ other }: Link): string {
+export function siteAuthorOf({ other }: Link): string {
   return `site:${other?.name}`;
 }

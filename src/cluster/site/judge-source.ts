@@ -2,11 +2,11 @@
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import { STANDBY_LIMITS, whyManagedByGuacamole } from "../parameters/parameter-rules.ts";
 import { desiredParameters, restoreCommandOf } from "../parameters/parameters.ts";
-import { whyWalTooSmall } from "../parameters/wal-sizes.ts";
+import { whyWalSizesTooSmall } from "../parameters/wal-sizes.ts";
 import { hasPoolers } from "../pooler/pooler-access.ts";
 import type { ClusterState } from "../state.ts";
 import { LINK_ROLE } from "./link.ts";
-import { whyNoPasswordWithSource } from "./member-login.ts";
+import { whyNoMemberPasswordWithSource } from "./member-login.ts";
 import { REWIND_FUNCTIONS, SETTINGS_COPIED_FROM_SOURCE, type SourceFacts } from "./source-facts.ts";
 import type { Source, SourcePrimary } from "./standby-cluster.ts";
 
@@ -59,7 +59,7 @@ function* objections(cluster: Cluster, source: Source, primary: SourcePrimary, f
   // check.
   const walSizeProblem =
     cluster.systemIdentifier === null && segmentMb !== undefined
-      ? whyWalTooSmall(cluster.spec, segmentMb)
+      ? whyWalSizesTooSmall(cluster.spec, segmentMb)
       : null;
   if (walSizeProblem !== null)
     yield `In this cluster ${walSizeProblem.cause}, the size that they have on ${address}. ${walSizeProblem.wayOut} with 'guacamole config set'.`;
@@ -68,7 +68,7 @@ function* objections(cluster: Cluster, source: Source, primary: SourcePrimary, f
   // Only a new cluster is refused. A cluster that already replicates keeps its access to the source, and gets
   // a warning instead.
   if (cluster.systemIdentifier === null && user !== LINK_ROLE && catalog?.mayRewind !== true)
-    yield `${describeUncomparedWal(user)}. ${describeCompareRemedy(user, address)}`;
+    yield `${describeMissingWalReadGrants(user)}. ${describeWalReadGrantRemedy(user, address)}`;
   if (catalog?.hasSuperuser === false)
     yield `The source has no superuser postgres that may log in, which guacamole uses to manage its servers. It needs no password there. Run on ${address}: ${CREATE_SUPERUSER}`;
   for (const directory of facts.unwritable)
@@ -78,7 +78,7 @@ function* objections(cluster: Cluster, source: Source, primary: SourcePrimary, f
   const membersAskingPassword = cluster.members
     .filter(({ asksPassword }) => asksPassword === true)
     .map(({ name }) => name);
-  const why = user === LINK_ROLE ? null : whyNoPasswordWithSource(cluster.featureLevel, source);
+  const why = user === LINK_ROLE ? null : whyNoMemberPasswordWithSource(cluster.featureLevel, source);
   if (membersAskingPassword.length > 0 && why !== null)
     yield `With your own certificates for PostgreSQL (${membersAskingPassword.join(", ")}), members authenticate to each other with a password, and ${why}.`;
 }
@@ -89,7 +89,7 @@ function* notices(cluster: Cluster, { user, slot }: Source, { catalog, logsHints
     yield `${user} can connect to neither the database postgres nor template1 on the source. So ${recloneClause}, guacamole cannot detect that the source has removed WAL, and the roles there were not checked. Allow it in pg_hba.conf, or make sure that these roles exist: ${CREATE_REPLICATOR} ${CREATE_SUPERUSER}`;
   if (catalog?.mayRewind === false)
     yield `${user} may not run pg_rewind on the source, so ${recloneClause}. Run there, in the database postgres: ${grantsFor(user)}`;
-  if (catalog?.mayRewind !== true && user !== LINK_ROLE) yield `${describeUncomparedWal(user)}.`;
+  if (catalog?.mayRewind !== true && user !== LINK_ROLE) yield `${describeMissingWalReadGrants(user)}.`;
   if (user !== LINK_ROLE && hasPoolers(cluster)) yield POOLERS_UNUSABLE_NOTICE;
   if (!logsHints)
     yield `The source has neither data checksums nor wal_log_hints, so ${recloneClause}. Set wal_log_hints = on there.`;
@@ -111,12 +111,12 @@ function* notices(cluster: Cluster, { user, slot }: Source, { catalog, logsHints
  * Returns the explanation, without a final full stop, for a login that lacks the grants to read files on the
  * source.
  */
-export function describeUncomparedWal(user: string): string {
+export function describeMissingWalReadGrants(user: string): string {
   return `${user} may not read files on the source, so this site cannot compare its WAL with the source's after an outage. If the source was restored from a snapshot meanwhile, that could go unnoticed and leave wrong data here`;
 }
 
-/** Returns the remedy for `describeUncomparedWal`. The text ends with the `GRANT` statement. */
-export function describeCompareRemedy(user: string, address: string): string {
+/** Returns the remedy for `describeMissingWalReadGrants`. The text ends with the `GRANT` statement. */
+export function describeWalReadGrantRemedy(user: string, address: string): string {
   return `Allow ${user} to connect to the database postgres in the pg_hba.conf of ${address}, and run there: ${grantsFor(user)}`;
 }
 

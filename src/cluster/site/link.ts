@@ -213,7 +213,7 @@ export const NO_SITE_DECISIONS: SiteDecisions = {
 };
 
 /** Returns a term that neither site has used, as far as this site knows. */
-export function nextTerm({ own, theirs }: Link): number {
+export function nextSiteTerm({ own, theirs }: Link): number {
   return (
     1 +
     Math.max(...[own, theirs].flatMap(({ tookAt, refused, offer }) => [tookAt, refused, offer?.term ?? 0]))
@@ -224,7 +224,7 @@ export function nextTerm({ own, theirs }: Link): number {
  * Checks whether the other site became the primary site after this one did. In the same term, the site that
  * created the link wins.
  */
-export function isOutranked({ own, theirs, isFirst }: Link): boolean {
+export function isOtherSiteNewerPrimary({ own, theirs, isFirst }: Link): boolean {
   return theirs.tookAt > own.tookAt || (theirs.tookAt === own.tookAt && !isFirst);
 }
 

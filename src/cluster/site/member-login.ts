@@ -4,7 +4,7 @@
  * set the password, so a standby cluster has to know the password that its source maintains.
  */
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
-import { isPasswordAsked } from "../identity/custom-tls.ts";
+import { isReplicationPasswordRequired } from "../identity/custom-tls.ts";
 import type { ClusterState } from "../state.ts";
 import type { SourceLogin } from "./standby-cluster.ts";
 
@@ -39,15 +39,15 @@ export function passwordOnSource(featureLevel: number, login: SourceLogin | null
  * Returns why the members of this cluster could not authenticate to each other with a password, as a clause
  * with its remedy. Null if they could.
  */
-export function whyNoPassword(state: Cluster): string | null {
+export function whyNoMemberPassword(state: Cluster): string | null {
   const { featureLevel, link, following } = state;
   if (link?.other != null) return sharedSecretOf(state) === null ? UPGRADE_BOTH_SITES_CLAUSE : null;
   if (following?.source == null) return null;
-  return whyNoPasswordWithSource(featureLevel, following.source);
+  return whyNoMemberPasswordWithSource(featureLevel, following.source);
 }
 
-/** Like `whyNoPassword`, for a source that is not a linked site. */
-export function whyNoPasswordWithSource(featureLevel: number, login: SourceLogin): string | null {
+/** Like `whyNoMemberPassword`, for a source that is not a linked site. */
+export function whyNoMemberPasswordWithSource(featureLevel: number, login: SourceLogin): string | null {
   if (featureLevel < SHARED_PASSWORD_LEVEL)
     return "a standby cluster needs a finished guacamole upgrade for that: run 'guacamole upgrade finish'";
   return passwordOnSource(featureLevel, login) === null
@@ -69,6 +69,6 @@ export function isPasswordFrozen(state: Cluster): boolean {
     state.following != null &&
     state.link != null &&
     sharedSecretOf(state) === null &&
-    isPasswordAsked(state)
+    isReplicationPasswordRequired(state)
   );
 }

@@ -10,15 +10,15 @@ import type { DatabaseSpec, RoleSpec } from "../roles/declared.ts";
 import type { ClusterState } from "../state.ts";
 import type { MirroredAccess, MirrorStep } from "./site-changes.ts";
 
-type Items<Spec> = Readonly<Record<string, Omit<Spec, "since">>>;
+type MirroredItems<Spec> = Readonly<Record<string, Omit<Spec, "since">>>;
 
 /**
  * The settings that are the same on both sites. A mirror contains no spec generations, because each site
  * counts its own.
  */
 export interface Mirror extends MirroredAccess {
-  readonly roles: Items<RoleSpec>;
-  readonly databases: Items<DatabaseSpec>;
+  readonly roles: MirroredItems<RoleSpec>;
+  readonly databases: MirroredItems<DatabaseSpec>;
   readonly drift: "correct" | "report";
   /**
    * The names of the settings that are secrets. The list is sent with the mirror but is not part of its hash,
@@ -35,8 +35,8 @@ export function mirrorOf({
   fromFiles,
 }: ClusterState): Mirror {
   return {
-    roles: itemsOf(declared?.roles && withoutOneTimeDrops(declared.roles)),
-    databases: itemsOf(declared?.databases),
+    roles: mirroredItemsOf(declared?.roles && withoutOneTimeDrops(declared.roles)),
+    databases: mirroredItemsOf(declared?.databases),
     drift: declared?.drift ?? "correct",
     access: access === undefined ? null : withoutRevision(access),
     requiresTls: requiresTls === true,
@@ -65,8 +65,8 @@ export function nextMirrorStep(state: ClusterState, theirs: Mirror): MirrorStep 
   if (hashJson(rulesOf(current)) !== hashJson(rulesOf(target))) return { rules: rulesOf(target) };
   // Removals come first, so that there are never more declarations than the limit allows.
   for (const isRemoval of [true, false]) {
-    const roles = differences(current.roles, target.roles, isRemoval);
-    const databases = differences(current.databases, target.databases, isRemoval);
+    const roles = itemChangesForStep(current.roles, target.roles, isRemoval);
+    const databases = itemChangesForStep(current.databases, target.databases, isRemoval);
     if (Object.keys(roles).length > 0) return { declares: { roles, drift: target.drift } };
     if (Object.keys(databases).length > 0) return { declares: { databases, drift: target.drift } };
   }
@@ -77,7 +77,7 @@ export function nextMirrorStep(state: ClusterState, theirs: Mirror): MirrorStep 
 const STEP_LENGTH_MAX = COMMAND_BYTES_MAX / 4;
 
 /** Returns either the removals (as null) or the new and changed items, as many as fit into one step. */
-function differences<Item extends object>(
+function itemChangesForStep<Item extends object>(
   current: Readonly<Record<string, Item>>,
   target: Readonly<Record<string, Item>>,
   isRemoval: boolean,
@@ -133,10 +133,10 @@ const itemsWithoutSince = memoized((items: Readonly<Record<string, { readonly si
   Object.fromEntries(Object.entries(items).map(([name, item]) => [name, withoutSince(item)])),
 );
 
-function itemsOf<Spec extends { readonly since: number }>(
+function mirroredItemsOf<Spec extends { readonly since: number }>(
   items: Readonly<Record<string, Spec>> | undefined,
-): Items<Spec> {
-  return (items === undefined ? {} : itemsWithoutSince(items)) as Items<Spec>;
+): MirroredItems<Spec> {
+  return (items === undefined ? {} : itemsWithoutSince(items)) as MirroredItems<Spec>;
 }
 
 /**

@@ -12,7 +12,7 @@ import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { ChangeOf } from "../applied.ts";
 import { type EpochPosition, listedEpoch } from "../failover/timelines.ts";
 import { isRecoveryPromoting } from "../members/recover-group.ts";
-import type { ClusterState, EpochState, Lineage } from "../state.ts";
+import type { ClusterState, EpochState, TimelineLineage } from "../state.ts";
 
 type PromotionPointField = Pick<EpochState, "tookOverAt">;
 
@@ -76,7 +76,7 @@ export function promotionPointForNextEpoch(
  */
 export function correctedPromotionPoint(
   { tookOverAt }: PromotionPointField,
-  { ancestors }: Lineage,
+  { ancestors }: TimelineLineage,
 ): PromotionPointField {
   const lsn = ancestors.at(-1)?.endLsn;
   return tookOverAt !== undefined && lsn !== undefined && lsn < tookOverAt.lsn

@@ -115,7 +115,11 @@ function checkEachMember(
  * Returns a function that gives a member's verdict from the last storage test.
  * @param missing the verdict for a host that has no such storage, or null if it needs none.
  */
-function storageJudge({ storage }: ReadinessView, part: "archive" | "backups", missing: Verdict | null) {
+function storageVerdictLookup(
+  { storage }: ReadinessView,
+  part: "archive" | "backups",
+  missing: Verdict | null,
+) {
   return ({ id }: Member): Verdict | null => {
     const result = storage.hosts.get(id);
     if (result?.ok === true) return result.value[part] ?? missing;
@@ -130,7 +134,7 @@ function storageJudge({ storage }: ReadinessView, part: "archive" | "backups", m
 function checkArchive(view: ReadinessView): CheckOutcome {
   const why = `WAL archiving is not in effect, and ${primarySiteNameOf(view)} archives nothing once it is the standby cluster. Turn it on with 'guacamole backup set' (--archive-dir or --archive-stanza) on ${view.state.name}, and then 'guacamole restart --pending-only'`;
   const missing = view.needs?.hasArchive === true ? ({ state: "lacking", why } as const) : null;
-  return checkEachMember(view, "The archive", storageJudge(view, "archive", missing));
+  return checkEachMember(view, "The archive", storageVerdictLookup(view, "archive", missing));
 }
 
 /** Checks that the two sites do not write into the same WAL archive. */
@@ -173,7 +177,7 @@ function checkBackups(view: ReadinessView): CheckOutcome {
     return failedCheck(
       `${state.name} has no backup schedule, and that of ${primarySiteNameOf(view)} is suspended once it is the standby cluster. Set one on ${state.name} with 'guacamole backup set --full SCHEDULE'.`,
     );
-  const outcome = checkEachMember(view, "The backup location", storageJudge(view, "backups", null));
+  const outcome = checkEachMember(view, "The backup location", storageVerdictLookup(view, "backups", null));
   return outcome === null && (hasSchedule || needs?.hasBackups === true)
     ? failedCheck(`No host of ${state.name} has a backup location. Set [backup] in guacamole.toml there.`)
     : outcome;

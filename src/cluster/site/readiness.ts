@@ -10,7 +10,7 @@ import type { MemberStatus } from "../observation.ts";
 import { STANDBY_LIMITS } from "../parameters/parameter-rules.ts";
 import { whyNeverPrimary } from "../replication/delays.ts";
 import { hasLogicalWalLevel } from "../replication/logical-slots.ts";
-import { isLeased, synchronousStandbysOf } from "../spec/spec.ts";
+import { isAsyncDurability, synchronousStandbysOf } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
 import type { DatabaseProblem } from "../status/database-problems.ts";
 import { refusesAllClients } from "../status/refusal.ts";
@@ -153,7 +153,7 @@ export function objectionsToHandover(
   );
   const requiredCount = Math.max(
     1,
-    Math.min(members.length, isLeased(spec) ? 1 : synchronousStandbysOf(spec) + 1),
+    Math.min(members.length, isAsyncDurability(spec) ? 1 : synchronousStandbysOf(spec) + 1),
   );
   if (streamingMembers.length < requiredCount)
     return [

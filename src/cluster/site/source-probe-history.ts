@@ -23,7 +23,7 @@ export function withProbeResult(
     ({ address }) => !reportedPositions.some((each) => each.address === address),
   );
   const lastPositions = [...earlierPositions, ...reportedPositions];
-  const possibleWriter = hosts.find(mayWrite);
+  const possibleWriter = hosts.find(mayAcceptWrites);
   const ranAfter =
     possibleWriter === undefined || localWalEnd === null
       ? before.ranAfter
@@ -40,7 +40,7 @@ export function withProbeResult(
  * language. A supervisor of a release before 0.6.0 passes on the server's own message, even that of a server
  * that is shutting down.
  */
-function mayWrite({ state, problem }: SourceHost): boolean {
+function mayAcceptWrites({ state, problem }: SourceHost): boolean {
   return state === "primary" || (state === "failed" && /FATAL: (?!.*shutting down)/.test(problem ?? ""));
 }
 

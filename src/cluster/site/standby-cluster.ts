@@ -278,11 +278,11 @@ export function hasOtherFingerprint(
 
 /** Checks whether two histories can be the same. An unknown fingerprint is no evidence either way. */
 export function isSameHistory(one: SourceHistory, other: SourceHistory): boolean {
-  return one.timeline === other.timeline && sharedTimeline(one, other) === one.timeline;
+  return one.timeline === other.timeline && newestSharedTimeline(one, other) === one.timeline;
 }
 
 /** Returns the newest timeline of `ours` that `theirs` has too, or 0 if they share none. */
-export function sharedTimeline(ours: SourceHistory, theirs: SourceHistory): TimelineId {
+export function newestSharedTimeline(ours: SourceHistory, theirs: SourceHistory): TimelineId {
   const theirChain = timelineChainOf(theirs);
   const ourChain = timelineChainOf(ours);
   // Timelines that start at the same LSN are the same, unless their numbers or their first records differ.

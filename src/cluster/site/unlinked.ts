@@ -5,11 +5,11 @@
  */
 import type { Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
-import { type SiteRequest, siteOf } from "./exchange.ts";
+import { describeOwnSite, type SiteRequest } from "./exchange.ts";
 import type { OtherSite, RemovedLink } from "./link.ts";
 
 /** Below this feature level, a removed link is not remembered. */
-const UNLINKED_LEVEL = 7;
+const REMEMBER_REMOVED_LINKS_LEVEL = 7;
 /** The number of removed links that are remembered. Beyond it, the oldest is forgotten. */
 const REMOVED_LINKS_MAX = 8;
 
@@ -24,8 +24,9 @@ export function removedLinksOf({ unconfirmed = [] }: ClusterState): readonly Rem
  */
 export function withoutLink(state: ClusterState, { atMs, by }: Command): ClusterState {
   const { link, unconfirmed = [] } = state;
-  if (link?.other == null || state.featureLevel < UNLINKED_LEVEL) return { ...state, link: null };
-  const unlinked = { link: { ...link, other: link.other }, site: siteOf(state) };
+  if (link?.other == null || state.featureLevel < REMEMBER_REMOVED_LINKS_LEVEL)
+    return { ...state, link: null };
+  const unlinked = { link: { ...link, other: link.other }, site: describeOwnSite(state) };
   const retainedLinks = removedLinksOf(state).slice(1 - REMOVED_LINKS_MAX);
   const others = unconfirmed.filter(
     (each) => each.unlinked === undefined || retainedLinks.includes(each.unlinked),
@@ -51,7 +52,7 @@ export function withoutSupersededLinks(state: ClusterState, next: OtherSite): Cl
  * Returns the message that is still sent to an unlinked site. It contains nothing new for a site that was up
  * to date. It does not claim to come from a leader, so it changes no address on the other site.
  */
-export function lastMessageOf({ link, site }: RemovedLink): SiteRequest {
+export function messageToUnlinkedSite({ link, site }: RemovedLink): SiteRequest {
   const report = { ...link.own, servedAt: link.own.tookAt };
   return { report, heard: link.theirs, site, isLeader: false, wal: null, mirrorHash: null };
 }

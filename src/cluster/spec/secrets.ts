@@ -26,8 +26,8 @@ export type SecretLayout =
 /** Decides whether the value of a parameter is masked. */
 export type HidingRule = (parameter: string, value?: unknown) => boolean;
 
-const SECRET: SecretLayout = { kind: "secret" };
-const PLAIN = fields({});
+const SECRET_LAYOUT: SecretLayout = { kind: "secret" };
+const PLAIN_LAYOUT = fields({});
 /** The layout of an object that maps parameter names to values. */
 const SETTINGS_LAYOUT: SecretLayout = { kind: "settings" };
 
@@ -35,14 +35,14 @@ const SETTINGS_LAYOUT: SecretLayout = { kind: "settings" };
 export const HBA_RULE_LAYOUT: SecretLayout = fields({ options: SETTINGS_LAYOUT });
 
 const ROLE_LAYOUT = fields({
-  password: SECRET,
-  logins: fields({ selfVerifier: SECRET, aVerifier: SECRET, bVerifier: SECRET }),
-  memberOf: names(PLAIN),
+  password: SECRET_LAYOUT,
+  logins: fields({ selfVerifier: SECRET_LAYOUT, aVerifier: SECRET_LAYOUT, bVerifier: SECRET_LAYOUT }),
+  memberOf: names(PLAIN_LAYOUT),
   settings: SETTINGS_LAYOUT,
   databaseSettings: names(SETTINGS_LAYOUT),
 });
 /** The layout of privileges, keyed by role. */
-const GRANTS_LAYOUT = names(PLAIN);
+const GRANTS_LAYOUT = names(PLAIN_LAYOUT);
 const OBJECT_GRANT_LAYOUTS = Object.fromEntries(OBJECT_KINDS.map((kind) => [kind, names(GRANTS_LAYOUT)]));
 /** The layout of default privileges, keyed by the role that creates the objects. */
 const DEFAULT_GRANTS_LAYOUT = names(
@@ -50,20 +50,20 @@ const DEFAULT_GRANTS_LAYOUT = names(
 );
 const DATABASE_LAYOUT = fields({
   settings: SETTINGS_LAYOUT,
-  extensions: names(PLAIN),
+  extensions: names(PLAIN_LAYOUT),
   schemas: names(
     fields({ privileges: GRANTS_LAYOUT, ...OBJECT_GRANT_LAYOUTS, defaultPrivileges: DEFAULT_GRANTS_LAYOUT }),
   ),
   privileges: GRANTS_LAYOUT,
   defaultPrivileges: DEFAULT_GRANTS_LAYOUT,
-  publications: names(fields({ tables: names(names(PLAIN)) })),
-  subscriptions: names(fields({ password: SECRET })),
-  logicalSlots: names(PLAIN),
+  publications: names(fields({ tables: names(names(PLAIN_LAYOUT)) })),
+  subscriptions: names(fields({ password: SECRET_LAYOUT })),
+  logicalSlots: names(PLAIN_LAYOUT),
 });
 
 /** The layout of a `ClusterSpec`, together with the members' tags that a spec document also has. */
 export const SPEC_LAYOUT: SecretLayout = fields({
-  members: names(fields({ custom: names(PLAIN) })),
+  members: names(fields({ custom: names(PLAIN_LAYOUT) })),
   postgres: fields({
     parameters: fields({
       cluster: SETTINGS_LAYOUT,
@@ -79,17 +79,17 @@ export const SPEC_LAYOUT: SecretLayout = fields({
 /** The layout of a `ClusterState`. */
 export const STATE_LAYOUT: SecretLayout = fields({
   spec: SPEC_LAYOUT,
-  authority: fields({ privateKeyPem: SECRET }),
-  authorityChange: fields({ other: fields({ privateKeyPem: SECRET }) }),
-  members: names(PLAIN),
-  tokens: names(fields({ secretHash: SECRET })),
-  joinTokens: names(fields({ secretHash: SECRET })),
-  breakGlass: names(fields({ verifier: SECRET })),
+  authority: fields({ privateKeyPem: SECRET_LAYOUT }),
+  authorityChange: fields({ other: fields({ privateKeyPem: SECRET_LAYOUT }) }),
+  members: names(PLAIN_LAYOUT),
+  tokens: names(fields({ secretHash: SECRET_LAYOUT })),
+  joinTokens: names(fields({ secretHash: SECRET_LAYOUT })),
+  breakGlass: names(fields({ verifier: SECRET_LAYOUT })),
   upgrade: fields({ archive: SETTINGS_LAYOUT }),
   wayBack: fields({ archive: SETTINGS_LAYOUT }),
-  link: fields({ secret: SECRET, sharedHash: SECRET }),
-  spentLinkHashes: names(SECRET),
-  following: fields({ source: fields({ password: SECRET }) }),
+  link: fields({ secret: SECRET_LAYOUT, sharedHash: SECRET_LAYOUT }),
+  spentLinkHashes: names(SECRET_LAYOUT),
+  following: fields({ source: fields({ password: SECRET_LAYOUT }) }),
 });
 
 const SECRET_NAME = /secret|passw(?!ord_encryption)|passphrase|verifier|privatekey|hash$/i;
@@ -152,7 +152,7 @@ export function mayCarrySecret(name: string): boolean {
  * Checks whether a setting is a secret, either by its name or because a value for that name was once read
  * from a file (`fromFiles`).
  */
-export function isSecretIn({ fromFiles }: Pick<ClusterState, "fromFiles">, name: string): boolean {
+export function isSecretSetting({ fromFiles }: Pick<ClusterState, "fromFiles">, name: string): boolean {
   return hasSecretName(name) || fromFiles?.includes(name.toLowerCase()) === true;
 }
 
@@ -161,7 +161,7 @@ export function isSecretIn({ fromFiles }: Pick<ClusterState, "fromFiles">, name:
  * strings that may contain one.
  */
 export function defaultHidingRule(state: Pick<ClusterState, "fromFiles">): HidingRule {
-  return (name) => isCommandOrConninfo(name) || isSecretIn(state, name);
+  return (name) => isCommandOrConninfo(name) || isSecretSetting(state, name);
 }
 
 /**
@@ -170,7 +170,7 @@ export function defaultHidingRule(state: Pick<ClusterState, "fromFiles">): Hidin
  * field.
  */
 export function fromFilesFieldOf(state: ClusterState, names: readonly string[] = []) {
-  const fromFiles = names.filter((name) => !isSecretIn(state, name));
+  const fromFiles = names.filter((name) => !isSecretSetting(state, name));
   return fromFiles.length === 0 || state.featureLevel < 8 ? {} : { fromFiles };
 }
 
@@ -183,14 +183,14 @@ export function layoutOfKey(
 ): SecretLayout {
   switch (layout.kind) {
     case "secret":
-      return SECRET;
+      return SECRET_LAYOUT;
     case "names":
       return layout.each;
     case "settings":
-      return hides(key, value) ? SECRET : PLAIN;
+      return hides(key, value) ? SECRET_LAYOUT : PLAIN_LAYOUT;
     default: {
       const field = Object.hasOwn(layout.fields, key) ? layout.fields[key] : undefined;
-      return field ?? (SECRET_NAME.test(key) ? SECRET : PLAIN);
+      return field ?? (SECRET_NAME.test(key) ? SECRET_LAYOUT : PLAIN_LAYOUT);
     }
   }
 }
@@ -201,7 +201,7 @@ export function layoutOfListItems(layout: SecretLayout): SecretLayout {
 }
 
 /** Masks every secret in a value that lies at `path` in the spec. */
-export function maskedAt(path: readonly string[], value: unknown, hides: HidingRule): unknown {
+export function maskedAtSpecPath(path: readonly string[], value: unknown, hides: HidingRule): unknown {
   const layout = path.reduce(
     (parentLayout, key) => layoutOfKey(parentLayout, key, hides, value),
     SPEC_LAYOUT,

@@ -9,7 +9,7 @@
 import { hashJson } from "../../base/json-hash.ts";
 import { isRecord, ownProperty } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { Applied } from "../applied.ts";
+import type { ApplyResult } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { COMMAND_BYTES_MAX } from "../command-codec.ts";
 import type { ClusterState } from "../state.ts";
@@ -25,11 +25,15 @@ const VERSIONS_MAX = 200;
 const HISTORY_BYTES_MAX = 2 * COMMAND_BYTES_MAX;
 
 /** Adds a version to the history if the command has changed the spec. */
-export function withSpecVersion(before: ClusterState | null, command: Command, applied: Applied): Applied {
+export function withSpecVersion(
+  before: ClusterState | null,
+  command: Command,
+  applied: ApplyResult,
+): ApplyResult {
   const { state } = applied;
   if (state === null || state.spec === before?.spec) return applied;
   const history = before?.specHistory ?? [];
-  const changes = before === null ? [] : changesBetween(before.spec, state.spec).map(withoutAfter);
+  const changes = before === null ? [] : changesBetween(before.spec, state.spec).map(withoutNewValue);
   if (before !== null && changes.length === 0) return applied;
   const canStoreChanges = before !== null && sizeOf(changes) <= HISTORY_BYTES_MAX;
   const { asked, by, atMs } = command;
@@ -69,13 +73,13 @@ function withinHistoryLimits(versions: readonly SpecVersion[]): readonly SpecVer
  * Caches the size of each version's changes. A spec change adds only one version, but needs the sizes of all
  * versions.
  */
-const sizeCache = new WeakMap<readonly SpecChange[], number>();
+const changeSizeCache = new WeakMap<readonly SpecChange[], number>();
 
 function sizeOf(changes: readonly SpecChange[]): number {
-  const cached = sizeCache.get(changes);
+  const cached = changeSizeCache.get(changes);
   if (cached !== undefined) return cached;
   const size = JSON.stringify(changes).length;
-  sizeCache.set(changes, size);
+  changeSizeCache.set(changes, size);
   return size;
 }
 
@@ -83,7 +87,7 @@ function sizeOf(changes: readonly SpecChange[]): number {
  * Drops the new value from a change, because it can be read from the spec. For a list, `put` records how many
  * items were inserted.
  */
-function withoutAfter({ after, ...change }: SpecChange): SpecChange {
+function withoutNewValue({ after, ...change }: SpecChange): SpecChange {
   return change.at === undefined ? change : { ...change, put: listOf(after).length };
 }
 
@@ -94,7 +98,10 @@ export type SpecVersionError = "unknown-generation" | "chain-broken";
  * Rebuilds the spec as it was at a generation, which must be the current one or within the retained history.
  * Not every generation changed the spec, so the newest version up to that generation applies.
  */
-export function specAt(state: ClusterState, generation: number): Result<ClusterSpec, SpecVersionError> {
+export function specAtGeneration(
+  state: ClusterState,
+  generation: number,
+): Result<ClusterSpec, SpecVersionError> {
   const { specHistory = [] } = state;
   if (generation > state.generation) return err("unknown-generation");
   if (specHistory.length === 0)
@@ -124,7 +131,7 @@ function hasValidChecksum({ checksum, ...content }: SpecVersion): boolean {
  * Returns all retained versions, oldest first, after verifying their checksums and the hash of the current
  * spec.
  */
-export function versionsOf(state: ClusterState): Result<readonly SpecVersion[], "chain-broken"> {
+export function verifiedVersionsOf(state: ClusterState): Result<readonly SpecVersion[], "chain-broken"> {
   const { specHistory = [], spec } = state;
   const newest = specHistory.at(-1);
   const isChained = specHistory.every(
@@ -134,7 +141,7 @@ export function versionsOf(state: ClusterState): Result<readonly SpecVersion[], 
   if (!isChained || (newest !== undefined && newest.specHash !== hashJson(spec))) return err("chain-broken");
   let rebuiltSpec: unknown = spec;
   const newestFirst = specHistory.toReversed().map((version) => {
-    const changes = version.changes.map((change) => withAfter(change, rebuiltSpec));
+    const changes = version.changes.map((change) => withNewValue(change, rebuiltSpec));
     rebuiltSpec = withChangesUndone(rebuiltSpec, version.changes);
     return { ...version, changes };
   });
@@ -145,7 +152,7 @@ export function versionsOf(state: ClusterState): Result<readonly SpecVersion[], 
  * Adds the new value `after`, which the history does not store, to a change.
  * @param spec the spec of the version that made the change.
  */
-function withAfter({ put, ...change }: SpecChange, spec: unknown): SpecChange {
+function withNewValue({ put, ...change }: SpecChange, spec: unknown): SpecChange {
   const valueAtPath = change.path.reduce(
     (value, key) => (isRecord(value) ? ownProperty(value, key) : undefined),
     spec,
@@ -156,7 +163,7 @@ function withAfter({ put, ...change }: SpecChange, spec: unknown): SpecChange {
 }
 
 /** A value of the spec, with the version that last set it. */
-export interface Blame {
+export interface BlamedValue {
   readonly path: readonly string[];
   readonly value: unknown;
   /** Null if the value is older than the oldest retained version. */
@@ -164,7 +171,7 @@ export interface Blame {
 }
 
 /** Returns each value of the current spec with the version that last set it. A list counts as one value. */
-export function blame({ spec, specHistory = [] }: ClusterState): readonly Blame[] {
+export function blame({ spec, specHistory = [] }: ClusterState): readonly BlamedValue[] {
   const newestFirst = specHistory.toReversed();
   return leavesOf(spec).map(({ path, value }) => ({
     path,
@@ -179,7 +186,10 @@ function isPrefixOf(changedPath: readonly string[], path: readonly string[]): bo
 }
 
 /** Returns every leaf of a JSON value with its path. A list counts as one leaf. */
-export function leavesOf(value: unknown, path: readonly string[] = []): readonly Omit<Blame, "version">[] {
+export function leavesOf(
+  value: unknown,
+  path: readonly string[] = [],
+): readonly Omit<BlamedValue, "version">[] {
   if (!isRecord(value)) return value === undefined ? [] : [{ path, value }];
   const keys = Object.keys(value).sort();
   if (keys.length === 0) return [{ path, value }];

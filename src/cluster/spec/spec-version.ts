@@ -25,7 +25,7 @@ export interface SpecVersion {
   readonly atMs: number;
   /**
    * The changes from the previous version. They are stored without `after`, because each new value is either
-   * in the present spec or in the `before` of a later version. `versionsOf` adds `after`.
+   * in the present spec or in the `before` of a later version. `verifiedVersionsOf` adds `after`.
    */
   readonly changes: readonly SpecChange[];
   /**

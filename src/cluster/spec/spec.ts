@@ -270,7 +270,7 @@ export function synchronousStandbysOf({ durability }: ClusterSpec): number {
  * Checks whether the number of standbys that must acknowledge a commit may be lowered when too few standbys
  * remain.
  */
-export function mayDegrade({ durability }: ClusterSpec): boolean {
+export function mayDegradeQuorum({ durability }: ClusterSpec): boolean {
   return durability.mode === "async" || durability.onQuorumLoss === "degrade";
 }
 
@@ -280,7 +280,7 @@ export function refusesStaleReads({ durability }: Pick<ClusterSpec, "durability"
 }
 
 /** Checks whether standbys outside the primary's zone are preferred as synchronous standbys. */
-export function isAcrossZones({ durability }: ClusterSpec): boolean {
+export function prefersCrossZoneStandbys({ durability }: ClusterSpec): boolean {
   return durability.mode === "quorum" && durability.acrossZones === true;
 }
 
@@ -301,7 +301,7 @@ export function quorumWithoutDefaults({
 }
 
 /** Checks whether replication is asynchronous, so that the primary needs a lease to acknowledge commits. */
-export function isLeased({ durability }: ClusterSpec): boolean {
+export function isAsyncDurability({ durability }: ClusterSpec): boolean {
   return durability.mode === "async";
 }
 

@@ -1,8 +1,8 @@
 /** Merges a member's tags for load balancers from all their sources. */
-import { CUSTOM_TAG, type MemberTags } from "../member.ts";
+import { CUSTOM_TAG_PATTERN, type MemberTags } from "../member.ts";
 
 /** The tags of a member that affect the answers to load balancers. */
-export interface Balancing {
+export interface LoadBalancerTags {
   /** True with the tag `no-load-balance`: the health checks then send readers to other standbys. */
   readonly isExcluded: boolean;
   /** The tags in `custom`, which a health check can require with `?tag_NAME=VALUE`. */
@@ -15,11 +15,11 @@ export interface Balancing {
  * @param fromFormerManager the tags from the former manager of a server that is not adopted yet, so that load
  * balancers get the same answers as before.
  */
-export function balancingOf(
-  fromConfigFile: Balancing,
+export function mergeLoadBalancerTags(
+  fromConfigFile: LoadBalancerTags,
   tags?: MemberTags,
-  fromFormerManager?: Balancing,
-): Balancing {
+  fromFormerManager?: LoadBalancerTags,
+): LoadBalancerTags {
   return {
     isExcluded:
       fromConfigFile.isExcluded || tags?.isNoLoadBalance === true || fromFormerManager?.isExcluded === true,
@@ -32,6 +32,6 @@ export function parseCustomTags(text: string): Readonly<Record<string, string>> 
   const tags = text
     .split(/[\s,]+/)
     .filter((each) => each !== "")
-    .map((each) => CUSTOM_TAG.exec(each)?.slice(1) ?? null);
+    .map((each) => CUSTOM_TAG_PATTERN.exec(each)?.slice(1) ?? null);
   return tags.includes(null) ? null : Object.fromEntries(tags.filter((tag) => tag !== null));
 }

@@ -1,5 +1,5 @@
 /** Declares the calls between hosts that collect status information on request. */
-import { hostCall, nothing, trusted } from "../host-call.ts";
+import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import type { HostSurvey, ServerUsage } from "./host-survey.ts";
 
 /**
@@ -9,8 +9,8 @@ import type { HostSurvey, ServerUsage } from "./host-survey.ts";
 export const SURVEY_HOST = hostCall({
   method: "survey-host",
   deadlineMs: 1_000,
-  request: nothing,
-  answer: trusted<HostSurvey>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<HostSurvey>,
 });
 
 /**
@@ -19,6 +19,6 @@ export const SURVEY_HOST = hostCall({
 export const READ_USAGE = hostCall({
   method: "read-usage",
   deadlineMs: 3_000,
-  request: nothing,
-  answer: trusted<ServerUsage>,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<ServerUsage>,
 });

@@ -59,7 +59,7 @@ export const LIBPQ_REFUSAL = /failed: [^\sa-z:]+: +(.*?)(?= connection to server
  * itself: the server is full, starting or stopping. libpq reports no SQLSTATE for a login, but every other
  * refusal names the role, the database or the parameter, in every language.
  */
-export function lacksConnection(message: string): boolean {
+export function isServerUnavailableMessage(message: string): boolean {
   const serverMessage = LIBPQ_REFUSAL.exec(message)?.[1];
   return serverMessage !== undefined && !/guacamole_|postgres|template1|max_wal_senders/.test(serverMessage);
 }

@@ -3,7 +3,7 @@
  * crash or a reset of the statistics clears that counter but leaves the damage. So the cluster state retains
  * the finding until the data is replaced or an operator confirms the finding.
  */
-import { type Applied, accept, type ChangeOf, refuse, withMember } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, refuse, withMember } from "../applied.ts";
 import {
   type ChecksumFailure,
   type Member,
@@ -38,7 +38,7 @@ export function damageToRecord(
 export function applyDamageRecord(
   state: ClusterState,
   { memberId, damage }: ChangeOf<"note-damage">,
-): Applied {
+): ApplyResult {
   const member = memberById(state, memberId);
   if (member === undefined) return refuse(state, "member-unknown");
   const { damage: _replaced, ...withoutDamage } = member;

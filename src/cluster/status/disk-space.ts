@@ -65,7 +65,7 @@ export function diskShortageOf(space: DiskSpace, wasLow: boolean): LowDisk["lack
 }
 
 /** Returns the free space with which a disk of this size is not low, even if it was low before. */
-export function diskReserveOf(sizeBytes: number): number {
+export function safeFreeBytesOf(sizeBytes: number): number {
   return HYSTERESIS_FACTOR * lowThresholdBytes(sizeBytes);
 }
 

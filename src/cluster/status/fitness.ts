@@ -27,27 +27,33 @@ export interface FitnessView {
  * Returns why some applications would not work on a member, as the end of a sentence that starts with the
  * member's name. Returns null if no problem is known.
  */
-export function whyUnfit(view: FitnessView, status: MemberStatus | null | undefined): string | null {
+export function whyUnfitForSomeClients(
+  view: FitnessView,
+  status: MemberStatus | null | undefined,
+): string | null {
   if (status == null) return null;
   const problem = problemsNotOnPrimary(view, status).find(({ kind }) => kind !== "version");
   return (
-    whyUnfitForAll(view, status) ??
+    whyUnfitForAllClients(view, status) ??
     (problem === undefined ? null : `cannot use the database ${problem.database} (${problem.why})`)
   );
 }
 
 /**
- * Like `whyUnfit`, but only for problems with which no application would work. A primary that still runs is
+ * Like `whyUnfitForSomeClients`, but only for problems with which no application would work. A primary that still runs is
  * never replaced by a member with such a problem.
  */
-export function whyUnfitForAll(view: FitnessView, status: MemberStatus | null | undefined): string | null {
+export function whyUnfitForAllClients(
+  view: FitnessView,
+  status: MemberStatus | null | undefined,
+): string | null {
   if (status == null || status.memberId === view.state.reign?.primaryId) return null;
   if (status.postgres.kind === "standby" && status.postgres.damagedAtLsn !== undefined)
     return "has WAL that it cannot replay";
   const refusal = status.checks?.refusal;
   if (refusal?.cause === "memory") return `needs a restart (${refusal.why})`;
   const isRefusingUnlikePrimary =
-    refusesAllClients(refusal) && primaryOf(view)?.checks?.refusal?.cause !== refusal.cause;
+    refusesAllClients(refusal) && primaryStatusOf(view)?.checks?.refusal?.cause !== refusal.cause;
   return isRefusingUnlikePrimary ? `refuses new sessions (${refusal.why})` : null;
 }
 
@@ -58,7 +64,7 @@ export function whyUnfitForAll(view: FitnessView, status: MemberStatus | null | 
 export function refusesSomeReaders(view: FitnessView, status: MemberStatus | null | undefined): boolean {
   if (status == null) return false;
   return (
-    whyUnfitForAll(view, status) !== null ||
+    whyUnfitForAllClients(view, status) !== null ||
     problemsNotOnPrimary(view, status).some(({ kind }) => kind === "login")
   );
 }
@@ -84,11 +90,13 @@ function problemsNotOnPrimary(
 ): readonly DatabaseProblem[] {
   const problems = databases?.troubles ?? [];
   if (problems.length === 0 || memberId === view.state.reign?.primaryId) return [];
-  const primaryReport = primaryOf(view)?.databases;
+  const primaryReport = primaryStatusOf(view)?.databases;
   if (primaryReport !== undefined && primaryReport.isPartial !== true)
     return problems.filter(
       (memberProblem) =>
-        !primaryReport.troubles.some((primaryProblem) => accountsFor(primaryProblem, memberProblem)),
+        !primaryReport.troubles.some((primaryProblem) =>
+          explainsMemberProblem(primaryProblem, memberProblem),
+        ),
     );
   const isAnyMemberHealthy = [...(view.lastReports ?? view.observations).values()].some(
     ({ status }) => status.databases?.troubles.length === 0 && status.databases.isPartial !== true,
@@ -100,12 +108,12 @@ function problemsNotOnPrimary(
  * Checks whether a problem of the primary accounts for a problem of a member. A failed login accounts for
  * every problem in its database, because nothing else is known about that database.
  */
-function accountsFor(primaryProblem: DatabaseProblem, memberProblem: DatabaseProblem): boolean {
+function explainsMemberProblem(primaryProblem: DatabaseProblem, memberProblem: DatabaseProblem): boolean {
   const isSame = primaryProblem.kind === memberProblem.kind && primaryProblem.name === memberProblem.name;
   return primaryProblem.database === memberProblem.database && (isSame || primaryProblem.kind === "login");
 }
 
-function primaryOf({
+function primaryStatusOf({
   state: { reign },
   observations,
   lastReports = observations,

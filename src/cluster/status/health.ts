@@ -10,11 +10,11 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Member } from "../member.ts";
 import { asSeenByClients, type MemberStatus, type PostgresStatus } from "../observation.ts";
-import { type ClosedFor, WHY_CLOSED } from "../pooler/listening.ts";
+import { type PortClosedReason, WHY_CLOSED } from "../pooler/listening.ts";
 import type { PoolerState } from "../pooler/pooler.ts";
 import { type ClusterSpec, refusesStaleReads } from "../spec/spec.ts";
 import { type ClusterState, commitRulesOf } from "../state.ts";
-import type { Balancing } from "./balancing.ts";
+import type { LoadBalancerTags } from "./balancing.ts";
 import { isUnfencedPrimary, isWritable, type WritabilityState } from "./writable.ts";
 
 /** The answer to one health check, with its reason. */
@@ -76,10 +76,10 @@ export interface HealthView {
    * Why the pooler has closed its port. Absent if the pooler is not `closed`, or if the member is of an older
    * release.
    */
-  readonly poolerClosedFor?: ClosedFor;
+  readonly poolerClosedFor?: PortClosedReason;
   /** Set if this member is a pod that should get no pooled clients (`pooler-readiness.ts`). */
   readonly isPoolerOut?: true;
-  readonly balancing: Balancing;
+  readonly balancing: LoadBalancerTags;
 }
 
 export type HealthState = WritabilityState & { readonly spec: Pick<ClusterSpec, "durability"> };
@@ -96,7 +96,7 @@ const READY_LAG_BYTES_MAX = 1024 * 1024;
 const yes = (reason: string): Verdict => ({ isOk: true, reason });
 const no = (reason: string): Verdict => ({ isOk: false, reason });
 
-const NOT_FORMED = no("this member belongs to no cluster yet");
+const NO_CLUSTER_VERDICT = no("this member belongs to no cluster yet");
 
 /** The part of the cluster state that the answers depend on. */
 export function healthStateOf(state: ClusterState): HealthState {
@@ -158,7 +158,7 @@ function unadoptedRoleOf({ self }: HealthView): "primary" | "standby" | null {
  * Passes if this member is the appointed primary and is not fenced, even if it does not accept writes yet.
  */
 function checkLeader(view: HealthView | null): Verdict {
-  if (view === null) return NOT_FORMED;
+  if (view === null) return NO_CLUSTER_VERDICT;
   const { self, state } = view;
   if (self === null) return no("this member has not checked its PostgreSQL yet");
   const { reign } = state;
@@ -187,7 +187,7 @@ function checkStandbyLeader(view: HealthView | null): Verdict {
 }
 
 function checkReplica(view: HealthView | null, query: URLSearchParams): Verdict {
-  if (view === null) return NOT_FORMED;
+  if (view === null) return NO_CLUSTER_VERDICT;
   const standby = servingPostgresOf(view);
   const isUnadoptedStandby = unadoptedRoleOf(view) === "standby";
   if (standby?.kind !== "standby" && !isUnadoptedStandby) return no("PostgreSQL is not running as a standby");
@@ -289,7 +289,7 @@ function synchronousCheckOf(kind: "all" | "some" | "none"): HealthCheck {
   };
 }
 
-function orPrimary(check: HealthCheck): HealthCheck {
+function alsoPassingOnPrimary(check: HealthCheck): HealthCheck {
   return (view, query, stalledReason) => {
     const asPrimary = checkPrimary(view);
     return asPrimary.isOk ? asPrimary : check(view, query, stalledReason);
@@ -297,7 +297,7 @@ function orPrimary(check: HealthCheck): HealthCheck {
 }
 
 function checkRunning(view: HealthView | null): Verdict {
-  if (view === null) return NOT_FORMED;
+  if (view === null) return NO_CLUSTER_VERDICT;
   const kind = servingPostgresOf(view)?.kind;
   return kind === "primary" || kind === "standby" || unadoptedRoleOf(view) !== null
     ? yes("PostgreSQL runs")
@@ -328,7 +328,7 @@ function checkReadiness(view: HealthView | null, query: URLSearchParams): Verdic
  * the clients that wait in it for the next primary.
  */
 function checkPooler(view: HealthView | null, query: URLSearchParams): Verdict {
-  if (view === null) return NOT_FORMED;
+  if (view === null) return NO_CLUSTER_VERDICT;
   const { pooler } = view;
   if (pooler === undefined) return no("this member knows of no pooler on its host");
   if (pooler === "read-only") return no("this is a standby cluster, so its poolers serve only reads");
@@ -381,10 +381,10 @@ export const HEALTH_CHECKS: Readonly<Record<string, HealthCheck>> = {
   "/read-only": withTagCheck(checkReadOnly),
   "/sync": syncCheck,
   "/synchronous": syncCheck,
-  "/read-only-sync": withTagCheck(orPrimary(syncCheck)),
-  "/read-only-synchronous": withTagCheck(orPrimary(syncCheck)),
+  "/read-only-sync": withTagCheck(alsoPassingOnPrimary(syncCheck)),
+  "/read-only-synchronous": withTagCheck(alsoPassingOnPrimary(syncCheck)),
   "/quorum": quorumCheck,
-  "/read-only-quorum": withTagCheck(orPrimary(quorumCheck)),
+  "/read-only-quorum": withTagCheck(alsoPassingOnPrimary(quorumCheck)),
   "/async": asyncCheck,
   "/asynchronous": asyncCheck,
   "/health": withTagCheck(checkRunning),

@@ -25,7 +25,7 @@ const PROBE_MARGIN_MS = 1_000;
  * Updates the last answer with a new status. Returns null if no answer is still valid. An exit or a refusal
  * is an answer too, and takes effect at once.
  */
-export function lastAnswerAfter(
+export function updateLastAnswer(
   previous: LastAnswer | null,
   status: MemberStatus,
   state: ClusterState,
@@ -50,7 +50,7 @@ export function lastAnswerAfter(
  * Returns the status from which health checks are answered: the last valid answer, or else the present
  * status.
  */
-export function asLastAnswered(
+export function statusForHealthChecks(
   status: MemberStatus,
   last: LastAnswer | null,
 ): Pick<MemberStatus, "postgres" | "promises"> {

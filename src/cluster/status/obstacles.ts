@@ -96,7 +96,7 @@ export interface HeldHorizon {
 }
 
 /** A physical replication slot that has an `xmin` or a `catalog_xmin`. */
-export interface HoldingSlot {
+export interface XminHoldingSlot {
   readonly name: string;
   readonly restartLsn: Lsn | null;
   readonly isActive: boolean;
@@ -105,19 +105,19 @@ export interface HoldingSlot {
 }
 
 /** The database with the oldest unfrozen ID of one kind, and the number of IDs that were assigned since. */
-export interface OldestId {
+export interface OldestUnfrozenId {
   readonly database: string;
   readonly age: number;
 }
 
-export interface IdAges {
-  readonly transaction: OldestId;
-  readonly multixact: OldestId;
+export interface TransactionIdAges {
+  readonly transaction: OldestUnfrozenId;
+  readonly multixact: OldestUnfrozenId;
   /** The oldest holder of the xmin horizon. */
   readonly holder: (HorizonHolder & { readonly age: number }) | null;
   /** The number of rows that were updated or deleted in all databases since their statistics were reset. */
   readonly changedRows: number;
-  readonly holdingSlots: readonly HoldingSlot[];
+  readonly holdingSlots: readonly XminHoldingSlot[];
 }
 
 /**
@@ -146,7 +146,7 @@ const CHANGED_ROWS_MIN = 10_000;
  */
 export function trackHorizonStall(
   previous: HorizonStall | null,
-  { holder, changedRows }: IdAges,
+  { holder, changedRows }: TransactionIdAges,
   nowMs: number,
 ): HorizonStall | null {
   if (holder?.xid === undefined) return null;
@@ -158,7 +158,7 @@ export function trackHorizonStall(
 /** Returns the held horizon to report, or null if it does no harm yet. */
 export function heldHorizonOf(
   stall: HorizonStall | null,
-  { holder, changedRows }: IdAges,
+  { holder, changedRows }: TransactionIdAges,
   nowMs: number,
 ): HeldHorizon | null {
   if (stall === null || holder === null) return null;
@@ -182,7 +182,7 @@ const WARNING_REMAINING_IDS = 500_000_000;
 const HOLDER_AGE_MIN = 1_000_000_000;
 
 /** Returns the approaching wraparound, or null if plenty of IDs of both kinds remain. */
-export function wraparoundOf({ transaction, multixact, holder }: IdAges): Wraparound | null {
+export function wraparoundOf({ transaction, multixact, holder }: TransactionIdAges): Wraparound | null {
   const kind = multixact.age > transaction.age ? "multixact" : "transaction";
   const { database, age } = kind === "multixact" ? multixact : transaction;
   const left = Math.max(0, ID_AGE_MAX - age);
@@ -194,6 +194,6 @@ export function wraparoundOf({ transaction, multixact, holder }: IdAges): Wrapar
  * Checks whether a wraparound has stopped all writes. Without multixact IDs only some statements fail: those
  * that lock a row together with another transaction.
  */
-export function stopsWrites(wraparound: Wraparound | undefined): boolean {
+export function wraparoundStopsWrites(wraparound: Wraparound | undefined): boolean {
   return wraparound?.kind === "transaction" && wraparound.left === 0;
 }

@@ -39,7 +39,7 @@ interface ProgressObservation {
  * Returns when a member's work last advanced, by the observer's clock. Returns minus infinity if no progress
  * is reported, or if the server exits at each start and so only repeats the same work.
  */
-export function advancedAtMs(observation: ProgressObservation | undefined): number {
+export function lastProgressAtMs(observation: ProgressObservation | undefined): number {
   const agoMs = observation?.status.headway?.advancedAgoMs;
   const isCrashLooping = observation?.status.startProblem?.startsWith(EXITS_AT_START_PREFIX) === true;
   if (observation === undefined || agoMs === undefined || isCrashLooping) return Number.NEGATIVE_INFINITY;

@@ -1,9 +1,9 @@
 /** Describes where a running server's new sessions get `default_transaction_read_only = on` from. */
 
-export const READ_ONLY = "default_transaction_read_only";
+export const READ_ONLY_PARAMETER = "default_transaction_read_only";
 
 /**
- * A primary that is cut off sets this parameter together with `READ_ONLY`, so that its fencing can be
+ * A primary that is cut off sets this parameter together with `READ_ONLY_PARAMETER`, so that its fencing can be
  * distinguished from a user's setting.
  */
 export const CUT_OFF_PARAMETER = "guacamole.cut_off";

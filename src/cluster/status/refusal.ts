@@ -37,7 +37,7 @@ export interface LastingRefusal extends Refusal {
  * How long a refusal must last before guacamole acts on it. A server that is just exiting removes its socket,
  * too.
  */
-export const REFUSAL_MS_MAX = 4_000;
+export const REFUSAL_GRACE_MS = 4_000;
 
 /** Checks whether a restart of PostgreSQL on the same data removes the refusal. */
 export function isCuredByRestart({ cause }: Refusal): boolean {

@@ -36,7 +36,7 @@ export function showsDamage(fatalLine: string): boolean {
  * The parameters that `ALTER SYSTEM` has set: each name in lower case, with the beginning of its value. The
  * value is null if it may hold a secret.
  */
-export type AlteredValues = readonly (readonly [name: string, value: string | null])[];
+export type AlterSystemValues = readonly (readonly [name: string, value: string | null])[];
 
 /** The part of a member's status that concerns PostgreSQL's start and configuration files. */
 export interface StartReport {
@@ -51,7 +51,7 @@ export interface StartReport {
    */
   readonly configProblem?: string;
   /** What `ALTER SYSTEM` has set on this server. Absent if the member is of an older release. */
-  readonly altered?: AlteredValues;
+  readonly altered?: AlterSystemValues;
   /**
    * Set if Debian's packaging would delete the data, and guacamole cannot prevent that. Absent otherwise, and
    * if the member is of an older release.

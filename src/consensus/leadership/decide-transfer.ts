@@ -57,7 +57,7 @@ export const SLOW_COMMITS_MIN = 3;
  */
 export const COMMIT_HANGS_MS = 1000;
 /** How long the thread must keep waking late before the leadership is transferred. */
-export const LATE_DURATION_MS_MIN = 10_000;
+export const LATE_WAKEUP_PERIOD_MS_MIN = 10_000;
 /**
  * The new leader's measurement must be better by this factor. Otherwise the leadership would move back and
  * forth between equally slow hosts.
@@ -107,7 +107,7 @@ function leaderProblemOf({ own, nowMs }: LeadershipTransferView): LeaderProblem 
     };
   }
   const lateForMs = own.lateSinceMs === null ? 0 : nowMs - own.lateSinceMs;
-  if (lateForMs < LATE_DURATION_MS_MIN) return null;
+  if (lateForMs < LATE_WAKEUP_PERIOD_MS_MIN) return null;
   return {
     reason: `this process has been scheduled up to ${Math.round(own.latenessMs)} ms late for ${Math.round(lateForMs / 1000)} s`,
     measure: ({ latenessMs }) => latenessMs,

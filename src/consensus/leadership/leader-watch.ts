@@ -41,7 +41,7 @@ export class LeaderWatch {
    * The index of the last logged difference for which no state had a majority. It prevents repeated log
    * lines.
    */
-  #undecidedIndex: LogIndex | null = null;
+  #loggedHashConflictIndex: LogIndex | null = null;
 
   constructor(ports: LeaderWatchPorts) {
     this.#ports = ports;
@@ -50,7 +50,7 @@ export class LeaderWatch {
   /** Must be called when this member gains or loses the leadership. */
   reset(): void {
     this.#transferAttemptedAtMs = null;
-    this.#undecidedIndex = null;
+    this.#loggedHashConflictIndex = null;
   }
 
   look(status: NodeStatus, leadingSinceMs: number): void {
@@ -109,8 +109,8 @@ export class LeaderWatch {
         return;
       case "undecided": {
         const [first] = verdict.differing;
-        if (first === undefined || this.#undecidedIndex === first.index) return;
-        this.#undecidedIndex = first.index;
+        if (first === undefined || this.#loggedHashConflictIndex === first.index) return;
+        this.#loggedHashConflictIndex = first.index;
         log.error("state.undecided", {
           memberIds: verdict.differing.map(({ memberId }) => memberId),
           index: first.index,

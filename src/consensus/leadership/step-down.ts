@@ -15,7 +15,7 @@ export interface StepDownPorts {
   /** Schedules an iteration of the worker, because Raft has new work. */
   planTurn(): void;
   /** Runs a step, unless the worker has stopped meanwhile. */
-  guard(step: () => void): void;
+  runUnlessStopped(step: () => void): void;
 }
 
 /**
@@ -38,7 +38,7 @@ export function stepDownThen(ports: StepDownPorts, finish: () => void): void {
       return;
     }
     ports.planTurn();
-    setTimeout(() => ports.guard(poll), POLL_INTERVAL_MS);
+    setTimeout(() => ports.runUnlessStopped(poll), POLL_INTERVAL_MS);
   };
-  ports.guard(poll);
+  ports.runUnlessStopped(poll);
 }

@@ -13,7 +13,7 @@ import {
 } from "../../cluster/command-codec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { RaftNode } from "../../raft/node.ts";
-import type { Acceptance } from "./proposals.ts";
+import type { ProposalVerdict } from "./proposals.ts";
 
 export interface ProposalQueuePorts {
   state(): ClusterState | null;
@@ -34,9 +34,9 @@ export class ProposalQueue {
     this.#ports = ports;
   }
 
-  submit(entry: EntryData): Acceptance {
+  submit(entry: EntryData): ProposalVerdict {
     if (entry.kind === "command") {
-      const problem = whyNotApplicable(this.#ports.state(), entry.command);
+      const problem = whyApplyWouldThrow(this.#ports.state(), entry.command);
       if (problem !== null)
         return { ok: false, reason: `the command cannot be understood: ${problem}`, isFinal: true };
     }
@@ -50,7 +50,7 @@ export class ProposalQueue {
     return this.#propose(data);
   }
 
-  #propose(data: Uint8Array): Acceptance {
+  #propose(data: Uint8Array): ProposalVerdict {
     const answer = this.#ports.propose(data);
     if (!answer.ok) {
       const isOverloaded = answer.reason === "overloaded";
@@ -69,7 +69,7 @@ export class ProposalQueue {
  * was none. Below feature level 5, a committed command that makes `apply` throw would stop every member
  * permanently.
  */
-function whyNotApplicable(state: ClusterState | null, command: Command): string | null {
+function whyApplyWouldThrow(state: ClusterState | null, command: Command): string | null {
   try {
     const { error } = apply(state, command);
     return error === undefined ? null : describeError(error);
@@ -91,6 +91,6 @@ function encode(entry: EntryData): Uint8Array {
   }
 }
 
-function refuseForNow(reason: string): Extract<Acceptance, { readonly ok: false }> {
+function refuseForNow(reason: string): Extract<ProposalVerdict, { readonly ok: false }> {
   return { ok: false, reason, isFinal: false };
 }

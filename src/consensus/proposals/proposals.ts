@@ -23,7 +23,7 @@ import type { CommandReply } from "../../store/command-reply.ts";
 const SEQUENCE_WINDOW = 900;
 
 /** The leader's answer to a proposal. */
-export type Acceptance =
+export type ProposalVerdict =
   | { readonly ok: true; readonly id: EntryId }
   | {
       readonly ok: false;
@@ -38,9 +38,9 @@ export interface ProposalPorts {
   /** Returns the leader's id, null if this member is the leader, or `undefined` if no leader is known. */
   leader(): MemberId | null | undefined;
   /** Proposes to this member's own Raft engine. */
-  proposeLocally(data: EntryData): Acceptance;
+  proposeLocally(data: EntryData): ProposalVerdict;
   /** Proposes to the leader over the network. Rejects with a `PeerError`. */
-  proposeToLeader(leader: MemberId, data: EntryData, deadlineMs: number): Promise<Acceptance>;
+  proposeToLeader(leader: MemberId, data: EntryData, deadlineMs: number): Promise<ProposalVerdict>;
   newClientId(): string;
   nowMs(): number;
 }
@@ -140,7 +140,7 @@ export class Proposals {
    * Retries proposals after a change of Raft's status, because an accepted entry may have been lost, or there
    * may be a new leader. Must be called after `replied`.
    */
-  raftChanged(term: Term, leaderId: MemberId | null, appliedIndex: LogIndex): void {
+  onRaftStatusChanged(term: Term, leaderId: MemberId | null, appliedIndex: LogIndex): void {
     for (const proposal of this.#allPending()) {
       const { state } = proposal;
       if (state !== "waiting" && "accepted" in state) {
@@ -280,7 +280,7 @@ export class Proposals {
     this.#retryLater(proposal, reason);
   }
 
-  #onLeaderAnswer(proposal: Proposal, acceptance: Acceptance): void {
+  #onLeaderAnswer(proposal: Proposal, acceptance: ProposalVerdict): void {
     if (acceptance.ok) {
       proposal.deliveredAttempts += 1;
       proposal.reason = "the change is not committed to the Raft log yet";
@@ -314,7 +314,7 @@ export class Proposals {
     if (!this.#isPending(proposal)) return;
     clearTimeout(proposal.deadlineTimer);
     if (proposal.retryTimer !== null) clearTimeout(proposal.retryTimer);
-    proposal.sessionSequence?.session.settle(proposal.sessionSequence.sequence);
+    proposal.sessionSequence?.session.releaseSequence(proposal.sessionSequence.sequence);
     const others = (this.#pendingProposals.get(proposal.key) ?? []).filter((other) => other !== proposal);
     if (others.length === 0) this.#pendingProposals.delete(proposal.key);
     else this.#pendingProposals.set(proposal.key, others);
@@ -365,7 +365,7 @@ class ProposerSession {
   }
 
   /** Records that nobody waits for the result of this sequence number any more. */
-  settle(sequence: number): void {
+  releaseSequence(sequence: number): void {
     this.#pendingSequences.delete(sequence);
   }
 

@@ -65,7 +65,7 @@ export class SnapshotDownload {
     if (current !== null && current.from === from && current.offer.id === id && current.offer.term === term)
       return;
     this.abandon("the leader offers another one");
-    removeUnfinished(this.#ports.directory, (name) => name !== `${DOWNLOAD_FILE_PREFIX}${id}`);
+    removePartialDownloads(this.#ports.directory, (name) => name !== `${DOWNLOAD_FILE_PREFIX}${id}`);
     const newDownload = { offer, from };
     this.#currentDownload = newDownload;
     void this.#downloadWithRetries(newDownload);
@@ -75,7 +75,7 @@ export class SnapshotDownload {
    * Abandons the download unless this leader offered it in this term, because Raft installs no other
    * snapshot.
    */
-  abandonUnless(leaderId: MemberId | null, term: Term): void {
+  abandonUnlessOfferedBy(leaderId: MemberId | null, term: Term): void {
     if (this.#currentDownload?.from === leaderId && this.#currentDownload.offer.term === term) return;
     this.abandon("another leader");
   }
@@ -173,13 +173,13 @@ export class SnapshotDownload {
 
 /** Deletes old unfinished downloads from before a restart. */
 export function removeStaleDownloads(directory: string, wallMs: number): void {
-  removeUnfinished(
+  removePartialDownloads(
     directory,
     (name) => wallMs - statSync(join(directory, name)).mtimeMs > PARTIAL_DOWNLOAD_AGE_MS_MAX,
   );
 }
 
-function removeUnfinished(directory: string, shouldRemove: (name: string) => boolean): void {
+function removePartialDownloads(directory: string, shouldRemove: (name: string) => boolean): void {
   for (const name of readdirSync(directory)) {
     if (name.startsWith(DOWNLOAD_FILE_PREFIX) && shouldRemove(name))
       rmSync(join(directory, name), { force: true });

@@ -40,7 +40,7 @@ export interface SnapshotTrafficPorts {
   raft(): NodeStatus;
   /** Runs the step after Raft has finished its current work. */
   defer(step: () => void): void;
-  reportSnapshot(to: MemberId): void;
+  reportSnapshotEnded(to: MemberId): void;
   install(from: MemberId, offer: SnapshotOffer, path: string): void;
 }
 
@@ -88,7 +88,7 @@ export class SnapshotTraffic {
    * Abandons a download from another leader or term. It resumes only if the new leader offers the same file.
    */
   leaderChanged(leaderId: MemberId | null, term: Term): void {
-    this.#download.abandonUnless(leaderId, term);
+    this.#download.abandonUnlessOfferedBy(leaderId, term);
   }
 
   /** Handles a snapshot call from another member. Returns null if `method` is not a snapshot call. */
@@ -152,7 +152,7 @@ export class SnapshotTraffic {
       nowMs: () => this.#ports.nowMs(),
       term: () => this.#ports.raft().term,
       write: (path) => store.writeSnapshot(path),
-      find: (path) => {
+      findExistingSnapshot: (path) => {
         try {
           return verifySnapshot(path, clusterId);
         } catch {
@@ -167,7 +167,7 @@ export class SnapshotTraffic {
       offer: async (to, offer) => {
         await transport.call(to, OFFER_METHOD, offer, CALL_DEADLINE_MS);
       },
-      ended: (to) => this.#ports.reportSnapshot(to),
+      ended: (to) => this.#ports.reportSnapshotEnded(to),
     });
   }
 

@@ -29,7 +29,7 @@ export interface UploadPorts {
   /** Writes a snapshot of the applied state. Throws on a disk error. */
   write(path: string): StoredSnapshot;
   /** Returns the valid snapshot that an earlier process wrote at `path`, or null if there is none. */
-  find(path: string): StoredSnapshot | null;
+  findExistingSnapshot(path: string): StoredSnapshot | null;
   /** Checks whether the Raft log continues where this snapshot ends. */
   isUsable(at: { readonly index: LogIndex; readonly term: Term }): boolean;
   /** Offers the snapshot to a follower. Rejects if the follower refuses it or is unreachable. */
@@ -215,7 +215,7 @@ export class SnapshotUploads {
   #ensureUsableSnapshot(): StoredSnapshot {
     if (this.#currentFile === null && !this.#hasCheckedForOldFile) {
       this.#hasCheckedForOldFile = true;
-      const existingSnapshot = this.#ports.find(this.#ports.path);
+      const existingSnapshot = this.#ports.findExistingSnapshot(this.#ports.path);
       if (existingSnapshot !== null) this.#openSnapshot(existingSnapshot);
     }
     if (this.#currentFile !== null && this.#ports.isUsable(this.#currentFile.snapshot.meta)) {

@@ -130,7 +130,7 @@ export class ObservationBoard {
    *
    * @returns the same as `recordStatus`, or null if this member does not have the status that is repeated.
    */
-  recordRepeat(
+  recordRepeatedStatus(
     { memberId, bootId, since, sequence, statusAgeMs, heardAgeMs }: RepeatedStatus,
     nowMs: number,
   ): boolean | null {
@@ -170,7 +170,7 @@ export class ObservationBoard {
    * Returns a member's status in the short form that has only its ages, in whole milliseconds. Returns null
    * if the member has no status on the board.
    */
-  repeatOf(memberId: MemberId, nowMs: number): RepeatedStatus | null {
+  repeatedStatusOf(memberId: MemberId, nowMs: number): RepeatedStatus | null {
     const row = this.#rows.get(memberId);
     if (row?.status == null) return null;
     const { bootId, sequence } = row.status;
@@ -261,7 +261,7 @@ export class ObservationBoard {
    * replays old entries in which the others are not members yet, and their connections would not be reported
    * a second time.
    */
-  keepOnly(ids: ReadonlySet<MemberId>): void {
+  forgetStatusesExcept(ids: ReadonlySet<MemberId>): void {
     // The loop iterates over a copy, because it adds the rows of connected members again.
     for (const [id, { isConnectedToSelf, status }] of [...this.#rows]) {
       if (ids.has(id) || id === this.#ownId) continue;

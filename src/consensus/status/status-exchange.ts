@@ -25,7 +25,7 @@ export const STATUS_REPEAT_INTERVAL_MS = 500;
  * The shortest interval between two transmissions of status ages to a member. In an idle Raft group, each
  * heartbeat carries them.
  */
-export const AGES_INTERVAL_MS_MIN = STATUS_REPEAT_INTERVAL_MS / 2;
+export const STATUS_AGES_INTERVAL_MS_MIN = STATUS_REPEAT_INTERVAL_MS / 2;
 
 export interface StatusExchangePorts {
   readonly selfId: MemberId;
@@ -85,9 +85,13 @@ export class StatusExchange {
     const ageMs = Math.max(0, nowMs - atMs);
     let hasChanged: boolean;
     if (typeof status === "number") {
-      const lastRepeat = defined(this.board.repeatOf(selfId, nowMs), "the first status is a whole one");
+      const lastRepeat = defined(
+        this.board.repeatedStatusOf(selfId, nowMs),
+        "the first status is a whole one",
+      );
       hasChanged =
-        this.board.recordRepeat({ ...lastRepeat, sequence: status, statusAgeMs: ageMs }, nowMs) === true;
+        this.board.recordRepeatedStatus({ ...lastRepeat, sequence: status, statusAgeMs: ageMs }, nowMs) ===
+        true;
     } else hasChanged = this.board.recordStatus(selfId, { status, ageMs }, nowMs);
     if (hasChanged) this.sendStatus();
   }
@@ -105,13 +109,14 @@ export class StatusExchange {
     else this.#needsFullStatusFrom.add(from);
   }
 
-  receiveAges(from: MemberId, { repeats, host, isLacking }: StatusAges): void {
+  receiveStatusAges(from: MemberId, { repeats, host, isLacking }: StatusAges): void {
     const nowMs = this.#ports.nowMs();
     const isFromLeader = from === this.#ports.leaderId();
     if (host !== null) this.#hostReports.set(from, { host, atMs: nowMs });
     for (const repeat of repeats) {
       const isTrusted = repeat.memberId === from || (isFromLeader && repeat.memberId !== this.#ports.selfId);
-      if (isTrusted && this.board.recordRepeat(repeat, nowMs) === null) this.#needsFullStatusFrom.add(from);
+      if (isTrusted && this.board.recordRepeatedStatus(repeat, nowMs) === null)
+        this.#needsFullStatusFrom.add(from);
     }
     if (!isLacking) return;
     if (isFromLeader) this.sendStatus();
@@ -138,7 +143,7 @@ export class StatusExchange {
    * Returns the status ages to send with a Raft message, or null if none are due. A leader whose release does
    * not understand ages is sent the full status instead.
    */
-  agesToSendWith({ type, to }: Message): StatusAges | null {
+  statusAgesToSendWith({ type, to }: Message): StatusAges | null {
     const isResponse = type === "heartbeat-response";
     if (type !== "heartbeat" && !isResponse) return null;
     const { selfId } = this.#ports;
@@ -148,13 +153,16 @@ export class StatusExchange {
       this.sendStatus();
     if (!takesAges) return null;
     const isLacking = this.#needsFullStatusFrom.delete(to);
-    if (!isLacking && nowMs - (this.#agesSentAtMs.get(to) ?? Number.NEGATIVE_INFINITY) < AGES_INTERVAL_MS_MIN)
+    if (
+      !isLacking &&
+      nowMs - (this.#agesSentAtMs.get(to) ?? Number.NEGATIVE_INFINITY) < STATUS_AGES_INTERVAL_MS_MIN
+    )
       return null;
     this.#agesSentAtMs.set(to, nowMs);
     const isDigestCurrent = this.board.digestVersion === this.#sentDigestVersion;
     const others = isResponse || !isDigestCurrent ? [] : this.#ports.otherIds().filter((id) => id !== to);
     const ids = isResponse || isDigestCurrent ? [selfId, ...others] : [];
-    const repeats = ids.flatMap((id) => this.board.repeatOf(id, nowMs) ?? []);
+    const repeats = ids.flatMap((id) => this.board.repeatedStatusOf(id, nowMs) ?? []);
     if (!isResponse && !isDigestCurrent) this.#isDigestDue = true;
     return { repeats, host: isResponse ? this.#ports.host() : null, isLacking };
   }
@@ -199,8 +207,8 @@ export class StatusExchange {
     return false;
   }
 
-  keepOnly(ids: ReadonlySet<MemberId>): void {
-    this.board.keepOnly(ids);
+  forgetMembersExcept(ids: ReadonlySet<MemberId>): void {
+    this.board.forgetStatusesExcept(ids);
     for (const collection of [this.#hostReports, this.#agesSentAtMs, this.#needsFullStatusFrom])
       for (const id of collection.keys()) if (!ids.has(id)) collection.delete(id);
   }

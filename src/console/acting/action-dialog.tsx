@@ -4,14 +4,20 @@ import { resultOfOperation } from "../../api/history/operation-texts.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { clusterFingerprintOf } from "../client/cluster-fingerprint.ts";
 import { requestInSession } from "../client/session.ts";
-import { useRead } from "../client/use-read.ts";
+import { usePolledRoute } from "../client/use-read.ts";
 import { OPERATION_TONES, OperationLog, OperationProgress } from "../history/operation-view.tsx";
-import { Loaded, Note } from "../parts/blocks.tsx";
-import { Advice, Command } from "../parts/command.tsx";
+import { Note, WhenLoaded } from "../parts/blocks.tsx";
+import { Command, TextWithCommands } from "../parts/command.tsx";
 import { ActionPermission, dialogAction } from "./action-button.tsx";
 import { ActionOptions } from "./action-options.tsx";
 import { type WriteOutcome, writeOutcomeOf } from "./outcome.ts";
-import { type ActionPlan, type ConsoleAction, commandOf, type ImpactQuery, planOf } from "./plans.ts";
+import {
+  type ActionPlan,
+  actionPlanOf,
+  type ConsoleAction,
+  commandLineOfPlan,
+  type ImpactQuery,
+} from "./plans.ts";
 
 /** The deadline is long because a request for a backup may wait for a checkpoint before it is answered. */
 const DEADLINE_MS = 70_000;
@@ -51,7 +57,7 @@ function Dialog({ act, cluster }: { readonly act: ConsoleAction; readonly cluste
   const isEditable = sent.value === null || outcome?.kind === "refused";
   // Once the request is sent the plan is frozen, because the action itself changes the cluster from which the
   // plan is derived.
-  const plan = isEditable || sent.value === null ? planOf(act, cluster) : sent.value.plan;
+  const plan = isEditable || sent.value === null ? actionPlanOf(act, cluster) : sent.value.plan;
   const primaryAtOpen = useRef(cluster.reign?.primary);
   const hasPrimaryChanged = primaryAtOpen.current !== cluster.reign?.primary;
   const objection =
@@ -95,7 +101,7 @@ function Dialog({ act, cluster }: { readonly act: ConsoleAction; readonly cluste
             <h3>Equivalent command</h3>
           </>
         )}
-        <Command text={commandOf(plan)} isBlock />
+        <Command text={commandLineOfPlan(plan)} isBlock />
         <div class="stack" role="status">
           {sent.value !== null && <OutcomeNote outcome={outcome} />}
           {isEditable && objection !== undefined && <p class="quiet">{objection}</p>}
@@ -121,7 +127,7 @@ function Dialog({ act, cluster }: { readonly act: ConsoleAction; readonly cluste
 }
 
 function Impact({ cluster, query }: { readonly cluster: ClusterDocument; readonly query: ImpactQuery }) {
-  const { value, failure } = useRead(
+  const { value, failure } = usePolledRoute(
     "GET /v1/price",
     { query },
     { everyMs: 30_000, version: clusterFingerprintOf(cluster) },
@@ -165,7 +171,7 @@ function OutcomeNote({ outcome }: { readonly outcome: WriteOutcome | null }) {
             <strong>Refused.</strong> {outcome.text}
           </p>
           <p>
-            <Advice text={outcome.hint} />
+            <TextWithCommands text={outcome.hint} />
           </p>
         </Note>
       );
@@ -182,9 +188,9 @@ function OutcomeNote({ outcome }: { readonly outcome: WriteOutcome | null }) {
 }
 
 function OperationStatus({ id }: { readonly id: string }) {
-  const read = useRead("GET /v1/operations/:id", { params: { id } }, { everyMs: 700 });
+  const read = usePolledRoute("GET /v1/operations/:id", { params: { id } }, { everyMs: 700 });
   return (
-    <Loaded read={read}>
+    <WhenLoaded read={read}>
       {(operation) => (
         <>
           <Note tone={OPERATION_TONES[operation.status]}>
@@ -202,6 +208,6 @@ function OperationStatus({ id }: { readonly id: string }) {
           <OperationLog operation={operation} />
         </>
       )}
-    </Loaded>
+    </WhenLoaded>
   );
 }

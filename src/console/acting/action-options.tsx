@@ -1,7 +1,7 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { renderLag } from "../parts/member-state.tsx";
 import { dialogAction } from "./action-button.tsx";
-import { type ConsoleAction, candidatesOf } from "./plans.ts";
+import { type ConsoleAction, switchoverCandidatesOf } from "./plans.ts";
 
 const REASON_LENGTH_MAX = 200;
 
@@ -19,7 +19,7 @@ export function ActionOptions({
         <>
           <fieldset class="options">
             <legend>The new primary</legend>
-            {candidatesOf(cluster).map(({ name, lagBytes, tags }, at) => (
+            {switchoverCandidatesOf(cluster).map(({ name, lagBytes, tags }, at) => (
               <label key={name}>
                 <input
                   type="radio"

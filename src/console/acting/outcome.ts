@@ -1,6 +1,6 @@
 /** Interprets the answer to a write: what it proves about the change, and how to show that. */
 
-import type { ConsoleWrite } from "../../api/console/console-writes.ts";
+import type { ConsoleWriteRoute } from "../../api/console/console-writes.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
 import type { Result } from "../../base/result.ts";
@@ -21,7 +21,7 @@ export type WriteOutcome =
   | { readonly kind: "unknown"; readonly text: string };
 
 type WriteResponse = Result<
-  Contracts[ConsoleWrite]["answer"],
+  Contracts[ConsoleWriteRoute]["answer"],
   { readonly problem: ProblemDocument | null; readonly text: string }
 >;
 

@@ -3,14 +3,14 @@
  * request to send.
  */
 
-import type { ConsoleWrite } from "../../api/console/console-writes.ts";
+import type { ConsoleWriteRoute } from "../../api/console/console-writes.ts";
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
-import type { RequestParts } from "../../api/server/typed-request.ts";
+import type { RequestInputs } from "../../api/server/typed-request.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { byPreference, preferenceByTags } from "../../cluster/failover/preference.ts";
 import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
-import { listed } from "../parts/format-text.ts";
+import { formatList } from "../parts/format-text.ts";
 
 /** An action that the user has requested, with the options that were chosen so far. */
 export type ConsoleAction =
@@ -27,10 +27,10 @@ export type ConsoleAction =
 
 /** A request that changes something: its route and its parameters. */
 export type WriteRequest = {
-  [R in ConsoleWrite]: { readonly route: R; readonly parts: RequestParts<Contracts[R]> };
-}[ConsoleWrite];
+  [R in ConsoleWriteRoute]: { readonly route: R; readonly parts: RequestInputs<Contracts[R]> };
+}[ConsoleWriteRoute];
 
-export type ImpactQuery = NonNullable<RequestParts<Contracts["GET /v1/price"]>["query"]>;
+export type ImpactQuery = NonNullable<RequestInputs<Contracts["GET /v1/price"]>["query"]>;
 
 export interface ActionPlan {
   readonly title: string;
@@ -48,7 +48,7 @@ export interface ActionPlan {
 }
 
 /** Returns why all action buttons are disabled now, or null if they are enabled. */
-export function whyNoAction({ raft, freshness }: ClusterDocument, isStale: boolean): string | null {
+export function whyActionsAreDisabled({ raft, freshness }: ClusterDocument, isStale: boolean): string | null {
   if (isStale) return `Nothing can be changed from here until ${freshness.answeredBy} answers.`;
   return raft.leader === null
     ? `${freshness.answeredBy} cannot reach a Raft leader, so the console is read-only.`
@@ -56,7 +56,7 @@ export function whyNoAction({ raft, freshness }: ClusterDocument, isStale: boole
 }
 
 /** Returns the plan's command line, quoted for a shell. */
-export function commandOf({ commandArguments: words }: ActionPlan): string {
+export function commandLineOfPlan({ commandArguments: words }: ActionPlan): string {
   return [
     "guacamole",
     ...words.map((word) => (/^--[a-z-]+$/.test(word) ? word : quoteShellArgument(word))),
@@ -67,7 +67,11 @@ export function commandOf({ commandArguments: words }: ActionPlan): string {
  * Returns the standbys that are eligible for a switchover, the most preferred first. The member that receives
  * the request makes the final decision.
  */
-export function candidatesOf({ members, reign, preferredZone }: ClusterDocument): readonly MemberDocument[] {
+export function switchoverCandidatesOf({
+  members,
+  reign,
+  preferredZone,
+}: ClusterDocument): readonly MemberDocument[] {
   const preferenceOf = ({ tags }: MemberDocument) => preferenceByTags(preferredZone, tags);
   return members
     .filter(
@@ -79,10 +83,10 @@ export function candidatesOf({ members, reign, preferredZone }: ClusterDocument)
 }
 
 /** Returns the plan for an action, based on the current state of the cluster. */
-export function planOf(act: ConsoleAction, cluster: ClusterDocument): ActionPlan {
+export function actionPlanOf(act: ConsoleAction, cluster: ClusterDocument): ActionPlan {
   switch (act.kind) {
     case "switchover":
-      return planSwitchover(cluster, act.to ?? candidatesOf(cluster)[0]?.name, act.interrupt);
+      return planSwitchover(cluster, act.to ?? switchoverCandidatesOf(cluster)[0]?.name, act.interrupt);
     case "unschedule":
       return {
         title: "Cancel the scheduled switchover",
@@ -172,7 +176,7 @@ const OPERATION_VERBS = {
 
 function planSwitchover(cluster: ClusterDocument, to: string | undefined, interrupt: boolean): ActionPlan {
   const from = cluster.reign?.primary;
-  const isEligible = candidatesOf(cluster).some(({ name }) => name === to);
+  const isEligible = switchoverCandidatesOf(cluster).some(({ name }) => name === to);
   return {
     title: "Switch over",
     verb: to === undefined ? "Switch over" : `Switch over to ${to}`,
@@ -201,7 +205,7 @@ function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): ActionPl
       kind === "data" && stopped === null && (!onlyIfPending || pendingRestart.length > 0),
   );
   const primary = restarted.find(({ role }) => role === "primary")?.name;
-  const names = listed(restarted.map(({ name }) => name)) || "no member";
+  const names = formatList(restarted.map(({ name }) => name)) || "no member";
   return {
     title: "Rolling restart",
     verb: "Restart",
@@ -296,7 +300,7 @@ function whyUnreachable({ members }: ClusterDocument, names: readonly string[]):
 function whyMemberIsNeeded(cluster: ClusterDocument, name: string): string | undefined {
   const { reign, durability, members } = cluster;
   const isPrimary = reign?.primary === name;
-  if (isPrimary && candidatesOf(cluster).length === 0) return "No standby can take over now.";
+  if (isPrimary && switchoverCandidatesOf(cluster).length === 0) return "No standby can take over now.";
   if (reign === null || durability.mode === "async" || durability.onQuorumLoss === "degrade")
     return undefined;
   const streamingSyncStandbys = members.filter(

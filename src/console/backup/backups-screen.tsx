@@ -2,13 +2,13 @@ import type { BackupsDocument } from "../../api/backup/backup-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { ActionButton } from "../acting/action-button.tsx";
-import { useRead } from "../client/use-read.ts";
-import { Bar, Card, Loaded, Note, Status, Tile } from "../parts/blocks.tsx";
-import { Advice, Command } from "../parts/command.tsx";
-import { counted, listed } from "../parts/format-text.ts";
+import { usePolledRoute } from "../client/use-read.ts";
+import { Card, Note, ProgressBar, Status, Tile, WhenLoaded } from "../parts/blocks.tsx";
+import { Command, TextWithCommands } from "../parts/command.tsx";
+import { formatCount, formatList } from "../parts/format-text.ts";
 import { Icon } from "../parts/icon.tsx";
 import { Table } from "../parts/table.tsx";
-import { Moment, Since } from "../parts/time.tsx";
+import { AbsoluteTime, RelativeTime } from "../parts/time.tsx";
 import { Warnings } from "../parts/warnings.tsx";
 import { JobTile } from "./job-tile.tsx";
 
@@ -21,10 +21,12 @@ export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }
   const version = JSON.stringify([runningOperations, warnings.map(({ code }) => code)]);
   const polling = { everyMs: runningOperations.length > 0 ? 3_000 : 30_000, version };
   const isInDoubt = warnings.length > 0 || !cluster.members.some(({ state }) => state === "running");
-  const read = useRead("GET /v1/backups", {}, polling);
+  const read = usePolledRoute("GET /v1/backups", {}, polling);
   return (
     <>
-      <Loaded read={read}>{(backups) => <RecoveryWindow backups={backups} isInDoubt={isInDoubt} />}</Loaded>
+      <WhenLoaded read={read}>
+        {(backups) => <RecoveryWindow backups={backups} isInDoubt={isInDoubt} />}
+      </WhenLoaded>
       <Warnings warnings={warnings} />
       <dl class="tiles">
         <JobTile label="Last backup" job={cluster.backup} />
@@ -39,14 +41,14 @@ export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }
                 ? "No running member"
                 : archive.waitingFiles === 0
                   ? "Up to date"
-                  : `${counted(archive.waitingFiles, "file")} waiting`
+                  : `${formatCount(archive.waitingFiles, "file")} waiting`
             }
           >
             {archive.archivedAt === null ? (
               "No file is known to be archived yet."
             ) : (
               <>
-                The last file was archived <Since at={archive.archivedAt} /> ago.
+                The last file was archived <RelativeTime at={archive.archivedAt} /> ago.
               </>
             )}
           </Tile>
@@ -56,7 +58,7 @@ export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }
         title="Backups"
         tools={cluster.reign !== null && <ActionButton act={{ kind: "backup" }}>Back up now</ActionButton>}
       >
-        <Loaded read={read}>{(backups) => <BackupList backups={backups} />}</Loaded>
+        <WhenLoaded read={read}>{(backups) => <BackupList backups={backups} />}</WhenLoaded>
         <p class="quiet">
           Point-in-time recovery (PITR) is done in the terminal: <Command text="guacamole restore --help" />
         </p>
@@ -82,12 +84,13 @@ function RecoveryWindow({
             "No recovery window is known"
           ) : (
             <>
-              Restorable from <Moment at={roundedUp(restorable.from)} /> to <Moment at={restorable.until} />
+              Restorable from <AbsoluteTime at={roundUpToSecond(restorable.from)} /> to{" "}
+              <AbsoluteTime at={restorable.until} />
             </>
           )}
         </h2>
         <p>
-          <Advice text={restorableNote} />
+          <TextWithCommands text={restorableNote} />
         </p>
         {restorable !== null && (
           <p class="quiet">
@@ -116,7 +119,7 @@ function BackupList({ backups: { backups, running, problems } }: { readonly back
               {member} is taking the backup {name}
               {share === null ? "." : `: ${Math.floor(100 * share)} %`}
             </p>
-            {share !== null && <Bar share={share} tone="busy" />}
+            {share !== null && <ProgressBar share={share} tone="busy" />}
           </Note>
         );
       })}
@@ -131,7 +134,7 @@ function BackupList({ backups: { backups, running, problems } }: { readonly back
         columns={[
           ["Backup", ({ name, path }) => <span title={path}>{name}</span>],
           ["Type", ({ type = "full", isOfOtherMajor }) => (isOfOtherMajor ? `${type}, other major` : type)],
-          ["Ended", ({ endedAt }) => <Moment at={endedAt} />],
+          ["Ended", ({ endedAt }) => <AbsoluteTime at={endedAt} />],
           ["Size", ({ bytes }) => renderBytes(bytes)],
           [
             "Verified",
@@ -142,7 +145,7 @@ function BackupList({ backups: { backups, running, problems } }: { readonly back
                 <Status tone={isVerified ? "good" : "warn"}>{isVerified ? "yes" : "no"}</Status>
               ),
           ],
-          ["Seen by", ({ seenBy }) => listed(seenBy)],
+          ["Seen by", ({ seenBy }) => formatList(seenBy)],
         ]}
       />
     </>
@@ -153,6 +156,6 @@ function BackupList({ backups: { backups, running, problems } }: { readonly back
  * Rounds a time up to the next full second. The start of the recovery window is shown without fractions, and
  * an earlier time could not be restored.
  */
-function roundedUp(at: string): string {
+function roundUpToSecond(at: string): string {
   return new Date(Math.ceil(Date.parse(at) / 1_000) * 1_000).toISOString();
 }

@@ -9,7 +9,7 @@ import { signal } from "@preact/signals";
  */
 const SKEW_MS_MIN = 3_000;
 
-let memberAheadMs = 0;
+let memberClockSkewMs = 0;
 
 /**
  * The member's current time, in milliseconds since 1970. It is updated each second while the tab is visible.
@@ -19,7 +19,7 @@ export const wallMs = signal(Date.now());
 /** Updates the clock skew from the `Date` header of a response. */
 export function updateClockSkew(date: string | null): void {
   const skewMs = Date.parse(date ?? "") - Date.now();
-  if (Number.isFinite(skewMs)) memberAheadMs = Math.abs(skewMs) < SKEW_MS_MIN ? 0 : skewMs;
+  if (Number.isFinite(skewMs)) memberClockSkewMs = Math.abs(skewMs) < SKEW_MS_MIN ? 0 : skewMs;
 }
 
 /** A point in time, recorded so that its age can be computed later. */
@@ -33,7 +33,11 @@ export interface Timestamp {
 /** Returns the current point in time. */
 export function timestampNow(): Timestamp {
   const browserMs = Date.now();
-  return { monotonicMs: performance.now(), browserMs, at: new Date(browserMs + memberAheadMs).toISOString() };
+  return {
+    monotonicMs: performance.now(),
+    browserMs,
+    at: new Date(browserMs + memberClockSkewMs).toISOString(),
+  };
 }
 
 /**
@@ -45,7 +49,7 @@ export function ageMs({ monotonicMs: steadyMs, browserMs }: Timestamp): number {
 }
 
 function updateWallClock(): void {
-  if (!document.hidden) wallMs.value = Date.now() + memberAheadMs;
+  if (!document.hidden) wallMs.value = Date.now() + memberClockSkewMs;
 }
 
 setInterval(updateWallClock, 1_000);

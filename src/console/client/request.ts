@@ -2,10 +2,14 @@
  * Sends requests to the member that served the page. Their types are derived from the endpoints'
  * declarations.
  */
-import type { ConsoleWrite } from "../../api/console/console-writes.ts";
+import type { ConsoleWriteRoute } from "../../api/console/console-writes.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
-import { type AnyParts, type RequestParts, targetOf } from "../../api/server/typed-request.ts";
+import {
+  type AnyRequestInputs,
+  pathWithQueryOf,
+  type RequestInputs,
+} from "../../api/server/typed-request.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { updateClockSkew } from "./clock.ts";
@@ -13,10 +17,10 @@ import { updateClockSkew } from "./clock.ts";
 type SignInRoute = "POST /v1/console/sessions" | "POST /v1/console/links/redeem";
 
 /** The routes that the console may call with a ticket, and those that issue a ticket. */
-export type Route = Extract<keyof Contracts, `GET ${string}` | ConsoleWrite | SignInRoute>;
+export type Route = Extract<keyof Contracts, `GET ${string}` | ConsoleWriteRoute | SignInRoute>;
 
 export type Answer<R extends Route> = Contracts[R]["answer"];
-export type Parts<R extends Route> = R extends Route ? RequestParts<Contracts[R]> : never;
+export type RouteArguments<R extends Route> = R extends Route ? RequestInputs<Contracts[R]> : never;
 
 /** Why a request has failed. */
 export interface RequestFailure {
@@ -41,11 +45,11 @@ const DEADLINE_MS = 30_000;
 /** Sends one request. It never rejects: a failure is returned as an error value. */
 export async function request<R extends Route>(
   route: R,
-  parts: Parts<R>,
+  parts: RouteArguments<R>,
   { bearer, key, deadlineMs = DEADLINE_MS }: RequestOptions,
 ): Promise<Result<Answer<R>, RequestFailure>> {
   const [method = "", path = ""] = route.split(" ");
-  const untypedParts = parts as AnyParts;
+  const untypedParts = parts as AnyRequestInputs;
   const headers = {
     ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
     ...(key === undefined ? {} : { "idempotency-key": key }),
@@ -54,7 +58,7 @@ export async function request<R extends Route>(
   const body = method === "POST" ? JSON.stringify(untypedParts.body ?? {}) : null;
   const signal = AbortSignal.timeout(deadlineMs);
   try {
-    const response = await fetch(targetOf(path, untypedParts), { method, headers, body, signal });
+    const response = await fetch(pathWithQueryOf(path, untypedParts), { method, headers, body, signal });
     const text = await response.text();
     const type = response.headers.get("content-type") ?? "";
     if (type.startsWith("application/problem+json")) {

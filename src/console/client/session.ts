@@ -7,10 +7,10 @@ import type { SessionDocument } from "../../api/console/session-documents.ts";
 import type { Result } from "../../base/result.ts";
 import {
   type Answer,
-  type Parts,
   type RequestFailure,
   type RequestOptions,
   type Route,
+  type RouteArguments,
   request,
 } from "./request.ts";
 import { receiveTicket } from "./transfer-session.ts";
@@ -38,10 +38,10 @@ export function signIn(): void {
   const hasCode = redeemCodeOf(location.hash);
   if (!hasCode && sessionStorage.getItem(TICKET_STORAGE_KEY) === null)
     receiveTicket((ticket) => void completeSignIn(requestRenewal(ticket)));
-  else if (!hasCode) void renew();
+  else if (!hasCode) void renewTicket();
   // Pasting a link into this tab's address bar only changes the URL's fragment, and does not reload the page.
   addEventListener("hashchange", () => redeemCodeOf(location.hash));
-  setInterval(() => void renew(), RENEW_INTERVAL_MS);
+  setInterval(() => void renewTicket(), RENEW_INTERVAL_MS);
 }
 
 /**
@@ -87,7 +87,7 @@ async function completeSignIn(
   if (answer.ok) storeSession(answer.value);
   else notice.value = reasonOf(answer.error);
   if (formerTicket === null) return;
-  if (!answer.ok) await renew(notice.value);
+  if (!answer.ok) await renewTicket(notice.value);
   else {
     const signOutAnswer = await request(
       "DELETE /v1/console/session",
@@ -104,7 +104,7 @@ async function completeSignIn(
  * session yet, the request is retried soon. The argument is a notice that stays on the screen after a
  * successful renewal.
  */
-async function renew(retainedNotice: string | null = null): Promise<void> {
+async function renewTicket(retainedNotice: string | null = null): Promise<void> {
   const ticket = sessionStorage.getItem(TICKET_STORAGE_KEY);
   if (ticket === null) return;
   isSigningIn.value = session.value === null;
@@ -112,10 +112,10 @@ async function renew(retainedNotice: string | null = null): Promise<void> {
   isSigningIn.value = false;
   if (sessionStorage.getItem(TICKET_STORAGE_KEY) !== ticket) return;
   if (answer.ok) storeSession(answer.value, retainedNotice);
-  else if (isRefusal(answer.error)) endSession(reasonOf(answer.error));
+  else if (isTicketRefused(answer.error)) endSession(reasonOf(answer.error));
   else if (session.value === null) {
     notice.value = `${answer.error.text} This page tries again.`;
-    setTimeout(() => session.value === null && void renew(), RETRY_MS);
+    setTimeout(() => session.value === null && void renewTicket(), RETRY_MS);
   }
 }
 
@@ -123,7 +123,7 @@ async function renew(retainedNotice: string | null = null): Promise<void> {
  * Checks whether the member has refused the ticket. After several wrong tokens from one address, a refusal
  * has the status 429 instead of 401.
  */
-function isRefusal({ problem }: RequestFailure): boolean {
+function isTicketRefused({ problem }: RequestFailure): boolean {
   return problem?.status === 401 || problem?.status === 429;
 }
 
@@ -143,12 +143,12 @@ export async function signOut(): Promise<void> {
 /** Sends a request with the session's ticket. If the ticket is refused, the session ends. */
 export async function requestInSession<R extends Route>(
   route: R,
-  parts: Parts<R>,
+  parts: RouteArguments<R>,
   requestOptions: Omit<RequestOptions, "bearer"> = {},
 ): Promise<Result<Answer<R>, RequestFailure>> {
   const bearer = session.value?.ticket;
   const answer = await request(route, parts, { ...requestOptions, bearer });
-  if (!answer.ok && isRefusal(answer.error) && bearer !== undefined && session.value?.ticket === bearer)
+  if (!answer.ok && isTicketRefused(answer.error) && bearer !== undefined && session.value?.ticket === bearer)
     endSession(reasonOf(answer.error));
   return answer;
 }

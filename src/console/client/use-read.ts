@@ -2,11 +2,11 @@
 import { useComputed, useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { ageMs, type Timestamp, timestampNow, wallMs } from "./clock.ts";
-import type { Answer, Parts, RequestFailure, Route } from "./request.ts";
+import type { Answer, RequestFailure, Route, RouteArguments } from "./request.ts";
 import { requestInSession } from "./session.ts";
 
 /** The latest answer of a polled route, and whether it is still current. */
-export interface Read<Value> {
+export interface PolledAnswer<Value> {
   /** The latest successful answer, or null if there has been none. */
   readonly value: Value | null;
   /** When the request for `value` was sent. */
@@ -24,7 +24,7 @@ interface PollOptions {
   readonly deadlineMs?: number;
 }
 
-interface CachedRead<Value> extends Omit<Read<Value>, "isStale"> {
+interface CachedAnswer<Value> extends Omit<PolledAnswer<Value>, "isStale"> {
   /** The route and the parameters that `value` belongs to, as JSON. */
   readonly target: string;
   /** The value becomes stale `afterMs` after `from`. */
@@ -32,18 +32,18 @@ interface CachedRead<Value> extends Omit<Read<Value>, "isStale"> {
 }
 
 /** How late an answer may be before the previous value is stale. */
-const GRACE_MS = 2_500;
+const STALE_GRACE_MS = 2_500;
 const RETRY_MS = 2_000;
 const EMPTY_READ = { value: null, asked: null, failure: null, due: null } as const;
 
 /** Polls a route. Only one request is in flight at a time, and none is sent while the tab is hidden. */
-export function useRead<R extends Route>(
+export function usePolledRoute<R extends Route>(
   route: R,
-  parts: Parts<R>,
+  parts: RouteArguments<R>,
   { everyMs, version = "", deadlineMs }: PollOptions,
-): Read<Answer<R>> {
+): PolledAnswer<Answer<R>> {
   const target = JSON.stringify([route, parts]);
-  const cached = useSignal<CachedRead<Answer<R>>>({ ...EMPTY_READ, target });
+  const cached = useSignal<CachedAnswer<Answer<R>>>({ ...EMPTY_READ, target });
   const isStale = useComputed(() => {
     const { due } = cached.value;
     // The clock signal is read only so that this value is recomputed each second.
@@ -64,7 +64,7 @@ export function useRead<R extends Route>(
       if (stopped.signal.aborted) return;
       // The allowance includes this request's duration, because a slow route will probably be slow the next
       // time too.
-      const due = { from: asked, afterMs: everyMs + GRACE_MS + 2 * Math.min(ageMs(asked), everyMs) };
+      const due = { from: asked, afterMs: everyMs + STALE_GRACE_MS + 2 * Math.min(ageMs(asked), everyMs) };
       const previous = cached.peek().target === target ? cached.peek() : EMPTY_READ;
       cached.value = answer.ok
         ? { target, value: answer.value, asked, failure: null, due }

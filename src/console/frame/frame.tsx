@@ -3,16 +3,16 @@ import type { SessionDocument } from "../../api/console/session-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { ActionPermission } from "../acting/action-button.tsx";
 import { ActionDialog } from "../acting/action-dialog.tsx";
-import { whyNoAction } from "../acting/plans.ts";
+import { whyActionsAreDisabled } from "../acting/plans.ts";
 import { type Timestamp, wallMs } from "../client/clock.ts";
 import { notice, signOut } from "../client/session.ts";
 import { openConsoleAt } from "../client/transfer-session.ts";
-import { useRead } from "../client/use-read.ts";
+import { usePolledRoute } from "../client/use-read.ts";
 import { writeAvailabilityOf } from "../now/verdict.ts";
-import { Loaded, Note, Status } from "../parts/blocks.tsx";
-import { counted } from "../parts/format-text.ts";
+import { Note, Status, WhenLoaded } from "../parts/blocks.tsx";
+import { formatCount } from "../parts/format-text.ts";
 import { Icon } from "../parts/icon.tsx";
-import { Moment, Since } from "../parts/time.tsx";
+import { AbsoluteTime, RelativeTime } from "../parts/time.tsx";
 import { SCREENS, screen } from "./screens.ts";
 import { ThemeButton } from "./theme.tsx";
 
@@ -20,7 +20,7 @@ import { ThemeButton } from "./theme.tsx";
  * The header, navigation and footer around the current screen. It polls the cluster's status for all screens.
  */
 export function Frame({ session }: { readonly session: SessionDocument }) {
-  const read = useRead("GET /v1/cluster", {}, { everyMs: 1_000, deadlineMs: 4_000 });
+  const read = usePolledRoute("GET /v1/cluster", {}, { everyMs: 1_000, deadlineMs: 4_000 });
   const { value: cluster, asked, isStale } = read;
   const { id, title, View } = screen.value;
   const verdict = cluster === null ? null : writeAvailabilityOf(cluster, isStale);
@@ -37,7 +37,7 @@ export function Frame({ session }: { readonly session: SessionDocument }) {
 
   const permission = {
     mayAct: session.scope === "operator",
-    whyNot: cluster === null ? null : whyNoAction(cluster, isStale),
+    whyNot: cluster === null ? null : whyActionsAreDisabled(cluster, isStale),
   };
   return (
     <ActionPermission value={permission}>
@@ -58,7 +58,7 @@ export function Frame({ session }: { readonly session: SessionDocument }) {
             {!isStale && Boolean(cluster?.warnings.length) && (
               <a href="#/now">
                 <Status tone={cluster?.warnings[0]?.severity === "critical" ? "bad" : "warn"}>
-                  {counted(cluster?.warnings.length ?? 0, "warning")}
+                  {formatCount(cluster?.warnings.length ?? 0, "warning")}
                 </Status>
               </a>
             )}
@@ -83,7 +83,7 @@ export function Frame({ session }: { readonly session: SessionDocument }) {
           </div>
           {notice.value !== null && <Note tone="plain">{notice.value}</Note>}
           {cluster === null || asked === null ? (
-            <Loaded read={read}>{() => null}</Loaded>
+            <WhenLoaded read={read}>{() => null}</WhenLoaded>
           ) : (
             <>
               {isStale && <StaleBanner cluster={cluster} asked={asked} session={session} />}
@@ -126,9 +126,9 @@ function StaleBanner({ cluster, asked, session }: StaleBannerProps) {
       <Note tone="warn">
         <p>
           <strong>
-            {answeredBy} has not answered for <Since at={asked.at} />.
+            {answeredBy} has not answered for <RelativeTime at={asked.at} />.
           </strong>{" "}
-          This is how it was at <Moment at={asked.at} />. Another member may know more.
+          This is how it was at <AbsoluteTime at={asked.at} />. Another member may know more.
         </p>
         {wallMs.value > Date.parse(session.expiresAt) && (
           <p>The session could not be renewed meanwhile, so you have to sign in there.</p>

@@ -5,13 +5,13 @@
 import { signal } from "@preact/signals";
 import { BackupsScreen } from "../backup/backups-screen.tsx";
 import { HistoryScreen } from "../history/history-screen.tsx";
-import { NowScreen } from "../now/now-screen.tsx";
+import { OverviewScreen } from "../now/now-screen.tsx";
 import { ParametersScreen } from "../parameters/parameters-screen.tsx";
 import { ReplicationScreen } from "../replication/replication-screen.tsx";
 import { WhatIfScreen } from "../what-if/what-if-screen.tsx";
 
 export const SCREENS = [
-  { id: "now", title: "Overview", View: NowScreen },
+  { id: "now", title: "Overview", View: OverviewScreen },
   { id: "history", title: "History", View: HistoryScreen },
   { id: "what-if", title: "What if", View: WhatIfScreen },
   { id: "backups", title: "Backups", View: BackupsScreen },

@@ -2,7 +2,7 @@ import { useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { isSigningIn, notice, signInWithToken } from "../client/session.ts";
 import { Note } from "../parts/blocks.tsx";
-import { Advice, Command } from "../parts/command.tsx";
+import { Command, TextWithCommands } from "../parts/command.tsx";
 
 /** The sign-in screen, which is shown while there is no session. */
 export function SignIn() {
@@ -28,7 +28,7 @@ export function SignIn() {
           ) : (
             notice.value !== null && (
               <Note tone="plain">
-                <Advice text={notice.value} />
+                <TextWithCommands text={notice.value} />
               </Note>
             )
           )}

@@ -1,8 +1,8 @@
 import type { FailoverDocument } from "../../api/failover/failover-documents.ts";
-import { renderBasis, renderMs, stepsOf } from "../../api/failover/failover-steps.ts";
-import { Bar } from "../parts/blocks.tsx";
+import { renderFailureEvidence, renderMs, stepsOf } from "../../api/failover/failover-steps.ts";
+import { ProgressBar } from "../parts/blocks.tsx";
 import { Table } from "../parts/table.tsx";
-import { whyPassedOver } from "../what-if/outcomes.ts";
+import { whyNotPromoted } from "../what-if/outcomes.ts";
 
 /** Shows one change of primary: its reason, the duration of each phase, and each member's WAL position. */
 export function FailoverView({ failover }: { readonly failover: FailoverDocument }) {
@@ -14,7 +14,7 @@ export function FailoverView({ failover }: { readonly failover: FailoverDocument
   return (
     <>
       <p>
-        {reasonText} {renderBasis(failover)}
+        {reasonText} {renderFailureEvidence(failover)}
       </p>
       {kind !== "switchover" && (
         <p class="quiet">
@@ -41,7 +41,7 @@ export function FailoverView({ failover }: { readonly failover: FailoverDocument
                 {isLate ? (
                   <span class="quiet">after writes resumed</span>
                 ) : (
-                  <Bar from={fromMs / scaleMs} share={(toMs - fromMs) / scaleMs} tone="busy" />
+                  <ProgressBar from={fromMs / scaleMs} share={(toMs - fromMs) / scaleMs} tone="busy" />
                 )}
                 <span>{renderMs(toMs - fromMs)}</span>
               </li>
@@ -60,7 +60,7 @@ export function FailoverView({ failover }: { readonly failover: FailoverDocument
             ({ member }) =>
               member === to
                 ? "chosen for promotion"
-                : whyPassedOver(passedOver.find((each) => each.member === member)?.reason ?? "–"),
+                : whyNotPromoted(passedOver.find((each) => each.member === member)?.reason ?? "–"),
           ],
         ]}
       />

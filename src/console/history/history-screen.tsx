@@ -8,12 +8,12 @@ import {
   renderOtherLosses,
 } from "../../api/failover/failover-steps.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { useRead } from "../client/use-read.ts";
-import { Card, Loaded } from "../parts/blocks.tsx";
+import { usePolledRoute } from "../client/use-read.ts";
+import { Card, WhenLoaded } from "../parts/blocks.tsx";
 import { Command } from "../parts/command.tsx";
-import { sentence, type Tone } from "../parts/format-text.ts";
+import { clauseToSentence, type Tone } from "../parts/format-text.ts";
 import { Icon, type IconName } from "../parts/icon.tsx";
-import { dayOf, Moment } from "../parts/time.tsx";
+import { AbsoluteTime, dayOf } from "../parts/time.tsx";
 import { FailoverView } from "./failover-view.tsx";
 import { type HistoryEntry, mergeHistory } from "./merge-history.ts";
 import { OPERATION_TONES, OperationLog, OperationProgress, titleOf } from "./operation-view.tsx";
@@ -32,13 +32,13 @@ const FILTERS = [
 export function HistoryScreen({ cluster }: { readonly cluster: ClusterDocument }) {
   const filter = useSignal<(typeof FILTERS)[number][0]>("all");
   const polling = { everyMs: 30_000, version: cluster.freshness.index };
-  const failovers = useRead("GET /v1/history", {}, polling);
-  const operations = useRead(
+  const failovers = usePolledRoute("GET /v1/history", {}, polling);
+  const operations = usePolledRoute(
     "GET /v1/operations",
     {},
     cluster.runningOperations.length > 0 ? { ...polling, everyMs: 1_000 } : polling,
   );
-  const spec = useRead("GET /v1/spec/history", {}, { ...polling, version: cluster.generation });
+  const spec = usePolledRoute("GET /v1/spec/history", {}, { ...polling, version: cluster.generation });
   const entries = mergeHistory(
     failovers.value ?? [],
     operations.value ?? [],
@@ -69,7 +69,7 @@ export function HistoryScreen({ cluster }: { readonly cluster: ClusterDocument }
           </label>
         ))}
       </fieldset>
-      {incompleteRead !== undefined && <Loaded<unknown> read={incompleteRead}>{() => null}</Loaded>}
+      {incompleteRead !== undefined && <WhenLoaded<unknown> read={incompleteRead}>{() => null}</WhenLoaded>}
       {incompleteRead === undefined && entries.length === 0 && (
         <p class="quiet">Nothing of this kind is recorded.</p>
       )}
@@ -108,7 +108,7 @@ function EntryView({ entry }: { readonly entry: HistoryEntry }) {
     <li>
       <details open={isOpen.value} onToggle={({ currentTarget }) => (isOpen.value = currentTarget.open)}>
         <summary>
-          <Moment at={entry.at} />
+          <AbsoluteTime at={entry.at} />
           <span class={`mark ${tone}`}>
             <Icon name={icon} />
           </span>
@@ -142,7 +142,7 @@ function describeEntry(entry: HistoryEntry): EntryDescription {
       const tone = OPERATION_TONES[status];
       const summary = (
         <>
-          {sentence(status)} By <bdi>{byName}</bdi>
+          {clauseToSentence(status)} By <bdi>{byName}</bdi>
           {log.length > 0 && `: ${log.at(status === "failed" ? -1 : 0)?.message}`}
         </>
       );

@@ -27,7 +27,7 @@ export function mergeHistory(
     key: `failover ${failover.number}`,
     at: failover.at,
     failover,
-    operation: operations.find((operation) => isCauseOf(operation, failover)) ?? null,
+    operation: operations.find((operation) => isSwitchoverThatCaused(operation, failover)) ?? null,
   }));
   const operationEntries = operations
     .filter((operation) => !failoverEntries.some((change) => change.operation === operation))
@@ -49,7 +49,7 @@ export function mergeHistory(
 }
 
 /** Checks whether the operation is the successful switchover that caused this change of primary. */
-function isCauseOf(
+function isSwitchoverThatCaused(
   { kind, status, member, startedAt, finishedAt }: OperationDocument,
   failover: FailoverDocument,
 ): boolean {

@@ -2,9 +2,9 @@
 import { nameOfOperation, renderProgress } from "../../api/history/operation-texts.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { ActionButton } from "../acting/action-button.tsx";
-import { Bar, Status } from "../parts/blocks.tsx";
+import { ProgressBar, Status } from "../parts/blocks.tsx";
 import type { Tone } from "../parts/format-text.ts";
-import { Moment } from "../parts/time.tsx";
+import { AbsoluteTime } from "../parts/time.tsx";
 
 interface Props {
   readonly operation: OperationDocument;
@@ -56,7 +56,7 @@ export function OperationProgress({
         <p key={member}>
           {member}: {each.kind} {each.phase} {renderProgress(each)}
           {each.doneBytes !== null && Boolean(each.totalBytes) && (
-            <Bar share={each.doneBytes / (each.totalBytes ?? 1)} tone="busy" />
+            <ProgressBar share={each.doneBytes / (each.totalBytes ?? 1)} tone="busy" />
           )}
         </p>
       ))}
@@ -85,7 +85,7 @@ export function OperationLog({ operation }: Props) {
     <ol class="log">
       {operation.log.map(({ at, message }) => (
         <li>
-          <Moment at={at} />
+          <AbsoluteTime at={at} />
           <span>{message}</span>
         </li>
       ))}

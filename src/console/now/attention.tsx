@@ -1,15 +1,15 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { ActionButton } from "../acting/action-button.tsx";
-import { useRead } from "../client/use-read.ts";
+import { usePolledRoute } from "../client/use-read.ts";
 import { OperationProgress, titleOf } from "../history/operation-view.tsx";
 import { Note } from "../parts/blocks.tsx";
-import { Moment } from "../parts/time.tsx";
+import { AbsoluteTime } from "../parts/time.tsx";
 
 /**
  * Shows the pauses of automatic failover, a scheduled switchover and the running operations. Renders nothing
  * if there are none.
  */
-export function Attention({ cluster }: { readonly cluster: ClusterDocument }) {
+export function PausesAndOperations({ cluster }: { readonly cluster: ClusterDocument }) {
   const { pauses, runningOperations, scheduledSwitchover: scheduled } = cluster;
   if (pauses.length + runningOperations.length === 0 && scheduled === null) return null;
   return (
@@ -28,7 +28,7 @@ export function Attention({ cluster }: { readonly cluster: ClusterDocument }) {
         <Note tone="busy">
           <p>
             A switchover from {scheduled.from} to {scheduled.to ?? "the best standby"} is scheduled for{" "}
-            <Moment at={scheduled.at} />.
+            <AbsoluteTime at={scheduled.at} />.
           </p>
           <ActionButton act={{ kind: "unschedule" }} isSmall>
             Cancel it
@@ -43,7 +43,11 @@ export function Attention({ cluster }: { readonly cluster: ClusterDocument }) {
 }
 
 function RunningOperation({ id }: { readonly id: string }) {
-  const { value: operation } = useRead("GET /v1/operations/:id", { params: { id } }, { everyMs: 1_000 });
+  const { value: operation } = usePolledRoute(
+    "GET /v1/operations/:id",
+    { params: { id } },
+    { everyMs: 1_000 },
+  );
   if (operation?.status !== "running") return null;
   return (
     <Note tone="busy">

@@ -1,7 +1,7 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import type { HostDocument } from "../../api/status/host-documents.ts";
 import { Status } from "../parts/blocks.tsx";
-import { listed } from "../parts/format-text.ts";
+import { formatList } from "../parts/format-text.ts";
 
 /** Shows a table of which member reaches which, based on what each host reports of its own connections. */
 export function Connectivity({
@@ -48,7 +48,7 @@ export function Connectivity({
       </section>
       <p class="quiet">
         {leader === null ? "No member is known to lead the Raft group." : `${leader} leads the Raft group.`} A
-        failover needs {Math.floor(voters.length / 2) + 1} of the voters {listed(voters)}.
+        failover needs {Math.floor(voters.length / 2) + 1} of the voters {formatList(voters)}.
       </p>
       {hosts.map(
         ({ member, problem }) =>

@@ -4,8 +4,8 @@ import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { HostDocument, UsageDocument } from "../../api/status/host-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { ActionButton } from "../acting/action-button.tsx";
-import { Bar, Status } from "../parts/blocks.tsx";
-import { counted, listed, renderSpan } from "../parts/format-text.ts";
+import { ProgressBar, Status } from "../parts/blocks.tsx";
+import { formatCount, formatList, formatTimeSpan } from "../parts/format-text.ts";
 import { MemberState, PoolerState, renderLag, renderReplayLag } from "../parts/member-state.tsx";
 import { toneOf } from "../parts/member-tone.ts";
 
@@ -30,64 +30,68 @@ export function MemberCard({ member, source, disks, usage }: Props) {
         <MemberState member={member} />
       </div>
       <dl class="facts">
-        {member.kind === "data" && <Fact label="Address">{member.postgresAddress}</Fact>}
+        {member.kind === "data" && <LabelledLine label="Address">{member.postgresAddress}</LabelledLine>}
         {source !== null && (
-          <Fact label="Streams from">
+          <LabelledLine label="Streams from">
             {source}, {member.isInCohort ? "synchronously" : "asynchronously"}
-          </Fact>
+          </LabelledLine>
         )}
         {role === "standby" && isReachable && stopped === null && (
-          <Fact label="Replay lag">{renderReplayLag(member)}</Fact>
+          <LabelledLine label="Replay lag">{renderReplayLag(member)}</LabelledLine>
         )}
         {member.kind === "data" && isReachable && stopped === null && (
           <>
-            <Fact label="PostgreSQL">{member.postgresVersion ?? "unknown"}</Fact>
-            <Fact label="Connections">
+            <LabelledLine label="PostgreSQL">{member.postgresVersion ?? "unknown"}</LabelledLine>
+            <LabelledLine label="Connections">
               {usage ? `${usage.connections} of ${usage.maxConnections}` : "unknown"}
-            </Fact>
-            <Fact label="Size">{renderLag(usage?.sizeBytes ?? null)}</Fact>
+            </LabelledLine>
+            <LabelledLine label="Size">{renderLag(usage?.sizeBytes ?? null)}</LabelledLine>
           </>
         )}
         {!isReachable && (
-          <Fact label="Last contact">{seenAgoMs === null ? "not yet" : `${renderSpan(seenAgoMs)} ago`}</Fact>
+          <LabelledLine label="Last contact">
+            {seenAgoMs === null ? "not yet" : `${formatTimeSpan(seenAgoMs)} ago`}
+          </LabelledLine>
         )}
         {isReachable &&
           toneOf(member) !== "good" &&
           stopped === null &&
           work === null &&
           member.reason !== null && (
-            <Fact label="Reason">{[member.reason, member.detail].filter(Boolean).join(": ")}</Fact>
+            <LabelledLine label="Reason">
+              {[member.reason, member.detail].filter(Boolean).join(": ")}
+            </LabelledLine>
           )}
         {isReachable && work !== null && (
-          <Fact label="Work">
+          <LabelledLine label="Work">
             {work.kind} {work.phase} {renderProgress(work)}
-          </Fact>
+          </LabelledLine>
         )}
         {stopped !== null && (
-          <Fact label={stopped.isHostAway ? "Maintenance" : "Stopped"}>
+          <LabelledLine label={stopped.isHostAway ? "Maintenance" : "Stopped"}>
             by <bdi>{stopped.by}</bdi>
             {stopped.reason !== null && (
               <>
                 : <bdi>{stopped.reason}</bdi>
               </>
             )}
-          </Fact>
+          </LabelledLine>
         )}
         {isReachable && pendingRestart.length > 0 && (
-          <Fact label="Restart">
-            <Status tone="warn">pending for {counted(pendingRestart.length, "parameter")}</Status>
-          </Fact>
+          <LabelledLine label="Restart">
+            <Status tone="warn">pending for {formatCount(pendingRestart.length, "parameter")}</Status>
+          </LabelledLine>
         )}
         {pooler !== undefined && (
-          <Fact label="Pooler">
+          <LabelledLine label="Pooler">
             <PoolerState state={pooler.state} />
-            {pooler.clients !== null && `, ${counted(pooler.clients, "client")}`}
-          </Fact>
+            {pooler.clients !== null && `, ${formatCount(pooler.clients, "client")}`}
+          </LabelledLine>
         )}
         {disks.map((disk) => (
-          <Fact key={disk.path} label="Disk">
+          <LabelledLine key={disk.path} label="Disk">
             <Disk disk={disk} isOnlyDisk={disks.length === 1} />
-          </Fact>
+          </LabelledLine>
         ))}
       </dl>
       {member.kind === "data" && role !== "none" && (
@@ -113,7 +117,13 @@ export function MemberCard({ member, source, disks, usage }: Props) {
 }
 
 /** One labelled line of a card. */
-export function Fact({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
+export function LabelledLine({
+  label,
+  children,
+}: {
+  readonly label: string;
+  readonly children: ComponentChildren;
+}) {
   return (
     <div>
       <dt>{label}</dt>
@@ -141,10 +151,10 @@ function Disk({
   const free = `${renderBytes(freeBytes)} free`;
   const purpose = isOnlyDisk
     ? ""
-    : ` for ${listed([...new Set(places.map((diskUse) => DISK_USE_LABELS[diskUse] ?? diskUse))])}`;
+    : ` for ${formatList([...new Set(places.map((diskUse) => DISK_USE_LABELS[diskUse] ?? diskUse))])}`;
   return (
     <span class="disk" title={path}>
-      <Bar share={usedBytes / (usedBytes + freeBytes)} tone={tone} />
+      <ProgressBar share={usedBytes / (usedBytes + freeBytes)} tone={tone} />
       {room === "enough" ? `${free}${purpose}` : <Status tone={tone}>{`${room}: ${free}${purpose}`}</Status>}
     </span>
   );

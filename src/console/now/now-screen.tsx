@@ -3,38 +3,42 @@ import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { ActionButton, ActionPermission } from "../acting/action-button.tsx";
 import { wallMs } from "../client/clock.ts";
 import { clusterFingerprintOf } from "../client/cluster-fingerprint.ts";
-import { useRead } from "../client/use-read.ts";
-import { Card, Loaded, Status } from "../parts/blocks.tsx";
-import { Advice } from "../parts/command.tsx";
-import { counted } from "../parts/format-text.ts";
+import { usePolledRoute } from "../client/use-read.ts";
+import { Card, Status, WhenLoaded } from "../parts/blocks.tsx";
+import { TextWithCommands } from "../parts/command.tsx";
+import { formatCount } from "../parts/format-text.ts";
 import { Icon } from "../parts/icon.tsx";
-import { Moment, Since } from "../parts/time.tsx";
+import { AbsoluteTime, RelativeTime } from "../parts/time.tsx";
 import { Warnings } from "../parts/warnings.tsx";
-import { Attention } from "./attention.tsx";
+import { PausesAndOperations } from "./attention.tsx";
 import { Connectivity } from "./connectivity.tsx";
 import { MembersDiagram } from "./members-diagram.tsx";
-import { Safety } from "./safety.tsx";
-import { verdictOf } from "./verdict.ts";
+import { FailureReadinessTiles } from "./safety.tsx";
+import { statusBannerOf } from "./verdict.ts";
 
 /**
  * The overview screen. It first shows whether writes are accepted, and if not, since when, why, and the
  * remedy. The members follow.
  */
-export function NowScreen({
+export function OverviewScreen({
   cluster,
   isStale,
 }: {
   readonly cluster: ClusterDocument;
   readonly isStale: boolean;
 }) {
-  const hosts = useRead("GET /v1/hosts", {}, { everyMs: 3_000, version: clusterFingerprintOf(cluster) });
-  const usage = useRead(
+  const hosts = usePolledRoute(
+    "GET /v1/hosts",
+    {},
+    { everyMs: 3_000, version: clusterFingerprintOf(cluster) },
+  );
+  const usage = usePolledRoute(
     "GET /v1/postgres/usage",
     {},
     { everyMs: 15_000, version: clusterFingerprintOf(cluster) },
   );
   const { mayAct, whyNot } = useContext(ActionPermission);
-  const { tone, headline, reason, since } = verdictOf(cluster, isStale);
+  const { tone, headline, reason, since } = statusBannerOf(cluster, isStale);
   const warningsSection = useRef<HTMLElement>(null);
   const tools = cluster.isInitialized && (
     <>
@@ -60,11 +64,11 @@ export function NowScreen({
                 : since.isExact
                   ? "Since"
                   : "At least since"}{" "}
-              <Moment at={since.at} />, for <Since at={since.at} />
+              <AbsoluteTime at={since.at} />, for <RelativeTime at={since.at} />
             </p>
           )}
           <p>
-            <Advice text={reason} />
+            <TextWithCommands text={reason} />
           </p>
           {cluster.recentFailover != null && (
             <p>
@@ -77,12 +81,12 @@ export function NowScreen({
         </div>
         {cluster.warnings.length > 0 && (
           <button type="button" class="button" onClick={() => warningsSection.current?.focus()}>
-            <Status tone="warn">{counted(cluster.warnings.length, "warning")}</Status>
+            <Status tone="warn">{formatCount(cluster.warnings.length, "warning")}</Status>
           </button>
         )}
       </section>
-      <Attention cluster={cluster} />
-      {cluster.reign !== null && <Safety cluster={cluster} primary={cluster.reign.primary} />}
+      <PausesAndOperations cluster={cluster} />
+      {cluster.reign !== null && <FailureReadinessTiles cluster={cluster} primary={cluster.reign.primary} />}
       <Card title="Members" tools={tools}>
         {mayAct && whyNot !== null && <p class="quiet">{whyNot}</p>}
         <MembersDiagram
@@ -98,7 +102,7 @@ export function NowScreen({
       )}
       {cluster.members.length > 1 && (
         <Card title="Connectivity">
-          <Loaded read={hosts}>{(value) => <Connectivity cluster={cluster} hosts={value} />}</Loaded>
+          <WhenLoaded read={hosts}>{(value) => <Connectivity cluster={cluster} hosts={value} />}</WhenLoaded>
         </Card>
       )}
       {cluster.advice.length > 0 && (
@@ -107,7 +111,7 @@ export function NowScreen({
             <p key={text}>
               {text}{" "}
               <span class="quiet">
-                <Advice text={hint} />
+                <TextWithCommands text={hint} />
               </span>
             </p>
           ))}
@@ -129,7 +133,7 @@ const ADVICE_AFTER_MS = 5_000;
  */
 function Remedy({ cluster }: { readonly cluster: ClusterDocument }) {
   const { decision } = cluster;
-  const { value: explanation } = useRead(
+  const { value: explanation } = usePolledRoute(
     "GET /v1/explain",
     {},
     { everyMs: 10_000, version: clusterFingerprintOf(cluster) },
@@ -146,7 +150,7 @@ function Remedy({ cluster }: { readonly cluster: ClusterDocument }) {
         <div class="way-out">
           <h3>How to fix it</h3>
           <p>
-            <Advice text={remedy} />
+            <TextWithCommands text={remedy} />
           </p>
         </div>
       )}

@@ -2,11 +2,11 @@ import { elapsedMsAtPhaseEnd, renderDowntime } from "../../api/failover/failover
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { JobTile } from "../backup/job-tile.tsx";
 import { clusterFingerprintOf } from "../client/cluster-fingerprint.ts";
-import { useRead } from "../client/use-read.ts";
+import { usePolledRoute } from "../client/use-read.ts";
 import { Status, Tile } from "../parts/blocks.tsx";
 import { durabilityOf } from "../parts/durability.ts";
-import { sentence } from "../parts/format-text.ts";
-import { Since } from "../parts/time.tsx";
+import { clauseToSentence } from "../parts/format-text.ts";
+import { RelativeTime } from "../parts/time.tsx";
 import { summarizeOutcome } from "../what-if/outcomes.ts";
 
 interface Props {
@@ -15,7 +15,7 @@ interface Props {
 }
 
 /** Shows the tiles that say how well the cluster would survive the next failure. */
-export function Safety({ cluster, primary }: Props) {
+export function FailureReadinessTiles({ cluster, primary }: Props) {
   const { short, long } = durabilityOf(cluster);
   return (
     <dl class="tiles">
@@ -33,7 +33,7 @@ export function Safety({ cluster, primary }: Props) {
 }
 
 function PrimaryLossTile({ cluster, primary }: Props) {
-  const read = useRead(
+  const read = usePolledRoute(
     "GET /v1/explain",
     { query: { lost: primary } },
     { everyMs: 60_000, version: clusterFingerprintOf(cluster) },
@@ -46,14 +46,14 @@ function PrimaryLossTile({ cluster, primary }: Props) {
   return (
     <Tile label={label} value={<Status tone={tone}>{words}</Status>}>
       {outcome === "failover" && writableAfterMs !== null
-        ? `In about ${(writableAfterMs / 1_000).toFixed(1)} s. ${sentence(loss ?? "no acknowledged commit is lost")}`
+        ? `In about ${(writableAfterMs / 1_000).toFixed(1)} s. ${clauseToSentence(loss ?? "no acknowledged commit is lost")}`
         : reasonText}
     </Tile>
   );
 }
 
 function LastPrimaryChangeTile({ version }: { readonly version: number }) {
-  const { value, failure } = useRead("GET /v1/history", {}, { everyMs: 60_000, version });
+  const { value, failure } = usePolledRoute("GET /v1/history", {}, { everyMs: 60_000, version });
   const label = "Last change of primary";
   if (value === null) return <Tile label={label} value={failure === null ? "…" : "Unknown"} />;
   const [last] = value;
@@ -64,7 +64,7 @@ function LastPrimaryChangeTile({ version }: { readonly version: number }) {
       label={label}
       value={
         <a href="#/history">
-          <Since at={last.at} /> ago
+          <RelativeTime at={last.at} /> ago
         </a>
       }
     >

@@ -1,13 +1,13 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { worstWarning } from "../../api/status/worst-warning.ts";
-import { sentence, type Tone } from "../parts/format-text.ts";
+import { clauseToSentence, type Tone } from "../parts/format-text.ts";
 import { toneOf } from "../parts/member-tone.ts";
 
 /**
  * The banner of the overview screen, which answers the first question in an incident: whether writes are
  * accepted.
  */
-export interface Verdict {
+export interface StatusBanner {
   readonly tone: Tone;
   readonly headline: string;
   readonly reason: string;
@@ -21,7 +21,7 @@ export interface Verdict {
  * Returns the banner, whose headline is the worst current problem: that writes are not accepted (or not known
  * to be), or else the worst warning.
  */
-export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
+export function statusBannerOf(cluster: ClusterDocument, isStale: boolean): StatusBanner {
   const writes = writeAvailabilityOf(cluster, isStale);
   const worst = worstWarning(cluster);
   if (worst === null || (writes.tone !== "good" && writes.tone !== "warn")) return writes;
@@ -33,10 +33,10 @@ export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
  * Describes whether writes are accepted. The result says neither yes nor no if the answering member cannot
  * know.
  */
-export function writeAvailabilityOf(cluster: ClusterDocument, isStale: boolean): Verdict {
+export function writeAvailabilityOf(cluster: ClusterDocument, isStale: boolean): StatusBanner {
   const { isWritable, members, freshness, raft, reign } = cluster;
   const member = freshness.answeredBy;
-  const reason = sentence(
+  const reason = clauseToSentence(
     cluster.writableReason,
     members.map(({ name }) => name),
   );

@@ -2,10 +2,10 @@ import { useSignal } from "@preact/signals";
 import type { ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { ActionButton } from "../acting/action-button.tsx";
-import { useRead } from "../client/use-read.ts";
-import { Card, Loaded, Note, Status } from "../parts/blocks.tsx";
+import { usePolledRoute } from "../client/use-read.ts";
+import { Card, Note, Status, WhenLoaded } from "../parts/blocks.tsx";
 import { Command } from "../parts/command.tsx";
-import { counted, listed } from "../parts/format-text.ts";
+import { formatCount, formatList } from "../parts/format-text.ts";
 import { Table } from "../parts/table.tsx";
 
 type Parameter = ParametersDocument["parameters"][number];
@@ -19,16 +19,16 @@ export function ParametersScreen({ cluster }: { readonly cluster: ClusterDocumen
     cluster.generation,
     cluster.members.map(({ state, pendingRestart }) => [state, pendingRestart]),
   ]);
-  const read = useRead("GET /v1/parameters", {}, { everyMs: 15_000, version });
+  const read = usePolledRoute("GET /v1/parameters", {}, { everyMs: 15_000, version });
   return (
-    <Loaded read={read}>
+    <WhenLoaded read={read}>
       {(value) => (
         <>
           <ParameterProblems document={value} members={cluster.members} />
           <ParameterList parameters={value.parameters} />
         </>
       )}
-    </Loaded>
+    </WhenLoaded>
   );
 }
 
@@ -49,8 +49,8 @@ function ParameterProblems({
       {names.length > 0 && (
         <Note tone="warn">
           <p>
-            <strong>A restart is pending</strong> on {listed(pendingRestart.map(({ member }) => member))}, for{" "}
-            {listed(names)}. {restartWindow?.text}
+            <strong>A restart is pending</strong> on {formatList(pendingRestart.map(({ member }) => member))},
+            for {formatList(names)}. {restartWindow?.text}
           </p>
           <ActionButton act={{ kind: "restart", onlyIfPending: true }} isSmall>
             Restart these members
@@ -128,7 +128,7 @@ function ParameterList({ parameters }: { readonly parameters: readonly Parameter
           [
             "Set by",
             ({ members }) =>
-              listed([
+              formatList([
                 ...new Set(
                   members.flatMap(({ source }) => source?.replace("base-file", "postgresql.conf") ?? []),
                 ),
@@ -166,7 +166,7 @@ function ParameterValues({ parameter: { members, overrides } }: { readonly param
             ) : (
               <code>{effective}</code>
             )}
-            {variants.length > 1 && <span class="quiet"> on {listed(names)}</span>}{" "}
+            {variants.length > 1 && <span class="quiet"> on {formatList(names)}</span>}{" "}
             {pendingRestart && <Status tone="warn">{desired ?? "another value"} after a restart</Status>}
             {variant.source === "guacamole" && desired !== null && (
               <span class="quiet">guacamole uses the configured {desired} itself</span>
@@ -176,7 +176,7 @@ function ParameterValues({ parameter: { members, overrides } }: { readonly param
         );
       })}
       {overrides.count > 0 && (
-        <p class="quiet">{counted(overrides.count, "other value")} for roles or databases</p>
+        <p class="quiet">{formatCount(overrides.count, "other value")} for roles or databases</p>
       )}
     </>
   );

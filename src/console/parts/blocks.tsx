@@ -1,10 +1,10 @@
 /** The basic components from which every screen is built. */
 import type { ComponentChildren } from "preact";
 import { useId } from "preact/hooks";
-import type { Read } from "../client/use-read.ts";
+import type { PolledAnswer } from "../client/use-read.ts";
 import type { Tone } from "./format-text.ts";
 import { Icon } from "./icon.tsx";
-import { Moment } from "./time.tsx";
+import { AbsoluteTime } from "./time.tsx";
 
 interface WithChildren {
   readonly children: ComponentChildren;
@@ -67,7 +67,7 @@ export function Tile({
  * A progress bar. It is hidden from screen readers, because a text beside it says the same.
  * @param share the filled fraction, from 0 to 1.
  */
-export function Bar({
+export function ProgressBar({
   share,
   from = 0,
   tone = "plain",
@@ -88,11 +88,11 @@ export function Bar({
  * Shows the value of a polled read. A missing value is shown as loading or as an error, and a stale value is
  * labelled as stale, so that neither looks current.
  */
-export function Loaded<Value>({
+export function WhenLoaded<Value>({
   read,
   children,
 }: {
-  readonly read: Read<Value>;
+  readonly read: PolledAnswer<Value>;
   readonly children: (value: Value) => ComponentChildren;
 }) {
   const { value, asked, failure, isStale } = read;
@@ -107,7 +107,7 @@ export function Loaded<Value>({
             {asked !== null && (
               <>
                 {" "}
-                This is how it was at <Moment at={asked.at} />.
+                This is how it was at <AbsoluteTime at={asked.at} />.
               </>
             )}
           </Note>

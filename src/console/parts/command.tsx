@@ -1,6 +1,6 @@
 /** Components that show command lines with a button to copy them. */
 import { useSignal } from "@preact/signals";
-import { splitAdvice } from "./format-text.ts";
+import { splitProseAndCommands } from "./format-text.ts";
 import { Icon } from "./icon.tsx";
 
 const FEEDBACK_DURATION_MS = 2_000;
@@ -31,8 +31,12 @@ export function Command({ text, isBlock = false }: { readonly text: string; read
 }
 
 /** Shows a text from the API, with each quoted command in it rendered as a `Command`. */
-export function Advice({ text }: { readonly text: string }) {
+export function TextWithCommands({ text }: { readonly text: string }) {
   return (
-    <>{splitAdvice(text).map((part, at) => (at % 2 === 0 ? part : <Command key={part} text={part} />))}</>
+    <>
+      {splitProseAndCommands(text).map((part, at) =>
+        at % 2 === 0 ? part : <Command key={part} text={part} />,
+      )}
+    </>
   );
 }

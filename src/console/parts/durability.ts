@@ -1,5 +1,5 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { counted, listed } from "./format-text.ts";
+import { formatCount, formatList } from "./format-text.ts";
 
 /**
  * Describes which standbys a commit waits for, by the synchronous standbys that are in effect rather than by
@@ -25,7 +25,7 @@ export function durabilityOf({ reign, durability, warnings }: ClusterDocument): 
       long: `Commits wait for ${formatAwaitedStandbys(reign.cohort)}, but not where synchronous_commit is lowered.${changingNotice}`,
     };
   return {
-    short: `On ${counted(k + 1, "host")}`,
+    short: `On ${formatCount(k + 1, "host")}`,
     long: `Each commit waits for ${formatAwaitedStandbys(reign.cohort)}.${changingNotice}`,
   };
 }
@@ -39,6 +39,6 @@ export function formatAwaitedStandbys({
   readonly standbys: readonly string[];
 }): string {
   if (k === 0) return "no standby";
-  if (k === standbys.length) return listed(standbys);
-  return k === 1 ? listed(standbys, "disjunction") : `${k} of ${listed(standbys)}`;
+  if (k === standbys.length) return formatList(standbys);
+  return k === 1 ? formatList(standbys, "disjunction") : `${k} of ${formatList(standbys)}`;
 }

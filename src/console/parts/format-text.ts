@@ -14,23 +14,23 @@ const UNITS = [
  * Formats a duration in its largest unit, and adds the next smaller unit while the number is below 10: `42
  * s`, `3 min 5 s`, `17 h`.
  */
-export function renderSpan(durationMs: number): string {
+export function formatTimeSpan(durationMs: number): string {
   const at = UNITS.findIndex(([, unitMs]) => durationMs >= unitMs);
   const [unit, unitMs] = UNITS[at] ?? ["s", 1_000];
   const unitCount = Math.max(0, Math.floor(durationMs / unitMs));
-  const first = unit === "day" ? counted(unitCount, unit) : `${unitCount} ${unit}`;
+  const first = unit === "day" ? formatCount(unitCount, unit) : `${unitCount} ${unit}`;
   const next = at < 0 || unitCount >= 10 ? undefined : UNITS[at + 1];
   const rest = next === undefined ? 0 : Math.floor((durationMs % unitMs) / next[1]);
   return rest === 0 ? first : `${first} ${rest} ${next?.[0]}`;
 }
 
 /** Formats a count with its noun: `1 standby`, `2 standbys`. */
-export function counted(count: number, noun: string): string {
+export function formatCount(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 /** Formats a list of names: `m1, m2 and m3`. */
-export function listed(
+export function formatList(
   names: readonly string[],
   type: "conjunction" | "disjunction" = "conjunction",
 ): string {
@@ -41,7 +41,7 @@ export function listed(
  * Turns a clause from the API into a sentence, with a capital letter and a full stop. A leading member name
  * from `names` keeps its case.
  */
-export function sentence(clause: string, names: readonly string[] = []): string {
+export function clauseToSentence(clause: string, names: readonly string[] = []): string {
   const startsWithName = names.includes(clause.split(/[ :,]/, 1)[0] ?? "");
   const capitalized = startsWithName ? clause : `${clause.charAt(0).toUpperCase()}${clause.slice(1)}`;
   return /[.!?]$/.test(capitalized) ? capitalized : `${capitalized}.`;
@@ -54,6 +54,6 @@ export function sentence(clause: string, names: readonly string[] = []): string 
 const QUOTED_COMMAND = /'((?:guacamole|systemctl|journalctl|pg_ctl) (?:[^'"]|"(?:[^"\\]|\\.)*")*)'/;
 
 /** Splits a text into prose and commands, which alternate. The first element is prose. */
-export function splitAdvice(advice: string): readonly string[] {
+export function splitProseAndCommands(advice: string): readonly string[] {
   return advice.split(QUOTED_COMMAND);
 }

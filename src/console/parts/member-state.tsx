@@ -2,7 +2,7 @@
 import type { MemberDocument } from "../../api/members/member-documents.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { Status } from "./blocks.tsx";
-import { renderSpan, type Tone } from "./format-text.ts";
+import { formatTimeSpan, type Tone } from "./format-text.ts";
 import { toneOf } from "./member-tone.ts";
 
 /** Shows a member's state as a short text with an icon. */
@@ -28,5 +28,5 @@ export function renderLag(bytes: number | null): string {
 
 /** Formats the replay lag in time and in bytes, such as `3 s (16 MB)`. */
 export function renderReplayLag({ replayLagMs, replayLagBytes }: MemberDocument): string {
-  return replayLagMs === null ? "unknown" : `${renderSpan(replayLagMs)} (${renderLag(replayLagBytes)})`;
+  return replayLagMs === null ? "unknown" : `${formatTimeSpan(replayLagMs)} (${renderLag(replayLagBytes)})`;
 }

@@ -1,7 +1,7 @@
 /** Components that show times in the browser's time zone. Each has the exact timestamp as its tooltip. */
 import { toLocalTime } from "../../api/http/instant.ts";
 import { wallMs } from "../client/clock.ts";
-import { renderSpan } from "./format-text.ts";
+import { formatTimeSpan } from "./format-text.ts";
 
 const DAY_FORMAT = new Intl.DateTimeFormat("en-GB", { dateStyle: "full" });
 
@@ -12,7 +12,7 @@ interface TimeProps {
 /**
  * Shows a time like `2026-12-27 03:12:04 +01:00`, which can be pasted into `guacamole restore begin --to`.
  */
-export function Moment({ at }: TimeProps) {
+export function AbsoluteTime({ at }: TimeProps) {
   return (
     <time dateTime={at} title={at}>
       {toLocalTime(Date.parse(at))}
@@ -21,10 +21,10 @@ export function Moment({ at }: TimeProps) {
 }
 
 /** Shows the duration between now and a past or future time, and updates it each second. */
-export function Since({ at }: TimeProps) {
+export function RelativeTime({ at }: TimeProps) {
   return (
     <time dateTime={at} title={at}>
-      {renderSpan(Math.abs(wallMs.value - Date.parse(at)))}
+      {formatTimeSpan(Math.abs(wallMs.value - Date.parse(at)))}
     </time>
   );
 }

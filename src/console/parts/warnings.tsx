@@ -1,6 +1,6 @@
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { Note } from "./blocks.tsx";
-import { Advice } from "./command.tsx";
+import { TextWithCommands } from "./command.tsx";
 
 /** Shows the warnings of `guacamole status`, each with its remedy. */
 export function Warnings({ warnings }: Pick<ClusterDocument, "warnings">) {
@@ -10,7 +10,7 @@ export function Warnings({ warnings }: Pick<ClusterDocument, "warnings">) {
         <Note key={text} tone={severity === "critical" ? "bad" : "warn"}>
           <p>{text}</p>
           <p class="quiet">
-            <Advice text={hint} /> <a href={`/remedies#${code}`}>More on {code}</a>
+            <TextWithCommands text={hint} /> <a href={`/remedies#${code}`}>More on {code}</a>
           </p>
         </Note>
       ))}

@@ -1,7 +1,7 @@
 import type { PublicationDocument, SubscriptionDocument } from "../../api/replication/logical-documents.ts";
-import { useRead } from "../client/use-read.ts";
-import { Card, Loaded, Status } from "../parts/blocks.tsx";
-import { counted } from "../parts/format-text.ts";
+import { usePolledRoute } from "../client/use-read.ts";
+import { Card, Status, WhenLoaded } from "../parts/blocks.tsx";
+import { formatCount } from "../parts/format-text.ts";
 import { renderLag } from "../parts/member-state.tsx";
 import { Table } from "../parts/table.tsx";
 
@@ -9,13 +9,13 @@ import { Table } from "../parts/table.tsx";
 export function LogicalReplication({ version }: { readonly version: number }) {
   // The interval is long because, for each read, the primary asks every subscription's publisher.
   const polling = { everyMs: 10_000, version };
-  const publications = useRead("GET /v1/replication/publications", {}, polling);
-  const consumers = useRead("GET /v1/replication/consumers", {}, polling);
-  const subscriptions = useRead("GET /v1/replication/subscriptions", {}, polling);
+  const publications = usePolledRoute("GET /v1/replication/publications", {}, polling);
+  const consumers = usePolledRoute("GET /v1/replication/consumers", {}, polling);
+  const subscriptions = usePolledRoute("GET /v1/replication/subscriptions", {}, polling);
   return (
     <Card title="Logical replication">
       <h3>Publications</h3>
-      <Loaded read={publications}>
+      <WhenLoaded read={publications}>
         {(rows) => (
           <Table
             rows={rows}
@@ -27,9 +27,9 @@ export function LogicalReplication({ version }: { readonly version: number }) {
             ]}
           />
         )}
-      </Loaded>
+      </WhenLoaded>
       <h3>Consumers</h3>
-      <Loaded read={consumers}>
+      <WhenLoaded read={consumers}>
         {(rows) => (
           <Table
             rows={rows}
@@ -54,9 +54,9 @@ export function LogicalReplication({ version }: { readonly version: number }) {
             ]}
           />
         )}
-      </Loaded>
+      </WhenLoaded>
       <h3>Subscriptions</h3>
-      <Loaded read={subscriptions}>
+      <WhenLoaded read={subscriptions}>
         {(rows) => (
           <Table
             rows={rows}
@@ -71,7 +71,7 @@ export function LogicalReplication({ version }: { readonly version: number }) {
             ]}
           />
         )}
-      </Loaded>
+      </WhenLoaded>
     </Card>
   );
 }
@@ -110,7 +110,7 @@ function SubscriptionStatus({ row }: { readonly row: SubscriptionDocument }) {
   if (now.stall !== undefined) return <Status tone="bad">stalled: {now.stall}</Status>;
   if (!now.isRunning) return <Status tone="bad">not connected</Status>;
   return now.copying > 0 ? (
-    <Status tone="busy">copying {counted(now.copying, "table")}</Status>
+    <Status tone="busy">copying {formatCount(now.copying, "table")}</Status>
   ) : (
     <Status tone="good">connected</Status>
   );

@@ -1,10 +1,10 @@
 import type { PoolerDocument } from "../../api/pooler/pooler-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
-import { useRead } from "../client/use-read.ts";
-import { Card, Loaded, Note, Status } from "../parts/blocks.tsx";
-import { Advice } from "../parts/command.tsx";
+import { usePolledRoute } from "../client/use-read.ts";
+import { Card, Note, Status, WhenLoaded } from "../parts/blocks.tsx";
+import { TextWithCommands } from "../parts/command.tsx";
 import { durabilityOf } from "../parts/durability.ts";
-import { listed, renderSpan } from "../parts/format-text.ts";
+import { formatList, formatTimeSpan } from "../parts/format-text.ts";
 import { MemberState, PoolerState, renderLag, renderReplayLag } from "../parts/member-state.tsx";
 import { Table } from "../parts/table.tsx";
 import { LogicalReplication } from "./logical.tsx";
@@ -30,7 +30,7 @@ export function ReplicationScreen({ cluster }: Props) {
 }
 
 function Standbys({ cluster }: Props) {
-  const { value: topology } = useRead(
+  const { value: topology } = usePolledRoute(
     "GET /v1/topology",
     {},
     { everyMs: 30_000, version: cluster.generation },
@@ -43,7 +43,7 @@ function Standbys({ cluster }: Props) {
       </p>
       {topology?.notice != null && (
         <Note tone="plain">
-          <Advice text={topology.notice} />
+          <TextWithCommands text={topology.notice} />
         </Note>
       )}
       <Table
@@ -59,7 +59,7 @@ function Standbys({ cluster }: Props) {
               const delay = delayOf(name);
               return [
                 isInCohort ? "synchronous" : "asynchronous",
-                ...(delay == null ? [] : [`${renderSpan(delay.ms)} delay`]),
+                ...(delay == null ? [] : [`${formatTimeSpan(delay.ms)} delay`]),
                 ...(tags.isNoFailover || delay != null ? ["never promoted"] : []),
               ].join(", ");
             },
@@ -73,10 +73,14 @@ function Standbys({ cluster }: Props) {
 }
 
 function Slots({ cluster }: Props) {
-  const read = useRead("GET /v1/replication/slots", {}, { everyMs: 5_000, version: cluster.generation });
+  const read = usePolledRoute(
+    "GET /v1/replication/slots",
+    {},
+    { everyMs: 5_000, version: cluster.generation },
+  );
   return (
     <Card title="Replication slots">
-      <Loaded read={read}>
+      <WhenLoaded read={read}>
         {(slots) => (
           <Table
             rows={slots}
@@ -87,7 +91,7 @@ function Slots({ cluster }: Props) {
               [
                 "In use on",
                 ({ members }) =>
-                  listed(members.filter(({ isActive }) => isActive).map(({ member }) => member)) || "–",
+                  formatList(members.filter(({ isActive }) => isActive).map(({ member }) => member)) || "–",
               ],
               [
                 "Retained WAL",
@@ -109,7 +113,7 @@ function Slots({ cluster }: Props) {
             ]}
           />
         )}
-      </Loaded>
+      </WhenLoaded>
     </Card>
   );
 }
@@ -121,21 +125,21 @@ function describeModes({ mode, isModeChosen, roles = {} }: PoolerDocument["setti
   const exceptions =
     rolesWithOtherMode.length === 0
       ? ""
-      : `, but ${mode === "session" ? "transaction" : "session"} for ${listed(rolesWithOtherMode)}`;
+      : `, but ${mode === "session" ? "transaction" : "session"} for ${formatList(rolesWithOtherMode)}`;
   return `Pool mode: ${mode}${isModeChosen === false ? " (not chosen)" : ""}${exceptions}.`;
 }
 
 function Poolers() {
-  const read = useRead("GET /v1/pooler", {}, { everyMs: 5_000 });
+  const read = usePolledRoute("GET /v1/pooler", {}, { everyMs: 5_000 });
   return (
     <Card title="Poolers">
-      <Loaded read={read}>
+      <WhenLoaded read={read}>
         {({ settings, hosts, notices, unheard }) => (
           <>
             <p>{describeModes(settings)}</p>
             {notices.map((notice) => (
               <Note key={notice} tone="warn">
-                <Advice text={notice} />
+                <TextWithCommands text={notice} />
               </Note>
             ))}
             <Table
@@ -160,10 +164,10 @@ function Poolers() {
                 ],
               ]}
             />
-            {unheard.length > 0 && <p class="quiet">No pooler status from {listed(unheard)}.</p>}
+            {unheard.length > 0 && <p class="quiet">No pooler status from {formatList(unheard)}.</p>}
           </>
         )}
-      </Loaded>
+      </WhenLoaded>
     </Card>
   );
 }

@@ -1,7 +1,7 @@
 import type { SiteDocument } from "../../api/site/site-documents.ts";
-import { Fact } from "../now/member-card.tsx";
+import { LabelledLine } from "../now/member-card.tsx";
 import { Status } from "../parts/blocks.tsx";
-import { renderSpan } from "../parts/format-text.ts";
+import { formatTimeSpan } from "../parts/format-text.ts";
 import { renderLag } from "../parts/member-state.tsx";
 
 /** The card that represents the other site, or the remote primary, in the diagram of the members. */
@@ -18,12 +18,14 @@ export function SiteCard({ site }: { readonly site: SiteDocument }) {
         </Status>
       </div>
       <dl class="facts">
-        <Fact label={source === null ? "Servers" : "Address"}>{source ?? hosts.join(", ")}</Fact>
-        <Fact label="Lag">{renderLag(lagBytes)}</Fact>
+        <LabelledLine label={source === null ? "Servers" : "Address"}>
+          {source ?? hosts.join(", ")}
+        </LabelledLine>
+        <LabelledLine label="Lag">{renderLag(lagBytes)}</LabelledLine>
         {problem !== null && heardAgoMs !== null && (
-          <Fact label="Last contact">{renderSpan(heardAgoMs)} ago</Fact>
+          <LabelledLine label="Last contact">{formatTimeSpan(heardAgoMs)} ago</LabelledLine>
         )}
-        {problem !== null && <Fact label="Problem">{problem}</Fact>}
+        {problem !== null && <LabelledLine label="Problem">{problem}</LabelledLine>}
       </dl>
     </div>
   );

@@ -49,12 +49,12 @@ export function consequencesOf(explanation: ExplanationDocument): readonly strin
       : [`Commits then wait for ${formatAwaitedStandbys(cohort)}.`]),
     ...passedOver
       .filter(({ member }) => !lost.includes(member))
-      .map(({ member, reason }) => `${member} is not chosen (${whyPassedOver(reason)}).`),
-    ...(successor === null || price === undefined ? [] : lossesOn(price, successor)),
+      .map(({ member, reason }) => `${member} is not chosen (${whyNotPromoted(reason)}).`),
+    ...(successor === null || price === undefined ? [] : describeLossesIfPromoted(price, successor)),
   ];
 }
 
-function lossesOn(impact: ImpactDocument, successor: string): readonly string[] {
+function describeLossesIfPromoted(impact: ImpactDocument, successor: string): readonly string[] {
   const slots = impact.slots.filter(({ lostOn }) => lostOn.length === 0 || lostOn.includes(successor));
   return [...describeKnownLosses({ ...impact, slots }), ...describeUnknownLosses(impact)];
 }
@@ -63,6 +63,6 @@ function lossesOn(impact: ImpactDocument, successor: string): readonly string[] 
  * Returns the recorded reason why a member was not chosen for promotion. Two reasons that earlier releases
  * recorded in internal terms are reworded.
  */
-export function whyPassedOver(reason: string): string {
+export function whyNotPromoted(reason: string): string {
   return reason.replace(/^as good$/, "as much WAL").replace(/^no pledged standby \((.*)\)$/, "not ready: $1");
 }

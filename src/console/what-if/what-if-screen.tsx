@@ -2,10 +2,10 @@ import { useSignal } from "@preact/signals";
 import type { ExplanationDocument } from "../../api/failover/failover-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { clusterFingerprintOf } from "../client/cluster-fingerprint.ts";
-import { useRead } from "../client/use-read.ts";
-import { Card, Loaded } from "../parts/blocks.tsx";
-import { Advice, Command } from "../parts/command.tsx";
-import { listed } from "../parts/format-text.ts";
+import { usePolledRoute } from "../client/use-read.ts";
+import { Card, WhenLoaded } from "../parts/blocks.tsx";
+import { Command, TextWithCommands } from "../parts/command.tsx";
+import { formatList } from "../parts/format-text.ts";
 import { Icon } from "../parts/icon.tsx";
 import { MemberState } from "../parts/member-state.tsx";
 import { Table } from "../parts/table.tsx";
@@ -20,7 +20,7 @@ export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument })
   const selectedNames = useSignal<readonly string[]>([]);
   const lost = members.map(({ name }) => name).filter((name) => selectedNames.value.includes(name));
   const query = { lost: lost.length === 0 ? undefined : lost.join() };
-  const read = useRead(
+  const read = usePolledRoute(
     "GET /v1/explain",
     { query },
     { everyMs: 30_000, version: clusterFingerprintOf(cluster) },
@@ -65,7 +65,7 @@ export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument })
         </fieldset>
       </Card>
       <div class="stack" aria-live="polite">
-        <Loaded read={read}>
+        <WhenLoaded read={read}>
           {(explained) =>
             lost.length === 0 ? (
               <SingleLossTable explained={explained} />
@@ -73,7 +73,7 @@ export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument })
               <PredictedOutcome explained={explained} />
             )
           }
-        </Loaded>
+        </WhenLoaded>
       </div>
     </>
   );
@@ -101,7 +101,7 @@ function PredictedOutcome({ explained }: { readonly explained: ExplanationDocume
       <section class={`verdict ${tone}`} aria-labelledby="outcome">
         <Icon name={tone} />
         <div>
-          <p class="since">Without {listed(lost)}</p>
+          <p class="since">Without {formatList(lost)}</p>
           <h2 id="outcome">{words}</h2>
           {sentence !== `${words}.` && <p>{sentence}</p>}
           <ul class="points">
@@ -113,7 +113,7 @@ function PredictedOutcome({ explained }: { readonly explained: ExplanationDocume
             <div class="way-out">
               <h3>How to fix it</h3>
               <p>
-                <Advice text={wayOut} />
+                <TextWithCommands text={wayOut} />
               </p>
             </div>
           )}

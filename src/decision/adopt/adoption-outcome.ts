@@ -7,13 +7,13 @@ import { CLONE_INSTEAD_REMEDY, DATA_UNCHANGED_PHRASE } from "../../cluster/adopt
 import type { Member } from "../../cluster/member.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { memberName, type Operation } from "../../cluster/state.ts";
-import { type ClusterDecision, finish, progress } from "../cluster-decision.ts";
-import { type ClusterView, dataMembers, recentStatusOf, silentMs } from "../cluster-view.ts";
+import { advanceOperation, type ClusterDecision, finishOperation } from "../cluster-decision.ts";
+import { type ClusterView, dataMembers, msSinceContact, recentStatusOf } from "../cluster-view.ts";
 import { describeMemberReason, OPERATION_STALL_MS_MAX } from "../members/decide-overdue.ts";
-import { waitedMs } from "../members/operation-waits.ts";
+import { msWithoutProgress } from "../members/operation-waits.ts";
 
 /** A member's problem or silence that lasts this long is not expected to resolve by itself. */
-const FAILING_MS_MAX = 60_000;
+const MEMBER_PROBLEM_MS_MAX = 60_000;
 
 /**
  * Returns the next step of the adoption's operation, or null if there is nothing to record yet.
@@ -41,17 +41,20 @@ export function decideAdoptionOutcome(
       ? ""
       : `; delayed standbys, replaying from the archive: ${namesOf(delayedMembers)}`,
   ].join("");
-  if (pendingMembers.length === 0) return isProtected ? finish(operationId, "succeeded", summary) : null;
-  const reasons = pendingMembers.map((member) => whyNotAdopted(view, member, waitedMs(view, operationId)));
+  if (pendingMembers.length === 0)
+    return isProtected ? finishOperation(operationId, "succeeded", summary) : null;
+  const reasons = pendingMembers.map((member) =>
+    whyNotAdopted(view, member, msWithoutProgress(view, operationId)),
+  );
   if (reasons.every((why) => why !== null))
-    return finish(
+    return finishOperation(
       operationId,
       "failed",
       `${summary}, but ${namesOf(pendingMembers)} ${pendingMembers.length === 1 ? "is" : "are"} not taken over. ${reasons.join(" ")} guacamole keeps trying: do not run 'guacamole adopt' again.`,
     );
   if (operation.phase === "cloning") return null;
   const message = `${primaryText}; waiting until it streams to ${namesOf(pendingMembers)}`;
-  return progress(operationId, "cloning", message);
+  return advanceOperation(operationId, "cloning", message);
 }
 
 function namesOf(members: readonly Member[]): string {
@@ -64,7 +67,7 @@ function namesOf(members: readonly Member[]): string {
 function whyNotAdopted(view: ClusterView, { id, name }: Member, elapsedMs: number): string | null {
   const status = recentStatusOf(view, id);
   if (status === undefined)
-    return silentMs(view, id) >= FAILING_MS_MAX ? describeMemberReason(view, id) : null;
+    return msSinceContact(view, id) >= MEMBER_PROBLEM_MS_MAX ? describeMemberReason(view, id) : null;
   const { postgres, detail, work } = status;
   if (postgres.kind === "foreign") {
     if (detail?.includes(DATA_UNCHANGED_PHRASE) === true) return `${name}: ${detail}.`;
@@ -74,7 +77,7 @@ function whyNotAdopted(view: ClusterView, { id, name }: Member, elapsedMs: numbe
   }
   // A clone or rewind, and the WAL replay after it, may show no progress for a long time.
   if (work !== null || postgres.kind === "starting") return null;
-  return elapsedMs >= (detail === null ? OPERATION_STALL_MS_MAX : FAILING_MS_MAX)
+  return elapsedMs >= (detail === null ? OPERATION_STALL_MS_MAX : MEMBER_PROBLEM_MS_MAX)
     ? describeMemberReason(view, id)
     : null;
 }

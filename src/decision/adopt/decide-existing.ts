@@ -37,7 +37,7 @@ export function decidePrimaryAdoption({ state, postgres }: MemberView): Plan {
  * adopted primary is adopted too, without a clone. Before the supervisor stops anything, it verifies that the
  * standby's WAL really is the primary's (E1 and E2 in `roadmap/0018-existing-servers.md`).
  */
-export function decideForeign(
+export function decideForeignData(
   view: MemberView,
   { detail, existing }: Extract<PostgresStatus, { kind: "foreign" }>,
   isPrimaryReady: (view: MemberView, reign: EpochState) => boolean,
@@ -51,7 +51,7 @@ export function decideForeign(
     return wait("data-directory-foreign", "its PostgreSQL runs as a primary, so guacamole leaves it alone");
   if (reign === null || reign.fence !== null || reign.lineage === null || !isPrimaryReady(view, reign))
     return wait("waiting-for-primary");
-  if (isOtherStandbyFirst(view, systemIdentifier)) return wait("taking-over-others", null, "soon");
+  if (isOtherStandbyAdoptedFirst(view, systemIdentifier)) return wait("taking-over-others", null, "soon");
   const { epoch, timelines, lineage } = reign;
   const source = upstreamOf(state, reign.primaryId);
   const staleSlots = (state.initialization?.options.formerSlots ?? [])
@@ -66,15 +66,18 @@ export function decideForeign(
  * Checks whether a member with a lower id has a standby to adopt first. Standbys are adopted one after the
  * other, so that readers always have one. A member that is disconnected or reports a problem delays no other.
  */
-function isOtherStandbyFirst({ state, selfId, observations }: MemberView, systemIdentifier: string): boolean {
+function isOtherStandbyAdoptedFirst(
+  { state, selfId, observations }: MemberView,
+  systemIdentifier: string,
+): boolean {
   return state.members.some(({ id }) => {
     const observation = id < selfId ? observations.get(id) : undefined;
     if (observation?.isConnected !== true || observation.status.detail !== null) return false;
-    return existingOf(observation.status.postgres)?.systemIdentifier === systemIdentifier;
+    return existingDataOf(observation.status.postgres)?.systemIdentifier === systemIdentifier;
   });
 }
 
 /** Returns the PostgreSQL data on a member's host that is not the cluster's yet, or null if there is none. */
-function existingOf(postgres: PostgresStatus): ExistingData | null {
+function existingDataOf(postgres: PostgresStatus): ExistingData | null {
   return postgres.kind === "foreign" ? (postgres.existing ?? null) : null;
 }

@@ -12,10 +12,10 @@ import { isSameJson } from "../../base/json-hash.ts";
 import type { Position } from "../../base/lsn.ts";
 import { parseWalSegment } from "../../base/wal-names.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
-import type { CheckedWal, NeededFile, TimedWalPosition } from "../../cluster/backup/checked-wal.ts";
+import type { ArchiveCheckProgress, NeededFile, TimedWalPosition } from "../../cluster/backup/checked-wal.ts";
 import { isOnHistory } from "../../cluster/backup/histories.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import type { Lineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
 
 /** A backup with its position on the current timeline history. */
 export interface PositionedBackup {
@@ -28,9 +28,9 @@ export interface PositionedBackup {
 }
 
 /** What the member that runs the archive check knows. */
-export interface CheckView {
-  readonly checked: CheckedWal;
-  readonly history: Lineage;
+export interface ArchiveCheckView {
+  readonly checked: ArchiveCheckProgress;
+  readonly history: TimelineLineage;
   readonly segmentBytes: number;
   /** The backups on the current timeline history, oldest first. */
   readonly backups: readonly PositionedBackup[];
@@ -59,7 +59,7 @@ export interface LastFetches {
  * The next file to fetch. With `lacking`, the archive has not returned the file yet. With `first` and `other`
  * it has, but the file may have vanished since.
  */
-export interface CheckStep {
+export interface ArchiveCheckStep {
   readonly file: NeededFile;
   readonly why: "lacking" | "first" | "other";
 }
@@ -95,7 +95,7 @@ export function chooseChecker(statuses: readonly MemberStatus[]): MemberId | nul
  */
 export function positionOnHistory(
   backup: Backup,
-  history: Lineage,
+  history: TimelineLineage,
   segmentBytes: number,
 ): readonly PositionedBackup[] {
   const segment = parseWalSegment(backup.startWal, segmentBytes);
@@ -111,11 +111,11 @@ export function positionOnHistory(
  * Returns the part of a check's record that remains valid for the given `restore_command` and timeline
  * history.
  */
-export function carryOverRecord(
-  checked: CheckedWal | null,
+export function stillValidCheckProgress(
+  checked: ArchiveCheckProgress | null,
   commandMark: string,
-  { history, segmentBytes }: Pick<CheckView, "history" | "segmentBytes">,
-): CheckedWal {
+  { history, segmentBytes }: Pick<ArchiveCheckView, "history" | "segmentBytes">,
+): ArchiveCheckProgress {
   const { timeline, ancestors } = history;
   const noProgress = { ranges: [], youngFromLsn: 0, histories: [], reached: null, goal: null, missing: null };
   const emptyRecord = { count: checked?.count ?? 0, commandMark, timeline, ...noProgress };
@@ -157,10 +157,10 @@ export interface SegmentAgeing {
  * @param ageing null if this process is just taking over the check.
  */
 export function ageSegments(
-  checked: CheckedWal,
+  checked: ArchiveCheckProgress,
   ageing: SegmentAgeing | null,
   nowMs: number,
-): { readonly checked: CheckedWal; readonly ageing: SegmentAgeing } {
+): { readonly checked: ArchiveCheckProgress; readonly ageing: SegmentAgeing } {
   const returnedEndLsn = checked.ranges.at(-1)?.to ?? 0;
   const { youngFromLsn = returnedEndLsn } = checked;
   if (ageing === null) {
@@ -185,14 +185,19 @@ export function ageSegments(
  * Returns the record with `reached` and `goal` advanced. `latest` is the end of the archive, or null if its
  * time is unknown.
  */
-export function withGoalAdvanced(view: CheckView, latest: TimedWalPosition | null): CheckedWal {
+export function withGoalAdvanced(
+  view: ArchiveCheckView,
+  latest: TimedWalPosition | null,
+): ArchiveCheckProgress {
   const { checked, backups } = view;
   const newestBackupLsn = backups.at(-1)?.start.lsn ?? 0;
   let { reached } = checked;
   let goal: TimedWalPosition | null = null;
   for (const point of [checked.goal, latest]) {
     if (point === null || point.atMs < (reached?.atMs ?? 0) || point.lsn <= (reached?.lsn ?? 0)) continue;
-    const hasGap = firstGap(checked, Math.min(newestBackupLsn, point.lsn - view.segmentBytes)) < point.lsn;
+    const hasGap =
+      firstUnreturnedSegmentLsn(checked, Math.min(newestBackupLsn, point.lsn - view.segmentBytes)) <
+      point.lsn;
     if (!hasGap) reached = point;
     // A goal that is not after the newest backup's start is replaced, because no earlier WAL is fetched while
     // that backup still lacks a file.
@@ -202,7 +207,11 @@ export function withGoalAdvanced(view: CheckView, latest: TimedWalPosition | nul
 }
 
 /** Decides which file to fetch from the archive next. @returns null if no fetch is due. */
-export function decideCheck(view: CheckView, lastFetches: LastFetches, nowMs: number): CheckStep | null {
+export function decideNextFetch(
+  view: ArchiveCheckView,
+  lastFetches: LastFetches,
+  nowMs: number,
+): ArchiveCheckStep | null {
   const isDue = (atMs: number | null | undefined, everyMs: number) => atMs == null || nowMs - atMs >= everyMs;
   const oldest = oldestRestorable(view);
   const firstLsn = oldest?.start.lsn;
@@ -221,17 +230,17 @@ export function decideCheck(view: CheckView, lastFetches: LastFetches, nowMs: nu
     return { file, why: "lacking" };
   if (oldest === null || !isDue(lastFetches.other?.atMs, REFETCH_INTERVAL_MS)) return null;
   return {
-    file: nextInRotation(view, oldest, lastFetches.other?.file ?? { lsn: oldest.start.lsn }),
+    file: nextFileToRefetch(view, oldest, lastFetches.other?.file ?? { lsn: oldest.start.lsn }),
     why: "other",
   };
 }
 
 /** Returns the record after a file was fetched. `problem` is null if the archive returned the right file. */
-export function afterCheck(
-  { checked, segmentBytes }: Pick<CheckView, "checked" | "segmentBytes">,
+export function withFetchResult(
+  { checked, segmentBytes }: Pick<ArchiveCheckView, "checked" | "segmentBytes">,
   file: NeededFile,
   problem: { readonly member: string; readonly why: string } | null,
-): CheckedWal {
+): ArchiveCheckProgress {
   const otherMissing = isSameJson(file, checked.missing?.file) ? null : checked.missing;
   const missing = problem === null ? otherMissing : { file, ...problem };
   if ("history" in file) {
@@ -255,7 +264,7 @@ export function afterCheck(
  * Returns the oldest backup from which every moment up to `reached` can be restored, or null if there is
  * none.
  */
-export function oldestRestorable(view: CheckView): PositionedBackup | null {
+export function oldestRestorable(view: ArchiveCheckView): PositionedBackup | null {
   const { checked, backups } = view;
   const { reached, missing } = checked;
   if (reached === null) return null;
@@ -278,7 +287,7 @@ export function oldestRestorable(view: CheckView): PositionedBackup | null {
  * Lists the first file that each backup lacks, newest backup first. An older backup needs every file that a
  * newer one needs, so the first file of the list is fetched next.
  */
-export function lackingFiles(view: CheckView): readonly NeededFile[] {
+export function lackingFiles(view: ArchiveCheckView): readonly NeededFile[] {
   const end = archiveEndOf(view);
   return end === null
     ? []
@@ -286,7 +295,7 @@ export function lackingFiles(view: CheckView): readonly NeededFile[] {
 }
 
 /** Counts the files that the backups need, and how many of them the archive has returned. */
-export function progressOf(view: CheckView): {
+export function progressOf(view: ArchiveCheckView): {
   readonly neededCount: number;
   readonly returnedCount: number;
 } {
@@ -309,18 +318,22 @@ export function progressOf(view: CheckView): {
  * Returns the timeline under whose name PostgreSQL searches for a segment. That is the newest timeline that
  * started before the segment's end.
  */
-export function timelineOfSegment({ timeline, ancestors }: Lineage, lsn: number, segmentBytes: number) {
+export function timelineOfSegment(
+  { timeline, ancestors }: TimelineLineage,
+  lsn: number,
+  segmentBytes: number,
+) {
   const parentIndex = ancestors.findLastIndex(({ endLsn }) => endLsn < lsn + segmentBytes);
   return ancestors[parentIndex + 1]?.timeline ?? timeline;
 }
 
-type Ranges = CheckedWal["ranges"];
+type Ranges = ArchiveCheckProgress["ranges"];
 
 /**
  * Returns the end of the archive. The check's own progress is used if it is further, because a primary that
  * has just started knows less of the archive than was already checked.
  */
-function archiveEndOf({ end, checked: { reached } }: CheckView): Position | null {
+function archiveEndOf({ end, checked: { reached } }: ArchiveCheckView): Position | null {
   return (reached?.lsn ?? 0) > (end?.lsn ?? 0) ? reached : end;
 }
 
@@ -333,7 +346,7 @@ function needsFile({ start }: PositionedBackup, file: NeededFile): boolean {
  * own timeline.
  */
 function neededHistoriesOf(
-  { history }: CheckView,
+  { history }: ArchiveCheckView,
   backup: PositionedBackup,
   end: Position,
 ): readonly TimelineId[] {
@@ -342,15 +355,19 @@ function neededHistoriesOf(
     .filter((timeline) => needsFile(backup, { history: timeline }) && timeline <= end.timeline);
 }
 
-function firstLackingFileOf(view: CheckView, backup: PositionedBackup, end: Position): NeededFile | null {
+function firstLackingFileOf(
+  view: ArchiveCheckView,
+  backup: PositionedBackup,
+  end: Position,
+): NeededFile | null {
   const history = neededHistoriesOf(view, backup, end).find((each) => !view.checked.histories.includes(each));
   if (history !== undefined) return { history };
-  const lsn = firstGap(view.checked, backup.start.lsn);
+  const lsn = firstUnreturnedSegmentLsn(view.checked, backup.start.lsn);
   return lsn < end.lsn ? { lsn } : null;
 }
 
 /** Returns the start of the first segment from `lsn` on that the archive has not returned. */
-function firstGap({ ranges }: CheckedWal, lsn: number): number {
+function firstUnreturnedSegmentLsn({ ranges }: ArchiveCheckProgress, lsn: number): number {
   return ranges.find(({ from, to }) => from <= lsn && lsn < to)?.to ?? lsn;
 }
 
@@ -358,7 +375,7 @@ function firstGap({ ranges }: CheckedWal, lsn: number): number {
  * Returns the file after `file` in an endless rotation through the segments that a backup needs, and then its
  * timeline history files.
  */
-function nextInRotation(view: CheckView, backup: PositionedBackup, file: NeededFile): NeededFile {
+function nextFileToRefetch(view: ArchiveCheckView, backup: PositionedBackup, file: NeededFile): NeededFile {
   const { start } = backup;
   const end = view.checked.reached ?? start;
   const lsn = "lsn" in file ? Math.max(file.lsn + view.segmentBytes, start.lsn) : end.lsn;

@@ -6,21 +6,21 @@ import { ok, type Result } from "../../base/result.ts";
 import {
   type Backup,
   type BackupReport,
-  isBackupOf,
+  isBackupOfCluster,
   isLastSuccessfulBackup,
   restoreSourceOf,
 } from "../../cluster/backup/backup.ts";
-import { assessBackups, TRUST_LEVELS, type Trust } from "../../cluster/backup/faults.ts";
+import { assessBackups, type BackupTrust, TRUST_LEVELS } from "../../cluster/backup/faults.ts";
 import { backupsAfterTimeline } from "../../cluster/backup/histories.ts";
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
-import { chooseBackup, expectationOf, type ParsedTarget } from "../../cluster/backup/restore-plan.ts";
+import { chooseBackup, type ParsedTarget, restoreExpectationOf } from "../../cluster/backup/restore-plan.ts";
 import type { Member } from "../../cluster/member.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import type { ClusterState, EpochState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 import { stayingDataMembers } from "../cluster-view.ts";
-import { type Decided, refused } from "../refused.ts";
+import { type ChoiceOrRefusal, refused } from "../refused.ts";
 
 /** A host's answer to the request for its list of backups. */
 export interface BackupListing {
@@ -56,7 +56,7 @@ export function backupsInListings(listings: readonly BackupListing[]): readonly 
  * Refuses if some host has failed to list its backups and no host has returned a list. Storage that cannot be
  * read must not be mistaken for empty storage.
  */
-export function checkListed(listings: readonly BackupListing[]): Decided<null> {
+export function refuseIfListingFailed(listings: readonly BackupListing[]): ChoiceOrRefusal<null> {
   const errors = listings.flatMap(({ member, answer }) =>
     answer.ok ? [] : `${member.name}: ${answer.error}`,
   );
@@ -70,7 +70,7 @@ export function checkListed(listings: readonly BackupListing[]): Decided<null> {
 }
 
 /** Returns the `restore_command` that fetches WAL from the archive, or a refusal if the spec has none. */
-export function restoreCommandIn({ spec }: ClusterState): Decided<string> {
+export function restoreCommandIn({ spec }: ClusterState): ChoiceOrRefusal<string> {
   const command = restoreCommandOf(spec);
   if (command !== "") return ok(command);
   return refused(
@@ -84,7 +84,10 @@ export function restoreCommandIn({ spec }: ClusterState): Decided<string> {
  * Refuses if a backup is being removed. Call it after the operation that reads the backup is in the Raft log.
  * No removal can start from then on, but one may have started since the backup was chosen.
  */
-export function checkNotExpiring({ expiry }: ClusterState, { value }: BackupOnHost["source"]): Decided<null> {
+export function refuseIfBackupIsBeingRemoved(
+  { expiry }: ClusterState,
+  { value }: BackupOnHost["source"],
+): ChoiceOrRefusal<null> {
   const words = value.split(/[^\w.-]+/);
   const name = expiry?.backups?.find((each) => words.includes(each));
   if (name === undefined) return ok(null);
@@ -135,8 +138,8 @@ export function chooseForRestore(
   copies: readonly BackupOnHost[],
   { aim, expected }: { readonly aim: ParsedTarget; readonly expected: RestoreExpectation },
   fromWal: string | null,
-): (BackupOnHost & { readonly trust: Trust }) | null {
-  const clusterBackups = copies.map(({ backup }) => backup).filter((each) => isBackupOf(state, each));
+): (BackupOnHost & { readonly trust: BackupTrust }) | null {
+  const clusterBackups = copies.map(({ backup }) => backup).filter((each) => isBackupOfCluster(state, each));
   const assessments = assessBackups(state, clusterBackups);
   for (const trust of TRUST_LEVELS) {
     const backups = assessments.flatMap((each) => (each.trust === trust ? [each.backup] : []));
@@ -176,7 +179,7 @@ export function chooseForRestoreTest(
   state: ClusterState,
   listings: readonly BackupListing[],
   requestedName?: string,
-): Decided<BackupOnHost> {
+): ChoiceOrRefusal<BackupOnHost> {
   const damagedEntry = listings
     .flatMap(({ answer }) => (answer.ok ? (answer.value?.damaged ?? []) : []))
     .find(({ name }) =>
@@ -191,8 +194,8 @@ export function chooseForRestoreTest(
   const copies = backupsInListings(listings);
   const candidates = copies
     .map(({ backup }) => backup)
-    .filter((backup) => isBackupOf(state, backup) && backup.name === (requestedName ?? backup.name));
-  const { history, givenUpTimeline } = expectationOf(state, LATEST_TARGET, null);
+    .filter((backup) => isBackupOfCluster(state, backup) && backup.name === (requestedName ?? backup.name));
+  const { history, givenUpTimeline } = restoreExpectationOf(state, LATEST_TARGET, null);
   const chosen = chooseBackup(
     backupsAfterTimeline(givenUpTimeline, candidates),
     LATEST_TARGET,

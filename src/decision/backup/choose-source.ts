@@ -4,9 +4,9 @@ import type { Member } from "../../cluster/member.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
-import { type Decided, refused, refusedWithoutPrimary } from "../refused.ts";
+import { type ChoiceOrRefusal, refused, refusedWithoutPrimary } from "../refused.ts";
 
-export interface SourceRequest {
+export interface BackupMemberPreferences {
   /** If set, this member takes the backup, and no other is considered. */
   readonly member?: Member | undefined;
   /** The name of a member that is chosen only if no other is suitable. */
@@ -23,7 +23,10 @@ export interface SourceRequest {
  * backup puts no load on the primary. The backup of any other standby is as old as its replay, so such a
  * standby is chosen only while no primary runs. pgBackRest needs the primary.
  */
-export function chooseSource(snapshot: ClusterSnapshot, request: SourceRequest): Decided<Member> {
+export function chooseBackupMember(
+  snapshot: ClusterSnapshot,
+  request: BackupMemberPreferences,
+): ChoiceOrRefusal<Member> {
   const { spec, members, reign, following } = snapshot.state;
   if (snapshot.state.isDrill === true)
     return refused(
@@ -45,7 +48,7 @@ export function chooseSource(snapshot: ClusterSnapshot, request: SourceRequest):
   );
   const primaryWithTool = primary.filter(({ backupTool }) => backupTool !== "none");
   const upToDateStandbys = standbys
-    .filter(({ postgres }) => postgres.kind === "standby" && keepsUp(postgres))
+    .filter(({ postgres }) => postgres.kind === "standby" && keepsUpWithPrimary(postgres))
     .toReversed();
   const candidates =
     prefersPrimary === true
@@ -77,7 +80,7 @@ export function chooseSource(snapshot: ClusterSnapshot, request: SourceRequest):
     : unsuitable("No PostgreSQL server is running that could be backed up.");
 }
 
-function keepsUp({ walReceiver, isPaused, isHeldUp }: StandbyStatus): boolean {
+function keepsUpWithPrimary({ walReceiver, isPaused, isHeldUp }: StandbyStatus): boolean {
   return (
     walReceiver?.status === "streaming" &&
     walReceiver.silentMs === undefined &&

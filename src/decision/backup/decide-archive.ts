@@ -10,7 +10,7 @@
  * put aside. If other files are archived before and after the refusal, and this happens twice, then the
  * archive works and must have that file.
  */
-import type { ArchiveAnswer, ArchiverReport, InheritedFile } from "../../cluster/backup/archive.ts";
+import type { ArchiveComparison, ArchiverReport, InheritedWalFile } from "../../cluster/backup/archive.ts";
 
 /** What is remembered about an inherited file until it is known to be archived. */
 export interface InheritedFileState {
@@ -18,19 +18,19 @@ export interface InheritedFileState {
    * The archiver's failure count at the time when the file was offered. Only a later failure can concern this
    * offer.
    */
-  readonly offeredAtFailure?: number;
+  readonly failedCountAtOffer?: number;
   /** How often the file was refused between two other files that were archived. */
   readonly refusals: number;
   /** The time at which the file was put aside, and the number of files that had been archived by then. */
   readonly aside?: { readonly sinceMs: number; readonly takenCount: number };
   /** The result and the time of the last comparison with the archive's file. */
-  readonly asked?: { readonly answer: ArchiveAnswer; readonly atMs: number };
+  readonly asked?: { readonly answer: ArchiveComparison; readonly atMs: number };
 }
 
 export type InheritedFileStates = ReadonlyMap<string, InheritedFileState>;
 
-export interface ArchiveView {
-  readonly files: readonly InheritedFile[];
+export interface InheritedWalView {
+  readonly files: readonly InheritedWalFile[];
   readonly archiver: ArchiverReport;
   readonly trials: InheritedFileStates;
   /** The archive has this WAL file and all files before it. Null if no file is known to be in the archive. */
@@ -40,7 +40,7 @@ export interface ArchiveView {
   readonly nowMs: number;
 }
 
-export interface ArchiveStep {
+export interface InheritedWalStep {
   readonly wal: string;
   readonly what: "ask" | "offer" | "put-aside" | "count-as-archived";
   readonly why: string;
@@ -59,18 +59,21 @@ const REFETCH_INTERVAL_MS = 10_000;
  * How long a file stays aside at most. The limit is needed because an idle primary archives nothing that
  * could show whether the archive works.
  */
-const ASIDE_MS_MAX = 60_000;
-const REFUSALS_AS_PROOF = 2;
+const SET_ASIDE_MS_MAX = 60_000;
+const REFUSALS_TO_ASSUME_ARCHIVED = 2;
 
 /**
  * Returns the next steps, in the order of the files. The list is empty while PostgreSQL's archiver is
  * working, or while more information is needed.
  */
-export function decideArchive(view: ArchiveView): readonly ArchiveStep[] {
+export function decideInheritedWalSteps(view: InheritedWalView): readonly InheritedWalStep[] {
   return view.files.flatMap((file) => stepFor(file, view) ?? []);
 }
 
-function stepFor({ wal, isOffered, isDoubted }: InheritedFile, view: ArchiveView): ArchiveStep | null {
+function stepFor(
+  { wal, isOffered, isDoubted }: InheritedWalFile,
+  view: InheritedWalView,
+): InheritedWalStep | null {
   const { archiver, canAsk: hasRestoreCommand, nowMs, lastWal } = view;
   // A member that was the primary before still has archive status files for WAL that its successor has
   // archived.
@@ -87,21 +90,21 @@ function stepFor({ wal, isOffered, isDoubted }: InheritedFile, view: ArchiveView
       ...(wal.endsWith(".history") ? {} : { leavesGap: true }),
     };
   const isRefused =
-    isOffered && archiver.failedWal === wal && archiver.failedCount > (fileState.offeredAtFailure ?? 0);
+    isOffered && archiver.failedWal === wal && archiver.failedCount > (fileState.failedCountAtOffer ?? 0);
   if (hasRestoreCommand) return stepWithRestoreCommand(wal, isOffered, isRefused, fileState, nowMs);
   if (isRefused) return { wal, what: "put-aside", why: "archiving fails for this file" };
   if (isOffered) return null;
   const { aside, refusals } = fileState;
   if (aside === undefined) return { wal, what: "offer", why: "it may not be in the archive" };
   if (hasArchivedOthers(fileState, archiver))
-    return refusals >= REFUSALS_AS_PROOF
+    return refusals >= REFUSALS_TO_ASSUME_ARCHIVED
       ? {
           wal,
           what: "count-as-archived",
           why: "archiving fails for this file, but works for those before and after it",
         }
       : { wal, what: "offer", why: "archiving works for other files" };
-  return nowMs - aside.sinceMs >= ASIDE_MS_MAX
+  return nowMs - aside.sinceMs >= SET_ASIDE_MS_MAX
     ? { wal, what: "offer", why: "it is not known whether the archive works" }
     : null;
 }
@@ -125,7 +128,7 @@ function stepWithRestoreCommand(
   isRefused: boolean,
   { asked }: InheritedFileState,
   nowMs: number,
-): ArchiveStep | null {
+): InheritedWalStep | null {
   if (isOffered && !isRefused) return null;
   if (asked?.answer === "same") return { wal, what: "count-as-archived", why: "the archive has it" };
   if (!isOffered && asked?.answer === "absent")
@@ -138,10 +141,10 @@ function stepWithRestoreCommand(
 }
 
 /** Returns what is remembered about a file after a step. */
-export function afterStep(
-  { what, wal }: ArchiveStep,
-  { trials: fileStates, archiver, nowMs }: ArchiveView,
-  answer?: ArchiveAnswer,
+export function fileStateAfterStep(
+  { what, wal }: InheritedWalStep,
+  { trials: fileStates, archiver, nowMs }: InheritedWalView,
+  answer?: ArchiveComparison,
 ): InheritedFileState {
   const fileState = fileStates.get(wal) ?? { refusals: 0 };
   const { aside: _aside, ...withoutAside } = fileState;
@@ -154,7 +157,7 @@ export function afterStep(
         // The count restarts if no other file was archived meanwhile, because then the refusal says nothing
         // about this file.
         refusals: hasArchivedOthers(fileState, archiver) ? fileState.refusals : 0,
-        offeredAtFailure: archiver.failedCount,
+        failedCountAtOffer: archiver.failedCount,
       };
     case "put-aside":
       return {

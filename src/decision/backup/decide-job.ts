@@ -7,8 +7,8 @@ import { lastDue } from "../../base/schedule.ts";
 import { archiveSettingOf } from "../../cluster/backup/archive-setting.ts";
 import { BACKUP_TYPES, type BackupType } from "../../cluster/backup/backup-tool.ts";
 import { type JobSchedule, nextDueOfAny, schedulesOf } from "../../cluster/backup/backups-spec.ts";
-import { type CheckStatus, restoreCommandHashOf } from "../../cluster/backup/checked-wal.ts";
-import { openFaults } from "../../cluster/backup/faults.ts";
+import { type ArchiveCheckStatus, restoreCommandHashOf } from "../../cluster/backup/checked-wal.ts";
+import { unresolvedFaults } from "../../cluster/backup/faults.ts";
 import {
   type DueRun,
   type Job,
@@ -26,7 +26,7 @@ export interface JobView {
   /** The statuses of the members that the leader is in contact with. */
   readonly statuses: readonly MemberStatus[];
   /**
-   * A file that the newest backup needs, and that the archive has lacked for a while (`gapOf`). Null if there
+   * A file that the newest backup needs, and that the archive has lacked for a while (`archiveGapNeedingBackup`). Null if there
    * is none.
    */
   readonly lastingGap: string | null;
@@ -69,12 +69,12 @@ export function decideJob(view: JobView, job: Job): JobDecision {
     );
     return { kind: "hold", reason: "not-due", untilMs };
   }
-  const reason = whyNotNow(view, job);
+  const reason = whyJobMustWait(view, job);
   if (reason !== null) return { kind: "hold", reason };
   // A run at a scheduled time waits neither for the archive nor for the cluster's set-up. If the run fails,
   // its failure alerts somebody.
   const isScheduledTime = schedules.some(
-    (each) => lastDue(each, coveredUntilMs(record, nowWallMs), nowWallMs) !== null,
+    (each) => lastDue(each, scheduleCoveredUntilMs(record, nowWallMs), nowWallMs) !== null,
   );
   if (!isScheduledTime && isArchivePending(view)) return { kind: "hold", reason: "archive-first" };
   if (!isScheduledTime && due.cause === "first" && isBeingSetUp(view, job))
@@ -109,7 +109,7 @@ function isRestorableToPresent(state: ClusterState, statuses: readonly MemberSta
 }
 
 /** Returns the time up to which the scheduled times need no further run. */
-function coveredUntilMs({ turn, sinceMs }: JobRecord, nowWallMs: number): number {
+function scheduleCoveredUntilMs({ turn, sinceMs }: JobRecord, nowWallMs: number): number {
   const since = sinceMs ?? nowWallMs;
   return Math.max(...[since, turn?.servesMs ?? since].filter((ms) => !isTooFarAhead(ms, nowWallMs)), 0);
 }
@@ -140,7 +140,7 @@ function dueRunOf(view: JobView, job: Job, schedules: readonly JobSchedule[]): U
   const { state, nowWallMs } = view;
   const record = state.jobs?.[job] ?? {};
   const { turn } = record;
-  const afterMs = coveredUntilMs(record, nowWallMs);
+  const afterMs = scheduleCoveredUntilMs(record, nowWallMs);
   // All missed times are made up for by one run, which has the largest backup type among them.
   const missedSchedule = schedules.find((each) => lastDue(each, afterMs, nowWallMs) !== null);
   const servesMs = Math.max(afterMs, nowWallMs);
@@ -158,7 +158,7 @@ function dueRunOf(view: JobView, job: Job, schedules: readonly JobSchedule[]): U
       failedRun?.type,
       (cause ?? record.outdatedBut) === undefined ? undefined : "full",
     ] as const;
-    return { ...firstAttempt, cause: "schedule", ...cause, ...largestTypeOf(types) };
+    return { ...firstAttempt, cause: "schedule", ...cause, ...fullestBackupTypeOf(types) };
   }
   if (failedRun === null) return null;
   const retryMs = retryAtMs(job, record);
@@ -180,7 +180,7 @@ function isTooFarAhead(atMs: number, nowWallMs: number): boolean {
   return atMs > nowWallMs + CLOCK_AHEAD_MS_MAX;
 }
 
-function largestTypeOf(types: readonly (BackupType | undefined)[]): Pick<UnnumberedRun, "type"> {
+function fullestBackupTypeOf(types: readonly (BackupType | undefined)[]): Pick<UnnumberedRun, "type"> {
   const type = BACKUP_TYPES.find((each) => types.includes(each));
   return type === undefined ? {} : { type };
 }
@@ -208,7 +208,7 @@ function unscheduledCauseOf(
   if (turn === undefined && !hasBackup(view)) return { cause: "first" };
   const gap = view.lastingGap;
   if (gap !== null && gap !== turn?.gap) return { cause: "gap", gap };
-  const fault = openFaults(view.state).at(-1);
+  const fault = unresolvedFaults(view.state).at(-1);
   const concernsNewestBackup = fault !== undefined && fault.atMs > (record.succeeded?.startedAtMs ?? 0);
   if (concernsNewestBackup && fault.kind !== "contents" && fault.operationId !== turn?.rehearsalId)
     return { cause: "rehearsal", rehearsalId: fault.operationId };
@@ -230,7 +230,7 @@ function hasBackup({ state, statuses }: JobView): boolean {
  * Checks whether a member's list of backups includes the last successful backup. A member lists the backups
  * only at intervals.
  */
-function hasListedLastBackup({ newestBackupAtMs }: CheckStatus, { succeeded }: JobRecord): boolean {
+function hasListedLastBackup({ newestBackupAtMs }: ArchiveCheckStatus, { succeeded }: JobRecord): boolean {
   return newestBackupAtMs === null || newestBackupAtMs >= (succeeded?.startedAtMs ?? 0);
 }
 
@@ -239,7 +239,10 @@ function hasListedLastBackup({ newestBackupAtMs }: CheckStatus, { succeeded }: J
  * would help.
  * @returns null if no such file is known.
  */
-export function gapOf({ state, statuses }: Pick<JobView, "state" | "statuses">): string | null {
+export function archiveGapNeedingBackup({
+  state,
+  statuses,
+}: Pick<JobView, "state" | "statuses">): string | null {
   const record = state.jobs?.backup ?? {};
   const checks = statuses.flatMap(({ archive }) => archive?.check ?? []);
   const missing = checks.find((check) => check.verdict !== null && hasListedLastBackup(check, record))
@@ -247,7 +250,7 @@ export function gapOf({ state, statuses }: Pick<JobView, "state" | "statuses">):
   return missing?.isGap === true ? missing.wal : null;
 }
 
-function whyNotNow(view: JobView, job: Job): JobHoldReason | null {
+function whyJobMustWait(view: JobView, job: Job): JobHoldReason | null {
   const { state, statuses } = view;
   const { reign, operations } = state;
   const runningOfKind = (kind: string) =>

@@ -3,10 +3,10 @@
  * (`check-archive.ts`) finds the file missing. Such a request is called an offer.
  */
 import type { MemberId } from "../../base/ids.ts";
-import type { OfferResult } from "../../cluster/backup/archive.ts";
+import type { ArchiveAttemptResult } from "../../cluster/backup/archive.ts";
 import type { NeededFile } from "../../cluster/backup/checked-wal.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import type { CheckView } from "./check-archive.ts";
+import type { ArchiveCheckView } from "./check-archive.ts";
 
 /** A file that the archive does not return, and what is wrong with the result of `restore_command`. */
 export interface MissingFile {
@@ -15,8 +15,8 @@ export interface MissingFile {
 }
 
 /** The last round of offers, with its most informative result. */
-export interface OfferRound extends MissingFile {
-  readonly result: OfferResult;
+export interface RearchiveRound extends MissingFile {
+  readonly result: ArchiveAttemptResult;
   readonly memberId: MemberId | null;
   /** The time at which the round finished. */
   readonly atMs: number;
@@ -25,9 +25,9 @@ export interface OfferRound extends MissingFile {
 const ROUND_INTERVAL_MS = 60_000;
 
 /** Returns the reason to start a new round of offers, or null if no round is due. */
-export function whyOffer(
+export function whyRearchive(
   { wal, why }: MissingFile,
-  lastRound: OfferRound | null,
+  lastRound: RearchiveRound | null,
   nowMs: number,
 ): string | null {
   if (lastRound === null) return "the archive does not return it";
@@ -45,9 +45,9 @@ export function whyOffer(
  * Lists the members that may have the complete file, with the primary first. A streaming standby is on the
  * current timeline history, and its files before the one that it is receiving are complete.
  */
-export function holdersOf(
+export function membersWithWalFile(
   file: NeededFile,
-  { history, segmentBytes }: Pick<CheckView, "history" | "segmentBytes">,
+  { history, segmentBytes }: Pick<ArchiveCheckView, "history" | "segmentBytes">,
   statuses: readonly MemberStatus[],
 ): readonly MemberId[] {
   const endLsn = "lsn" in file ? file.lsn + segmentBytes : 0;
@@ -68,7 +68,10 @@ export function holdersOf(
  * Returns the start LSNs of other segments that the archive should have: its newest segment, and the last one
  * that it has returned. If the archive returns one of them, it is available.
  */
-export function probesFor(file: NeededFile, { checked, end, segmentBytes }: CheckView): readonly number[] {
+export function segmentsToProbeArchive(
+  file: NeededFile,
+  { checked, end, segmentBytes }: ArchiveCheckView,
+): readonly number[] {
   const ends = [end?.lsn ?? [], checked.ranges.at(-1)?.to ?? []].flat();
   const missingLsn = "lsn" in file ? file.lsn : null;
   // If such a segment is itself the missing file, the segment before it is used.
@@ -77,7 +80,7 @@ export function probesFor(file: NeededFile, { checked, end, segmentBytes }: Chec
 }
 
 /** The results of an offer, from the least to the most informative. */
-const RESULTS_BY_INFORMATION: readonly OfferResult[] = [
+const RESULTS_BY_INFORMATION: readonly ArchiveAttemptResult[] = [
   "not-here",
   "away",
   "refused",
@@ -87,6 +90,6 @@ const RESULTS_BY_INFORMATION: readonly OfferResult[] = [
 ];
 
 /** Checks whether the first result is more informative than the second. */
-export function isMoreInformative(one: OfferResult, other: OfferResult): boolean {
+export function isMoreInformative(one: ArchiveAttemptResult, other: ArchiveAttemptResult): boolean {
   return RESULTS_BY_INFORMATION.indexOf(one) > RESULTS_BY_INFORMATION.indexOf(other);
 }

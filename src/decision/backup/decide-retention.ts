@@ -12,14 +12,14 @@ import { parseWalSegment, segmentName } from "../../base/wal-names.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import { type Backup, backupSetsOf } from "../../cluster/backup/backup.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
-import { type CheckedWal, restoreCommandHashOf } from "../../cluster/backup/checked-wal.ts";
+import { type ArchiveCheckProgress, restoreCommandHashOf } from "../../cluster/backup/checked-wal.ts";
 import {
+  type BackupRetentionVerdict,
   type HostStorage,
-  type JudgedBackup,
   type KeepReason,
   operationReadingBackups,
   type RetentionProblem,
-  type WalCut,
+  type WalRemovalBoundary,
 } from "../../cluster/backup/expiry.ts";
 import { assessBackups } from "../../cluster/backup/faults.ts";
 import { isOnHistory } from "../../cluster/backup/histories.ts";
@@ -27,15 +27,25 @@ import { isUnconfirmed } from "../../cluster/monitoring/apply-unconfirmed.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { type ClusterState, type Lineage, memberName, type ReplacedHistory } from "../../cluster/state.ts";
-import { carryOverRecord, oldestRestorable, positionOnHistory, timelineOfSegment } from "./check-archive.ts";
-import { withoutUnseenJump } from "./steady-clock.ts";
+import {
+  type ClusterState,
+  memberName,
+  type ReplacedHistory,
+  type TimelineLineage,
+} from "../../cluster/state.ts";
+import {
+  oldestRestorable,
+  positionOnHistory,
+  stillValidCheckProgress,
+  timelineOfSegment,
+} from "./check-archive.ts";
+import { nowWithoutUnseenJump } from "./steady-clock.ts";
 
 interface NeededBackupsView {
   readonly retention: Retention;
   /** The cluster's backups, oldest first. */
   readonly backups: readonly Backup[];
-  readonly history: Lineage;
+  readonly history: TimelineLineage;
   readonly replaced: readonly ReplacedHistory[];
   /** Checks whether a backup of the current timeline history may replace older backups. */
   readonly isSound: (backup: Backup) => boolean;
@@ -63,7 +73,7 @@ export interface RetentionView {
   /** One entry for every member with data. */
   readonly hosts: readonly HostView[];
   /** The newest record of the archive check. Null if there is none. */
-  readonly checked: CheckedWal | null;
+  readonly checked: ArchiveCheckProgress | null;
   /** The current time by the wall clock of the member that decides. */
   readonly nowMs: number;
 }
@@ -87,12 +97,12 @@ export interface RetentionHold extends RetentionProblem {
 
 export interface RetentionDecision {
   /** All backups with the decision on each, oldest first. */
-  readonly backups: readonly JudgedBackup[];
+  readonly backups: readonly BackupRetentionVerdict[];
   /**
    * The boundary below which WAL may be removed, once the expired backups have been removed. Null if all WAL
    * is retained.
    */
-  readonly cut: WalCut | null;
+  readonly cut: WalRemovalBoundary | null;
   /** The reason why nothing may be removed at present. Null if removal is allowed. */
   readonly obstacle: RetentionProblem | null;
   readonly holds: readonly RetentionHold[];
@@ -145,20 +155,20 @@ export function decideRetention(
   );
   const history = state.reign?.lineage ?? null;
   const segmentBytes = storageReports.find(({ data }) => data !== null)?.data?.segmentBytes;
-  const obstacle = obstacleOf(view) ?? storageObstacle;
+  const obstacle = removalObstacleOf(view) ?? storageObstacle;
   const retained = new RetainedBackups(clusterBackups);
-  let cut: WalCut | null = null;
+  let cut: WalRemovalBoundary | null = null;
   if (history === null || segmentBytes === undefined)
     retained.hold("held", clusterBackups, obstacle ?? NO_PRIMARY_HOLD);
   else {
     cut = keepNeeded(view, { clusterBackups, answers: storageReports, history, segmentBytes }, retained);
     if (obstacle !== null) retained.hold("held", clusterBackups, obstacle);
   }
-  const backups = allBackups.map((each): JudgedBackup => {
+  const backups = allBackups.map((each): BackupRetentionVerdict => {
     const { name, type = "full", endedAtMs } = each;
     const isOurs = each.systemIdentifier === state.systemIdentifier;
     const stays = isOurs
-      ? retained.stays.get(name)
+      ? retained.reasonsByBackup.get(name)
       : { reason: "foreign" as const, why: KEEP_REASON_TEXTS.foreign };
     return { name, type, endedAtMs, stays: stays ?? null };
   });
@@ -182,7 +192,7 @@ export function decideRetention(
  * reported.
  */
 class RetainedBackups {
-  readonly stays = new Map<string, NonNullable<JudgedBackup["stays"]>>();
+  readonly reasonsByBackup = new Map<string, NonNullable<BackupRetentionVerdict["stays"]>>();
   readonly holds: RetentionHold[] = [];
   readonly #clusterBackups: readonly Backup[];
 
@@ -191,16 +201,17 @@ class RetainedBackups {
   }
 
   get kept(): readonly Backup[] {
-    return this.#clusterBackups.filter(({ name }) => this.stays.has(name));
+    return this.#clusterBackups.filter(({ name }) => this.reasonsByBackup.has(name));
   }
 
   keep(reason: KeepReason, names: Iterable<string>, why = KEEP_REASON_TEXTS[reason]): void {
-    for (const name of names) if (!this.stays.has(name)) this.stays.set(name, { reason, why });
+    for (const name of names)
+      if (!this.reasonsByBackup.has(name)) this.reasonsByBackup.set(name, { reason, why });
   }
 
   /** Retains backups that the retention policy would let expire, and records the problem as a hold. */
   hold(reason: KeepReason, backups: readonly Backup[], hindrance: RetentionProblem): void {
-    const names = backups.map(({ name }) => name).filter((name) => !this.stays.has(name));
+    const names = backups.map(({ name }) => name).filter((name) => !this.reasonsByBackup.has(name));
     if (names[0] !== undefined) this.holds.push({ ...hindrance, kept: names[0] });
     this.keep(reason, names, hindrance.why);
   }
@@ -210,7 +221,7 @@ interface StorageFacts {
   /** The backups of this cluster, oldest first. */
   readonly clusterBackups: readonly Backup[];
   readonly answers: readonly HostStorage[];
-  readonly history: Lineage;
+  readonly history: TimelineLineage;
   readonly segmentBytes: number;
 }
 
@@ -218,10 +229,14 @@ interface StorageFacts {
  * Retains the backups that the retention policy needs, and then more backups for each doubt.
  * @returns the boundary below which WAL may be removed, or null if all WAL is retained.
  */
-function keepNeeded(view: RetentionView, facts: StorageFacts, retained: RetainedBackups): WalCut | null {
+function keepNeeded(
+  view: RetentionView,
+  facts: StorageFacts,
+  retained: RetainedBackups,
+): WalRemovalBoundary | null {
   const { state, retention, nowMs } = view;
   const { clusterBackups, answers: storageReports, history, segmentBytes } = facts;
-  const flaws = flawsOf(view, facts);
+  const flaws = backupFlawsOf(view, facts);
   const isSound = ({ name }: Backup) => !flaws.has(name);
   const commonView = { retention, backups: clusterBackups, history, replaced: state.replacedHistories ?? [] };
   const neededByPolicy = neededBackups({ ...commonView, isSound: () => true, nowMs });
@@ -235,7 +250,7 @@ function keepNeeded(view: RetentionView, facts: StorageFacts, retained: Retained
     clusterBackups.filter(({ name }) => neededWithoutFlawed.reasons.has(name)),
     flaw ?? { why: KEEP_REASON_TEXTS.unproven, remedy: NEW_BACKUP_REMEDY },
   );
-  const steadyMs = steadyTime(view, facts);
+  const steadyMs = nowWithoutClockJumps(view, facts);
   const neededBySteadyClock = neededBackups({ ...commonView, isSound, nowMs: steadyMs });
   retained.hold(
     "clock",
@@ -244,7 +259,7 @@ function keepNeeded(view: RetentionView, facts: StorageFacts, retained: Retained
   );
   // The reason is `newest`, because `backup expire` does not fail for that reason. This hold may last until
   // next week's restore test.
-  retained.hold("newest", lastPassedSet(state, clusterBackups), LAST_PASSED_HOLD);
+  retained.hold("newest", lastRestoreTestedSet(state, clusterBackups), NO_NEWER_TESTED_BACKUP_HOLD);
   const { shortenedAtMs = Number.NEGATIVE_INFINITY } = view;
   if (nowMs < shortenedAtMs + GRACE_PERIOD_MS) {
     const setsBeforeShortening = backupSetsOf(clusterBackups).filter((set) =>
@@ -275,7 +290,7 @@ function keepNeeded(view: RetentionView, facts: StorageFacts, retained: Retained
     retained.keep("standby", names(Math.max(0, from)));
   }
   let count = 0;
-  for (const set of backupSetsOf(clusterBackups.filter(({ name }) => !retained.stays.has(name)))) {
+  for (const set of backupSetsOf(clusterBackups.filter(({ name }) => !retained.reasonsByBackup.has(name)))) {
     if (count >= BACKUPS_PER_REMOVAL_MAX)
       retained.keep(
         "held",
@@ -298,7 +313,10 @@ function keepNeeded(view: RetentionView, facts: StorageFacts, retained: Retained
  * Returns the backup set of the last backup that has passed a restore test. The result is empty if restore
  * tests have no schedule, because then no other backup would ever replace this one.
  */
-function lastPassedSet({ spec, jobs }: ClusterState, clusterBackups: readonly Backup[]): readonly Backup[] {
+function lastRestoreTestedSet(
+  { spec, jobs }: ClusterState,
+  clusterBackups: readonly Backup[],
+): readonly Backup[] {
   if (spec.backups?.rehearsal?.schedule === undefined) return [];
   const hasPassed = ({ endedAtMs }: Backup) => endedAtMs === jobs?.rehearsal?.passedAtMs;
   return backupSetsOf(clusterBackups).find((set) => set.some(hasPassed)) ?? [];
@@ -308,19 +326,19 @@ function lastPassedSet({ spec, jobs }: ClusterState, clusterBackups: readonly Ba
  * Returns the current time, without the forward clock jumps that any host has seen, or that all hosts may
  * have missed.
  */
-function steadyTime(
+function nowWithoutClockJumps(
   { retention: { windowMs = 0 }, nowMs }: RetentionView,
   { clusterBackups, answers: storageReports }: StorageFacts,
 ): number {
   const watchedMs = Math.max(...storageReports.map((each) => each.watchedMs ?? Number.POSITIVE_INFINITY));
   const endsMs = clusterBackups.map(({ endedAtMs }) => endedAtMs);
   return Math.min(
-    withoutUnseenJump(nowMs, endsMs, watchedMs, windowMs),
+    nowWithoutUnseenJump(nowMs, endsMs, watchedMs, windowMs),
     ...storageReports.map((each) => each.steadyMs),
   );
 }
 
-const LAST_PASSED_HOLD: RetentionProblem = {
+const NO_NEWER_TESTED_BACKUP_HOLD: RetentionProblem = {
   why: "no newer backup has passed a restore test",
   remedy:
     "The old backup is removed once one has. Run 'guacamole backup rehearse', schedule restore tests more often, or keep backups longer.",
@@ -342,13 +360,13 @@ const CLOCK_JUMP_HOLD: RetentionProblem = {
 };
 
 /** Returns the reasons why backups cannot replace older ones, by the backup's name. */
-function flawsOf(
+function backupFlawsOf(
   { state, retention, checked }: RetentionView,
   facts: StorageFacts,
 ): ReadonlyMap<string, RetentionProblem> {
   const { clusterBackups, history, segmentBytes } = facts;
   const historyView = { history, segmentBytes, end: null };
-  const record = carryOverRecord(checked, restoreCommandHashOf(state), historyView);
+  const record = stillValidCheckProgress(checked, restoreCommandHashOf(state), historyView);
   const hasCommand = restoreCommandOf(state.spec) !== "";
   const flaws = new Map<string, RetentionProblem>();
   const unverified = new Set<string | undefined>();
@@ -411,7 +429,7 @@ function standbyNeedingOldestWal({ state, hosts }: RetentionView, segmentBytes: 
   return needs.sort((one, other) => one.lsn - other.lsn)[0] ?? null;
 }
 
-function obstacleOf({ state, hosts }: RetentionView): RetentionProblem | null {
+function removalObstacleOf({ state, hosts }: RetentionView): RetentionProblem | null {
   if (isUnconfirmed(state, "recovered-retention"))
     return {
       why: "the retention is paused since the recovery from a backup",
@@ -504,6 +522,6 @@ function isFull({ type = "full" }: Backup): boolean {
 /**
  * Checks whether a backup is on a timeline history, by the same rule that a restore uses (`chooseBackup`).
  */
-function isBackupOnHistory({ end, startWal }: Backup, history: Lineage): boolean {
+function isBackupOnHistory({ end, startWal }: Backup, history: TimelineLineage): boolean {
   return isOnHistory(end ?? { timeline: timelineOfWal(startWal), lsn: 0 as Lsn }, history);
 }

@@ -4,12 +4,12 @@
  * cluster. So both steps depend on what the cluster state has recorded about the stanza.
  */
 import { isSameJson } from "../../base/json-hash.ts";
-import { hasInheritedArchive } from "../../cluster/backup/apply-stanza.ts";
-import { stanzaToolIn, toolInUse } from "../../cluster/backup/archive-setting.ts";
-import { completeMessage } from "../../cluster/backup/backup.ts";
+import { hasLegacyArchiveCommand } from "../../cluster/backup/apply-stanza.ts";
+import { backupToolInUse, pgbackrestInSpec } from "../../cluster/backup/archive-setting.ts";
+import { backupCompletedMessage } from "../../cluster/backup/backup.ts";
 import {
+  type ConfiguredBackupTool,
   describeStanzaLocation,
-  type HostTool,
   type PgBackRest,
   type RecordedStanza,
   type RepositoryStanza,
@@ -53,10 +53,10 @@ export type StanzaDecision =
  * Returns the stanza that the cluster needs on a host with this tool, or null if it needs none. A drill needs
  * none, because it must not touch the live cluster's stanza.
  */
-export function neededStanza(state: ClusterState, hostTool: HostTool | null): PgBackRest | null {
+export function neededStanza(state: ClusterState, hostTool: ConfiguredBackupTool | null): PgBackRest | null {
   if (state.isDrill === true) return null;
-  const tool = toolInUse(hostTool, state.spec);
-  if (tool?.kind !== "pgbackrest") return stanzaToolIn(state.spec);
+  const tool = backupToolInUse(hostTool, state.spec);
+  if (tool?.kind !== "pgbackrest") return pgbackrestInSpec(state.spec);
   // If the spec has no `archive_command`, PostgreSQL's own configuration files may have one. The stanza then
   // exists already, and only a change of the major version needs a step.
   const hasArchiveCommand = Boolean(state.spec.postgres?.parameters?.cluster?.["archive_command"]);
@@ -107,7 +107,7 @@ export function decideStanza({ state, tool, isInCharge, repositories }: StanzaVi
     return refuse("missing", `repository ${lostRepository.key} no longer has this stanza`);
   if (
     withoutStanza.length > 0 &&
-    (!canRecordStanzas(state) || (recorded === undefined && hasInheritedArchive(state)))
+    (!canRecordStanzas(state) || (recorded === undefined && hasLegacyArchiveCommand(state)))
   )
     return isInCharge
       ? refuse("missing", "it may have existed under an earlier release of guacamole, and is missing now")
@@ -125,6 +125,6 @@ export function decideStanza({ state, tool, isInCharge, repositories }: StanzaVi
  */
 function hasBackupIn({ jobs }: ClusterState, stanza: string): boolean {
   const message = jobs?.backup?.succeeded?.line.message ?? "";
-  const [, rest] = message.split(completeMessage("", describeStanzaLocation(stanza)));
+  const [, rest] = message.split(backupCompletedMessage("", describeStanzaLocation(stanza)));
   return rest !== undefined && /^\.?(?: |$)/.test(rest);
 }

@@ -4,13 +4,13 @@
  * former primary archives only the files that the current primary had already removed.
  */
 import type { ArchiveStatus, UnarchivedWal } from "../../cluster/backup/archive.ts";
-import type { Lineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
 
 export interface UnarchivedView {
   /** The unarchived segments, oldest first. */
   readonly files: UnarchivedWal["files"];
   /** The current primary's timeline history. */
-  readonly lineage: Lineage;
+  readonly lineage: TimelineLineage;
   /** What the current primary knows of the archive. */
   readonly archive: Pick<ArchiveStatus, "lastWal" | "fromWal">;
   /** The time of the last attempt to archive each file. */
@@ -30,7 +30,7 @@ const RETRY_INTERVAL_MS = 10_000;
  * Returns the next steps, in the order of the files. The list is empty while the current primary is still
  * archiving, or if the archive has just refused a file.
  */
-export function decideUnarchived(view: UnarchivedView): readonly UnarchivedStep[] {
+export function decideUnarchivedWalSteps(view: UnarchivedView): readonly UnarchivedStep[] {
   const steps = view.files.flatMap((file) => stepFor(file, view) ?? []);
   // While one file waits for its retry, no file is archived, because the files after a gap in the archive are
   // of no use.

@@ -6,7 +6,7 @@
 import { ONLY_COPY_PHASE } from "../../cluster/history/operation-table.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
-import { type ClusterDecision, finish } from "../cluster-decision.ts";
+import { type ClusterDecision, finishOperation } from "../cluster-decision.ts";
 import { stayingDataMembers } from "../cluster-view.ts";
 
 /**
@@ -15,7 +15,7 @@ import { stayingDataMembers } from "../cluster-view.ts";
  * @param isStreaming checks whether a member streams WAL from that primary.
  * @returns null if the operation continues.
  */
-export function decideAdoptionEnd(
+export function decideRestoreAdoptionEnd(
   state: ClusterState,
   { id: operationId, phase }: Operation,
   isStreaming: (member: Member) => boolean,
@@ -23,11 +23,11 @@ export function decideAdoptionEnd(
   const { reign } = state;
   if (phase !== ONLY_COPY_PHASE || reign === null) return null;
   if (reign.tookOverAt?.isRestored !== true)
-    return finish(operationId, "failed", "an operator has discarded the restored data");
+    return finishOperation(operationId, "failed", "an operator has discarded the restored data");
   // A member that an operator has stopped is included, because it must still get a copy of the data.
   const otherDataMembers = stayingDataMembers(state).filter(({ id }) => id !== reign.primaryId);
   if (otherDataMembers.length === 0)
-    return finish(
+    return finishOperation(
       operationId,
       "succeeded",
       "the member is primary with the restored data, and there is no standby to clone",
@@ -35,5 +35,9 @@ export function decideAdoptionEnd(
   const streamingStandby = otherDataMembers.find(isStreaming);
   return streamingStandby === undefined
     ? null
-    : finish(operationId, "succeeded", `the primary and ${streamingStandby.name} have the restored data`);
+    : finishOperation(
+        operationId,
+        "succeeded",
+        `the primary and ${streamingStandby.name} have the restored data`,
+      );
 }

@@ -3,7 +3,7 @@
  * member whose host does the work makes this decision. All functions are pure.
  */
 import { assert } from "../../base/assert.ts";
-import { type BackupReport, completeMessage } from "../../cluster/backup/backup.ts";
+import { type BackupReport, backupCompletedMessage } from "../../cluster/backup/backup.ts";
 import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { RestoreTestReport } from "../../cluster/backup/restore-test.ts";
@@ -24,7 +24,7 @@ export interface HostOperationView {
   readonly backups: BackupReport | null;
   readonly restore: RestoreReport | null;
   readonly rehearsal?: RestoreTestReport | null;
-  readonly lookBack?: SearchOrCopyReport | null;
+  readonly searchOrCopy?: SearchOrCopyReport | null;
   /** How long this member has known of the operation. */
   readonly seenForMs: number;
   /** The time since this member last added a line to the operation's log. */
@@ -53,7 +53,7 @@ const MEGABYTE = 2 ** 20;
  * Returns the command that updates or finishes the operation, or null if the operation's record is up to
  * date.
  */
-export function followHostOperation(view: HostOperationView): OperationCommand | null {
+export function decideHostOperationUpdate(view: HostOperationView): OperationCommand | null {
   const { operation, seenForMs, silentForMs } = view;
   const operationId = operation.id;
   const update = updateOf(view) ?? updateWithoutReport(view);
@@ -69,7 +69,7 @@ export function followHostOperation(view: HostOperationView): OperationCommand |
 }
 
 function updateOf(view: HostOperationView): OperationUpdate | null {
-  const { operation, reign, featureLevel, backups, restore, rehearsal, lookBack } = view;
+  const { operation, reign, featureLevel, backups, restore, rehearsal, searchOrCopy: lookBack } = view;
   if (backups?.begun?.operationId === operation.id) return updateFromBackup(backups, backups.begun);
   if (restore?.operationId === operation.id) return updateFromRestore(restore);
   if (rehearsal?.operationId === operation.id) return updateFromRestoreTest(rehearsal, reign, featureLevel);
@@ -107,7 +107,7 @@ function updateFromBackup(
       : { phase: "copying", message: `${done} of ${total} MB copied` };
   }
   return isComplete === true
-    ? { status: "succeeded", message: completeMessage(name, directory, remarks) }
+    ? { status: "succeeded", message: backupCompletedMessage(name, directory, remarks) }
     : { status: "failed", message: problem ?? `${name} is not in ${directory}` };
 }
 

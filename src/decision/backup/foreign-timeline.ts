@@ -10,7 +10,7 @@
  */
 import type { TimelineId } from "../../base/ids.ts";
 import {
-  type ArchiveAnswer,
+  type ArchiveComparison,
   type ArchiverReport,
   historyFileName,
   timelineOfWal,
@@ -20,7 +20,7 @@ import {
 /** The last file that was fetched from the archive for comparison, with the result and the time. */
 export interface FetchedFile {
   readonly wal: string;
-  readonly answer: ArchiveAnswer;
+  readonly answer: ArchiveComparison;
   readonly atMs: number;
 }
 

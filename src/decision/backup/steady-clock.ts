@@ -21,7 +21,7 @@ export interface SteadyClock {
 const JITTER_MS = 1_000;
 
 /** Returns the clock's state after a new reading of both clocks. The steady time is `nowMs + offsetMs`. */
-export function afterReading(
+export function updateSteadyClock(
   clock: SteadyClock,
   nowMs: number,
   wallMs: number,
@@ -43,7 +43,7 @@ export function afterReading(
  * @param endsMs the end times of the backups, oldest first.
  * @param watchedMs the longest time for which any host has watched its clock.
  */
-export function withoutUnseenJump(
+export function nowWithoutUnseenJump(
   nowMs: number,
   endsMs: readonly number[],
   watchedMs: number,

@@ -1,7 +1,7 @@
 /** Describes a candidate for promotion, and explains why each other member was passed over. */
 import type { MemberId } from "../../base/ids.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
-import type { Preference } from "../../cluster/failover/preference.ts";
+import type { PrimaryPreference } from "../../cluster/failover/preference.ts";
 import { compareWal, type EpochPosition, type TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { type ClusterView, dataMembers, hasRecentContact, responsiveStandbyOf } from "../cluster-view.ts";
 
@@ -9,7 +9,7 @@ import { type ClusterView, dataMembers, hasRecentContact, responsiveStandbyOf } 
  * A member that has pledged (promised to accept no more WAL of the old primary's epoch), and whose WAL is
  * completely known and cannot grow in that epoch.
  */
-export interface Candidate extends Preference {
+export interface Candidate extends PrimaryPreference {
   readonly memberId: MemberId;
   readonly position: EpochPosition;
   /**
@@ -38,7 +38,7 @@ export interface Candidate extends Preference {
  * A member gets no preference for its zone if it has more WAL than this to replay, because writes would have
  * to wait for that replay.
  */
-export const ZONE_REPLAY_BYTES_MAX = 16 * 1024 * 1024;
+export const ZONE_PREFERENCE_BACKLOG_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Returns, for each other member with PostgreSQL, why it was passed over. */
 export function describePassedOver(view: ClusterView, chosen: Candidate, candidates: readonly Candidate[]) {
@@ -70,11 +70,12 @@ function whyRankedLower(chosen: Candidate, other: Candidate): string {
   if (other.isLeaving) return "being removed or stopped";
   if (chosen.isPreferred) return "not the switchover's target";
   if (other.isDamaged && !chosen.isDamaged) return "has a damaged page";
-  if (other.isUnresolved && !chosen.isUnresolved) return "has a host name that does not resolve";
+  if (other.isHostNameUnresolved && !chosen.isHostNameUnresolved)
+    return "has a host name that does not resolve";
   if (other.hasOtherCollation && !chosen.hasOtherCollation) return "has another version of a collation";
   if (other.lacksSocket && !chosen.lacksSocket) return "has lost its Unix socket";
   if (
-    other.replayLeftBytes > Math.max(ZONE_REPLAY_BYTES_MAX, chosen.replayLeftBytes) &&
+    other.replayLeftBytes > Math.max(ZONE_PREFERENCE_BACKLOG_BYTES_MAX, chosen.replayLeftBytes) &&
     other.priority >= chosen.priority
   )
     return `has ${other.replayLeftBytes} bytes left to replay`;

@@ -41,8 +41,8 @@ import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { hasPromotionPoint, isRecoveredFromMember } from "../../cluster/site/promotion-point.ts";
 import {
   failoverOf,
-  isLeased as isLeasedSpec,
-  mayDegrade,
+  isAsyncDurability as isLeasedSpec,
+  mayDegradeQuorum,
   synchronousStandbysOf,
 } from "../../cluster/spec/spec.ts";
 import {
@@ -52,14 +52,14 @@ import {
   memberById,
   type SyncStandbys,
 } from "../../cluster/state.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
 import {
   type ClusterView,
   hasRecentContact,
   responsiveStandbyOf,
   stayingDataMembers,
 } from "../cluster-view.ts";
-import { type Candidate, describePassedOver, ZONE_REPLAY_BYTES_MAX } from "./candidate.ts";
+import { type Candidate, describePassedOver, ZONE_PREFERENCE_BACKLOG_BYTES_MAX } from "./candidate.ts";
 import { relateToHistory, type WalRelation } from "./lineage.ts";
 import { areEnoughPledged, isLeasedEpoch, mayLackCommits, needsLease } from "./quorum.ts";
 import { primaryAwaitedUntilMs, standbysAwaitedUntilMs } from "./recovering.ts";
@@ -71,7 +71,11 @@ export type Succession =
    * There are not enough pledges, or the pledged members are not yet known to have every commit. Pledges of
    * the members in `missing` could help.
    */
-  | { readonly kind: "waiting"; readonly missing: readonly MemberId[]; readonly offer: LossOffer | null }
+  | {
+      readonly kind: "waiting";
+      readonly missing: readonly MemberId[];
+      readonly offer: LossyPromotionOption | null;
+    }
   /** The old primary may hold a lease until `untilMs`. */
   | { readonly kind: "lease"; readonly untilMs: number }
   /** The old primary, or a standby that is about to pledge, gets a grace period until `untilMs` to do so. */
@@ -84,23 +88,23 @@ export type Succession =
    * The primary was stopped for a switchover, may have commits that no eligible standby has received, and is
    * starting again.
    */
-  | { readonly kind: "undoing"; readonly untilMs: number; readonly offer: LossOffer }
+  | { readonly kind: "undoing"; readonly untilMs: number; readonly offer: LossyPromotionOption }
   /** Every pledged member has the old data that a restore has replaced. */
-  | { readonly kind: "unrestored"; readonly offer: LossOffer | null }
+  | { readonly kind: "unrestored"; readonly offer: LossyPromotionOption | null }
   /**
    * The standby `byId` has, or may have, acknowledged WAL that it cannot replay, and no other pledged member
    * can replay that WAL.
    */
-  | { readonly kind: "damaged"; readonly byId: MemberId; readonly offer: LossOffer | null }
+  | { readonly kind: "damaged"; readonly byId: MemberId; readonly offer: LossyPromotionOption | null }
   /** The choice depends on `memberId`, which has not yet replayed the WAL that may be damaged. */
-  | { readonly kind: "checking"; readonly memberId: MemberId; readonly offer: LossOffer | null }
+  | { readonly kind: "checking"; readonly memberId: MemberId; readonly offer: LossyPromotionOption | null }
   /**
    * Pledges are missing, as with `waiting`, and none of the pledged members may be promoted, not even with an
    * accepted loss.
    */
   | { readonly kind: "excluded"; readonly byId: MemberId; readonly missing: readonly MemberId[] }
   /** The only member with every commit, `byId`, may not be promoted. */
-  | { readonly kind: "blocked"; readonly byId: MemberId; readonly offer: LossOffer | null }
+  | { readonly kind: "blocked"; readonly byId: MemberId; readonly offer: LossyPromotionOption | null }
   /**
    * Some applications would not work on the only member that could be appointed now, so a fit member gets
    * until `untilMs` to pledge.
@@ -110,12 +114,12 @@ export type Succession =
    * Under a lease, every member that may be promoted has WAL of another history, whose timelines only have
    * the same numbers.
    */
-  | { readonly kind: "diverged"; readonly offer: LossOffer }
+  | { readonly kind: "diverged"; readonly offer: LossyPromotionOption }
   /**
    * Under a lease, the most advanced member lacks more WAL than may be lost without an operator's
    * confirmation.
    */
-  | { readonly kind: "too-far-behind"; readonly lacksBytes: number; readonly offer: LossOffer }
+  | { readonly kind: "too-far-behind"; readonly lacksBytes: number; readonly offer: LossyPromotionOption }
   | {
       readonly kind: "chosen";
       readonly memberId: MemberId;
@@ -130,7 +134,7 @@ export type Succession =
 /**
  * The member that an operator can have appointed anyway, by accepting the loss of the commits that it lacks.
  */
-export interface LossOffer {
+export interface LossyPromotionOption {
   readonly memberId: MemberId;
   readonly position: EpochPosition;
 }
@@ -151,9 +155,9 @@ export interface LossOffer {
  */
 export function chooseSuccessor(view: ClusterView, reign: EpochState): Succession {
   assert(reign.fence !== null, "a successor is chosen for a fenced reign only");
-  const restored = acceptedRestore(view, reign);
+  const restored = candidateWithAcceptedRestore(view, reign);
   if (restored !== null) return chooseRestored(view, reign, restored);
-  const participantIds = participants(view, reign);
+  const participantIds = pledgeParticipantIds(view, reign);
   const quorumCandidates = [
     ...pledgedCandidates(view, reign, participantIds),
     ...nonParticipantsWithStartWal(view, reign, participantIds),
@@ -161,7 +165,7 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
   const pledgedIds = new Set(quorumCandidates.map(({ memberId }) => memberId));
   const shutdownPosition = cleanShutdownPosition(view, reign);
   const hasShutdownRecord = (candidate: Candidate) =>
-    shutdownPosition !== null && covers(candidate, shutdownPosition);
+    shutdownPosition !== null && hasWalUpTo(candidate, shutdownPosition);
   const nonParticipant =
     preferredIdOf(view, reign) === null
       ? nonParticipantInPreferredZone(view, reign, quorumCandidates)
@@ -171,13 +175,13 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
     !isAlreadyIncluded &&
     (hasShutdownRecord(nonParticipant) || hasAllWalOf(nonParticipant, quorumCandidates));
   const candidates = canNonParticipantWin ? [...quorumCandidates, nonParticipant] : quorumCandidates;
-  const ranked = [...candidates].sort(byMerit);
+  const ranked = [...candidates].sort(byBestSuccessor);
   // If none of the ranked members can be offered, an operator can still promote another pledged member by
   // accepting the loss of what it lacks.
   const fallbackCandidates =
-    lossOfferOf(ranked) !== null
+    lossyPromotionOptionOf(ranked) !== null
       ? []
-      : [...pledgedCandidates(view, reign, nonParticipants(view, participantIds))].sort(byMerit);
+      : [...pledgedCandidates(view, reign, nonParticipants(view, participantIds))].sort(byBestSuccessor);
   const offerableCandidates = [...ranked, ...fallbackCandidates];
   const acceptedCandidate = offerableCandidates.find(
     (candidate) => candidate.isEligible && isLossAccepted(view.state, candidate, view.nowWallMs),
@@ -228,7 +232,7 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
     if (acceptedCandidate !== undefined)
       return choose(view, reign, acceptedCandidate, offerableCandidates, ACCEPTED_LOSS);
     const missing = participantIds.filter((id) => !pledgedIds.has(id));
-    const offer = lossOfferOf(offerableCandidates);
+    const offer = lossyPromotionOptionOf(offerableCandidates);
     if (
       reign.tookOverAt?.isRestored === true &&
       offerableCandidates.length > 0 &&
@@ -252,7 +256,9 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
   const gracePeriod =
     decideGracePeriod(view, reign, pledgedIds, isLeased) ??
     (isProvenByStandbys ? null : awaitRecoveringStandbys(view, reign)) ??
-    (hasEligibleWithShutdownRecord ? null : awaitOldPrimary(view, reign, lossOfferOf(offerableCandidates)));
+    (hasEligibleWithShutdownRecord
+      ? null
+      : awaitOldPrimary(view, reign, lossyPromotionOptionOf(offerableCandidates)));
   if (gracePeriod !== null && acceptedCandidate === undefined) return gracePeriod;
 
   const hasMostWal = ({ position }: Candidate) => compareWal(position, mostAdvanced.position) === 0;
@@ -262,7 +268,7 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
       hasRequiredHistory(each) &&
       (areCommitsGuaranteed
         ? hasMostWal(each) || hasShutdownRecord(each)
-        : relationOf(view, reign, each).kind !== "alien"),
+        : walRelationOf(view, reign, each).kind !== "alien"),
   );
   // Passing over a member with a defect must not cost commits, even if none were guaranteed. So only members
   // as advanced as the first promotable one remain.
@@ -271,10 +277,10 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
   const best = promotableCandidates.filter(isEquallyAdvanced);
   // A member that the fence names as its target is acceptable despite its known defects.
   const isAcceptable = (each: Candidate) =>
-    each.memberId === reign.fence?.preferredId || !(each.isUnfit || each.refusesAll);
+    each.memberId === reign.fence?.preferredId || !(each.isUnfit || each.refusesAllApplications);
   const chosen = acceptedCandidate ?? best.find(isAcceptable) ?? best[0];
   if (chosen === undefined) {
-    const offer = lossOfferOf(offerableCandidates);
+    const offer = lossyPromotionOptionOf(offerableCandidates);
     return mostAdvanced.isEligible && offer !== null
       ? { kind: "diverged", offer }
       : { kind: "blocked", byId: mostAdvanced.memberId, offer };
@@ -287,7 +293,11 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
   // The chosen member must first replay the WAL that may be damaged. A promotion would silently stop at a
   // damaged record, and the old primary, which has the WAL after that record, would be rewound.
   if (isVerifyingWal(chosen) && chosen !== acceptedCandidate)
-    return { kind: "checking", memberId: chosen.memberId, offer: lossOfferOf(offerableCandidates) };
+    return {
+      kind: "checking",
+      memberId: chosen.memberId,
+      offer: lossyPromotionOptionOf(offerableCandidates),
+    };
   if (chosen === acceptedCandidate && !hasMostWal(chosen))
     return choose(view, reign, chosen, offerableCandidates, ACCEPTED_LOSS);
   const hasOldPrimaryPosition = quorumCandidates.some(
@@ -369,7 +379,11 @@ function awaitRecoveringStandbys(view: ClusterView, reign: EpochState): Successi
  * Returns the wait for the old primary to come back, or null. It applies to a switchover under a lease, if no
  * eligible standby has the old primary's last record. That primary has not failed, so nothing has to be lost.
  */
-function awaitOldPrimary(view: ClusterView, reign: EpochState, offer: LossOffer | null): Succession | null {
+function awaitOldPrimary(
+  view: ClusterView,
+  reign: EpochState,
+  offer: LossyPromotionOption | null,
+): Succession | null {
   if (!isSwitchover(reign) || !mayLackCommits(reign) || offer === null) return null;
   const untilMs = primaryAwaitedUntilMs(view, reign);
   return view.nowMs < untilMs ? { kind: "undoing", untilMs, offer } : null;
@@ -379,7 +393,7 @@ function awaitOldPrimary(view: ClusterView, reign: EpochState, offer: LossOffer 
  * Returns the pledged member whose restored, older data an operator has accepted as the cluster's data. Null
  * if there is none.
  */
-function acceptedRestore(view: ClusterView, reign: EpochState): Candidate | null {
+function candidateWithAcceptedRestore(view: ClusterView, reign: EpochState): Candidate | null {
   const memberId = view.state.acceptedLoss?.memberId;
   if (memberId === undefined || view.observations.get(memberId)?.status.isRestored !== true) return null;
   const [candidate = null] = pledgedMembers(view, reign, [memberId]);
@@ -391,7 +405,7 @@ function acceptedRestore(view: ClusterView, reign: EpochState): Candidate | null
  * whatever the old primary still acknowledges is lost too.
  */
 function chooseRestored(view: ClusterView, reign: EpochState, restored: Candidate): Succession {
-  const others = pledgedCandidates(view, reign, participants(view, reign));
+  const others = pledgedCandidates(view, reign, pledgeParticipantIds(view, reign));
   const isOldPrimaryStopped =
     hasPrimaryStopped(view, reign) || others.some(({ memberId }) => memberId === reign.primaryId);
   if (
@@ -442,7 +456,7 @@ function choose(
  * Returns the member that an operator could appoint by accepting a loss: the most advanced one that may be
  * promoted and is not being removed or stopped.
  */
-function lossOfferOf(ranked: readonly Candidate[]): LossOffer | null {
+function lossyPromotionOptionOf(ranked: readonly Candidate[]): LossyPromotionOption | null {
   const best = ranked.find(({ isEligible, isLeaving }) => isEligible && !isLeaving);
   return best === undefined ? null : { memberId: best.memberId, position: best.position };
 }
@@ -517,11 +531,12 @@ function decideGracePeriod(
     !(targetId === reign.primaryId && shouldRestartPrimaryFirst(view, reign)) &&
     (isNonParticipantInEpoch(view, reign, targetId)
       ? isNonParticipantAboutToPledge(view, reign, targetId)
-      : participants(view, reign).includes(targetId) && isAboutToPledge(view, targetId, pledgedIds)) &&
+      : pledgeParticipantIds(view, reign).includes(targetId) &&
+        isAboutToPledge(view, targetId, pledgedIds)) &&
     view.observations.get(targetId)?.isConnected !== false;
   if (isTargetAwaited && view.nowMs < targetUntilMs)
     return { kind: "patience", reason: "standbys-pledging", untilMs: targetUntilMs };
-  const aboutToPledgeIds = participants(view, reign).filter(
+  const aboutToPledgeIds = pledgeParticipantIds(view, reign).filter(
     (id) => id !== reign.primaryId && isAboutToPledge(view, id, pledgedIds),
   );
   const isWaitUseful = isLeased
@@ -579,7 +594,7 @@ function shouldRestartPrimaryFirst(view: ClusterView, { primaryId, fence }: Epoc
  * position of the primary is known.
  */
 function missingWalBytesOf(view: ClusterView, reign: EpochState, candidate: Candidate): number {
-  const relation = relationOf(view, reign, candidate);
+  const relation = walRelationOf(view, reign, candidate);
   const { lsn } = candidate.position;
   const sharedLsn = relation.kind === "forked" ? Math.min(lsn, relation.atLsn) : lsn;
   return Math.max(0, Math.max(view.primaryLsn ?? 0, snapshotLsnOf(reign)) - sharedLsn);
@@ -598,7 +613,7 @@ function snapshotLsnOf({ fence, resume }: EpochState): number {
  * WAL may be promoted. But a member whose timelines only have the same numbers lacks everything since the
  * histories diverged, however high its LSN is.
  */
-function relationOf(view: ClusterView, reign: EpochState, { memberId, position }: Candidate): WalRelation {
+function walRelationOf(view: ClusterView, reign: EpochState, { memberId, position }: Candidate): WalRelation {
   const promises = view.observations.get(memberId)?.status.promises;
   if (promises === undefined) return { kind: "unknown" };
   return relateToHistory({ timeline: position.timeline, replayedLsn: position.lsn, promises }, reign);
@@ -631,16 +646,16 @@ function describeLeaseLoss(lacksBytes: number): string {
  * Returns the members whose pledges the choice asks for: the old primary, and all standbys that may have
  * acknowledged commits. Under a lease, every member with PostgreSQL that is not being removed is included.
  */
-function participants(view: ClusterView, reign: EpochState): readonly MemberId[] {
+function pledgeParticipantIds(view: ClusterView, reign: EpochState): readonly MemberId[] {
   const acknowledging = commitRulesOf(reign).flatMap(({ standbyIds }) => standbyIds);
   const others = isLeasedEpoch(reign) ? stayingDataMembers(view.state).map(({ id }) => id) : [];
   return [...new Set([reign.primaryId, ...acknowledging, ...others])];
 }
 
 /**
- * Returns the named target if it is not among the `participants` (the old primary and its synchronous
+ * Returns the named target if it is not among the `pledgeParticipantIds` (the old primary and its synchronous
  * standbys), has recorded this epoch on its disk, has pledged, and may be promoted. Its pledge is not among
- * those that end the epoch, but it can still be chosen if it has all WAL (`covers`).
+ * those that end the epoch, but it can still be chosen if it has all WAL (`hasWalUpTo`).
  */
 function namedNonParticipant(view: ClusterView, reign: EpochState): Candidate | null {
   const targetId = reign.fence?.preferredId ?? null;
@@ -667,9 +682,9 @@ function nonParticipantInPreferredZone(
   // This standby may win by its WAL position alone, so it must have no known defect.
   const [best = null] = pledgedCandidates(view, reign, ids)
     .filter((each) => each.isInPreferredZone && each.isEligible && !each.isLeaving && !each.isUnfit)
-    .filter((each) => !each.isDamaged && !each.isUnresolved)
+    .filter((each) => !each.isDamaged && !each.isHostNameUnresolved)
     .filter((each) => !each.hasOtherCollation && !each.lacksSocket && hasAllWalOf(each, quorumCandidates))
-    .toSorted(byMerit);
+    .toSorted(byBestSuccessor);
   return best;
 }
 
@@ -677,7 +692,7 @@ function isNonParticipantInEpoch(view: ClusterView, reign: EpochState, id: Membe
   // The member must have recorded this epoch. WAL that it receives with the settings of an earlier epoch is
   // taken for older than it is, so its position would prove nothing.
   const isFollowing = view.observations.get(id)?.status.promises.walEpoch === reign.epoch;
-  return isFollowing && !participants(view, reign).includes(id);
+  return isFollowing && !pledgeParticipantIds(view, reign).includes(id);
 }
 
 /**
@@ -688,7 +703,7 @@ function isNonParticipantInEpoch(view: ClusterView, reign: EpochState, id: Membe
  * @param history which epochs wrote the timelines up to that position. A member whose record contradicts this
  * history is not trusted.
  */
-function covers(
+function hasWalUpTo(
   { position, timelines }: Candidate,
   { epoch, timeline, lsn }: EpochPosition,
   history: readonly TimelineEpoch[] = [],
@@ -698,8 +713,8 @@ function covers(
 }
 
 function hasAllWalOf(candidate: Candidate, others: readonly Candidate[]): boolean {
-  const [mostAdvanced] = [...others].sort(byMerit);
-  return mostAdvanced !== undefined && covers(candidate, mostAdvanced.position, mostAdvanced.timelines);
+  const [mostAdvanced] = [...others].sort(byBestSuccessor);
+  return mostAdvanced !== undefined && hasWalUpTo(candidate, mostAdvanced.position, mostAdvanced.timelines);
 }
 
 /**
@@ -711,7 +726,7 @@ function hasEpochStartWal({ epoch, appointedAt, timelines }: EpochState, candida
   if (appointedAt === null) return false;
   const onParentTimeline = { ...appointedAt, epoch: listedEpoch(timelines, appointedAt.timeline) ?? epoch };
   const onChildTimeline = { ...appointedAt, epoch, timeline: candidate.position.timeline };
-  return [onParentTimeline, onChildTimeline].some((point) => covers(candidate, point, timelines));
+  return [onParentTimeline, onChildTimeline].some((point) => hasWalUpTo(candidate, point, timelines));
 }
 
 /**
@@ -784,7 +799,8 @@ function pledgedMembers(
     return [
       {
         ...preference,
-        isInPreferredZone: preference.isInPreferredZone && replayLeftBytes <= ZONE_REPLAY_BYTES_MAX,
+        isInPreferredZone:
+          preference.isInPreferredZone && replayLeftBytes <= ZONE_PREFERENCE_BACKLOG_BYTES_MAX,
         memberId,
         position,
         confirmed: damagedAtLsn === undefined ? null : received,
@@ -798,7 +814,7 @@ function pledgedMembers(
           // A standby with a configured delay is still eligible while a rule names it: the delay is not in
           // effect yet, and a commit may depend on that standby.
           (!member.tags.isNoFailover && isNeededByEpoch(view.state, memberId)),
-        whyUnfit: whyUnfit(view, observation.status),
+        whyUnfit: whyUnfitForSomeClients(view, observation.status),
         isPreferred: preferredIdOf(view, reign) === memberId,
         isUnwanted: reign.fence?.reason === "operator" && memberId === reign.primaryId,
         isLeaving: !shouldRun(member),
@@ -816,7 +832,7 @@ function preferredIdOf(view: ClusterView, reign: EpochState): MemberId | null {
 }
 
 /** Sorts the best successor first. */
-export function byMerit(a: Candidate, b: Candidate): number {
+export function byBestSuccessor(a: Candidate, b: Candidate): number {
   return (
     compareWal(b.position, a.position) ||
     Number(a.isLeaving) - Number(b.isLeaving) ||
@@ -871,7 +887,7 @@ function nextSyncStandbys(
   // Members that have not pledged are never included. A standby whose member is cut off may still receive WAL
   // with old settings, and would acknowledge commits for an epoch that it does not know. If k is larger than
   // the set, commits wait until standbys that know the epoch have joined it.
-  return { standbyIds: availableIds.sort(), k: mayDegrade(spec) ? availableIds.length : k };
+  return { standbyIds: availableIds.sort(), k: mayDegradeQuorum(spec) ? availableIds.length : k };
 }
 
 /**
@@ -881,7 +897,7 @@ function nextSyncStandbys(
  */
 function extraSyncStandbyIds(view: ClusterView, reign: EpochState, chosen: Candidate): readonly MemberId[] {
   const { state } = view;
-  const followerIds = nonParticipants(view, participants(view, reign)).filter((id) => {
+  const followerIds = nonParticipants(view, pledgeParticipantIds(view, reign)).filter((id) => {
     const member = memberById(state, id);
     return (
       member !== undefined && !isNeverSynchronous(state, member) && isNonParticipantInEpoch(view, reign, id)

@@ -15,12 +15,12 @@ import { describeForecast, forecastReplay } from "../../cluster/failover/replay-
 import { replayObjection } from "../../cluster/failover/replay-objection.ts";
 import { risksOf } from "../../cluster/failover/risks.ts";
 import { isExcludedOnlyAsUnfit, isInSyncStandbys } from "../../cluster/failover/unfit-target.ts";
-import { describeBlockingOperation, holderOf } from "../../cluster/history/admit.ts";
+import { describeBlockingOperation, findBlockingOperation } from "../../cluster/history/admit.ts";
 import { type Member, shouldRun, unconfirmedDamageOf } from "../../cluster/member.ts";
 import { positionOf } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import type { ClusterState, EpochState } from "../../cluster/state.ts";
-import { whyUnfit, whyUnfitForAll } from "../../cluster/status/fitness.ts";
+import { whyUnfitForAllClients, whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
 import { type ClusterView, dataMembers, responsiveStandbyOf } from "../cluster-view.ts";
 
@@ -79,7 +79,7 @@ export interface TargetChoice {
    * True if a better member than `target` has an obstacle that may disappear by itself, for example because
    * that member has just come back.
    */
-  readonly mayImprove: boolean;
+  readonly mayBetterTargetAppear: boolean;
 }
 
 /** The reason why one member cannot take over. */
@@ -87,7 +87,7 @@ interface Objection {
   /** The reason, as the end of a sentence that starts with the member's name. */
   readonly why: string;
   /** True if the obstacle may disappear by itself. */
-  readonly mayPass: boolean;
+  readonly mayBeTemporary: boolean;
 }
 
 /**
@@ -131,7 +131,9 @@ export function chooseTarget(
   return {
     target,
     why: members.length === 0 ? "there is no other member with PostgreSQL" : reasons.join("; "),
-    mayImprove: assessed.some(({ member, mayPass }) => mayPass === true && isBetter(member)),
+    mayBetterTargetAppear: assessed.some(
+      ({ member, mayBeTemporary: mayPass }) => mayPass === true && isBetter(member),
+    ),
   };
 }
 
@@ -146,10 +148,10 @@ function operationObjection(
   id = "",
 ): Objection | null {
   if (occasion === "failover" || occasion === "later" || !shouldRun(member)) return null;
-  const holder = holderOf(state, switchoverRequestOf(id, member.id));
+  const holder = findBlockingOperation(state, switchoverRequestOf(id, member.id));
   return holder === null
     ? null
-    : { why: `must wait while ${describeBlockingOperation(holder)}`, mayPass: true };
+    : { why: `must wait while ${describeBlockingOperation(holder)}`, mayBeTemporary: true };
 }
 
 function byWalPosition(view: ClusterView, a: Member, b: Member): number {
@@ -169,12 +171,12 @@ export function objectionTo(
 ): Objection | null {
   const permanentReason =
     member.id === reign.primaryId ? "is the primary already" : whyExcluded(view.state, member, occasion);
-  if (permanentReason !== null) return { why: permanentReason, mayPass: false };
+  if (permanentReason !== null) return { why: permanentReason, mayBeTemporary: false };
   if (occasion === "later") return null;
   const defect = whyDefective(view, member, occasion);
-  if (defect !== null) return { why: defect, mayPass: false };
+  if (defect !== null) return { why: defect, mayBeTemporary: false };
   const why = whyNotReady(view, reign, member, occasion);
-  return why === null ? null : { why, mayPass: true };
+  return why === null ? null : { why, mayBeTemporary: true };
 }
 
 /**
@@ -195,11 +197,11 @@ export function whyExcluded(
 function whyDefective(view: ClusterView, member: Member, occasion: SwitchoverOccasion): string | null {
   const status = view.observations.get(member.id)?.status;
   if (status?.ending !== undefined) return "is shutting down";
-  const [useless, unfit] = [whyUnfitForAll(view, status), whyUnfit(view, status)];
+  const [useless, unfit] = [whyUnfitForAllClients(view, status), whyUnfitForSomeClients(view, status)];
   if (useless !== null) return useless;
   if (occasion === "optional") return unfit === null ? null : `${unfit}, and takes over only if you name it`;
   if (occasion !== "return") return null;
-  const risk = risksOf(view, member).find(({ isGrave }) => isGrave);
+  const risk = risksOf(view, member).find(({ blocksUnattendedChange: isGrave }) => isGrave);
   if (risk !== undefined) return risk.why;
   return preferenceOf(view, member).lacksSocket ? "has lost its Unix socket" : unfit;
 }

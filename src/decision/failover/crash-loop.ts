@@ -12,7 +12,7 @@ import { type FailoverSpec, failoverOf } from "../../cluster/spec/spec.ts";
 import type { FailoverRecord } from "../../cluster/state.ts";
 import type { ClusterView } from "../cluster-view.ts";
 
-const HOLD_SHARE = 0.1;
+const HOLD_FRACTION_OF_CRASH_LOOP = 0.1;
 const HOLD_MS_MAX = 300_000;
 
 interface FailureSeries {
@@ -49,7 +49,7 @@ function latestFailureSeries(
     const lastedMs = previous === undefined ? -1 : record.atMs - previous.atMs;
     const isShort = record.kind === "automatic" && lastedMs >= 0 && lastedMs <= crashLoopMs + holdMs;
     [count, seriesMs] = isShort ? [count + 1, seriesMs + lastedMs] : [1, 0];
-    holdMs = count < crashLoopCount ? 0 : Math.min(HOLD_MS_MAX, seriesMs * HOLD_SHARE);
+    holdMs = count < crashLoopCount ? 0 : Math.min(HOLD_MS_MAX, seriesMs * HOLD_FRACTION_OF_CRASH_LOOP);
   }
   return { count, holdMs };
 }

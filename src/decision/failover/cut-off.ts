@@ -21,7 +21,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import {
   CUT_OFF_PARAMETER,
   CUT_OFF_PARAMETER_FEATURE_LEVEL,
-  READ_ONLY,
+  READ_ONLY_PARAMETER,
 } from "../../cluster/status/read-only.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Plan } from "../plan.ts";
@@ -51,7 +51,7 @@ export function settingsIfCutOff(view: MemberView, settings: ManagedSettings): M
   if (leaderlessMs === null || unwitnessedMs === null || mayStayWritable(state)) return settings;
   const cutOffParameter =
     state.featureLevel >= CUT_OFF_PARAMETER_FEATURE_LEVEL ? { [CUT_OFF_PARAMETER]: "on" } : {};
-  const parameters = { ...settings.parameters, [READ_ONLY]: "on", ...cutOffParameter };
+  const parameters = { ...settings.parameters, [READ_ONLY_PARAMETER]: "on", ...cutOffParameter };
   const readOnly: ManagedSettings = { ...settings, parameters };
   // A member process that has just started does not know how long the partition has lasted. If the previous
   // process made PostgreSQL read-only, it stays so.

@@ -9,18 +9,18 @@
 import { LSN_ZERO, type Position } from "../../base/lsn.ts";
 import { type UnknownDataReason, whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import { positionOf } from "../../cluster/observation.ts";
-import { isLeased } from "../../cluster/spec/spec.ts";
+import { isAsyncDurability } from "../../cluster/spec/spec.ts";
 import { type EpochState, memberById } from "../../cluster/state.ts";
 import { effectiveDelayOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
-import { whyOtherTimeline } from "../site/follow-source.ts";
+import { whyTimelineDiffersFromSource } from "../site/follow-source.ts";
 import { keepStandbyClusterData } from "../site/keep-standby-cluster-data.ts";
 import { beganWithRestoredData, relateToHistory } from "./lineage.ts";
 import { mayLackCommits } from "./quorum.ts";
 
 /** Applies the test of `known-data.ts` to this member's own data. Returns null if the data is known. */
-export function doubtOfOwnData(view: MemberView): UnknownDataReason | null {
+export function whyLocalDataUnknown(view: MemberView): UnknownDataReason | null {
   return whyDataUnknown(view, { ...view, memberId: view.selfId });
 }
 
@@ -31,7 +31,7 @@ export function doubtOfOwnData(view: MemberView): UnknownDataReason | null {
  * @param need the reason why the data would be replaced.
  */
 export function planToKeepData(view: MemberView, reign: EpochState, need: string): Plan | null {
-  if (doubtOfOwnData(view) !== null) return awaitOperator(view, reign);
+  if (whyLocalDataUnknown(view) !== null) return awaitOperatorIfDataUnknown(view, reign);
   // The primary has every commit of a delayed standby, but not the older state of the data that the standby
   // exists to preserve.
   const hasDelayedData = effectiveDelayOf(view) !== null && view.needsClone === null;
@@ -47,13 +47,13 @@ export function planToKeepData(view: MemberView, reign: EpochState, need: string
  * Data that guacamole itself restored can be restored again from the backup. So it waits only if the member
  * has pledged for the present epoch, which is then meant to end in favour of that data.
  */
-export function awaitOperator(view: MemberView, reign: EpochState): Plan | null {
-  const doubt = doubtOfOwnData(view);
+export function awaitOperatorIfDataUnknown(view: MemberView, reign: EpochState): Plan | null {
+  const doubt = whyLocalDataUnknown(view);
   if (doubt === null) return null;
   const isDecided =
     doubt.kind === "restored"
       ? view.promises.pledgedEpoch < reign.epoch
-      : isGivenUp(view, reign) || isAppointedData(view, reign);
+      : isDataReplacementRequested(view, reign) || hasAppointedRestoredData(view, reign);
   return isDecided ? null : wait("restored", view.foundRestore?.problem ?? doubt.why);
 }
 
@@ -63,14 +63,19 @@ export function awaitOperator(view: MemberView, reign: EpochState): Plan | null 
  */
 export function divergedWalToSave(view: MemberView, reign: EpochState): Position | null {
   const walEnd = positionOf(view.postgres) ?? view.reach;
-  const mayLoseCommits = hasOtherSite(view) || isLeased(view.state.spec) || mayLackCommits(reign);
-  if (!mayLoseCommits || walEnd === undefined || doubtOfOwnData(view) !== null || isGivenUp(view, reign))
+  const mayLoseCommits = hasOtherSite(view) || isAsyncDurability(view.state.spec) || mayLackCommits(reign);
+  if (
+    !mayLoseCommits ||
+    walEnd === undefined ||
+    whyLocalDataUnknown(view) !== null ||
+    isDataReplacementRequested(view, reign)
+  )
     return null;
   const relation = relateToHistory(
     { timeline: walEnd.timeline, replayedLsn: walEnd.lsn, promises: view.promises },
     reign,
   );
-  if (relation.kind === "alien" || whyOtherTimeline(view, walEnd.timeline) !== null)
+  if (relation.kind === "alien" || whyTimelineDiffersFromSource(view, walEnd.timeline) !== null)
     return endOfSharedHistory(view, reign, walEnd) ?? { timeline: walEnd.timeline, lsn: LSN_ZERO };
   return relation.kind === "forked" ? { timeline: relation.timeline, lsn: relation.atLsn } : null;
 }
@@ -104,7 +109,7 @@ function endOfSharedHistory(view: MemberView, reign: EpochState, walEnd: Positio
  * Checks whether an operator has asked for this member's data to be replaced, and the member is not the
  * primary.
  */
-function isGivenUp({ state, selfId }: MemberView, reign: EpochState): boolean {
+function isDataReplacementRequested({ state, selfId }: MemberView, reign: EpochState): boolean {
   return reign.primaryId !== selfId && memberById(state, selfId)?.data === "replace";
 }
 
@@ -113,7 +118,7 @@ function isGivenUp({ state, selfId }: MemberView, reign: EpochState): boolean {
  * position is compared because somebody may have restored other data since the appointment, or the same data
  * again after the promotion.
  */
-function isAppointedData({ selfId, postgres, promises }: MemberView, reign: EpochState): boolean {
+function hasAppointedRestoredData({ selfId, postgres, promises }: MemberView, reign: EpochState): boolean {
   if (reign.primaryId !== selfId || !beganWithRestoredData(reign) || postgres.kind !== "standby")
     return false;
   if (promises.walEpoch === reign.epoch) return false;

@@ -16,7 +16,7 @@ import { type ClusterState, type EpochState, memberById } from "../../cluster/st
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type ClusterView, type FailbackCandidate, stayingDataMembers } from "../cluster-view.ts";
 import { whyNotRestartNow } from "../members/decide-restart.ts";
-import { whyNotUnattended } from "../members/unattended.ts";
+import { whyNotRestartUnattended } from "../members/unattended.ts";
 import { chooseTarget, objectionTo } from "./choose-target.ts";
 import { lossesOfSwitchover, recentImpactFacts } from "./impact-checks.ts";
 
@@ -62,7 +62,7 @@ export function updateFailbackCandidates(view: ClusterView): readonly FailbackCa
   return failback.members
     .filter((member) => objectionTo(view, failback.reign, member, "return") === null)
     .map(({ id: memberId }) => {
-      const stage = runKeyOf(view, memberId);
+      const stage = epochAndInstanceKeyOf(view, memberId);
       return (
         candidateRecordOf(view, memberId) ?? {
           memberId,
@@ -75,13 +75,13 @@ export function updateFailbackCandidates(view: ClusterView): readonly FailbackCa
 }
 
 /** Returns a key that changes with the epoch and with each start of the member's PostgreSQL. */
-function runKeyOf({ state, observations }: ClusterView, id: MemberId): string {
+function epochAndInstanceKeyOf({ state, observations }: ClusterView, id: MemberId): string {
   return `${state.reign?.epoch} ${observations.get(id)?.status.instance}`;
 }
 
 function candidateRecordOf(view: ClusterView, id: MemberId): FailbackCandidate | undefined {
   return view.failbackCandidates?.find(
-    ({ memberId, stage }) => memberId === id && stage === runKeyOf(view, id),
+    ({ memberId, stage }) => memberId === id && stage === epochAndInstanceKeyOf(view, id),
   );
 }
 
@@ -144,7 +144,7 @@ function targetOrWait(
   otherwise: ClusterDecision,
 ): { readonly targetId: MemberId } | FailbackWait {
   const { state, nowMs, nowWallMs } = view;
-  const obstacle = whyNotUnattended(view, null);
+  const obstacle = whyNotRestartUnattended(view, null);
   if (obstacle !== null) return { why: obstacle };
   const whyUnable = (member: Member) => objectionTo(view, reign, member, "return")?.why ?? null;
   const candidates = members.flatMap((member) => {

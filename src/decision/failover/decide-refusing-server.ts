@@ -1,7 +1,7 @@
 /** Decides what to do about a PostgreSQL that runs but refuses new sessions (`cluster/status/refusal.ts`). */
 import type { MemberId } from "../../base/ids.ts";
 import { standbyNameOf } from "../../cluster/state.ts";
-import { isCuredByRestart, type LastingRefusal, REFUSAL_MS_MAX } from "../../cluster/status/refusal.ts";
+import { isCuredByRestart, type LastingRefusal, REFUSAL_GRACE_MS } from "../../cluster/status/refusal.ts";
 import { type ClusterView, responsiveStandbyOf } from "../cluster-view.ts";
 import { effectiveDelayOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
@@ -23,9 +23,9 @@ export function decideRefusingStandby(view: MemberView): Plan | null {
   const { state, selfId, refusal, postgres } = view;
   const isAppointed = state.reign?.primaryId === selfId && state.reign.fence === null;
   if (refusal == null || isAppointed || !view.hasStandbySignal) return null;
-  if (!isCuredByRestart(refusal) || refusal.forMs < REFUSAL_MS_MAX || effectiveDelayOf(view) !== null)
+  if (!isCuredByRestart(refusal) || refusal.forMs < REFUSAL_GRACE_MS || effectiveDelayOf(view) !== null)
     return null;
-  const isRestartNeeded = isAwaitedByCommits(view) || (view.fenceKnownMs ?? 0) >= REFUSAL_MS_MAX;
+  const isRestartNeeded = isAwaitedByCommits(view) || (view.fenceKnownMs ?? 0) >= REFUSAL_GRACE_MS;
   // A restart resumes a paused replay, and the pause may be all that preserves a dropped table.
   const isPaused = postgres.kind === "standby" && postgres.isPaused === true;
   // A standby that has only lost its Unix socket still acknowledges commits, and it may fail to start again.

@@ -8,7 +8,7 @@
  * also removes the schedule, so two leaders cannot both start it.
  */
 
-import { BY_PREFERRED_ZONE } from "../../cluster/failover/placement.ts";
+import { FAILBACK_AUTHOR } from "../../cluster/failover/placement.ts";
 import { whyRisky } from "../../cluster/failover/risks.ts";
 import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
@@ -22,7 +22,7 @@ import { decideSwitchoverStart } from "./start-switchover.ts";
  * A switchover that is later than this is cancelled. One that was planned for the night must not happen
  * during working hours.
  */
-export const LATE_MS_MAX = 5 * 60_000;
+export const SWITCHOVER_OVERDUE_MS_MAX = 5 * 60_000;
 /**
  * How long a due switchover waits for an obstacle that may disappear by itself, such as replication that has
  * just broken, or a new leader that has few statuses yet.
@@ -39,7 +39,7 @@ export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): C
   const { scheduledSwitchover: scheduled, reign } = view.state;
   if (scheduled == null || reign === null || view.nowWallMs < scheduled.dueAtMs) return null;
   const lateMs = view.nowWallMs - scheduled.dueAtMs;
-  const permanentObstacle = whyNever(view.state, scheduled, lateMs);
+  const permanentObstacle = whyPermanentlyImpossible(view.state, scheduled, lateMs);
   if (permanentObstacle !== null) return cancelSchedule(scheduled, permanentObstacle);
   const mayWait = lateMs < OBSTACLE_WAIT_MS || view.nowMs - view.leadingSinceMs < OBSTACLE_WAIT_MS;
   const obstacle = whyNoSwitchover(view, otherwise);
@@ -48,10 +48,10 @@ export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): C
   const { target, why } = chooseTarget(view, reign, targetRequestOf(view.state, scheduled));
   if (target === null) return mayWait ? hold("switchover-due", why) : cancelSchedule(scheduled, why);
   const risk = whyRisky(view, target.id);
-  // The switchover is cancelled shortly before `LATE_MS_MAX`, so that the recorded reason is the risk and not
+  // The switchover is cancelled shortly before `SWITCHOVER_OVERDUE_MS_MAX`, so that the recorded reason is the risk and not
   // the lateness.
   if (risk !== null)
-    return lateMs < LATE_MS_MAX - OBSTACLE_WAIT_MS
+    return lateMs < SWITCHOVER_OVERDUE_MS_MAX - OBSTACLE_WAIT_MS
       ? hold("switchover-due", risk)
       : cancelSchedule(scheduled, risk);
   const switchover = { id: scheduled.id, targetId: target.id, reason: "switchover-scheduled" } as const;
@@ -64,7 +64,7 @@ function targetRequestOf(
 ): TargetRequest {
   if (targetId === null) return { id, occasion: "optional" };
   const among = members.filter((member) => member.id === targetId);
-  return { id, occasion: by === BY_PREFERRED_ZONE ? "return" : "named", among };
+  return { id, occasion: by === FAILBACK_AUTHOR ? "return" : "named", among };
 }
 
 function cancelSchedule({ id }: ScheduledSwitchover, reason: string): ClusterDecision {
@@ -74,13 +74,13 @@ function cancelSchedule({ id }: ScheduledSwitchover, reason: string): ClusterDec
 /**
  * Returns the reason why the switchover is impossible however long it waits, or null if it may be possible.
  */
-function whyNever(
+function whyPermanentlyImpossible(
   state: ClusterState,
   { primaryId, targetId }: ScheduledSwitchover,
   lateMs: number,
 ): string | null {
   const { reign, pauses = [] } = state;
-  if (lateMs > LATE_MS_MAX)
+  if (lateMs > SWITCHOVER_OVERDUE_MS_MAX)
     return `it is ${Math.round(lateMs / 1_000)} s late: no Raft leader could start it in time`;
   if (reign !== null && reign.primaryId !== primaryId)
     return `${memberName(state, reign.primaryId)} is now the primary, not ${memberName(state, primaryId)}`;

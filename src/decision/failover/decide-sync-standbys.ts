@@ -23,7 +23,12 @@ import { isNamedIn } from "../../cluster/failover/synchronous-standby-names.ts";
 import { idleHeartbeatExtraMsOf } from "../../cluster/failover/timeouts.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { PrimaryStatus, StandbyConnection } from "../../cluster/observation.ts";
-import { isAcrossZones, isLeased, mayDegrade, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
+import {
+  isAsyncDurability,
+  mayDegradeQuorum,
+  prefersCrossZoneStandbys,
+  synchronousStandbysOf,
+} from "../../cluster/spec/spec.ts";
 import {
   type ClusterState,
   type EpochState,
@@ -32,18 +37,18 @@ import {
   type SyncStandbys,
   standbyNameOf,
 } from "../../cluster/state.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
 import { formatSyncStandbys } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
   couldPledge,
   dataMembers,
+  dataMembersThatShouldRun,
   hasRecentContact,
-  isAboutToBeReplaced,
+  isAboutToBeRecloned,
+  msSinceContact,
   responsiveStandbyOf,
-  runningDataMembers,
-  silentMs,
   stayingDataMembers,
 } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
@@ -127,20 +132,22 @@ function knowsNewestRule(view: ClusterView, reign: EpochState): boolean {
 }
 
 /** One change of the synchronous standbys. If `cohort` is null, the leader holds with `reason` instead. */
-interface Step {
+interface SyncStandbysStep {
   readonly cohort: SyncStandbys | null;
   readonly reason: Reason;
 }
 
-function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus): Step | null {
+function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus): SyncStandbysStep | null {
   const synchronousStandbys = synchronousStandbysOf(view.state.spec);
   const { standbyIds, k } = reign.cohort;
-  const sharedNameIds = standbyIds.filter((id) => connectionsOf(view, primary, id).some(hasRivals));
+  const sharedNameIds = standbyIds.filter((id) =>
+    connectionsOf(view, primary, id).some(hasDuplicateApplicationName),
+  );
   if (sharedNameIds.length > 0) {
     // Another connection uses this standby's name, so any server could acknowledge commits under that name.
     // The standby is removed even if commits then have to wait.
     const remainingIds = standbyIds.filter((id) => !sharedNameIds.includes(id));
-    const reducedK = mayDegrade(view.state.spec) ? Math.min(k, remainingIds.length) : k;
+    const reducedK = mayDegradeQuorum(view.state.spec) ? Math.min(k, remainingIds.length) : k;
     return { cohort: { standbyIds: remainingIds, k: reducedK }, reason: "cohort-name-shared" };
   }
   const isStreaming = ({ id }: Member) =>
@@ -152,7 +159,7 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
   const streamingIds = dataMembers(view.state)
     .filter(isAvailable)
     .map(({ id }) => id);
-  const eligibleIds = runningDataMembers(view.state)
+  const eligibleIds = dataMembersThatShouldRun(view.state)
     .filter(
       (member) =>
         keepsUp(member) &&
@@ -161,7 +168,7 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
     )
     // A standby that is about to be cloned does not join. Its clone's source may be a standby that lacks the
     // commits that it would acknowledge from now on (F1).
-    .filter(({ id }) => standbyIds.includes(id) || !isAboutToBeReplaced(view, id))
+    .filter(({ id }) => standbyIds.includes(id) || !isAboutToBeRecloned(view, id))
     .map(({ id }) => id);
   const pledgeableIds = eligibleIds.filter((id) => canHelpFailover(view, id));
   const otherZoneIds = pledgeableIds.filter((id) => {
@@ -175,14 +182,16 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
   // - An unfit standby would win that failover if it alone had the last commits.
   // - A standby in the primary's zone may be lost together with the primary.
   // - A standby that should stream from another standby would load a slow network link.
-  const setsByZone = isAcrossZones(view.state.spec) ? [otherZoneIds, pledgeableIds] : [pledgeableIds];
-  const isFit = (id: MemberId) => whyUnfit(view, view.observations.get(id)?.status) === null;
+  const setsByZone = prefersCrossZoneStandbys(view.state.spec)
+    ? [otherZoneIds, pledgeableIds]
+    : [pledgeableIds];
+  const isFit = (id: MemberId) => whyUnfitForSomeClients(view, view.observations.get(id)?.status) === null;
   const setsByFitness = needsUnfitStandbys(view.state)
     ? setsByZone
     : setsByZone.flatMap((ids) => [ids.filter(isFit), ids]);
   const setsByPreference = setsByFitness.flatMap((ids) => [withoutCascaded(ids), ids]);
   const wantedIds = setsByPreference.find(({ length }) => length >= synchronousStandbys) ?? eligibleIds;
-  const leaseChange = leaseStep(view, reign, wantedIds);
+  const leaseChange = replicationModeStep(view, reign, wantedIds);
   if (leaseChange !== "as-it-is") return leaseChange;
 
   const added = wantedIds.find((id) => !standbyIds.includes(id));
@@ -195,7 +204,7 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
   // With `degrade`, a slow standby does not raise k either, even while it advances. The next commit would
   // only reduce k again.
   const reliableIds = presentIds.filter(
-    (id) => !mayDegrade(view.state.spec) || connectionOf(view, primary, id)?.isSlow !== true,
+    (id) => !mayDegradeQuorum(view.state.spec) || connectionOf(view, primary, id)?.isSlow !== true,
   );
   if (k < Math.min(synchronousStandbys, reliableIds.length))
     return { cohort: { standbyIds, k: k + 1 }, reason: "cohort-strengthening" };
@@ -218,7 +227,7 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
       reason: "cohort-releasing",
     };
 
-  const release = releaseStep(view, reign, wantedIds.length);
+  const release = standbyRemovalStep(view, reign, wantedIds.length);
   if (release !== null && release.cohort !== null) return release;
 
   // While enough other standbys stream, a missing standby may stay if it runs and its member responds. It is
@@ -228,14 +237,14 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
   const isEnough = standbyIds.length - missingIds.length >= k;
   const lostId = isEnough ? missingIds.find((id) => responsiveStandbyOf(view, id) === null) : missingIds[0];
   if (lostId === undefined && release === null && !isEnough && standbyIds.length < k) {
-    return mayDegrade(view.state.spec) && k > 0
+    return mayDegradeQuorum(view.state.spec) && k > 0
       ? { cohort: { standbyIds, k: k - 1 }, reason: "cohort-weakening" }
       : { cohort: null, reason: "quorum-lost" };
   }
   if (lostId === undefined) return release;
   const left = standbyIds.filter((id) => id !== lostId);
   if (isEnough) return { cohort: { standbyIds: left, k }, reason: "cohort-shrinking" };
-  if (!mayDegrade(view.state.spec) || k === 0) return { cohort: null, reason: "quorum-lost" };
+  if (!mayDegradeQuorum(view.state.spec) || k === 0) return { cohort: null, reason: "quorum-lost" };
   return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-weakening" };
 }
 
@@ -267,40 +276,42 @@ function hasRecordedEpoch(view: ClusterView, { epoch }: EpochState, id: MemberId
 }
 
 /** How long a commit may wait, or a standby may make no progress, before k is reduced. */
-export const STALL_MS = 400;
+export const COMMIT_STALL_MS = 400;
 
-/** Checks whether a commit has waited for `STALL_MS`, and the settings allow reducing k. */
+/** Checks whether a commit has waited for `COMMIT_STALL_MS`, and the settings allow reducing k. */
 function areCommitsStalled(view: ClusterView, { commitWaitMs = null }: PrimaryStatus): boolean {
-  return mayDegrade(view.state.spec) && commitWaitMs !== null && commitWaitMs >= STALL_MS;
+  return mayDegradeQuorum(view.state.spec) && commitWaitMs !== null && commitWaitMs >= COMMIT_STALL_MS;
 }
 
 /**
- * Checks whether the standby has lacked WAL for `STALL_MS` without flushing any. While commits are stalled, a
+ * Checks whether the standby has lacked WAL for `COMMIT_STALL_MS` without flushing any. While commits are stalled, a
  * standby whose member has just stopped responding counts as stuck too.
  */
 function isStuck(view: ClusterView, primary: PrimaryStatus, id: MemberId): boolean {
   const stuckMs = connectionOf(view, primary, id)?.stuckMs ?? 0;
-  const isSilent = silentMs(view, id) >= STALL_MS + idleHeartbeatExtraMsOf(view.state.spec.timing);
-  return stuckMs >= STALL_MS || (areCommitsStalled(view, primary) && isSilent);
+  const isSilent =
+    msSinceContact(view, id) >= COMMIT_STALL_MS + idleHeartbeatExtraMsOf(view.state.spec.timing);
+  return stuckMs >= COMMIT_STALL_MS || (areCommitsStalled(view, primary) && isSilent);
 }
 
 /**
  * Returns the step that switches between asynchronous replication under a lease and synchronous replication.
  * Returns null if the lease is in effect as configured, and `as-it-is` if no lease is involved.
  */
-function leaseStep(
+function replicationModeStep(
   view: ClusterView,
   reign: EpochState,
   wantedIds: readonly MemberId[],
-): Step | null | "as-it-is" {
+): SyncStandbysStep | null | "as-it-is" {
   const { spec } = view.state;
   const hasLease = reign.cohort.isLeased === true;
-  if (isLeased(spec)) return hasLease ? null : { cohort: LEASED_SYNC_STANDBYS, reason: "cohort-leasing" };
+  if (isAsyncDurability(spec))
+    return hasLease ? null : { cohort: LEASED_SYNC_STANDBYS, reason: "cohort-leasing" };
   if (!hasLease) return "as-it-is";
   const standbyIds = [...wantedIds].filter((id) => id !== reign.primaryId).sort();
   const k = Math.min(synchronousStandbysOf(spec), standbyIds.length);
   const isAlone = stayingStandbyIds(view, reign).length === 0;
-  if (k === 0 && !isAlone && !mayDegrade(spec)) return { cohort: null, reason: "quorum-lost" };
+  if (k === 0 && !isAlone && !mayDegradeQuorum(spec)) return { cohort: null, reason: "quorum-lost" };
   return { cohort: { standbyIds, k }, reason: "cohort-leaving-lease" };
 }
 
@@ -312,7 +323,11 @@ function leaseStep(
  * few members remain at all, k is reduced whatever `onQuorumLoss` says, because whoever requested the removal
  * accepted that. For a stop, k is reduced only if the settings allow it.
  */
-function releaseStep(view: ClusterView, reign: EpochState, streamingCount: number): Step | null {
+function standbyRemovalStep(
+  view: ClusterView,
+  reign: EpochState,
+  streamingCount: number,
+): SyncStandbysStep | null {
   const { standbyIds, k } = reign.cohort;
   const remainingStandbyIds = stayingStandbyIds(view, reign);
   const leavingId =
@@ -327,7 +342,7 @@ function releaseStep(view: ClusterView, reign: EpochState, streamingCount: numbe
     };
   }
   const isStopped = memberById(view.state, leavingId)?.stopped !== undefined;
-  if (remainingStandbyIds.length < k || (isStopped && mayDegrade(view.state.spec)))
+  if (remainingStandbyIds.length < k || (isStopped && mayDegradeQuorum(view.state.spec)))
     return { cohort: { standbyIds, k: k - 1 }, reason: "cohort-releasing" };
   return { cohort: null, reason: "removal-would-block" };
 }
@@ -357,7 +372,7 @@ function replaceUnsettledRule(
   const remainingStandbyIds = stayingStandbyIds(view, reign);
   const canRuleBeMet = standbyIds.filter((id) => remainingStandbyIds.includes(id)).length >= k;
   const mayJoin = (id: MemberId) =>
-    !canRuleBeMet || (mayBeSynchronous(view, id) && !isAboutToBeReplaced(view, id));
+    !canRuleBeMet || (mayBeSynchronous(view, id) && !isAboutToBeRecloned(view, id));
   const added = remainingStandbyIds.filter(
     (id) => !standbyIds.includes(id) && isStreaming(id) && hasRecordedEpoch(view, reign, id) && mayJoin(id),
   );
@@ -368,8 +383,8 @@ function replaceUnsettledRule(
     (id) => isStreaming(id) || (!isUrgent && responsiveStandbyOf(view, id) !== null),
   );
   if (expectedIds.length >= k) return null;
-  if (isLeased(spec)) return change(LEASED_SYNC_STANDBYS, "cohort-leasing");
-  return mayDegrade(spec) || k > synchronousStandbysOf(spec)
+  if (isAsyncDurability(spec)) return change(LEASED_SYNC_STANDBYS, "cohort-leasing");
+  return mayDegradeQuorum(spec) || k > synchronousStandbysOf(spec)
     ? change({ standbyIds, k: k - 1 }, "cohort-weakening")
     : hold("quorum-lost");
 }
@@ -405,7 +420,7 @@ function connectionOf(
   id: MemberId,
 ): StandbyConnection | undefined {
   const connections = connectionsOf(view, primary, id);
-  return connections.some(hasRivals) ? undefined : connections[0];
+  return connections.some(hasDuplicateApplicationName) ? undefined : connections[0];
 }
 
 function connectionsOf(view: ClusterView, { standbys }: PrimaryStatus, id: MemberId) {
@@ -414,6 +429,6 @@ function connectionsOf(view: ClusterView, { standbys }: PrimaryStatus, id: Membe
 }
 
 /** Checks whether another connection uses the same `application_name` as this one. */
-function hasRivals({ rivals }: StandbyConnection): boolean {
+function hasDuplicateApplicationName({ rivals }: StandbyConnection): boolean {
   return rivals !== undefined;
 }

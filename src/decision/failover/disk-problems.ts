@@ -22,7 +22,7 @@ export function judgeDisks(status: MemberStatus, diskMs: number, name: string): 
   if (hindrance === null || hindrance.forMs < diskMs) return null;
   return lost(diskProblem.reason, Math.max(diskProblem.detectionMs, hindrance.forMs), [
     ...diskProblem.evidence,
-    `${HINDRANCE_TEXTS[hindrance.sign] ?? HINDRANCE_TEXTS.test} for ${renderDuration(hindrance.forMs)}`,
+    `${DISK_EVIDENCE_TEXTS[hindrance.sign] ?? DISK_EVIDENCE_TEXTS.test} for ${renderDuration(hindrance.forMs)}`,
   ]);
 }
 
@@ -40,7 +40,7 @@ export function suspectStalledDisk(status: MemberStatus, diskMs: number, name: s
 }
 
 /** The text for each kind of evidence that a disk keeps PostgreSQL from working. */
-const HINDRANCE_TEXTS = {
+const DISK_EVIDENCE_TEXTS = {
   test: "test logins and commits have been failing",
   waits: "a client's statement or login has been waiting",
   rollbacks: "transactions have been failing",

@@ -40,7 +40,8 @@ export function downtimeSoFarMs(
   const silentMs = view.nowMs - primary.heardAtMs;
   // PostgreSQL may have outlived its member process by days, so the end of its streams matters too. Standbys
   // notice that end within `suspectMs`.
-  const withoutStreamsMs = view.nowMs - (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) + timing.suspectMs;
+  const withoutStreamsMs =
+    view.nowMs - (view.standbysStreamedAtMs ?? Number.NEGATIVE_INFINITY) + timing.suspectMs;
   const unresponsiveMs = Math.min(silentMs, withoutStreamsMs);
   // `detectionMs` may count only from this leader's election. If the primary has been unresponsive for longer
   // than that and an election together, nobody has checked it in the earlier time, and it may have served

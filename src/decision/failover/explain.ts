@@ -9,7 +9,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
 import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
 import { electionMsOf } from "../../cluster/failover/timeouts.ts";
-import { mayDegrade } from "../../cluster/spec/spec.ts";
+import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
 import {
   type EpochState,
   type FailoverRecord,
@@ -18,7 +18,7 @@ import {
   type SyncStandbys,
 } from "../../cluster/state.ts";
 import { streamingStandbysOf } from "../../cluster/status/writable.ts";
-import { type ClusterSnapshot, viewOf } from "../cluster-snapshot.ts";
+import { type ClusterSnapshot, leaderViewOf } from "../cluster-snapshot.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { couldPledge, hasRecentContact, responsiveStandbyOf } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
@@ -99,7 +99,7 @@ export const REPLAY_SHOWN_MS_MIN = 100;
  * Predicts the effect of losing these members, from the point of view of the member that took the snapshot.
  */
 export function explain(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
-  return explainLoss(viewOf(snapshot), new Set(lostIds), snapshot.raft.leaderId);
+  return explainLoss(leaderViewOf(snapshot), new Set(lostIds), snapshot.raft.leaderId);
 }
 
 /**
@@ -184,7 +184,7 @@ function explainCommits(
     const detail = isMajorityLeft ? null : `${NO_MAJORITY}; a healthy primary keeps running`;
     return { outcome: "goes-on", reason: null, detail };
   }
-  return mayDegrade(view.state.spec) && isMajorityLeft
+  return mayDegradeQuorum(view.state.spec) && isMajorityLeft
     ? { outcome: "commits-weaker", reason: "cohort-weakening", detail: null }
     : { outcome: "commits-wait", reason: "quorum-lost", detail: null };
 }
@@ -240,7 +240,7 @@ export function awaitedReplay(
     return standby === null ? [] : [{ memberId, ...forecastReplay(standby) }];
   };
   const standbys = cohort.standbyIds.flatMap(replayOf).sort((a, b) => a.ms - b.ms);
-  return [...replayOf(successorId), ...standbys.slice(0, mayDegrade(view.state.spec) ? 0 : cohort.k)]
+  return [...replayOf(successorId), ...standbys.slice(0, mayDegradeQuorum(view.state.spec) ? 0 : cohort.k)]
     .filter(({ ms }) => ms > 0)
     .sort((a, b) => b.ms - a.ms);
 }

@@ -1,6 +1,6 @@
 /** Checks whether the cluster could fail over automatically if its primary were lost now. */
 import type { MemberId } from "../../base/ids.ts";
-import { mayDegrade } from "../../cluster/spec/spec.ts";
+import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
 import { memberName, type SyncStandbys } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 import { REASONS } from "../reasons.ts";
@@ -56,7 +56,7 @@ export function lacksStandbys(
   cohort: SyncStandbys | null,
   lostIds: readonly MemberId[],
 ): boolean {
-  if (cohort === null || mayDegrade(snapshot.state.spec)) return false;
+  if (cohort === null || mayDegradeQuorum(snapshot.state.spec)) return false;
   const isRunningStandby = (id: MemberId) =>
     !isUnreachable(snapshot, id) && statusOf(snapshot, id)?.postgres.kind === "standby";
   return (

@@ -10,11 +10,11 @@ import type { ImpactFacts } from "../../cluster/failover/impact-facts.ts";
 import { risksOf } from "../../cluster/failover/risks.ts";
 import { writeDowntimeMsOf } from "../../cluster/failover/write-downtime.ts";
 import type { CallHost } from "../../cluster/host-calls.ts";
-import { KEEPS_REPLICATION_FROM } from "../../cluster/major-upgrade/major-upgrade.ts";
+import { KEEPS_REPLICATION_FROM_MAJOR } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { acceptsSessions } from "../../cluster/observation.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
-import { carriesSlots } from "../../cluster/site/carried-slots.ts";
+import { syncsSlotsBetweenSites } from "../../cluster/site/carried-slots.ts";
 import { type EpochState, memberById, memberName } from "../../cluster/state.ts";
 import { streamingStandbysOf } from "../../cluster/status/writable.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
@@ -180,7 +180,7 @@ export function hasSlotCopy(
 export function slotsCopiedToOtherSite(
   view: Pick<ClusterView, "state" | "selfId" | "observations">,
 ): readonly string[] | null {
-  if (!carriesSlots(view.state)) return null;
+  if (!syncsSlotsBetweenSites(view.state)) return null;
   const reachable = [...view.observations].filter(([id]) => !isUnreachable(view, id));
   return (
     reachable.map(([, { status }]) => status.link?.copies).find((copies) => copies !== undefined) ?? null
@@ -212,7 +212,7 @@ function slotsLostBy(
     if (!isLogical)
       return change.kind !== "handover" && declaredSlots(state.spec).includes(name) ? [] : asLost;
     if (change.kind === "upgrade")
-      return (status?.postgresMajor ?? 0) >= KEEPS_REPLICATION_FROM ? [] : asLost;
+      return (status?.postgresMajor ?? 0) >= KEEPS_REPLICATION_FROM_MAJOR ? [] : asLost;
     if (areSlotsCopied && reportedSlots.some((slot) => slot.name === name && slot.isKept)) return [];
     const lostOn = nextIds.filter((id) => !hasSlotCopy(view, id, name)).map((id) => memberName(state, id));
     return nextIds.length > 0 && lostOn.length === 0 ? [] : [{ name, isLogical, lostOn }];
@@ -256,7 +256,7 @@ function downtimeOf(view: ClusterView, change: PlannedChange): WriteDowntime {
 /**
  * Returns the downtime of removing standbys. A removal adds none, because a standby is stopped only once
  * commits do not need it. If commits are already waiting, the removal ends that wait only by reducing k,
- * which happens only if too few standbys remain at all (`releaseStep`).
+ * which happens only if too few standbys remain at all (`standbyRemovalStep`).
  */
 function removalDowntime(
   view: ClusterView,

@@ -12,8 +12,8 @@
 import { type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { epochOfTimeline, listedEpoch } from "../../cluster/failover/timelines.ts";
-import type { FencingState, Recovery, StandbyStatus } from "../../cluster/observation.ts";
-import type { EpochState, Lineage } from "../../cluster/state.ts";
+import type { FencingState, RecoveryToConsistency, StandbyStatus } from "../../cluster/observation.ts";
+import type { EpochState, TimelineLineage } from "../../cluster/state.ts";
 
 /** How a member's WAL relates to the primary's history. */
 export type WalRelation =
@@ -69,7 +69,7 @@ export function relateToHistory(memberWal: MemberWal, reign: EpochState): WalRel
  * state of its data files and the timeline towards which it replays must belong to the epoch's history.
  */
 export function relateRecoveringServer(
-  { consistentAt, newestTimeline }: Recovery,
+  { consistentAt, newestTimeline }: RecoveryToConsistency,
   promises: MemberWal["promises"],
   reign: EpochState,
 ): WalRelation {
@@ -90,7 +90,7 @@ export function switchPointOf({ lineage, appointedAt }: EpochState, timeline: Ti
   return ancestor === undefined ? null : { timeline, lsn: ancestor.endLsn };
 }
 
-function relateToAncestors(memberWal: MemberWal, lineage: Lineage): WalRelation {
+function relateToAncestors(memberWal: MemberWal, lineage: TimelineLineage): WalRelation {
   const index = lineage.ancestors.findIndex(({ timeline }) => timeline === memberWal.timeline);
   const ancestor = lineage.ancestors[index];
   if (ancestor !== undefined) {

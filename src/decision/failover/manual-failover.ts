@@ -6,7 +6,13 @@ import { downForMs } from "../../cluster/failover/write-downtime.ts";
 import type { Member } from "../../cluster/member.ts";
 import { isReceivingFrom } from "../../cluster/observation.ts";
 import type { EpochState } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf, viewOf, writability } from "../cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  isUnreachable,
+  leaderViewOf,
+  statusOf,
+  writability,
+} from "../cluster-snapshot.ts";
 import { hasRecentContact, postgresAddress } from "../cluster-view.ts";
 import { chooseTarget } from "./choose-target.ts";
 
@@ -25,7 +31,7 @@ export function manualFailover(
   preferred: Member | null,
 ): Result<Change, Objection> {
   const among = preferred === null ? [] : [preferred];
-  const { target, why } = chooseTarget(viewOf(snapshot), reign, { occasion: "failover", among });
+  const { target, why } = chooseTarget(leaderViewOf(snapshot), reign, { occasion: "failover", among });
   if (target !== preferred) return err({ kind: "unsuitable", why });
   const streamingStandbys = standbysOfUnresponsivePrimary(snapshot, reign);
   if (streamingStandbys.length > 0) return err({ kind: "primary-still-runs", streaming: streamingStandbys });
@@ -54,7 +60,7 @@ function standbysOfUnresponsivePrimary(
   snapshot: ClusterSnapshot,
   { primaryId, cohort, pendingCohort }: EpochState,
 ): readonly Member[] {
-  const view = viewOf(snapshot);
+  const view = leaderViewOf(snapshot);
   const isUnresponsive = (id: MemberId) =>
     id !== view.selfId && (isUnreachable(view, id) || !hasRecentContact(view, id));
   const commitsUnderLease = cohort.isLeased === true || pendingCohort?.isLeased === true;

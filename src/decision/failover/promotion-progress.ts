@@ -6,7 +6,7 @@ import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import type { EpochState } from "../../cluster/state.ts";
-import { advancedAtMs } from "../../cluster/status/progress-report.ts";
+import { lastProgressAtMs } from "../../cluster/status/progress-report.ts";
 
 /**
  * How far the appointed member has replayed WAL during its promotion. `sinceMs` is when the promotion last
@@ -58,7 +58,7 @@ function withLatestProgress(
     return { ...previous, epoch, replayedLsn: postgres.replayedLsn, sinceMs: nowMs };
   // After its replay, PostgreSQL removes spare WAL and visits the files of every relation. No WAL position
   // shows that work, so the supervisor's report of progress is used.
-  const sinceMs = advancedAtMs(observation);
+  const sinceMs = lastProgressAtMs(observation);
   return sinceMs > (previous?.sinceMs ?? Number.NEGATIVE_INFINITY)
     ? { epoch, replayedLsn: 0 as Lsn, ...previous, sinceMs }
     : previous;

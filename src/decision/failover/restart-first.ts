@@ -1,5 +1,5 @@
 /** Decides whether a failed primary gets time to come back before another member is appointed. */
-import { type ClusterSpec, failoverOf, isLeased } from "../../cluster/spec/spec.ts";
+import { type ClusterSpec, failoverOf, isAsyncDurability } from "../../cluster/spec/spec.ts";
 import type { Fence } from "../../cluster/state.ts";
 import type { Reason } from "../reasons.ts";
 import type { LostVerdict } from "./judgement.ts";
@@ -32,11 +32,14 @@ export function isRestartFirst(spec: ClusterSpec, fence: Fence | null): boolean 
  * member has.
  */
 export function shouldPreferOldPrimary(spec: ClusterSpec, { reason, mayComeBack }: LostVerdict): boolean {
-  return mayComeBack === true && (isRestartPolicy(spec) || (isLeased(spec) && !ABSENCE_REASONS.has(reason)));
+  return (
+    mayComeBack === true &&
+    (isRestartPolicy(spec) || (isAsyncDurability(spec) && !ABSENCE_REASONS.has(reason)))
+  );
 }
 
 /** Checks whether the policy `onCrash` asks for a restart before a failover. */
 function isRestartPolicy(spec: ClusterSpec): boolean {
   const { onCrash } = failoverOf(spec);
-  return onCrash === "auto" ? isLeased(spec) : onCrash === "restart";
+  return onCrash === "auto" ? isAsyncDurability(spec) : onCrash === "restart";
 }

@@ -26,15 +26,15 @@ import {
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
 import { type EpochState, leaseMsOf, memberById, memberName } from "../../cluster/state.ts";
-import { whyUnfit, whyUnfitForAll } from "../../cluster/status/fitness.ts";
+import { whyUnfitForAllClients, whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
 import { isCuredByRestart } from "../../cluster/status/refusal.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import {
   dataMembers,
   hasRecentContact,
+  msSinceContact,
   postgresAddress,
   responsiveStandbyOf,
-  silentMs,
 } from "../cluster-view.ts";
 import { isUnaffectedByRefusal } from "./decide-refusing-server.ts";
 import { judgeDisks, suspectStalledDisk } from "./disk-problems.ts";
@@ -65,7 +65,7 @@ export function judgePrimary(view: ClusterView, reign: EpochState): Judgement {
   }
   switch (status.postgres.kind) {
     case "primary":
-      return judgeServing(view, reign, status, status.postgres);
+      return judgeRespondingPrimary(view, reign, status, status.postgres);
     case "unresponsive":
     case "unknown":
       return judgeUnresponsiveServer(view, reign, status);
@@ -96,8 +96,8 @@ const OUTLIVED_MEMBER_MS_MIN = 1_800;
  */
 function judgeContact(view: ClusterView, reign: EpochState): Judgement {
   const { timing } = view.state.spec;
-  const unresponsiveMs = silentMs(view, reign.primaryId);
-  const confirmation = whyGone(view, reign);
+  const unresponsiveMs = msSinceContact(view, reign.primaryId);
+  const confirmation = confirmedFailureEvidence(view, reign);
   const isGone = confirmation !== null;
   const timeoutMs = isGone ? 2 * timing.heartbeatMs : unresponsiveMsMax(view);
   if (unresponsiveMs < timeoutMs) {
@@ -116,7 +116,8 @@ function judgeContact(view: ClusterView, reign: EpochState): Judgement {
   // then stopped PostgreSQL at the lease's expiry, and starts a new member process. So the primary may come
   // back.
   const hasOutlivedMember =
-    (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) >= view.nowMs - unresponsiveMs + OUTLIVED_MEMBER_MS_MIN;
+    (view.standbysStreamedAtMs ?? Number.NEGATIVE_INFINITY) >=
+    view.nowMs - unresponsiveMs + OUTLIVED_MEMBER_MS_MIN;
   return hasOutlivedMember && isLeasedEpoch(reign) ? { ...verdict, mayComeBack: true } : verdict;
 }
 
@@ -124,7 +125,7 @@ function judgeContact(view: ClusterView, reign: EpochState): Judgement {
  * Returns the evidence from the primary's host that neither its member nor its PostgreSQL runs. Returns null
  * if the failure is not confirmed.
  */
-function whyGone(view: ClusterView, reign: EpochState): string | null {
+function confirmedFailureEvidence(view: ClusterView, reign: EpochState): string | null {
   const observation = view.observations.get(reign.primaryId);
   if (observation?.isConnected === true) return null;
   if ((view.refusedAtMs ?? Number.NEGATIVE_INFINITY) > (observation?.heardAtMs ?? Number.NEGATIVE_INFINITY))
@@ -294,7 +295,7 @@ function judgeByStandbys(
  * Judges a primary that answers its member. It may still not work properly: new clients cannot connect, a
  * disk hangs, or commits wait forever.
  */
-function judgeServing(
+function judgeRespondingPrimary(
   view: ClusterView,
   reign: EpochState,
   status: MemberStatus,
@@ -353,7 +354,7 @@ function judgeRefusal(
       return isStreaming && view.observations.get(id)?.status.checks?.refusal === undefined;
     });
     const synchronousCandidates = healthyStandbys.filter((member) => !isNeverSynchronous(view.state, member));
-    const isFit = (id: MemberId) => whyUnfit(view, view.observations.get(id)?.status) === null;
+    const isFit = (id: MemberId) => whyUnfitForSomeClients(view, view.observations.get(id)?.status) === null;
     return synchronousCandidates.length > reign.cohort.k
       ? lostIfReplaceable(view, reign, restartVerdict, isFit)
       : null;
@@ -408,7 +409,7 @@ function lostIfReplaceable(
 }
 
 function mayBePrimary(view: ClusterView, member: Member): boolean {
-  const isUsable = whyUnfitForAll(view, view.observations.get(member.id)?.status) === null;
+  const isUsable = whyUnfitForAllClients(view, view.observations.get(member.id)?.status) === null;
   return isUsable && whyNeverPrimary(view.state.spec, member) === null && shouldRun(member);
 }
 

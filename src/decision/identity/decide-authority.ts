@@ -5,17 +5,17 @@
  * otherwise they could not connect to anybody afterwards.
  */
 
-import { authorityPhase, nextAuthorityStep } from "../../cluster/identity/authority-change.ts";
-import { whyAuthorityWaits } from "../../cluster/identity/trusted-authorities.ts";
+import { caRotationPhaseOf, nextCaRotationTransition } from "../../cluster/identity/authority-change.ts";
+import { whyRotationWaitsForMember } from "../../cluster/identity/trusted-authorities.ts";
 import type { Member } from "../../cluster/member.ts";
-import { type ClusterDecision, progress, propose } from "../cluster-decision.ts";
+import { advanceOperation, type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type ClusterView, hasRecentContact } from "../cluster-view.ts";
 
 /**
  * @param otherwise the leader's decision without the rotation.
  * @returns null if no CA rotation is in progress, or nothing is due.
  */
-export function decideAuthority(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
+export function decideCaRotation(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
   const { authorityChange: change, reign, restart, switchover, members } = view.state;
   // No step starts during a failover, a switchover or a restart, because a member that restarts or is
   // promoted should not need new certificates at the same time.
@@ -25,13 +25,16 @@ export function decideAuthority(view: ClusterView, otherwise: ClusterDecision): 
   const { operationId } = change;
   const waits = members.flatMap((member) => {
     const status = view.observations.get(member.id)?.status;
-    const why = whyAuthorityWaits(change, hasRecentContact(view, member.id) ? status?.certificates : null);
+    const why = whyRotationWaitsForMember(
+      change,
+      hasRecentContact(view, member.id) ? status?.certificates : null,
+    );
     return why === null ? [] : [{ member, why }];
   });
   const unresponsive = waits.filter(({ why }) => why === "silent").map(({ member }) => member);
   const phaseUpdate = reportUnresponsive(view, unresponsive);
   if (phaseUpdate !== null || waits.length > 0 || change.isHeld === true) return phaseUpdate;
-  const next = nextAuthorityStep(change);
+  const next = nextCaRotationTransition(change);
   return propose(
     { kind: "advance-authority", operationId, step: next },
     next === "sign" ? "authority-trusted" : "authority-unused",
@@ -50,11 +53,11 @@ function reportUnresponsive({ state }: ClusterView, unresponsive: readonly Membe
   if (change == null || operation === undefined) return null;
   const names = unresponsive.map(({ name }) => name).join(", ");
   const isWaitingPhase = operation.phase.startsWith(WAITING_PHASE_PREFIX);
-  const phase = unresponsive.length > 0 ? `${WAITING_PHASE_PREFIX}${names}` : authorityPhase(change);
+  const phase = unresponsive.length > 0 ? `${WAITING_PHASE_PREFIX}${names}` : caRotationPhaseOf(change);
   if (operation.phase === phase || (unresponsive.length === 0 && !isWaitingPhase)) return null;
   const message =
     unresponsive.length > 0
       ? `waiting for ${names} (not responding). A member that misses the new CA cannot rejoin: start it, or remove it with 'guacamole member remove NAME'`
       : "all members are responding again";
-  return progress(operation.id, phase, message);
+  return advanceOperation(operation.id, phase, message);
 }

@@ -74,7 +74,7 @@ function isSameSet(some: readonly string[], others: readonly string[]): boolean 
 export interface CertificateExpiries {
   readonly member: CertificateFacts;
   /** When the API's custom certificate expires. Null if the API uses the member's certificate. */
-  readonly ownEndsMs: number | null;
+  readonly customEndsMs: number | null;
   readonly authorityEndsMs: number;
 }
 
@@ -99,7 +99,7 @@ export interface CertificateProblem {
 
 /** Returns the certificates that expire soon enough to need a person's attention. */
 export function certificateProblems(
-  { member, ownEndsMs, authorityEndsMs }: CertificateExpiries,
+  { member, customEndsMs: ownEndsMs, authorityEndsMs }: CertificateExpiries,
   wallMs: number,
 ): readonly CertificateProblem[] {
   const { notAfterMs } = member;

@@ -38,7 +38,7 @@ export function authoritiesToTrust(
  * Checks whether the member may keep a certificate that `signer` has signed.
  * @param signer null if no trusted CA has signed the certificate.
  */
-export function mayStaySignedBy(agreed: AgreedAuthorities, signer: string | null): boolean {
+export function mayKeepCertificateSignedBy(agreed: AgreedAuthorities, signer: string | null): boolean {
   if (signer === null || agreed.former.includes(signer)) return false;
   if (signer === agreed.other) return agreed.isOtherNext;
   return true;

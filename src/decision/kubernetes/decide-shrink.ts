@@ -1,5 +1,5 @@
 /** Decides the next step in scaling a cluster down to the number of members that its Helm chart asks for. */
-import { type DesiredPods, isSurplus, podNamesOf } from "../../cluster/kubernetes/pod.ts";
+import { type DesiredPods, isSurplusPod, podNamesOf } from "../../cluster/kubernetes/pod.ts";
 import { memberById } from "../../cluster/state.ts";
 import { type ReaderView, servesReaders } from "../replication/serves-readers.ts";
 
@@ -20,7 +20,7 @@ export type ShrinkStep =
  */
 export function decideShrink(view: ReaderView, desiredPods: DesiredPods): ShrinkStep {
   const { members, reign, following, switchover } = view.state;
-  const surplus = members.filter(({ name }) => isSurplus(desiredPods, name));
+  const surplus = members.filter(({ name }) => isSurplusPod(desiredPods, name));
   const lastSurplus = surplus.at(-1);
   if (lastSurplus === undefined) return { reason: "as-wanted" };
   const isPrimaryChanging = reign === null ? following == null : reign.fence !== null || switchover != null;

@@ -26,7 +26,7 @@ export interface SliceEndpoint {
 }
 
 /** The annotations that show which member last wrote a slice, and in which cluster, epoch and Raft term. */
-export interface SliceStamp {
+export interface SliceWriterAnnotations {
   readonly clusterId: string;
   readonly writer: string;
   readonly epoch: number;
@@ -35,7 +35,7 @@ export interface SliceStamp {
 
 export interface Slice {
   /** Null if no member has written the slice. */
-  readonly stamp: SliceStamp | null;
+  readonly stamp: SliceWriterAnnotations | null;
   /** The endpoints, sorted by name. */
   readonly endpoints: readonly SliceEndpoint[];
 }

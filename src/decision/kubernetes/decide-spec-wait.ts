@@ -13,25 +13,25 @@ export interface SpecObservation {
 }
 
 /** What the hook remembers from its observations so far. */
-export interface SpecWatch {
+export interface SpecWaitState {
   /**
    * The states that were observed so far, as JSON. Only a state that is not among them is progress, so a
    * flapping pod makes none.
    */
   readonly states: readonly string[];
   readonly progressAtMs: number;
-  readonly hasRolled: boolean;
+  readonly hasSeenRollout: boolean;
   /**
    * The `atMs` of the first verdict that was observed after the rollout had finished. Null if the rollout has
    * not finished, or there is no verdict yet.
    */
-  readonly firstAtMs: number | null;
+  readonly firstVerdictAtMs: number | null;
 }
 
-export type SpecWait =
+export type SpecWaitDecision =
   | { readonly reason: "applied" | "accepted" | "not-known" }
   | { readonly reason: "refused"; readonly why: string }
-  | { readonly reason: "waits"; readonly watch: SpecWatch };
+  | { readonly reason: "waits"; readonly watch: SpecWaitState };
 
 /**
  * The limit on waiting without progress. It is twice the interval at which the leader retries a refused spec.
@@ -44,8 +44,8 @@ const NO_PROGRESS_MS_MAX = 120_000;
 const ROLLOUT_NO_PROGRESS_MS_MAX = 600_000;
 
 /** Returns the initial state, before any observation. */
-export function newSpecWatch(nowMs: number): SpecWatch {
-  return { states: [], progressAtMs: nowMs, hasRolled: false, firstAtMs: null };
+export function newSpecWaitState(nowMs: number): SpecWaitState {
+  return { states: [], progressAtMs: nowMs, hasSeenRollout: false, firstVerdictAtMs: null };
 }
 
 /**
@@ -54,16 +54,16 @@ export function newSpecWatch(nowMs: number): SpecWatch {
  * rollout, or when there has been no progress for too long.
  */
 export function decideSpecWait(
-  previousWatch: SpecWatch,
+  previousWatch: SpecWaitState,
   { isApplied, verdict, pods }: SpecObservation,
   nowMs: number,
-): SpecWait {
+): SpecWaitDecision {
   if (isApplied) return { reason: "applied" };
   if (verdict !== null && verdict.refusal === null) return { reason: "accepted" };
   const isRolling = pods.some(({ isOutdated }) => isOutdated);
-  const hasRolled = previousWatch.hasRolled || isRolling;
+  const hasRolled = previousWatch.hasSeenRollout || isRolling;
   const isRolloutFinished = !isRolling && (!hasRolled || pods.every(({ isUp }) => isUp));
-  const firstAtMs = isRolloutFinished ? (previousWatch.firstAtMs ?? verdict?.atMs ?? null) : null;
+  const firstAtMs = isRolloutFinished ? (previousWatch.firstVerdictAtMs ?? verdict?.atMs ?? null) : null;
   const state = JSON.stringify([pods, verdict === null]);
   const isNewState = !previousWatch.states.includes(state);
   const progressAtMs = isNewState ? nowMs : previousWatch.progressAtMs;
@@ -77,5 +77,8 @@ export function decideSpecWait(
   )
     return { reason: "refused", why: verdict.refusal };
   const states = isNewState ? [...previousWatch.states, state] : previousWatch.states;
-  return { reason: "waits", watch: { states, progressAtMs, hasRolled, firstAtMs } };
+  return {
+    reason: "waits",
+    watch: { states, progressAtMs, hasSeenRollout: hasRolled, firstVerdictAtMs: firstAtMs },
+  };
 }

@@ -6,7 +6,7 @@ import type { ClusterState, EpochState } from "../../cluster/state.ts";
  * `pg_upgrade` wrote after the standbys' last record, so it would have to be rewound if a standby were
  * promoted.
  */
-export function isAwaitedAfterUpgrade(
+export function shouldKeepPrimaryAfterUpgrade(
   { upgrade }: Pick<ClusterState, "upgrade">,
   reign: EpochState,
 ): boolean {

@@ -1,8 +1,13 @@
 import { upgradedSiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
-import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
+import { isAsyncDurability, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import { memberById } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
-import { type ClusterView, hasRecentContact, runningDataMembers, silentMs } from "../cluster-view.ts";
+import {
+  type ClusterView,
+  dataMembersThatShouldRun,
+  hasRecentContact,
+  msSinceContact,
+} from "../cluster-view.ts";
 
 /**
  * If a standby is unresponsive, or a commit waits, for longer than this, commits may need the standby that
@@ -31,9 +36,9 @@ export function decideRollbackWindow(view: ClusterView): ClusterDecision | null 
   if (reign.fence !== null || primary?.kind !== "primary" || !hasRecentContact(view, reign.primaryId))
     return null;
   if (view.nowWallMs >= untilMs) return closeWindow("its time has expired", false);
-  if (rollbackStandby === null || isLeased(spec)) return null;
-  const standbys = runningDataMembers(view.state).filter(
-    ({ id, data }) => id !== reign.primaryId && data === "ready" && silentMs(view, id) < ABSENT_MS_MAX,
+  if (rollbackStandby === null || isAsyncDurability(spec)) return null;
+  const standbys = dataMembersThatShouldRun(view.state).filter(
+    ({ id, data }) => id !== reign.primaryId && data === "ready" && msSinceContact(view, id) < ABSENT_MS_MAX,
   );
   const isNeeded =
     standbys.length < synchronousStandbysOf(spec) || (primary.commitWaitMs ?? 0) > ABSENT_MS_MAX;

@@ -24,14 +24,14 @@ import { differingSiteDataOf, upgradedSiteRollbackWindowOf } from "../../cluster
 import { type EpochState, memberById, memberName } from "../../cluster/state.ts";
 import { hasChecksums } from "../../cluster/status/checksums.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
-import { type ClusterDecision, finish, hold, propose } from "../cluster-decision.ts";
-import { type ClusterView, hasRecentContact, responsiveStandbyOf, silentMs } from "../cluster-view.ts";
+import { type ClusterDecision, finishOperation, hold, propose } from "../cluster-decision.ts";
+import { type ClusterView, hasRecentContact, msSinceContact, responsiveStandbyOf } from "../cluster-view.ts";
 import { cleanShutdownPosition, hasPrimaryStopped } from "../failover/choose-successor.ts";
 import { areEnoughPledged, needsLease } from "../failover/quorum.ts";
 import { describeMemberReason } from "../members/decide-overdue.ts";
-import { waitedMs } from "../members/operation-waits.ts";
+import { msWithoutProgress } from "../members/operation-waits.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
-import { isAwaitedAfterUpgrade } from "./awaited-primary.ts";
+import { shouldKeepPrimaryAfterUpgrade } from "./awaited-primary.ts";
 
 /**
  * How long a member may be unresponsive before the upgrade is undone. A member that restarts is back sooner,
@@ -67,7 +67,7 @@ export function decideUpgradeDowntime(view: ClusterView, reign: EpochState): Clu
     case "stopping": {
       const shutdownPosition = cleanShutdownPosition(view, reign);
       if (shutdownPosition !== null)
-        return advance(upgrade, { to: "upgrading", endLsn: (shutdownPosition.lsn - 1) as Lsn });
+        return advanceDecision(upgrade, { to: "upgrading", endLsn: (shutdownPosition.lsn - 1) as Lsn });
       const untilMs = (view.fenceSinceMs ?? view.nowMs) + PRIMARY_WAIT_MS_MAX;
       if (
         hasRecentContact(view, primaryId) &&
@@ -75,40 +75,41 @@ export function decideUpgradeDowntime(view: ClusterView, reign: EpochState): Clu
         view.nowMs < untilMs
       )
         return hold("switchover-stopping", null, untilMs);
-      return undo(upgrade, `${memberName(view.state, primaryId)} did not shut down cleanly`);
+      return undoDecision(upgrade, `${memberName(view.state, primaryId)} did not shut down cleanly`);
     }
     case "upgrading": {
-      const why = whyFailed(view, upgrade, [primaryId], "upgrade") ?? whyUnresponsive(view, standbyIds);
-      if (why !== null) return undo(upgrade, why);
+      const why = whyStepFailed(view, upgrade, [primaryId], "upgrade") ?? whyUnresponsive(view, standbyIds);
+      if (why !== null) return undoDecision(upgrade, why);
       const { made, notes } = doneReportOf(view, upgrade, primaryId, "upgrade") ?? {};
       return made === undefined
         ? hold("major-upgrading", memberName(view.state, primaryId))
-        : advance(upgrade, { to: "relinking", made }, notes);
+        : advanceDecision(upgrade, { to: "relinking", made }, notes);
     }
     case "relinking": {
-      const why = whyUnresponsive(view, [primaryId]) ?? whyFailed(view, upgrade, standbyIds, "relink");
-      if (why !== null) return undo(upgrade, why);
+      const why = whyUnresponsive(view, [primaryId]) ?? whyStepFailed(view, upgrade, standbyIds, "relink");
+      if (why !== null) return undoDecision(upgrade, why);
       const hasNewData = (id: MemberId, step: UpgradeStep) =>
         doneReportOf(view, upgrade, id, step)?.made?.systemIdentifier === made?.systemIdentifier;
       const missing = [
         ...(hasNewData(primaryId, "upgrade") ? [] : [primaryId]),
         ...standbyIds.filter((id) => !hasNewData(id, "relink")),
       ];
-      if (missing.length === 0) return advance(upgrade, { to: "commit" }, notesOf(view, upgrade, "relink"));
+      if (missing.length === 0)
+        return advanceDecision(upgrade, { to: "commit" }, standbyNotesOf(view, upgrade, "relink"));
       const names = missing.map((id) => memberName(view.state, id)).join(", ");
-      return waitedMs(view, upgrade.operationId) < STEP_WAIT_MS_MAX + 2 * (made?.tookMs ?? 0)
+      return msWithoutProgress(view, upgrade.operationId) < STEP_WAIT_MS_MAX + 2 * (made?.tookMs ?? 0)
         ? hold("major-relinking", names)
-        : undo(upgrade, `${names} did not finish linking the data files in time`);
+        : undoDecision(upgrade, `${names} did not finish linking the data files in time`);
     }
     case "ending":
       return decideRollbackFencing(view, reign, upgrade);
     case "undoing":
     case "starting": {
-      const untilMs = view.nowMs - waitedMs(view, upgrade.operationId) + PRIMARY_WAIT_MS_MAX;
+      const untilMs = view.nowMs - msWithoutProgress(view, upgrade.operationId) + PRIMARY_WAIT_MS_MAX;
       const standby = responsiveStandbyOf(view, reign.primaryId);
       const isPrimaryStarting =
         hasRecentContact(view, reign.primaryId) && (standby === null || standby.isReplayingOwnWal === true);
-      return isAwaitedAfterUpgrade(view.state, reign) && isPrimaryStarting && view.nowMs < untilMs
+      return shouldKeepPrimaryAfterUpgrade(view.state, reign) && isPrimaryStarting && view.nowMs < untilMs
         ? hold(
             upgrade.phase === "undoing" ? "major-undoing" : "major-switching",
             upgrade.why ?? null,
@@ -131,7 +132,7 @@ export function decideUpgradeDowntime(view: ClusterView, reign: EpochState): Clu
  */
 function decideRollbackFencing(view: ClusterView, reign: EpochState, upgrade: MajorUpgrade): ClusterDecision {
   const why = whyUnresponsive(view, [upgrade.primaryId]);
-  if (why !== null) return undo(upgrade, why);
+  if (why !== null) return undoDecision(upgrade, why);
   const pledged = [...view.observations]
     .filter(([, { status }]) => status.promises.pledgedEpoch >= reign.epoch)
     .filter(([, { status }]) => status.postgres.kind !== "standby" || status.postgres.walReceiver === null)
@@ -143,7 +144,7 @@ function decideRollbackFencing(view: ClusterView, reign: EpochState, upgrade: Ma
     (areEnoughPledged(reign, new Set(pledged), isLeaseOver, true) &&
       (isLeaseOver || !needsLease(view.state)));
   return isNewMajorFenced
-    ? advance(upgrade, { to: "commit" })
+    ? advanceDecision(upgrade, { to: "commit" })
     : hold("major-ending", memberName(view.state, reign.primaryId), isLeaseOver ? null : view.leaseUntilMs);
 }
 
@@ -165,19 +166,19 @@ export function decideUpgrade(view: ClusterView): ClusterDecision | null {
     case "checking":
       return reign.epoch === upgrade.epoch && reign.fence === null
         ? decideAfterChecks(view, upgrade)
-        : undo(upgrade, "the primary has changed during the checks");
+        : undoDecision(upgrade, "the primary has changed during the checks");
     case "rehearsing":
       return decideAfterTrialUpgrade(view, upgrade);
     case "undoing":
       return isServing && reign.epoch > upgrade.epoch
-        ? finish(
+        ? finishOperation(
             upgrade.operationId,
             "failed",
             `${upgrade.why}. The upgrade was undone, and ${servingSentence}`,
           )
         : null;
     case "starting":
-      return isServing && reign.lineage !== null ? advance(upgrade, { to: "completing" }) : null;
+      return isServing && reign.lineage !== null ? advanceDecision(upgrade, { to: "completing" }) : null;
     case "completing":
       return isServing ? decideCompletion(view, reign, upgrade, servingSentence) : null;
     case "stopping":
@@ -193,8 +194,8 @@ export function decideUpgrade(view: ClusterView): ClusterDecision | null {
 function decideAfterChecks(view: ClusterView, upgrade: MajorUpgrade): ClusterDecision | null {
   const { primaryId, standbyIds, goal, to } = upgrade;
   const ids = [primaryId, ...standbyIds];
-  const why = whyFailed(view, upgrade, ids, "check");
-  if (why !== null) return undo(upgrade, why);
+  const why = whyStepFailed(view, upgrade, ids, "check");
+  if (why !== null) return undoDecision(upgrade, why);
   const facts = doneReportOf(view, upgrade, primaryId, "check")?.facts;
   if (facts === undefined || ids.some((id) => doneReportOf(view, upgrade, id, "check") === null)) return null;
   const standbys = standbyIds.flatMap((id) => doneReportOf(view, upgrade, id, "check")?.facts ?? []);
@@ -206,26 +207,26 @@ function decideAfterChecks(view: ClusterView, upgrade: MajorUpgrade): ClusterDec
   });
   const comparison = compareMembers(to, comparedMemberOf(primaryId), standbyIds.map(comparedMemberOf));
   const objections = [...comparison.objections, ...objectionsTo(upgrade, participants)];
-  if (objections.length > 0) return undo(upgrade, objections.join(". Also, "));
+  if (objections.length > 0) return undoDecision(upgrade, objections.join(". Also, "));
   const lost = describeLostReplication(upgrade, participants);
   const hostNotes = ids.flatMap((id) => doneReportOf(view, upgrade, id, "check")?.notes ?? []);
   const notes = [...(lost === null ? [] : [lost]), ...comparison.notes, ...new Set(hostNotes)];
   if (goal !== "check")
-    return advance(upgrade, { to: goal === "rehearse" ? "rehearsing" : "stopping" }, notes);
+    return advanceDecision(upgrade, { to: goal === "rehearse" ? "rehearsing" : "stopping" }, notes);
   const names = ids.map((id) => memberName(view.state, id)).join(", ");
   const result = `${names} passed the checks for PostgreSQL ${to}. Nothing was changed`;
-  return finish(upgrade.operationId, "succeeded", [...notes, result].join(". "));
+  return finishOperation(upgrade.operationId, "succeeded", [...notes, result].join(". "));
 }
 
 function decideAfterTrialUpgrade(view: ClusterView, upgrade: MajorUpgrade): ClusterDecision | null {
   const id = trialUpgradeMemberOf(upgrade);
-  const why = whyFailed(view, upgrade, [id], "rehearse");
-  if (why !== null) return undo(upgrade, why);
+  const why = whyStepFailed(view, upgrade, [id], "rehearse");
+  if (why !== null) return undoDecision(upgrade, why);
   const { made, notes = [] } = doneReportOf(view, upgrade, id, "rehearse") ?? {};
   if (made === undefined) return null;
   const formatSeconds = (ms: number) => formatDuration(1_000 * Math.ceil(ms / 1_000));
   const result = `As a trial, a copy of the data on ${memberName(view.state, id)} was upgraded in ${formatSeconds(made.tookMs)}, and removed. Expect a downtime of about ${formatSeconds(made.tookMs + DOWNTIME_OVERHEAD_MS)}`;
-  return finish(upgrade.operationId, "succeeded", [...notes, result].join(". "));
+  return finishOperation(upgrade.operationId, "succeeded", [...notes, result].join(". "));
 }
 
 function decideCompletion(
@@ -235,11 +236,11 @@ function decideCompletion(
   servingSentence: string,
 ): ClusterDecision | null {
   const { state } = view;
-  const report = reportOf(view, upgrade, reign.primaryId, "complete");
+  const report = stepReportOf(view, upgrade, reign.primaryId, "complete");
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   if (report === null || report.state === "working" || primary?.kind !== "primary") return null;
   if (report.state === "failed")
-    return finish(upgrade.operationId, "failed", `${servingSentence}, but ${report.problem}`);
+    return finishOperation(upgrade.operationId, "failed", `${servingSentence}, but ${report.problem}`);
   const others = state.members.filter(
     ({ id, kind, stopped }) => kind === "data" && id !== reign.primaryId && !stopped,
   );
@@ -247,7 +248,7 @@ function decideCompletion(
   const isStandbyAwaited = notStreaming.some(
     ({ id, data }) => data === "ready" && hasRecentContact(view, id),
   );
-  if (isStandbyAwaited && waitedMs(view, upgrade.operationId) < STEP_WAIT_MS_MAX) return null;
+  if (isStandbyAwaited && msWithoutProgress(view, upgrade.operationId) < STEP_WAIT_MS_MAX) return null;
   const { wayBack } = state;
   const sentences = [
     servingSentence,
@@ -266,10 +267,10 @@ function decideCompletion(
           `The standby cluster ${state.link?.other?.name} is out of date until it has been cloned again${upgradedSiteRollbackWindowOf(state) === null ? "" : ", which starts when the rollback window closes"}`,
         ]),
   ];
-  return finish(upgrade.operationId, "succeeded", sentences.join(". "));
+  return finishOperation(upgrade.operationId, "succeeded", sentences.join(". "));
 }
 
-function reportOf(
+function stepReportOf(
   view: ClusterView,
   { operationId }: MajorUpgrade,
   id: MemberId,
@@ -280,13 +281,15 @@ function reportOf(
 }
 
 function doneReportOf(view: ClusterView, upgrade: MajorUpgrade, id: MemberId, step: UpgradeStep) {
-  const report = reportOf(view, upgrade, id, step);
+  const report = stepReportOf(view, upgrade, id, step);
   return report?.state === "done" && hasRecentContact(view, id) ? report : null;
 }
 
-function notesOf(view: ClusterView, upgrade: MajorUpgrade, step: UpgradeStep): readonly string[] {
+function standbyNotesOf(view: ClusterView, upgrade: MajorUpgrade, step: UpgradeStep): readonly string[] {
   return upgrade.standbyIds.flatMap((id) =>
-    (reportOf(view, upgrade, id, step)?.notes ?? []).map((note) => `${memberName(view.state, id)} ${note}`),
+    (stepReportOf(view, upgrade, id, step)?.notes ?? []).map(
+      (note) => `${memberName(view.state, id)} ${note}`,
+    ),
   );
 }
 
@@ -294,16 +297,16 @@ function notesOf(view: ClusterView, upgrade: MajorUpgrade, step: UpgradeStep): r
  * Returns the reason why the step has failed on one of the members. Returns null if each member is
  * responsive, and has done the step, works on it, or still has time to start it.
  */
-function whyFailed(
+function whyStepFailed(
   view: ClusterView,
   upgrade: MajorUpgrade,
   ids: readonly MemberId[],
   step: UpgradeStep,
 ): string | null {
   for (const id of ids) {
-    const report = reportOf(view, upgrade, id, step);
+    const report = stepReportOf(view, upgrade, id, step);
     if (report?.state === "failed") return `on ${memberName(view.state, id)}: ${report.problem}`;
-    if (report === null && waitedMs(view, upgrade.operationId) > STEP_WAIT_MS_MAX)
+    if (report === null && msWithoutProgress(view, upgrade.operationId) > STEP_WAIT_MS_MAX)
       return `the step '${step}' has not begun. ${describeMemberReason(view, id)}`;
   }
   return whyUnresponsive(view, ids);
@@ -315,7 +318,7 @@ function whyUnresponsive(view: ClusterView, ids: readonly MemberId[]): string | 
     const isPostgresUnknown = postgres?.kind === "unknown" && unansweredMs > UNRESPONSIVE_MS_MAX;
     return (
       memberById(view.state, id) === undefined ||
-      silentMs(view, id) > UNRESPONSIVE_MS_MAX ||
+      msSinceContact(view, id) > UNRESPONSIVE_MS_MAX ||
       isPostgresUnknown
     );
   };
@@ -323,7 +326,7 @@ function whyUnresponsive(view: ClusterView, ids: readonly MemberId[]): string | 
   return unresponsiveId === undefined ? null : `${memberName(view.state, unresponsiveId)} is not responding`;
 }
 
-function advance(
+function advanceDecision(
   { operationId }: MajorUpgrade,
   next: UpgradeAdvance,
   notes: readonly string[] = [],
@@ -331,6 +334,6 @@ function advance(
   return propose({ kind: "advance-upgrade", operationId, advance: next, notes }, "operation-progress");
 }
 
-function undo(upgrade: MajorUpgrade, why: string): ClusterDecision {
-  return advance(upgrade, { to: "undoing", why: why.replace(/\.$/, "") });
+function undoDecision(upgrade: MajorUpgrade, why: string): ClusterDecision {
+  return advanceDecision(upgrade, { to: "undoing", why: why.replace(/\.$/, "") });
 }

@@ -11,7 +11,7 @@ import type { UpgradePlan } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { LINKED_UPGRADE_LEVEL } from "../../cluster/site/site-major.ts";
-import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
+import { isAsyncDurability, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import type { EpochState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf, writability } from "../cluster-snapshot.ts";
 import { dataMembers } from "../cluster-view.ts";
@@ -27,7 +27,7 @@ export function draftUpgrade(
     (member) => member.id !== primaryId && !clonedMembers.includes(member),
   );
   const from = isUnreachable(snapshot, primaryId) ? 0 : (statusOf(snapshot, primaryId)?.postgresMajor ?? 0);
-  const neededStandbyCount = isLeased(state.spec)
+  const neededStandbyCount = isAsyncDurability(state.spec)
     ? 0
     : Math.min(synchronousStandbysOf(state.spec), standbys.length + clonedMembers.length);
   const objections = [

@@ -10,7 +10,7 @@ import { act, type Plan, wait } from "../plan.ts";
  *
  * @param clone the function of `decide-member.ts` that plans a clone.
  */
-export function decideOtherSystem(
+export function decideSystemIdMismatch(
   view: MemberView,
   clone: (view: MemberView, why: string) => Plan,
 ): Plan | null {

@@ -79,13 +79,13 @@ export function withUpgradeWork(view: MemberView, plan: Plan): Plan {
   if (view.postgres.kind === "unknown") return plan;
   if (report !== undefined && (report.operationId !== upgrade?.operationId || upgrade.phase === "undoing"))
     return { ...plan, actions: [{ kind: "discard-upgrade", operationId: report.operationId }] };
-  const step = upgrade == null ? null : stepBesideServer(view, upgrade);
+  const step = upgrade == null ? null : onlineUpgradeStepOf(view, upgrade);
   return upgrade == null || step === null || report?.step === step
     ? plan
     : { ...plan, actions: [beginStepAction(view, upgrade, step)] };
 }
 
-function stepBesideServer({ selfId, postgres }: MemberView, upgrade: MajorUpgrade): UpgradeStep | null {
+function onlineUpgradeStepOf({ selfId, postgres }: MemberView, upgrade: MajorUpgrade): UpgradeStep | null {
   const { phase, primaryId, standbyIds } = upgrade;
   if (postgres.kind !== "primary" && postgres.kind !== "standby") return null;
   if (phase === "checking" && (selfId === primaryId || standbyIds.includes(selfId))) return "check";

@@ -15,12 +15,12 @@ import { type ClusterState, isNeededByEpoch, memberName } from "../../cluster/st
 import type { Reason } from "../reasons.ts";
 
 /** Everything that the decision about voters may depend on. */
-export interface GroupView {
+export interface RaftGroupView {
   readonly state: ClusterState;
   readonly selfId: MemberId;
   readonly raft: Pick<RaftStatus, "config" | "isReady" | "isConfigPending" | "followers">;
   /** The voters that have been unresponsive for so long that other members should replace them. */
-  readonly longSilentIds: ReadonlySet<MemberId>;
+  readonly longUnresponsiveIds: ReadonlySet<MemberId>;
   /**
    * The members that are being removed and whose PostgreSQL is still running. They stay in the Raft group,
    * because outside it they would not learn that they must stop PostgreSQL.
@@ -37,7 +37,7 @@ export type ConfigDecision =
     }
   | { readonly kind: "hold"; readonly reason: Reason; readonly detail: string | null };
 
-export function decideConfig(view: GroupView): ConfigDecision {
+export function decideRaftConfig(view: RaftGroupView): ConfigDecision {
   const { raft } = view;
   if (!raft.isReady || raft.isConfigPending || raft.config.outgoing.length > 0)
     return hold("voters-changing");
@@ -64,7 +64,7 @@ function targetVoterCount(state: ClusterState, eligibleCount: number): number {
   return limit % 2 === 1 ? limit : Math.max(0, limit - 1);
 }
 
-function chooseVoters(view: GroupView): readonly MemberId[] {
+function chooseVoters(view: RaftGroupView): readonly MemberId[] {
   const eligible = eligibleVoters(view);
   const ranked = eligible.toSorted((a, b) => compareVoterRank(view, a, b)).map(({ id }) => id);
   return ranked.slice(0, targetVoterCount(view.state, ranked.length));
@@ -74,7 +74,7 @@ function chooseVoters(view: GroupView): readonly MemberId[] {
  * Returns the members that can vote now: the current voters, and the learners that have caught up. Members
  * that an operator has set to `learner` are included only if there are no others.
  */
-function eligibleVoters(view: GroupView): readonly Member[] {
+function eligibleVoters(view: RaftGroupView): readonly Member[] {
   const { state, raft } = view;
   const remainingIds = new Set(remainingMemberIds(view));
   const members = state.members.filter(({ id }) => remainingIds.has(id));
@@ -90,7 +90,7 @@ function eligibleVoters(view: GroupView): readonly Member[] {
  * may depend on it, or its PostgreSQL is running. That gives the safe order: it leaves the synchronous
  * standbys, then stops PostgreSQL, and then leaves the group.
  */
-function remainingMemberIds({ state, raft, stoppingIds }: GroupView): readonly MemberId[] {
+function remainingMemberIds({ state, raft, stoppingIds }: RaftGroupView): readonly MemberId[] {
   const groupIds = [...raft.config.voters, ...raft.config.learners];
   return state.members
     .filter(({ id, isLeaving }) => {
@@ -101,13 +101,13 @@ function remainingMemberIds({ state, raft, stoppingIds }: GroupView): readonly M
 }
 
 /** Checks whether the member is a learner that responds and has caught up, so that it could vote at once. */
-function isCaughtUpLearner({ raft }: GroupView, id: MemberId): boolean {
+function isCaughtUpLearner({ raft }: RaftGroupView, id: MemberId): boolean {
   const follower = raft.followers.find((each) => each.id === id);
   return raft.config.learners.includes(id) && follower?.isActive === true && follower.isCaughtUp;
 }
 
 /** Returns the members that do not vote but are allowed to, whether or not they have caught up. */
-function voterCandidateIds({ state, raft }: GroupView): readonly MemberId[] {
+function voterCandidateIds({ state, raft }: RaftGroupView): readonly MemberId[] {
   return state.members
     .filter(({ id, isLeaving, voting }) => {
       return !isLeaving && voting !== "learner" && !raft.config.voters.includes(id);
@@ -115,8 +115,8 @@ function voterCandidateIds({ state, raft }: GroupView): readonly MemberId[] {
     .map(({ id }) => id);
 }
 
-function compareVoterRank(view: GroupView, a: Member, b: Member): number {
-  return rankOf(view, a) - rankOf(view, b) || (a.name < b.name ? -1 : 1);
+function compareVoterRank(view: RaftGroupView, a: Member, b: Member): number {
+  return voterRankOf(view, a) - voterRankOf(view, b) || (a.name < b.name ? -1 : 1);
 }
 
 /**
@@ -124,7 +124,10 @@ function compareVoterRank(view: GroupView, a: Member, b: Member): number {
  * it has not been unresponsive for long, is set to `voter` by an operator, votes already, is the leader,
  * responds now, and has a PostgreSQL.
  */
-function rankOf({ selfId, raft, longSilentIds }: GroupView, { id, kind, voting }: Member): number {
+function voterRankOf(
+  { selfId, raft, longUnresponsiveIds: longSilentIds }: RaftGroupView,
+  { id, kind, voting }: Member,
+): number {
   const isVoter = raft.config.voters.includes(id);
   const isResponsive = id === selfId || raft.followers.some((each) => each.id === id && each.isActive);
   const demerits = [
@@ -142,7 +145,7 @@ function rankOf({ selfId, raft, longSilentIds }: GroupView, { id, kind, voting }
  * Checks whether a majority of `voters` responds now. Without such a majority, a configuration change would
  * halt the Raft group.
  */
-function hasResponsiveMajority({ selfId, raft }: GroupView, voters: readonly MemberId[]): boolean {
+function hasResponsiveMajority({ selfId, raft }: RaftGroupView, voters: readonly MemberId[]): boolean {
   const responsiveIds = voters.filter((id) => {
     return id === selfId || raft.followers.some((each) => each.id === id && each.isActive);
   });
@@ -153,11 +156,11 @@ function hasResponsiveMajority({ selfId, raft }: GroupView, voters: readonly Mem
  * Checks whether this leader is being removed and another voter can take over. The leader then transfers the
  * leadership first, and leaves the configuration change to the next leader.
  */
-export function shouldTransferLeadership(view: GroupView): boolean {
+export function shouldTransferLeadership(view: RaftGroupView): boolean {
   return isLeavingLeader(view) && leadershipCandidates(view).length > 0;
 }
 
-function isLeavingLeader({ state, selfId }: GroupView): boolean {
+function isLeavingLeader({ state, selfId }: RaftGroupView): boolean {
   return state.members.some(({ id, isLeaving }) => id === selfId && isLeaving === true);
 }
 
@@ -165,7 +168,7 @@ function isLeavingLeader({ state, selfId }: GroupView): boolean {
  * Returns the other voters that respond and are not being removed, to which the leadership can be
  * transferred.
  */
-export function leadershipCandidates({ state, selfId, raft }: GroupView): readonly MemberId[] {
+export function leadershipCandidates({ state, selfId, raft }: RaftGroupView): readonly MemberId[] {
   return raft.followers
     .filter(({ id, isActive }) => {
       const member = state.members.find((each) => each.id === id);
@@ -179,7 +182,7 @@ export function leadershipCandidates({ state, selfId, raft }: GroupView): readon
  * Returns the decision to change the Raft configuration to `target`, with the reason that describes the
  * change best.
  */
-function changeDecision(view: GroupView, target: ConfigTarget): ConfigDecision {
+function changeDecision(view: RaftGroupView, target: ConfigTarget): ConfigDecision {
   const { voters, learners } = view.raft.config;
   const decisionFor = (reason: Reason, ids: readonly MemberId[]): ConfigDecision => ({
     kind: "target",
@@ -205,7 +208,7 @@ function changeDecision(view: GroupView, target: ConfigTarget): ConfigDecision {
  * Returns the hold for a configuration that needs no change, with the reason why a possible voter does not
  * vote.
  */
-function holdUnchanged(view: GroupView): ConfigDecision {
+function holdUnchanged(view: RaftGroupView): ConfigDecision {
   const { state, raft } = view;
   const candidateIds = voterCandidateIds(view);
   const laggingIds = candidateIds.filter((id) => !isCaughtUpLearner(view, id));
@@ -216,7 +219,7 @@ function holdUnchanged(view: GroupView): ConfigDecision {
   return hold("voters-even", namesOf(view, candidateIds));
 }
 
-function namesOf({ state }: GroupView, ids: readonly MemberId[]): string | null {
+function namesOf({ state }: RaftGroupView, ids: readonly MemberId[]): string | null {
   return ids.length === 0
     ? null
     : ids

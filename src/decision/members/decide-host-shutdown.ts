@@ -10,7 +10,7 @@ import {
   REFUSED_DURING_SHUTDOWN,
 } from "../../cluster/members/host-shutdown.ts";
 import { type EpochState, memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf, viewOf } from "../cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, leaderViewOf, statusOf } from "../cluster-snapshot.ts";
 import { dataMembers } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
 import type { MemberView } from "../member-view.ts";
@@ -25,9 +25,9 @@ export interface HostShutdownView {
   /** When this member last knew of a Raft leader. */
   readonly leaderSeenAtMs: number;
   /** When the cluster last had a primary that was not being replaced. */
-  readonly settledAtMs: number;
+  readonly primaryStableAtMs: number;
   /** How many switchovers this member has tried to start for this shutdown. */
-  readonly attempts: number;
+  readonly switchoverAttempts: number;
   /** Why the hook `before-switchover` has refused a switchover. Null if it has not. */
   readonly refusal: string | null;
 }
@@ -44,7 +44,7 @@ const LEADER_WAIT_MS = 3_000;
  * How long the shutdown waits for a standby that responds and may soon be able to take over, such as one that
  * a rolling update has just started.
  */
-const TARGET_WAIT_MS = 20_000;
+const SWITCHOVER_TARGET_WAIT_MS = 20_000;
 /** How long the shutdown waits for the next primary once the epoch is ending. */
 const SUCCESSOR_WAIT_MS = 10_000;
 /**
@@ -79,7 +79,7 @@ export function decideHostShutdown(view: HostShutdownView): HostShutdownDecision
     return proceed(isPrimary ? "the cluster has no majority" : null);
   // The successor may need this member's vote, its pledge, or its WAL.
   if (reign.fence !== null || reign.lineage === null)
-    return nowMs - view.settledAtMs < SUCCESSOR_WAIT_MS && membersStayingUp(view).length > 0
+    return nowMs - view.primaryStableAtMs < SUCCESSOR_WAIT_MS && membersStayingUp(view).length > 0
       ? wait("the next primary")
       : proceed();
   if (state.switchover !== null) return wait("the switchover");
@@ -89,18 +89,22 @@ export function decideHostShutdown(view: HostShutdownView): HostShutdownDecision
 }
 
 function decideShutdownSwitchover(view: HostShutdownView, reign: EpochState): HostShutdownDecision {
-  const { snapshot, ending, attempts } = view;
+  const { snapshot, ending, switchoverAttempts: attempts } = view;
   if (statusOf(snapshot, snapshot.selfId)?.postgres.kind === "stopped") return proceed();
   if (view.refusal !== null) return proceed(`the before-switchover hook refused it: ${view.refusal}`);
   if (attempts >= SWITCHOVER_ATTEMPTS_MAX) return proceed(`${attempts} switchovers have failed`);
   const candidates = membersStayingUp(view);
   if (candidates.length === 0) return proceed("no other member with PostgreSQL stays in service");
-  const { target, why, mayImprove } = chooseTarget(viewOf(snapshot), reign, {
+  const {
+    target,
+    why,
+    mayBetterTargetAppear: mayImprove,
+  } = chooseTarget(leaderViewOf(snapshot), reign, {
     occasion: "needed",
     among: candidates,
   });
   if (target === null)
-    return mayImprove && snapshot.nowMs - view.sinceMs < TARGET_WAIT_MS
+    return mayImprove && snapshot.nowMs - view.sinceMs < SWITCHOVER_TARGET_WAIT_MS
       ? wait("a standby that can take over")
       : proceed(why);
   if (!ending.isCalm && !ending.isLate) return wait("running transactions");

@@ -10,12 +10,12 @@ import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { Member } from "../../cluster/member.ts";
 import { pendingUpgrade } from "../../cluster/members/upgrade.ts";
 import { isNeededByEpoch, type Operation } from "../../cluster/state.ts";
-import { type ClusterDecision, progress, propose } from "../cluster-decision.ts";
-import { type ClusterView, hasRecentContact, silentMs } from "../cluster-view.ts";
-import { type GroupView, leadershipCandidates, shouldTransferLeadership } from "./decide-config.ts";
+import { advanceOperation, type ClusterDecision, propose } from "../cluster-decision.ts";
+import { type ClusterView, hasRecentContact, msSinceContact } from "../cluster-view.ts";
+import { leadershipCandidates, type RaftGroupView, shouldTransferLeadership } from "./decide-config.ts";
 
 /** Returns the next piece of that routine work for the members, or null if there is nothing to do. */
-export function decideMembership(view: ClusterView, group: GroupView): ClusterDecision | null {
+export function decideMembership(view: ClusterView, group: RaftGroupView): ClusterDecision | null {
   for (const member of view.state.members) {
     const decision = member.isLeaving ? decideRemoval(view, group.raft, member) : null;
     if (decision !== null) return decision;
@@ -24,17 +24,17 @@ export function decideMembership(view: ClusterView, group: GroupView): ClusterDe
 }
 
 /** How long a member must be unresponsive to count as away. A member that only restarts is back by then. */
-const AWAY_AFTER_MS = 2_000;
+const MEMBER_AWAY_AFTER_MS = 2_000;
 /**
  * How often the end of a member's Raft log is recorded. A disk snapshot that is older than this lacks at
  * least one entry, even in an idle cluster: the previous `note-log` entry itself.
  */
-const LOG_RECORD_INTERVAL_MS = 10 * 60_000;
+const RAFT_POSITION_RECORD_INTERVAL_MS = 10 * 60_000;
 /**
  * How often the positions of a member with PostgreSQL data are recorded. A snapshot of its disk is recognised
  * once it is older than this.
  */
-const DATA_RECORD_INTERVAL_MS = 60_000;
+const WAL_POSITION_RECORD_INTERVAL_MS = 60_000;
 
 /**
  * Records how far the Raft log on a member's disk and the WAL in its data reach, so that every later leader
@@ -47,9 +47,10 @@ function decideLogPositionRecord(view: ClusterView): ClusterDecision | null {
     const logChange = { kind: "note-log", memberId: id, index: status.logIndex } as const;
     const data = dataRecordOf(view, status);
     const canRecordData = data !== null && isUnderstoodByAll(view.state, { ...logChange, data });
-    const isAway = silentMs(view, id) >= AWAY_AFTER_MS;
+    const isAway = msSinceContact(view, id) >= MEMBER_AWAY_AFTER_MS;
     const isOld =
-      view.nowWallMs - logNotedAtMs >= (canRecordData ? DATA_RECORD_INTERVAL_MS : LOG_RECORD_INTERVAL_MS);
+      view.nowWallMs - logNotedAtMs >=
+      (canRecordData ? WAL_POSITION_RECORD_INTERVAL_MS : RAFT_POSITION_RECORD_INTERVAL_MS);
     const isOtherDataDirectory = canRecordData && data.dataId !== noted?.dataId;
     const isDue = isOtherDataDirectory || (logChange.index > logIndex && (isAway || isOld));
     if (!isDue || !isUnderstoodByAll(view.state, logChange)) continue;
@@ -72,7 +73,11 @@ function decideLogPositionRecord(view: ClusterView): ClusterDecision | null {
 function positionsOfOthers(view: ClusterView, exceptId: MemberId) {
   return view.state.members.flatMap(({ id: memberId }) => {
     const status = view.observations.get(memberId)?.status;
-    if (memberId === exceptId || status?.logIndex === undefined || silentMs(view, memberId) >= AWAY_AFTER_MS)
+    if (
+      memberId === exceptId ||
+      status?.logIndex === undefined ||
+      msSinceContact(view, memberId) >= MEMBER_AWAY_AFTER_MS
+    )
       return [];
     const data = dataRecordOf(view, status);
     return data === null ? [] : [{ memberId, index: status.logIndex, data }];
@@ -141,7 +146,7 @@ function reportRemovalPhase(
 ): ClusterDecision | null {
   const operation = removalOf(view, member);
   if (operation === undefined || operation.phase === phase) return null;
-  return progress(operation.id, phase, message);
+  return advanceOperation(operation.id, phase, message);
 }
 
 function removalOf({ state }: ClusterView, { id }: Member): Operation | undefined {
@@ -154,7 +159,7 @@ function removalOf({ state }: ClusterView, { id }: Member): Operation | undefine
  * Transfers the leadership away from a leader that is being removed. The primary's member is chosen last,
  * because losing its host would then cost an election as well as a failover.
  */
-function decideLeadershipTransfer(view: ClusterView, group: GroupView): ClusterDecision | null {
+function decideLeadershipTransfer(view: ClusterView, group: RaftGroupView): ClusterDecision | null {
   const { reign } = view.state;
   if (reign?.fence != null || !shouldTransferLeadership(group)) return null;
   const candidateIds = leadershipCandidates(group).filter((id) => hasRecentContact(view, id));

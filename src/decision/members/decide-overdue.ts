@@ -9,11 +9,11 @@ import type { MemberId } from "../../base/ids.ts";
 import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName, type Operation } from "../../cluster/state.ts";
-import { type ClusterDecision, finish, progress, propose } from "../cluster-decision.ts";
-import { type ClusterView, dataMembers, recentStatusOf, silentMs } from "../cluster-view.ts";
+import { advanceOperation, type ClusterDecision, finishOperation, propose } from "../cluster-decision.ts";
+import { type ClusterView, dataMembers, msSinceContact, recentStatusOf } from "../cluster-view.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { failReinit } from "../replication/failed-copies.ts";
-import { waitedMs } from "./operation-waits.ts";
+import { msWithoutProgress } from "./operation-waits.ts";
 import { UNTRACKED_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
 
 /**
@@ -36,19 +36,19 @@ export const SILENT_WORK_MS_MAX = 30 * 60_000;
 export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): ClusterDecision | null {
   for (const operation of view.state.operations) {
     const { id: operationId, status } = operation;
-    const stalledMs = waitedMs(view, operationId);
+    const stalledMs = msWithoutProgress(view, operationId);
     if (status !== "running") continue;
     const failedReinit = failReinit(view, operation);
     if (failedReinit !== null) return propose(failedReinit, "operation-overdue");
     const refusal = stalledMs < LOG_REFUSAL_AFTER_MS ? null : unloggedAdoptionRefusal(view, operation);
-    if (refusal !== null) return progress(operationId, operation.phase, refusal);
+    if (refusal !== null) return advanceOperation(operationId, operation.phase, refusal);
     if (stalledMs < OPERATION_STALL_MS_MAX) continue;
     const why = whyOverdue(view, operation, { passedMs: stalledMs, otherwise });
     if (why === null) continue;
     const message = `no progress for ${Math.round(stalledMs / 1_000)} s: ${why}`;
     const { switchover, reign } = view.state;
     if (switchover?.operationId !== operationId)
-      return finish(operationId, "failed", message, "operation-overdue");
+      return finishOperation(operationId, "failed", message, "operation-overdue");
     // Once the epoch is fenced, the switchover continues like any other failover, and `guacamole status`
     // shows the remedy.
     const reason = reign?.fence == null ? message : `${message} The switchover continues as a failover`;
@@ -87,7 +87,7 @@ function whyOverdue(view: ClusterView, operation: Operation, stall: Stall): stri
   const obstacle = () => describeLeaderHold(stall.otherwise) ?? describeMemberReason(view, memberId);
   switch (kind) {
     case "initialize":
-      return isPastWorkLimit ? whyNotInitialized(view, memberId) : null;
+      return isPastWorkLimit ? whyInitializationOverdue(view, memberId) : null;
     case "switchover":
       return whySwitchoverStalled(view, operation, obstacle());
     // Once the primary has stopped for a site switchover, only the other site or an operator can end the
@@ -135,7 +135,7 @@ function whyHostWorkOverdue(
   stalledMs: number,
 ): string | null {
   const name = memberName(view.state, memberId);
-  if (silentMs(view, memberId) >= OPERATION_STALL_MS_MAX)
+  if (msSinceContact(view, memberId) >= OPERATION_STALL_MS_MAX)
     return `${name} does not answer, so the result is not known. When it is back, 'guacamole backup list' and 'guacamole restore status' show the result`;
   // The longer a backup takes, the less often it logs its progress (`follow-host-operation.ts`).
   const loggedSpanMs = (log.at(-1)?.atMs ?? 0) - (log[0]?.atMs ?? 0);
@@ -158,7 +158,7 @@ function whySwitchoverStalled(view: ClusterView, { id, memberId }: Operation, ob
  * Returns why an initialization is overdue, or null if it must continue. Before there is a system identifier,
  * failing the operation undoes the initialization, which is safe only while the data directory is unchanged.
  */
-function whyNotInitialized(view: ClusterView, memberId: MemberId): string | null {
+function whyInitializationOverdue(view: ClusterView, memberId: MemberId): string | null {
   const { state } = view;
   if (state.systemIdentifier !== null) {
     const waiting = dataMembers(state).filter(({ data }) => data !== "ready");

@@ -15,12 +15,12 @@ import { childSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
 import { whyNotSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
 import { whyRisky } from "../../cluster/failover/risks.ts";
-import { describeBlockingOperation, holderOf } from "../../cluster/history/admit.ts";
+import { describeBlockingOperation, findBlockingOperation } from "../../cluster/history/admit.ts";
 import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
 import { restartStepRequest } from "../../cluster/members/apply-restart.ts";
 import type { PlannedRestart, RestartStep, RestartTarget } from "../../cluster/members/restart.ts";
-import type { MemberStatus, PrimaryStatus, ServerLimits } from "../../cluster/observation.ts";
+import type { MemberStatus, PrimaryStatus, SharedLimitValues } from "../../cluster/observation.ts";
 import { isStandbyLimit, STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import { whyPreparedLimitCannotApply, whyRestartIsUseless } from "../../cluster/parameters/prepared-limit.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
@@ -35,13 +35,19 @@ import {
   standbyNameOf,
 } from "../../cluster/state.ts";
 import { isWritable, streamingStandbysOf } from "../../cluster/status/writable.ts";
-import { type ClusterDecision, finish, hold, progress, propose } from "../cluster-decision.ts";
+import {
+  advanceOperation,
+  type ClusterDecision,
+  finishOperation,
+  hold,
+  propose,
+} from "../cluster-decision.ts";
 import {
   type ClusterView,
+  dataMembersThatShouldRun,
   hasRecentContact,
   recentStatusOf,
   responsiveStandbyOf,
-  runningDataMembers,
 } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
 import {
@@ -56,10 +62,10 @@ import { REASONS, type Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { whyNotBackInStandbyCluster } from "../site/back-in-service.ts";
 import { awaitStandbyClusterLimits } from "../site/decide-limits.ts";
-import { waitedMs } from "./operation-waits.ts";
+import { msWithoutProgress } from "./operation-waits.ts";
 import { UNTRACKED_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
 import { NO_RESTART_OBSERVATION, timeoutStartsOf } from "./restart-observation.ts";
-import { isWindowOpen, whyNotUnattended } from "./unattended.ts";
+import { isWindowOpen, whyNotRestartUnattended } from "./unattended.ts";
 
 /**
  * How long a primary that restarts in place may be down without progress. After that it counts as lost, and
@@ -67,7 +73,7 @@ import { isWindowOpen, whyNotUnattended } from "./unattended.ts";
  */
 export const IN_PLACE_RESTART_MS_MAX = 30_000;
 /** How long a primary that already counts as lost may take to start its planned restart. */
-const UNHEALTHY_PRIMARY_MS_MAX = 15_000;
+const UNHEALTHY_PRIMARY_WAIT_MS_MAX = 15_000;
 /**
  * How long a problem must last to be taken seriously. A shorter one may be a server that is reconnecting, or
  * was busy for a moment.
@@ -77,16 +83,16 @@ export const LASTING_PROBLEM_MS_MIN = 3_000;
  * How long after the start of a step a member's refusal to restart is believed. A member reports a refusal at
  * once, but a status from before the step must not count.
  */
-const REFUSAL_MS_MIN = 2_000;
+const REFUSAL_TRUSTED_AFTER_MS = 2_000;
 /** How far a standby may lag and still count as caught up. */
 const CAUGHT_UP_LAG_BYTES_MAX = 16 * 1024 * 1024;
 /** A standby whose connection the primary reports as stuck for this long has not caught up. */
-const STUCK_MS = 400;
+const STANDBY_STUCK_AFTER_MS = 400;
 /**
  * How often one member may be restarted: once for the request, and once more for a standby limit that could
  * be lowered only after the primary's.
  */
-const RESTARTS_MAX = 2;
+const RESTARTS_PER_MEMBER_MAX = 2;
 
 /**
  * Decides the next step of the planned restart.
@@ -98,19 +104,19 @@ export function decideRestart(view: ClusterView, otherwise: ClusterDecision): Cl
   const { restart } = view.state;
   const reign = restart == null ? null : followedEpochStateOf(view.state);
   if (restart == null || reign === null) return null;
-  if (restart.step !== null) return decideStep(view, reign, restart, restart.step, otherwise);
+  if (restart.step !== null) return decideRunningStep(view, reign, restart, restart.step, otherwise);
   if (restart.cancelledBy !== undefined)
     return finishRestart(restart, "failed", `${restart.cancelledBy} cancelled the restart`);
   if (view.state.switchover !== null) return null;
   const problem = whyNotRestartNow(view, reign, otherwise);
   const windowDecision =
-    restart.isOfWindow === true ? decideInWindow(view, reign, restart, problem) : "go-on";
+    restart.isOfWindow === true ? decideByMaintenanceWindow(view, reign, restart, problem) : "go-on";
   if (windowDecision !== "go-on") return windowDecision;
   if (restart.isPaused === true) return null;
-  if (problem === null) return decideNext(view, reign, restart);
+  if (problem === null) return decideNextRestartStep(view, reign, restart);
   if (otherwise.kind !== "hold") return null;
-  if (isComplete(view, reign, restart)) return conclude(view, reign, restart);
-  const passedMs = waitedMs(view, restart.operationId);
+  if (areAllTargetsRestarted(view, reign, restart)) return concludeRestart(view, reign, restart);
+  const passedMs = msWithoutProgress(view, restart.operationId);
   // A restart that the maintenance window started leaves an unhealthy member alone, because only an operator
   // can judge whether restarting it helps.
   const mayRemedy = passedMs >= LASTING_PROBLEM_MS_MIN && restart.isOfWindow !== true;
@@ -150,7 +156,7 @@ export function whyRestartIsRisky(
  * @returns `go-on` if the ordinary rules decide. After the window has closed, that is returned only where
  * they restart no further member.
  */
-function decideInWindow(
+function decideByMaintenanceWindow(
   view: ClusterView,
   reign: EpochState,
   restart: PlannedRestart,
@@ -161,7 +167,7 @@ function decideInWindow(
   if (dueTargets.length === 0 && isPaused !== true) return "go-on";
   const dueIds = dueTargets.map(({ memberId }) => memberId);
   const obstacle =
-    whyNotUnattended(view, operationId) ??
+    whyNotRestartUnattended(view, operationId) ??
     whyRestartIsRisky(view, reign, dueIds, childSwitchoverId(operationId, reign.epoch));
   if (isWindowOpen(view))
     return obstacle === null || problem !== null || isPaused === true
@@ -171,7 +177,7 @@ function decideInWindow(
   // waited for.
   const hasSwitched = view.state.operations.some(({ id }) => id.startsWith(`${operationId}-switchover-`));
   if (hasSwitched && problem !== null && isPaused !== true) return "go-on";
-  if (dueTargets.length === 0) return conclude(view, reign, restart);
+  if (dueTargets.length === 0) return concludeRestart(view, reign, restart);
   const names = dueTargets.map(({ memberId }) => memberName(view.state, memberId)).join(", ");
   const why = isPaused === true ? "an operator had paused the restart" : (obstacle ?? problem);
   const reasonSuffix = why === null ? "" : ` (${why.replace(/\.$/, "")})`;
@@ -195,11 +201,11 @@ function reportWaiting(
   const operation = operationById(view.state, operationId);
   const isSteady = otherwise === null || otherwise.reason === "steady";
   // Nothing is proposed at first, so that a failover has the Raft log to itself.
-  if (!isSteady && waitedMs(view, operationId) < LASTING_PROBLEM_MS_MIN) return null;
+  if (!isSteady && msWithoutProgress(view, operationId) < LASTING_PROBLEM_MS_MIN) return null;
   if (operation === undefined || operation.phase === "waiting")
     return isSteady ? hold("restart-waiting", why) : null;
   const message = `waiting until the cluster is healthy: ${why}`;
-  return progress(operationId, "waiting", message);
+  return advanceOperation(operationId, "waiting", message);
 }
 
 function finishRestart(
@@ -207,12 +213,12 @@ function finishRestart(
   status: "succeeded" | "failed",
   message: string,
 ): ClusterDecision {
-  return finish(operationId, status, message, "restart-ended");
+  return finishOperation(operationId, status, message, "restart-ended");
 }
 
 // ---- what is under way ------------------------------------------------------------------------------------------------
 
-function decideStep(
+function decideRunningStep(
   view: ClusterView,
   reign: EpochState,
   restart: PlannedRestart,
@@ -243,7 +249,9 @@ function decideStep(
   const hasPrimaryChanged = method === "in-place" ? !isPrimary || reign.epoch !== step.epoch : isPrimary;
   if (hasPrimaryChanged && reign.fence === null)
     return finishStep(`the primary changed during the restart of ${name}`);
-  const pendingCondition = isNewInstance ? whyNotBack(view, reign, member) : whyNotRestartedYet(status);
+  const pendingCondition = isNewInstance
+    ? whyNotBackInService(view, reign, member)
+    : whyNotRestartedYet(status);
   // If the server reports a start problem after its restart, the operation fails, so that no other member is
   // restarted into the same problem. For a primary, the operation first waits until its standbys are back.
   const startProblem = status?.instance === instance ? undefined : status?.startProblem;
@@ -254,7 +262,7 @@ function decideStep(
       `${name} does not start with the configured parameters: ${startProblem}. No other member was restarted. Do what 'guacamole status' advises, then restart again`,
     );
   if (pendingCondition === null) return finishStep(`${name} is back`);
-  const giveUpReason = whyGivenUp(view, restart, step, pendingCondition);
+  const giveUpReason = whyStepIsAbandoned(view, restart, step, pendingCondition);
   if (giveUpReason !== null)
     return finishRestart(
       restart,
@@ -276,7 +284,7 @@ function whyNotRestartedYet(status: MemberStatus | undefined): string {
  * Returns why the step is given up: it took too long, or the member reports that it cannot restart. Null if
  * the member may still come back.
  */
-function whyGivenUp(
+function whyStepIsAbandoned(
   view: ClusterView,
   { timeoutMs }: PlannedRestart,
   { memberId, method }: RestartStep,
@@ -292,7 +300,8 @@ function whyGivenUp(
   const passedMs = view.nowMs - Math.max(sinceMs, advancedAtMs);
   if (method === "in-place") {
     const isRefused = status?.detail?.startsWith("restart-in-place:") === true && downSinceMs === null;
-    if (isRefused && view.nowMs - sinceMs >= REFUSAL_MS_MIN) return status?.detail ?? pendingCondition;
+    if (isRefused && view.nowMs - sinceMs >= REFUSAL_TRUSTED_AFTER_MS)
+      return status?.detail ?? pendingCondition;
     const maxMs = UNTRACKED_CHECKPOINT_MS_MAX.primary + Math.max(IN_PLACE_RESTART_MS_MAX, timeoutMs);
     return passedMs < maxMs
       ? null
@@ -309,18 +318,22 @@ function whyGivenUp(
  * be why it is being restarted.
  * @returns null if the restart does not explain the loss or has timed out, so that the ordinary rules apply.
  */
-export function awaitInPlace(view: ClusterView, step: RestartStep, isDown: boolean): ClusterDecision | null {
+export function awaitInPlaceRestart(
+  view: ClusterView,
+  step: RestartStep,
+  isDown: boolean,
+): ClusterDecision | null {
   const status = view.observations.get(step.memberId)?.status;
   const { sinceMs, downSinceMs } = timeoutStartsOf(view.restartSeen ?? NO_RESTART_OBSERVATION);
   if (!isDown) {
     const isReachable =
       hasRecentContact(view, step.memberId) && view.observations.get(step.memberId)?.isConnected === true;
     const isRestartPending = isReachable && status?.instance === step.instance;
-    return isRestartPending && view.nowMs < sinceMs + UNHEALTHY_PRIMARY_MS_MAX
+    return isRestartPending && view.nowMs < sinceMs + UNHEALTHY_PRIMARY_WAIT_MS_MAX
       ? hold(
           "primary-started-again",
           memberName(view.state, step.memberId),
-          sinceMs + UNHEALTHY_PRIMARY_MS_MAX,
+          sinceMs + UNHEALTHY_PRIMARY_WAIT_MS_MAX,
         )
       : null;
   }
@@ -334,7 +347,7 @@ export function awaitInPlace(view: ClusterView, step: RestartStep, isDown: boole
  * Holds while the primary is back from a restart in place and its standbys are reconnecting, so that the
  * number of synchronous standbys (`k`) is not reduced meanwhile.
  */
-export function awaitStreams(
+export function awaitStandbysAfterRestart(
   view: ClusterView,
   reign: EpochState,
   primary: PrimaryStatus,
@@ -355,7 +368,7 @@ export function awaitStreams(
 /**
  * Fails the restart because the primary did not come back in place. The ordinary failover rules then apply.
  */
-export function giveUpInPlace(
+export function failInPlaceRestart(
   restart: PlannedRestart,
   name: string,
   status: MemberStatus | undefined,
@@ -387,9 +400,9 @@ export function whyNotRestartNow(
       ? whyNotServing(view, reign, otherwise.reason)
       : whyPromotionBlocksRestart(view, reign);
   if (problem !== null) return problem;
-  for (const member of runningDataMembers(state)) {
+  for (const member of dataMembersThatShouldRun(state)) {
     if (member.id === reign.primaryId || member.id === exceptId) continue;
-    const why = whyNotBack(view, reign, member);
+    const why = whyNotBackInService(view, reign, member);
     if (why !== null) return `${member.name} ${why}`;
   }
   return null;
@@ -423,7 +436,7 @@ function whyNotServing(view: ClusterView, reign: EpochState, reason: Reason): st
  * Returns why a member is not fully back in service, as the rest of a sentence that starts with its name.
  * Null if it is back.
  */
-function whyNotBack(view: ClusterView, reign: EpochState, member: Member): string | null {
+function whyNotBackInService(view: ClusterView, reign: EpochState, member: Member): string | null {
   const { state } = view;
   const status = recentStatusOf(view, member.id);
   if (status === undefined) return "does not answer";
@@ -451,7 +464,10 @@ function whyNotBack(view: ClusterView, reign: EpochState, member: Member): strin
   const connection = primary.standbys.find(({ name }) => name === standbyNameOf(state, member.id));
   // A cascading standby has no connection to the primary, so its own position is used.
   const flushedLsn = connection === undefined ? standby.receivedLsn : (connection.flushedLsn ?? 0);
-  if (primary.writtenLsn - flushedLsn > CAUGHT_UP_LAG_BYTES_MAX || (connection?.stuckMs ?? 0) >= STUCK_MS)
+  if (
+    primary.writtenLsn - flushedLsn > CAUGHT_UP_LAG_BYTES_MAX ||
+    (connection?.stuckMs ?? 0) >= STANDBY_STUCK_AFTER_MS
+  )
     return "has not caught up";
   const { replayedLsn } = withLatestKnownPositions(view, member.id, standby);
   if (primary.writtenLsn - replayedLsn > CAUGHT_UP_LAG_BYTES_MAX) return "has not replayed all its WAL";
@@ -482,7 +498,8 @@ function decideUnhealthyRestart(
   const dueTargets = restart.targets.filter((target) => {
     const status = recentStatusOf(view, target.memberId);
     const isFree =
-      status?.work === null && holderOf(view.state, restartStepRequest(restart, target.memberId)) === null;
+      status?.work === null &&
+      findBlockingOperation(view.state, restartStepRequest(restart, target.memberId)) === null;
     return status?.instance !== undefined && isFree && needsRestart(view, reign, restart, target);
   });
   const judgement = isStandbyCluster ? ({ kind: "healthy" } as const) : judgePrimary(view, reign);
@@ -505,9 +522,13 @@ function decideUnhealthyRestart(
     // Paused replay is not a fault, and a restart would resume it. So such a standby is restarted only if the
     // request names no other member.
     const isPaused = responsiveStandbyOf(view, memberId)?.isPaused === true && restart.targets.length > 1;
-    return member !== undefined && !mayBeNeeded && !isPaused && whyNotBack(view, reign, member) !== null;
+    return (
+      member !== undefined && !mayBeNeeded && !isPaused && whyNotBackInService(view, reign, member) !== null
+    );
   });
-  const dispensableTarget = unhealthyTargets.find(({ memberId }) => !wouldStall(view, reign, memberId));
+  const dispensableTarget = unhealthyTargets.find(
+    ({ memberId }) => !wouldCommitsStallWithout(view, reign, memberId),
+  );
   if (dispensableTarget !== undefined)
     return proposeStep(view, restart, dispensableTarget.memberId, "standby", reign);
   const [neededTarget] = unhealthyTargets;
@@ -519,7 +540,11 @@ function decideUnhealthyRestart(
 
 // ---- who is next ------------------------------------------------------------------------------------------------------
 
-function decideNext(view: ClusterView, reign: EpochState, restart: PlannedRestart): ClusterDecision | null {
+function decideNextRestartStep(
+  view: ClusterView,
+  reign: EpochState,
+  restart: PlannedRestart,
+): ClusterDecision | null {
   const dueTargets = restart.targets.filter((target) => needsRestart(view, reign, restart, target));
   const statusOf = (id: MemberId) => view.observations.get(id)?.status;
   const servers = restart.targets.map(({ memberId }) => statusOf(memberId));
@@ -536,12 +561,12 @@ function decideNext(view: ClusterView, reign: EpochState, restart: PlannedRestar
     return awaitStandbyClusterLimits(view, restart) ?? restartPrimary(view, reign, restart);
   const next = inRestartOrder(view, standbys)[0];
   if (next !== undefined) return restartStandby(view, reign, restart, next);
-  if (primary === undefined) return conclude(view, reign, restart);
+  if (primary === undefined) return concludeRestart(view, reign, restart);
   if (limitProblem !== null) return finishRestart(restart, "failed", limitProblem);
   return awaitStandbyClusterLimits(view, restart) ?? restartPrimary(view, reign, restart);
 }
 
-function limitsOf(view: ClusterView, id: MemberId): ServerLimits | null {
+function limitsOf(view: ClusterView, id: MemberId): SharedLimitValues | null {
   return view.observations.get(id)?.status.limits ?? null;
 }
 
@@ -562,8 +587,11 @@ function needsRestart(
   const pending = restarts === 0 ? (status.pendingRestart ?? []) : pendingStandbyLimitsOf(status);
   // A standby cluster needs no second restart, because none of its restarts lowers the standby limits of its
   // source.
-  const restartsMax = view.state.following == null ? RESTARTS_MAX : 1;
-  return restarts < restartsMax && wouldHelp(view, reign, memberId, { ...status, pendingRestart: pending });
+  const restartsMax = view.state.following == null ? RESTARTS_PER_MEMBER_MAX : 1;
+  return (
+    restarts < restartsMax &&
+    wouldRestartApplyParameter(view, reign, memberId, { ...status, pendingRestart: pending })
+  );
 }
 
 /**
@@ -578,7 +606,12 @@ function pendingStandbyLimitsOf({ pendingRestart = [] }: MemberStatus): readonly
  * Checks whether a restart would apply a pending parameter. On a standby, a standby limit cannot fall below
  * the value with which the primary runs.
  */
-function wouldHelp(view: ClusterView, reign: EpochState, id: MemberId, status: MemberStatus): boolean {
+function wouldRestartApplyParameter(
+  view: ClusterView,
+  reign: EpochState,
+  id: MemberId,
+  status: MemberStatus,
+): boolean {
   const { pendingRestart = [], limits } = status;
   const others = pendingRestart.filter((name) => !isStandbyLimit(name));
   if (others.length > 0 || limits === undefined) return others.length > 0;
@@ -603,7 +636,7 @@ export function wouldLowerStandbyLimit(view: ClusterView, reign: EpochState): bo
  */
 function whyStandbyLimitTooLow(view: ClusterView, reign: EpochState): string | null {
   const primaryLimits = limitsOf(view, reign.primaryId);
-  for (const { id, name } of runningDataMembers(view.state)) {
+  for (const { id, name } of dataMembersThatShouldRun(view.state)) {
     const limits = limitsOf(view, id);
     if (id === reign.primaryId || limits === null || primaryLimits === null) continue;
     const lowerLimit = STANDBY_LIMITS.find((limit) => limits[limit].running < primaryLimits[limit].wanted);
@@ -642,7 +675,7 @@ function restartStandby(
 ): ClusterDecision | null {
   const name = memberName(view.state, memberId);
   const remaining = acknowledgingStandbyIds(view, reign).filter((id) => id !== memberId).length;
-  if (wouldStall(view, reign, memberId) && !restart.mayStall)
+  if (wouldCommitsStallWithout(view, reign, memberId) && !restart.mayStall)
     return finishRestart(
       restart,
       "failed",
@@ -652,7 +685,7 @@ function restartStandby(
 }
 
 /** Checks whether commits succeed now, but would stall without this standby. */
-function wouldStall(view: ClusterView, reign: EpochState, id: MemberId): boolean {
+function wouldCommitsStallWithout(view: ClusterView, reign: EpochState, id: MemberId): boolean {
   const ids = acknowledgingStandbyIds(view, reign);
   return ids.includes(id) && ids.length === reign.cohort.k;
 }
@@ -704,7 +737,7 @@ function restartPrimary(
     const facts = recentImpactFacts(view, restartImpactKey(view));
     if (facts === null) return hold("restart-pricing");
     const losses = lossesOfSwitchover(view, target.id, facts, !isUnhealthy);
-    if (losses.length > 0) return stayInPlace(view, reign, restart, losses);
+    if (losses.length > 0) return restartWithoutSwitchover(view, reign, restart, losses);
   }
   const giveUp = (refusal: string) => finishRestart(restart, "failed", refusal);
   return decideSwitchoverStart(
@@ -716,7 +749,7 @@ function restartPrimary(
 }
 
 /** Restarts the primary in place, after logging once in the operation why there is no switchover. */
-function stayInPlace(
+function restartWithoutSwitchover(
   view: ClusterView,
   reign: EpochState,
   restart: PlannedRestart,
@@ -728,7 +761,7 @@ function stayInPlace(
     message?.startsWith(logPrefix),
   )
     ? proposeStep(view, restart, reign.primaryId, "in-place", reign)
-    : progress(restart.operationId, name, [logPrefix, ...losses].join(" "));
+    : advanceOperation(restart.operationId, name, [logPrefix, ...losses].join(" "));
 }
 
 function proposeStep(
@@ -740,7 +773,7 @@ function proposeStep(
 ): ClusterDecision | null {
   const instance = view.observations.get(memberId)?.status.instance;
   const { operationId } = restart;
-  const holder = holderOf(view.state, restartStepRequest(restart, memberId));
+  const holder = findBlockingOperation(view.state, restartStepRequest(restart, memberId));
   if (holder !== null) return reportWaiting(view, restart, describeBlockingOperation(holder));
   if (instance === undefined)
     return reportWaiting(view, restart, `${memberName(view.state, memberId)} has no running PostgreSQL`);
@@ -754,11 +787,11 @@ function proposeStep(
  * Checks whether every member of the restart has been restarted and is back. The health of the other members
  * does not matter then.
  */
-function isComplete(view: ClusterView, reign: EpochState, restart: PlannedRestart): boolean {
+function areAllTargetsRestarted(view: ClusterView, reign: EpochState, restart: PlannedRestart): boolean {
   return restart.targets.every((target) => {
     const member = memberById(view.state, target.memberId);
     if (member === undefined || member.isLeaving) return true;
-    return !needsRestart(view, reign, restart, target) && whyNotBack(view, reign, member) === null;
+    return !needsRestart(view, reign, restart, target) && whyNotBackInService(view, reign, member) === null;
   });
 }
 
@@ -776,7 +809,7 @@ function describeRestartedMembers(view: ClusterView, { targets }: PlannedRestart
  * Finishes the operation when no member is left to restart. It succeeds only if no parameter is still
  * pending.
  */
-function conclude(view: ClusterView, reign: EpochState, restart: PlannedRestart): ClusterDecision {
+function concludeRestart(view: ClusterView, reign: EpochState, restart: PlannedRestart): ClusterDecision {
   const stillPending = restart.targets.flatMap(({ memberId }) => {
     const names = view.observations.get(memberId)?.status.pendingRestart ?? [];
     return names.length === 0 ? [] : [`${memberName(view.state, memberId)} (${names.join(", ")})`];

@@ -16,13 +16,13 @@ import {
   type Operation,
 } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
-import { type ClusterDecision, finish, hold } from "../cluster-decision.ts";
+import { type ClusterDecision, finishOperation, hold } from "../cluster-decision.ts";
 import {
   type ClusterView,
   hasRecentContact,
   isHostInMaintenance,
+  msSinceContact,
   recentStatusOf,
-  silentMs,
 } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
 import { OBSTACLE_WAIT_MS, whyNoSwitchover } from "../failover/decide-schedule.ts";
@@ -34,7 +34,7 @@ import { whyNotBackInStandbyCluster } from "../site/back-in-service.ts";
  * How long a stop waits for an unresponsive member. The operation then succeeds, and the member stops its
  * PostgreSQL when it is back.
  */
-const SILENT_MS_MAX = 10_000;
+const UNRESPONSIVE_MEMBER_WAIT_MS_MAX = 10_000;
 
 /**
  * Decides the next step of a running stop or start.
@@ -68,7 +68,7 @@ interface StopContext {
 
 function decideStopping(view: ClusterView, reign: EpochState, stop: StopContext): ClusterDecision | null {
   const { operation, member } = stop;
-  if (reign.primaryId === member.id) return stopPrimary(view, reign, stop);
+  if (reign.primaryId === member.id) return switchOverBeforeStop(view, reign, stop);
   // A leader whose host goes into maintenance mode is about to transfer the leadership, and the next leader
   // completes the operation.
   const isDepartingLeader =
@@ -82,7 +82,8 @@ function decideStopping(view: ClusterView, reign: EpochState, stop: StopContext)
       "succeeded",
       `PostgreSQL on ${member.name} is stopped${maintenanceSuffix}`,
     );
-  return silentMs(view, member.id) < SILENT_MS_MAX || isNeededByEpoch(view.state, member.id)
+  return msSinceContact(view, member.id) < UNRESPONSIVE_MEMBER_WAIT_MS_MAX ||
+    isNeededByEpoch(view.state, member.id)
     ? null
     : finishStopOrStart(
         operation,
@@ -101,7 +102,7 @@ function hasOtherVoter(view: ClusterView): boolean {
  * Switches over, because the primary stops only after another member has taken over. The switchover is
  * attempted once per epoch.
  */
-function stopPrimary(
+function switchOverBeforeStop(
   view: ClusterView,
   reign: EpochState,
   { operation, otherwise }: StopContext,
@@ -162,5 +163,5 @@ function finishStopOrStart(
   status: "succeeded" | "failed",
   message: string,
 ): ClusterDecision {
-  return finish(id, status, message, "stop-ended");
+  return finishOperation(id, status, message, "stop-ended");
 }

@@ -3,7 +3,7 @@ import { type EpochState, isNeededByEpoch, memberById } from "../../cluster/stat
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 import { planPoolerDrain } from "../pooler/planned-stop.ts";
-import { checkpointFirst, stopStandby } from "./planned-stops.ts";
+import { checkpointBeforeStop, stopStandby } from "./planned-stops.ts";
 
 /**
  * Returns the plan of a member that an operator has stopped.
@@ -22,7 +22,7 @@ export function decideStoppedMember(view: MemberView): Plan | null {
   if (isStopRunning && !isEpochSettled(state.reign)) return null;
   const stop = stopStandby(view);
   if (postgres.kind === "standby")
-    return act("stopping", checkpointFirst(view), ...planPoolerDrain(view), stop);
+    return act("stopping", checkpointBeforeStop(view), ...planPoolerDrain(view), stop);
   if (postgres.kind === "starting" || postgres.kind === "unresponsive") return act("stopping", stop);
   if (isBeingStarted === true) return wait("stopping", null, "urgent");
   return wait("stopped-by-operator", stopped.reason ?? null);

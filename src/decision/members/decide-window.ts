@@ -21,7 +21,7 @@ import { whyRestartIsUseless } from "../../cluster/parameters/prepared-limit.ts"
 import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import type { EpochState } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
-import { type ClusterView, recentStatusOf, runningDataMembers } from "../cluster-view.ts";
+import { type ClusterView, dataMembersThatShouldRun, recentStatusOf } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
 import {
   acknowledgingStandbyIds,
@@ -29,7 +29,7 @@ import {
   whyNotRestartNow,
   whyRestartIsRisky,
 } from "./decide-restart.ts";
-import { whyNotUnattended } from "./unattended.ts";
+import { whyNotRestartUnattended } from "./unattended.ts";
 
 /**
  * How long the leader waits after it first sees a pending restart. Members report it at different times, and
@@ -59,10 +59,13 @@ export function decideWindow(view: ClusterView, otherwise: ClusterDecision): Clu
   const isFailingOver = view.fenceSinceMs !== null && view.nowMs - view.fenceSinceMs < LASTING_PROBLEM_MS_MIN;
   if (isFailingOver || otherwise.kind !== "hold" || restart?.isOfWindow === true) return null;
   const { pending } = windows;
-  const isPending = runningDataMembers(view.state).some((member) => hasPendingRestart(view, member));
+  const isPending = dataMembersThatShouldRun(view.state).some((member) => hasPendingRestart(view, member));
   if (pending === undefined)
-    return isPending ? proposePendingRecord(view, { sinceMs: view.nowWallMs }, "window-awaited") : null;
-  if (!isPending && haveAllReported(view)) return proposePendingRecord(view, null, "window-needless");
+    return isPending
+      ? proposePendingRestartRecord(view, { sinceMs: view.nowWallMs }, "window-awaited")
+      : null;
+  if (!isPending && haveAllReportedParameters(view))
+    return proposePendingRestartRecord(view, null, "window-needless");
   return (
     decideMissedWindow(view, maintenance, windows, pending) ??
     decideInOpenWindow(view, reign, otherwise, openWindowStart(maintenance, view.nowWallMs), pending)
@@ -77,11 +80,13 @@ function hasPendingRestart({ observations }: ClusterView, { id }: Member): boole
  * Checks whether every member has reported its parameters. A server that has not been probed yet shows no
  * pending restart, even if it has one.
  */
-function haveAllReported(view: ClusterView): boolean {
-  return runningDataMembers(view.state).every(({ id }) => recentStatusOf(view, id)?.limits !== undefined);
+function haveAllReportedParameters(view: ClusterView): boolean {
+  return dataMembersThatShouldRun(view.state).every(
+    ({ id }) => recentStatusOf(view, id)?.limits !== undefined,
+  );
 }
 
-function proposePendingRecord(
+function proposePendingRestartRecord(
   { state }: ClusterView,
   pending: PendingRestart | null,
   reason: Reason,
@@ -104,7 +109,7 @@ function decideInOpenWindow(
   // For one heartbeat timeout after an election, a member that is gone, such as the former leader, still
   // counts as responsive.
   if (view.nowMs - view.leadingSinceMs < state.spec.timing.suspectMs) return null;
-  const why = whyWait(view, reign, otherwise)?.replace(/\.$/, "");
+  const why = whyRestartMustWait(view, reign, otherwise)?.replace(/\.$/, "");
   if (why === undefined) return proposeWindowRestart(view, startMs);
   const { waited } = pending;
   if (
@@ -112,7 +117,7 @@ function decideInOpenWindow(
     (waited.why === why || isRecent(waited.atMs, OBSTACLE_RECORD_INTERVAL_MS))
   )
     return null;
-  return proposePendingRecord(
+  return proposePendingRestartRecord(
     view,
     { ...pending, waited: { startMs, why, atMs: nowWallMs } },
     "window-waiting",
@@ -123,12 +128,12 @@ function decideInOpenWindow(
  * Returns why the restart must wait, or null if it may start. The checks include those of `guacamole restart
  * --pending-only`.
  */
-function whyWait(view: ClusterView, reign: EpochState, otherwise: ClusterDecision): string | null {
+function whyRestartMustWait(view: ClusterView, reign: EpochState, otherwise: ClusterDecision): string | null {
   const { state, observations } = view;
-  const obstacle = whyNotUnattended(view, null) ?? whyNotRestartNow(view, reign, otherwise);
+  const obstacle = whyNotRestartUnattended(view, null) ?? whyNotRestartNow(view, reign, otherwise);
   if (obstacle !== null) return obstacle;
   if (state.restart != null) return "another restart is running";
-  const members = runningDataMembers(state);
+  const members = dataMembersThatShouldRun(state);
   const downMember = members.find(({ id }) => observations.get(id)?.status.instance === undefined);
   if (downMember !== undefined) return `PostgreSQL on ${downMember.name} does not run`;
   const pendingMembers = members.filter((member) => hasPendingRestart(view, member));
@@ -147,7 +152,7 @@ function whyWait(view: ClusterView, reign: EpochState, otherwise: ClusterDecisio
 }
 
 function proposeWindowRestart(view: ClusterView, startMs: number): ClusterDecision {
-  const targets = runningDataMembers(view.state).flatMap(({ id: memberId }) => {
+  const targets = dataMembersThatShouldRun(view.state).flatMap(({ id: memberId }) => {
     const instance = view.observations.get(memberId)?.status.instance;
     return instance === undefined ? [] : [{ memberId, instance }];
   });
@@ -173,17 +178,17 @@ function decideMissedWindow(
 ): ClusterDecision | null {
   const afterMs = Math.max(pending.sinceMs - spec.durationMs, pending.missed?.startMs ?? 0);
   const startMs = lastWindowStart(spec, afterMs, view.nowWallMs - spec.durationMs);
-  const why = startMs === null ? null : whyMissed(view, windows, pending, startMs);
+  const why = startMs === null ? null : whyWindowMissed(view, windows, pending, startMs);
   if (startMs === null || why === null) return null;
   const missed = { startMs, why: why.slice(0, REASON_LENGTH_MAX).toWellFormed() };
-  return proposePendingRecord(view, { ...pending, missed }, "window-missed");
+  return proposePendingRestartRecord(view, { ...pending, missed }, "window-missed");
 }
 
 /**
  * Returns why the restart did not take place in the window that opened at `startMs`. Null if that window does
  * not count as missed, because the restart became pending too late.
  */
-function whyMissed(
+function whyWindowMissed(
   { state }: ClusterView,
   { afterMs, operationId }: WindowRecord,
   { sinceMs, waited }: PendingRestart,

@@ -6,7 +6,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
-import { advancedAtMs } from "../../cluster/status/progress-report.ts";
+import { lastProgressAtMs } from "../../cluster/status/progress-report.ts";
 
 /** The last observed progress of an operation, and its time (`sinceMs`) by the leader's monotonic clock. */
 export interface OperationWait {
@@ -63,8 +63,8 @@ export function updateOperationWaits(
       const hasAdvanced =
         (isCopyingProgress && hasGrown(before.copiedBytes, progress.copiedBytes)) ||
         hasGrown(before.replayedLsn, progress.replayedLsn);
-      const reportedProgressAtMs = awaitedIds(state, operation).map((id) =>
-        advancedAtMs(observations.get(id)),
+      const reportedProgressAtMs = awaitedMemberIds(state, operation).map((id) =>
+        lastProgressAtMs(observations.get(id)),
       );
       const sinceMs = hasAdvanced ? nowMs : Math.max(before.sinceMs, ...reportedProgressAtMs);
       return [operation.id, { ...progress, setbacks, sinceMs }];
@@ -73,7 +73,10 @@ export function updateOperationWaits(
 }
 
 /** The members for whose checkpoints, shutdowns, starts or promotions an operation may wait. */
-function awaitedIds({ members, reign }: ClusterState, { kind, memberId }: Operation): readonly MemberId[] {
+function awaitedMemberIds(
+  { members, reign }: ClusterState,
+  { kind, memberId }: Operation,
+): readonly MemberId[] {
   if (isHostOperation(kind)) return [];
   if (kind === "initialize" || kind === "restart" || kind === "upgrade" || kind === "rollback")
     return members.map(({ id }) => id);
@@ -110,7 +113,7 @@ function progressOf(
 }
 
 /** Returns how long this leader has observed the operation without progress. */
-export function waitedMs(
+export function msWithoutProgress(
   { waitsSeen, nowMs }: { readonly waitsSeen?: OperationWaits; readonly nowMs: number },
   operationId: string,
 ): number {

@@ -53,7 +53,7 @@ export function stopStandby(view: ProgressView): Action {
  * Returns the checkpoint that precedes a shutdown to make it short. The shutdown follows even if the
  * checkpoint fails or makes no progress.
  */
-export function checkpointFirst(view: ProgressView & Pick<MemberView, "postgres">): Action {
+export function checkpointBeforeStop(view: ProgressView & Pick<MemberView, "postgres">): Action {
   if (!acceptsSessions(view.postgres)) return { kind: "checkpoint", attemptMs: UNRESPONSIVE_SERVER_MS_MAX };
   if (isProgressTracked(view))
     return { kind: "checkpoint", attemptMs: CHECKPOINT_STALL_MS_MAX, whileAdvancing: true };
@@ -84,7 +84,7 @@ export function restartStandby(view: MemberView, reign: EpochState): Plan {
   const settings = mayFollow ? followingSettings(view, reign.primaryId) : standbySettings(view, null);
   return act(
     "restarting",
-    checkpointFirst(view),
+    checkpointBeforeStop(view),
     // The pooler is not drained during a failover, which must not wait for it.
     ...(reign.fence === null && isDueForRestart(view, "standby") ? planPoolerDrain(view) : []),
     stopStandby(view),
@@ -114,7 +114,7 @@ export function decideSwitchoverStop(view: MemberView, { epoch }: EpochState): P
   // After the pledge, the shutdown checkpoint is the primary's last record. That proves which standbys have
   // all WAL, without asking the other standbys.
   const stop: Action = { kind: "stop", mode: "fast", ...stopTimeoutOf(view, "handOver"), ...consumers };
-  return act("handing-over", checkpointFirst(view), ...planPoolerDrain(view), stop, {
+  return act("handing-over", checkpointBeforeStop(view), ...planPoolerDrain(view), stop, {
     kind: "pledge",
     epoch,
   });
@@ -126,7 +126,7 @@ export function decideSwitchoverStop(view: MemberView, { epoch }: EpochState): P
  */
 export function decideRestartInPlace(view: MemberView, { epoch }: EpochState): Plan | null {
   if (!isDueForRestart(view, "in-place")) return null;
-  return act("restarting", checkpointFirst(view), ...planPoolerDrain(view), {
+  return act("restarting", checkpointBeforeStop(view), ...planPoolerDrain(view), {
     kind: "restart-in-place",
     epoch,
     ...stopTimeoutOf(view, "inPlace"),

@@ -3,7 +3,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { ImpactFacts } from "../../cluster/failover/impact-facts.ts";
 import type { RestartStrategy } from "../../cluster/members/restart.ts";
-import { type ClusterView, runningDataMembers } from "../cluster-view.ts";
+import { type ClusterView, dataMembersThatShouldRun } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
 import type { PlannedChange } from "../failover/impact.ts";
 import { canRestartInPlace, lossesOfSwitchover } from "../failover/impact-checks.ts";
@@ -44,7 +44,7 @@ export function plannedChangeOf(
   const [toId] = memberIds ?? [];
   if (change === "switchover") return toId === undefined ? { kind: change } : { kind: change, toId };
   if (change === "handover" || change === "upgrade") return { kind: change };
-  const namedIds = memberIds ?? runningDataMembers(view.state).map(({ id }) => id);
+  const namedIds = memberIds ?? dataMembersThatShouldRun(view.state).map(({ id }) => id);
   const pendingIds = namedIds.filter(
     (id) => (view.observations.get(id)?.status.pendingRestart ?? []).length > 0,
   );
@@ -62,7 +62,7 @@ export function plannedChangeOf(
   const canStay = canRestartInPlace(view, reign);
   // A restart waits for its standbys. So if the primary cannot restart in place, a standby that is away now
   // may take over later, whatever the impact.
-  const laterCandidates = canStay ? [] : runningDataMembers(view.state);
+  const laterCandidates = canStay ? [] : dataMembersThatShouldRun(view.state);
   const target =
     chooseTarget(view, reign, { occasion: "optional" }).target ??
     chooseTarget(view, reign, { occasion: "later", among: laterCandidates }).target;

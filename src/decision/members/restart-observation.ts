@@ -1,7 +1,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { RestartStep } from "../../cluster/members/restart.ts";
 import type { Observation } from "../../cluster/observation.ts";
-import { advancedAtMs } from "../../cluster/status/progress-report.ts";
+import { lastProgressAtMs } from "../../cluster/status/progress-report.ts";
 
 /**
  * What the leader has observed of the current step of a planned restart. All times are by its monotonic
@@ -40,7 +40,7 @@ export function observeRestart(
     stepKey === observation.step ? observation : { step: stepKey, sinceMs: nowMs, downSinceMs: null };
   const status = observations.get(step.memberId)?.status;
   const isOldInstanceRunning = status === undefined || status.instance === step.instance;
-  const progressAtMs = advancedAtMs(observations.get(step.memberId));
+  const progressAtMs = lastProgressAtMs(observations.get(step.memberId));
   return {
     ...before,
     downSinceMs: before.downSinceMs ?? (isOldInstanceRunning ? null : nowMs),

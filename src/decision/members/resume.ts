@@ -21,10 +21,10 @@ import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
   dataMembers,
+  dataMembersThatShouldRun,
+  msSinceContact,
   recentStatusOf,
   responsiveStandbyOf,
-  runningDataMembers,
-  silentMs,
 } from "../cluster-view.ts";
 import { holdsLease } from "../decide-primary.ts";
 import { epochFieldsOf, primarySettings } from "../desired-settings.ts";
@@ -99,7 +99,8 @@ export function decideResume(
   lost: LostVerdict,
 ): ClusterDecision | string | null {
   if (view.state.featureLevel < 7) return null;
-  if (lost.reason === "member-gone" || lost.reason === "member-lost") return awaitMember(view, reign);
+  if (lost.reason === "member-gone" || lost.reason === "member-lost")
+    return awaitClusterWideRestart(view, reign);
   const status = recentStatusOf(view, reign.primaryId);
   if (status === undefined || !isPrimaryOfEpoch(reign, status) || whyDataUnknown(view, status) !== null)
     return null;
@@ -107,9 +108,10 @@ export function decideResume(
   const { postgres } = status;
   const hasUnusedPermission = reign.resume?.isUsed === false && reign.resume.bootId === status.bootId;
   if (postgres.kind === "starting")
-    return hasUnusedPermission ? awaitStart(view, reign, status) : awaitShutdown(view, reign, status);
+    return hasUnusedPermission ? awaitResumeStart(view, reign, status) : awaitShutdown(view, reign, status);
   if (postgres.kind !== "stopped" || postgres.isFinal !== true) return null;
-  if (isResumeAllowed(reign, status.bootId, postgres.checkpointLsn)) return awaitStart(view, reign, status);
+  if (isResumeAllowed(reign, status.bootId, postgres.checkpointLsn))
+    return awaitResumeStart(view, reign, status);
   const isOfEpoch =
     postgres.systemIdentifier === view.state.systemIdentifier &&
     postgres.timeline === reign.lineage?.timeline;
@@ -142,7 +144,7 @@ function decideAllowResume(
   // be cloned, and lose the commits that only they have.
   if (status.reach?.isReset === true && standbysOf(view, reign).length > 0)
     return "its WAL was reset (pg_resetwal, or wal_level minimal), and no standby can follow that";
-  if (hasRunSince(reign, fromLsn)) return "it has run again since that shutdown";
+  if (hasPrimaryRunSince(reign, fromLsn)) return "it has run again since that shutdown";
   const endLsn = Math.max(fromLsn, status.reach?.wholeLsn ?? fromLsn) as Lsn;
   const memberAhead = dataMembers(view.state).find(
     ({ id }) =>
@@ -175,7 +177,7 @@ function decideAllowResume(
  * Checks whether the Raft log shows that the primary has run again after the shutdown checkpoint at
  * `stopLsn`.
  */
-function hasRunSince({ resume }: EpochState, stopLsn: Lsn): boolean {
+function hasPrimaryRunSince({ resume }: EpochState, stopLsn: Lsn): boolean {
   return resume !== undefined && (stopLsn < resume.fromLsn || (stopLsn === resume.fromLsn && resume.isUsed));
 }
 
@@ -194,7 +196,9 @@ export function isPrimaryFromSnapshot(view: ClusterView, reign: EpochState): boo
   if ((view.observations.get(reign.primaryId)?.statusAtMs ?? 0) < view.leadingSinceMs) return false;
   const { postgres } = status;
   return (
-    postgres.kind === "stopped" && postgres.isFinal === true && hasRunSince(reign, postgres.checkpointLsn)
+    postgres.kind === "stopped" &&
+    postgres.isFinal === true &&
+    hasPrimaryRunSince(reign, postgres.checkpointLsn)
   );
 }
 
@@ -237,14 +241,18 @@ function positionWaitMsOf(view: ClusterView, { id }: Member): number | null {
  * There is no limit while the server is stopped and no other member could take over, because a fence would
  * gain nothing and would cost the rows of unlogged tables.
  */
-function awaitStart(view: ClusterView, reign: EpochState, status: MemberStatus): ClusterDecision | null {
+function awaitResumeStart(
+  view: ClusterView,
+  reign: EpochState,
+  status: MemberStatus,
+): ClusterDecision | null {
   const isStopped = status.postgres.kind === "stopped";
   const name = memberName(view.state, reign.primaryId);
   if (isStopped && !hasSuccessor(view, reign))
     return hold("primary-resuming", status.detail === null ? name : `${name}: ${status.detail}`);
   const isUnderWay = !isStopped || status.work?.kind === "start";
   const startWaitMs = Math.max(START_WAIT_MS_MIN, view.state.spec.timing.suspectMs);
-  const remainingMs = (isUnderWay ? NO_PROGRESS_MS_MAX : startWaitMs) - allowedForMs(view, reign);
+  const remainingMs = (isUnderWay ? NO_PROGRESS_MS_MAX : startWaitMs) - msSinceResumeAllowed(view, reign);
   return remainingMs > 0 ? hold("primary-resuming", name, view.nowMs + remainingMs) : null;
 }
 
@@ -252,7 +260,7 @@ function awaitStart(view: ClusterView, reign: EpochState, status: MemberStatus):
  * Returns the time since the start was allowed. It uses the wall clock, because another leader may have
  * allowed the start. A clock that jumps can only shorten a wait.
  */
-function allowedForMs({ nowWallMs }: ClusterView, { resume }: EpochState): number {
+function msSinceResumeAllowed({ nowWallMs }: ClusterView, { resume }: EpochState): number {
   return Math.abs(nowWallMs - (resume?.atMs ?? 0));
 }
 
@@ -276,14 +284,14 @@ function awaitShutdown(view: ClusterView, reign: EpochState, status: MemberStatu
  * of one standby does not fit that pattern, for example because the standby has crashed or has seen the
  * primary run.
  */
-function awaitMember(view: ClusterView, reign: EpochState): ClusterDecision | null {
+function awaitClusterWideRestart(view: ClusterView, reign: EpochState): ClusterDecision | null {
   const standbyStatuses = standbysOf(view, reign).flatMap(({ id }) => recentStatusOf(view, id) ?? []);
   const areAll = (test: (status: MemberStatus) => boolean) =>
     standbyStatuses.length > 0 && standbyStatuses.every(test);
   const { nowMs, leadingSinceMs, state } = view;
   const untilMs = areAll(({ afterCleanStopMs }) => afterCleanStopMs !== undefined)
     ? leadingSinceMs + state.spec.timing.suspectMs
-    : nowMs + (areAll(isShuttingDown) ? NO_PROGRESS_MS_MAX - silentMs(view, reign.primaryId) : 0);
+    : nowMs + (areAll(isShuttingDown) ? NO_PROGRESS_MS_MAX - msSinceContact(view, reign.primaryId) : 0);
   return nowMs < untilMs ? hold("primary-awaited", memberName(state, reign.primaryId), untilMs) : null;
 }
 
@@ -295,7 +303,7 @@ function isShuttingDown({ postgres, ending, reason }: MemberStatus): boolean {
 }
 
 function standbysOf(view: ClusterView, { primaryId }: EpochState): readonly Member[] {
-  return runningDataMembers(view.state).filter(({ id, data }) => id !== primaryId && data === "ready");
+  return dataMembersThatShouldRun(view.state).filter(({ id, data }) => id !== primaryId && data === "ready");
 }
 
 /**
@@ -325,7 +333,7 @@ function downSinceMs(view: ClusterView, { primaryId }: EpochState, status: Membe
  * while the standbys connect, so that the number of required synchronous standbys (`k`) is not reduced
  * meanwhile. Returns null if there is nothing to record or to wait for.
  */
-export function decideResumed(
+export function decideAfterResume(
   view: ClusterView,
   reign: EpochState,
   primary: PrimaryStatus,
@@ -335,7 +343,7 @@ export function decideResumed(
   // resume.
   if (resume === undefined || primary.writtenLsn <= resume.fromLsn) return null;
   if (!resume.isUsed) return propose({ kind: "record-resumed", epoch }, "primary-resumed");
-  const remainingMs = STANDBY_CONNECT_MS_MAX - allowedForMs(view, reign);
+  const remainingMs = STANDBY_CONNECT_MS_MAX - msSinceResumeAllowed(view, reign);
   if (remainingMs <= 0 || isWritable(view.state, primaryId, primary)) return null;
   const detail = `${memberName(view.state, primaryId)} runs, and its standbys connect`;
   return hold("primary-resuming", detail, view.nowMs + remainingMs);

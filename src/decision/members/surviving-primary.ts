@@ -10,7 +10,7 @@
 
 import { isRecoveryPromoting } from "../../cluster/members/recover-group.ts";
 import type { FencingState } from "../../cluster/observation.ts";
-import { isLeased } from "../../cluster/spec/spec.ts";
+import { isAsyncDurability } from "../../cluster/spec/spec.ts";
 import { type EpochState, memberName, type SyncStandbys } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, hasRecentContact } from "../cluster-view.ts";
@@ -32,7 +32,7 @@ const NO_SYNC_STANDBYS_YET: SyncStandbys = { standbyIds: [], k: 1 };
  * How long a busy primary may leave its member's first probes unanswered. After that it is restarted like any
  * other survivor.
  */
-const UNANSWERED_MS_MAX = 30_000;
+const UNANSWERED_PROBES_MS_MAX = 30_000;
 
 /**
  * Decides the leader's part for an epoch that a recovery is ending: it chooses the running primary as its own
@@ -59,7 +59,7 @@ export function decideAfterRecovery(view: ClusterView, reign: EpochState): Clust
       kind: "appoint",
       memberId,
       previousEpoch: reign.epoch,
-      cohort: isLeased(view.state.spec) ? LEASED_SYNC_STANDBYS : NO_SYNC_STANDBYS_YET,
+      cohort: isAsyncDurability(view.state.spec) ? LEASED_SYNC_STANDBYS : NO_SYNC_STANDBYS_YET,
       // The position is that of the server's promotion, because its current position may not be on its disk
       // yet.
       position:
@@ -99,7 +99,7 @@ export function decideSurvivingPrimary(view: SurvivorView): Plan | null {
   const isBusy =
     postgres.kind === "unresponsive" &&
     !view.hasStandbySignal &&
-    (view.unansweredMs ?? 0) < UNANSWERED_MS_MAX;
+    (view.unansweredMs ?? 0) < UNANSWERED_PROBES_MS_MAX;
   return postgres.kind === "primary" || isBusy ? wait("primary-goes-on", null, "soon") : null;
 }
 

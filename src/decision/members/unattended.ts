@@ -18,7 +18,7 @@ export function isWindowOpen({ state, nowWallMs }: ClusterView): boolean {
  * Returns a clause that says why no member may be restarted unattended now, or null if there is no obstacle.
  * @param restartId the id of the restart's own operation, which is no obstacle.
  */
-export function whyNotUnattended(view: ClusterView, restartId: string | null): string | null {
+export function whyNotRestartUnattended(view: ClusterView, restartId: string | null): string | null {
   const { pauses = [], operations, scheduledSwitchover, members } = view.state;
   if (pauses.length > 0) return "automatic failover is paused";
   const other = operations.find(({ id, status }) => status === "running" && id !== restartId);

@@ -9,7 +9,7 @@ import { currentStatusOf, type ObservationView } from "../../cluster/monitoring/
  * name that has the receiver sends. While that member reports a failure, the next one tries too, because the
  * fault may be on the first one's host.
  */
-export function isSender(view: ObservationView, receiverId: string): boolean {
+export function isSenderForReceiver(view: ObservationView, receiverId: string): boolean {
   const sender = view.state.members.find(
     ({ id }) =>
       id === view.selfId ||

@@ -4,17 +4,17 @@
  */
 import {
   type BegunWarning,
-  mayBegin,
+  mayOpenWarning,
   type OpenWarning,
   warningKeyOf,
 } from "../../cluster/monitoring/open-warnings.ts";
 
-export const BEGINS_AFTER_MS = 10_000;
+export const WARNING_BEGINS_AFTER_MS = 10_000;
 /**
- * This is longer than `BEGINS_AFTER_MS`, because a member that has restarted needs some seconds to detect its
+ * This is longer than `WARNING_BEGINS_AFTER_MS`, because a member that has restarted needs some seconds to detect its
  * problems again.
  */
-export const ENDS_AFTER_MS = 20_000;
+export const WARNING_ENDS_AFTER_MS = 20_000;
 /**
  * The limit on begun warnings, and on ended warnings, in one command. The others follow at the next check.
  */
@@ -60,11 +60,13 @@ export function decideWarnings({
   };
   const foundKeys = new Set(found.map(warningKeyOf));
   const ended = open.filter(
-    (each) => !foundKeys.has(warningKeyOf(each)) && isObservable(each) && hasDifferedFor(each, ENDS_AFTER_MS),
+    (each) =>
+      !foundKeys.has(warningKeyOf(each)) && isObservable(each) && hasDifferedFor(each, WARNING_ENDS_AFTER_MS),
   );
   const begun: BegunWarning[] = [];
   for (const each of found)
-    if (mayBegin([...open, ...begun], each) && hasDifferedFor(each, BEGINS_AFTER_MS)) begun.push(each);
+    if (mayOpenWarning([...open, ...begun], each) && hasDifferedFor(each, WARNING_BEGINS_AFTER_MS))
+      begun.push(each);
   const changes = {
     begun: begun.slice(0, CHANGES_PER_COMMAND_MAX),
     ended: ended.slice(0, CHANGES_PER_COMMAND_MAX),

@@ -5,7 +5,7 @@
  * 3. The poolers stop trusting the old certificate.
  */
 import type { ServerCertificateTrust } from "../../cluster/member.ts";
-import { acceptsCertificate, trustOfBoth } from "../../cluster/pooler/server-trust.ts";
+import { acceptsCertificate, mergeCertificateTrust } from "../../cluster/pooler/server-trust.ts";
 
 /**
  * How long the old certificate stays trusted after PostgreSQL was given the new one. PostgreSQL reloads in
@@ -25,11 +25,11 @@ export interface CertificateView {
    */
   readonly recorded: ServerCertificateTrust | null;
   /** True if every pooler that may be running has read the CAs that the cluster state calls for. */
-  readonly isSpread: boolean;
+  readonly isLoadedByPoolers: boolean;
   /** What verifies the certificate in the owner's files. */
   readonly needed: ServerCertificateTrust;
   /** True if the supervisor has given the certificate in the owner's files to PostgreSQL. */
-  readonly isShown: boolean;
+  readonly isPresented: boolean;
   /** The phase of the last decision. Null if there was no decision, or its phase was `settled`. */
   readonly phase: Phase | null;
 }
@@ -50,11 +50,11 @@ export interface CertificateStep extends Phase {
   readonly record: ServerCertificateTrust | null;
 }
 
-export function announceCertificate(
-  { recorded, isSpread, needed, isShown, phase }: CertificateView,
+export function decideCertificateRollover(
+  { recorded, isLoadedByPoolers: isSpread, needed, isPresented: isShown, phase }: CertificateView,
   nowMs: number,
 ): CertificateStep {
-  const combinedTrust = recorded === null ? null : trustOfBoth(recorded, needed);
+  const combinedTrust = recorded === null ? null : mergeCertificateTrust(recorded, needed);
   const ageOf = (reason: Phase["reason"]) => (phase?.reason === reason ? nowMs - phase.sinceMs : 0);
   const step = (reason: Phase["reason"], isHeld = false) => ({
     reason,

@@ -16,9 +16,9 @@ import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import {
   isModeChosen,
   modeOf,
-  ownModesOf,
   type PoolerSpec,
   poolerSpecByLogin,
+  roleModeOverridesOf,
 } from "../../cluster/pooler/pooler-spec.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { type ClusterSnapshot, statusOf } from "../cluster-snapshot.ts";
@@ -30,7 +30,7 @@ import { type ClusterSnapshot, statusOf } from "../cluster-snapshot.ts";
 const PID_TRUSTED_MS = 60_000;
 
 /** Returns the spec's pooler settings, and the settings that each pooler last reported to be running with. */
-export function specsInUse(snapshot: ClusterSnapshot): readonly PoolerSpec[] {
+export function poolerSpecsInUse(snapshot: ClusterSnapshot): readonly PoolerSpec[] {
   const { members, spec } = snapshot.state;
   return [
     poolerSpecByLogin(spec),
@@ -44,8 +44,9 @@ export function specsInUse(snapshot: ClusterSnapshot): readonly PoolerSpec[] {
  */
 export function hasTransactionPooledWriters(snapshot: ClusterSnapshot): boolean {
   if (!hasPoolers(snapshot.state) || snapshot.state.following != null) return false;
-  return specsInUse(snapshot).some(
-    (spec) => spec.mode === "transaction" || ownModesOf(spec).some(([, mode]) => mode === "transaction"),
+  return poolerSpecsInUse(snapshot).some(
+    (spec) =>
+      spec.mode === "transaction" || roleModeOverridesOf(spec).some(([, mode]) => mode === "transaction"),
   );
 }
 
@@ -57,7 +58,7 @@ export interface LogFindings {
   /** When the log was last read before these failures, so that they happened after this time. */
   readonly sinceMs: number;
   /**
-   * The `specsInUse` at `sinceMs`. A role may have been moved to session pooling between its failure and this
+   * The `poolerSpecsInUse` at `sinceMs`. A role may have been moved to session pooling between its failure and this
    * check.
    */
   readonly formerSpecs: readonly PoolerSpec[];
@@ -82,14 +83,14 @@ export function pooledFailures(
   const elapsedMs = nowMs - sinceMs;
   const trustedBackends = backends.filter(({ ageMs }) => elapsedMs < PID_TRUSTED_MS || ageMs >= elapsedMs);
   const byPid = new Map<number | null, Backend>(trustedBackends.map((each) => [each.pid, each]));
-  const specs = [...formerSpecs, ...specsInUse(snapshot)];
+  const specs = [...formerSpecs, ...poolerSpecsInUse(snapshot)];
   const failuresByRole = new Map<string | null, PooledFailure>();
   // A role that already has a record is included. Its last failures before a move are read after the move,
   // and belong to the period in the warning.
   const mayFail = (role: string) =>
     specs.some((spec) => modeOf(spec, role) === "transaction") ||
     failedDeallocates(snapshot.state).some((each) => each.role === role);
-  for (const { pid, statement, needsSession, mayBeHarmless } of failures) {
+  for (const { pid, statement, mayBeForged: needsSession, mayBeHarmless } of failures) {
     const backend = byPid.get(pid);
     const role = backend?.role ?? null;
     const mayMove = !mayBeHarmless || failuresByRole.get(role)?.mayMove === true;

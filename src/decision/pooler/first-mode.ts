@@ -4,8 +4,8 @@
  */
 import type { Change } from "../../cluster/command.ts";
 import {
-  CHOICE_FEATURE_LEVEL,
   isModeChosen,
+  MODE_CHOICE_FEATURE_LEVEL,
   type PoolMode,
   poolerOf,
 } from "../../cluster/pooler/pooler-spec.ts";
@@ -25,7 +25,7 @@ export function decideFirstMode(
 ): FirstModeDecision {
   if (isModeChosen(poolerOf(spec))) return { reason: "chosen" };
   if (members.some(({ hasPooler }) => hasPooler === true)) return { reason: "poolers-run" };
-  if (mode === "transaction" && featureLevel < CHOICE_FEATURE_LEVEL) return { reason: "level-low" };
+  if (mode === "transaction" && featureLevel < MODE_CHOICE_FEATURE_LEVEL) return { reason: "level-low" };
   const pooler = { ...poolerOf(spec), mode, ...(mode === "transaction" ? { isChosen: true as const } : {}) };
   const { declared, ...rest } = spec;
   const declaredFlag = declared === undefined ? {} : { keepsDeclared: true as const };

@@ -4,8 +4,8 @@
  */
 import { READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import {
-  type JudgedChange,
   type RoleAccess,
+  type RoleAccessChange,
   type RolesQuestion,
   refusalOf,
 } from "../../cluster/pooler/refusals.ts";
@@ -26,16 +26,16 @@ export interface RolesView {
  * Returns each role's access before and after the change, in the order of `names`. A new admission is for the
  * role that has the name after the change.
  */
-export function judgeChange(
+export function predictRoleAccess(
   { observed, admissions, declared, generation }: RolesView,
   { names, roles = {}, databases = {}, used = [], admitted = [...admissions.keys()] }: RolesQuestion,
-): readonly JudgedChange[] {
+): readonly RoleAccessChange[] {
   const changed = new Set(Object.keys(roles));
   const newDeclarations = changed.size === 0 ? null : changedDeclaration(declared, { roles }, generation + 1);
   const catalogAfterRoles =
-    newDeclarations === null ? observed : afterDeclaring(observed, newDeclarations, changed);
+    newDeclarations === null ? observed : catalogAfterRoleChanges(observed, newDeclarations, changed);
   const after = roleAccessOf(
-    { ...catalogAfterRoles, databases: afterGranting(observed.databases, databases) },
+    { ...catalogAfterRoles, databases: databasesAfterGrants(observed.databases, databases) },
     new Map(admitted.map((name) => [name, admissions.get(name) ?? true])),
     names,
     used,
@@ -105,7 +105,7 @@ function databasesWithoutConnect(
  * Returns the databases with the changes of owners and privileges applied. A new owner takes over the
  * privileges of the former owner.
  */
-function afterGranting(
+function databasesAfterGrants(
   currentDatabases: ObservedCatalog["databases"],
   changes: NonNullable<RolesQuestion["databases"]>,
 ): ObservedCatalog["databases"] {
@@ -129,7 +129,7 @@ function afterGranting(
  * Returns the catalog after the primary has applied the declarations of the `changed` roles. A declaration
  * that the primary would refuse changes nothing.
  */
-function afterDeclaring(
+function catalogAfterRoleChanges(
   observed: ObservedCatalog,
   declared: DeclaredSpec,
   changed: ReadonlySet<string>,

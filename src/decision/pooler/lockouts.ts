@@ -1,11 +1,11 @@
 /** Predicts which roles a change of the spec would lock out of the poolers. The functions are pure. */
 import { containsNetwork, parseIpNetwork } from "../../base/ip-network.ts";
-import { groupsIn, withMembers } from "../../cluster/pooler/group-members.ts";
+import { expandGroupsInRules, groupsIn } from "../../cluster/pooler/group-members.ts";
 import { rulesOfPoolers } from "../../cluster/pooler/pooled-rules.ts";
 import { type Pool, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import type { PooledRule } from "../../cluster/pooler/pooler-access.ts";
 import { modeOf, poolerSpecByLogin } from "../../cluster/pooler/pooler-spec.ts";
-import { type JudgedChange, PASSWORD_CHANGED, type Refusal } from "../../cluster/pooler/refusals.ts";
+import { PASSWORD_CHANGED, type Refusal, type RoleAccessChange } from "../../cluster/pooler/refusals.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 
 /** A role that a change locks out of the poolers, or whose clients the change disconnects. */
@@ -31,7 +31,7 @@ export interface Lockout {
 export function findLockouts(
   [before, after]: readonly [before: ClusterState, after: ClusterState],
   pools: readonly Pool[],
-  judgedRoles: readonly JudgedChange[],
+  judgedRoles: readonly RoleAccessChange[],
 ): readonly Lockout[] {
   const [rulesBefore, rulesAfter] = [rulesOfPoolers(before), rulesOfPoolers(after)];
   const poolsByRole = Map.groupBy(pools, ({ role }) => role);
@@ -88,7 +88,7 @@ function isAdmittedByRules(
     isWhole: true,
     isDatabase: group === database,
   }));
-  const matchingRules = withMembers(serverRules, asked && { asked, found }).filter(
+  const matchingRules = expandGroupsInRules(serverRules, asked && { asked, found }).filter(
     ({ users, databases, isSameUser }) =>
       (users?.includes(role) ?? true) &&
       ((databases?.includes(database) ?? true) || (isSameUser === true && database === role)),

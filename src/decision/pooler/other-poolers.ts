@@ -22,7 +22,7 @@ export interface OtherPoolersView extends ReaderView {
  * Returns the members with poolers that follow this member in the connection string of `guacamole dsn
  * --pooler`.
  */
-export function laterPoolers({ members }: ClusterState, selfId: MemberId): readonly Member[] {
+export function poolersLaterInDsn({ members }: ClusterState, selfId: MemberId): readonly Member[] {
   return members.slice(members.findIndex(({ id }) => id === selfId) + 1).filter(({ hasPooler }) => hasPooler);
 }
 
@@ -60,7 +60,7 @@ export function judgeOtherPoolers(view: OtherPoolersView): OtherPoolers {
   if (view.hasLeader || !mayOtherSideHavePrimary || !otherPoolerMembers.some(({ id }) => isOutOfContact(id)))
     return "fail";
   const mayServe = ({ id }: Member) => isOutOfContact(id) && !view.refusing.has(statusOf(id)?.address ?? "");
-  return laterPoolers(state, selfId).some(mayServe) ? "unheard" : "unheard-before";
+  return poolersLaterInDsn(state, selfId).some(mayServe) ? "unheard" : "unheard-before";
 }
 
 function isWorking({ state }: PoolerStatus): boolean {

@@ -73,7 +73,7 @@ export function describeBlockers(blockers: readonly BlockingTransaction[]): stri
  * Returns the change that fails the operation whose stop these transactions have blocked, or null if that
  * stop is already over.
  */
-export function giveUpStop(
+export function abortBlockedStop(
   state: ClusterState,
   stopId: string,
   blockers: readonly BlockingTransaction[],

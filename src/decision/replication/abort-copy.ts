@@ -6,13 +6,13 @@
 import { isSameAddress } from "../../base/same-address.ts";
 import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
-import { isToBeReplaced } from "../../cluster/member.ts";
+import { isDataToBeReplaced } from "../../cluster/member.ts";
 import { PHASE_AWAITING_CHECKPOINT, PHASE_LISTING_FILES } from "../../cluster/replication/copy-status.ts";
 import { memberById } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Plan } from "../plan.ts";
 import { observedSourcePrimary } from "../site/follow-source.ts";
-import { reinitOf } from "./failed-copies.ts";
+import { latestReinitOf } from "./failed-copies.ts";
 import { hasRecentContact, memberAt } from "./stream-peers.ts";
 
 export interface RunningCopy {
@@ -33,7 +33,7 @@ export interface RunningCopy {
   /** The id of the member's latest `member reinit` operation when the copy started. */
   readonly reinitId: string | null;
   /** True if the cluster state asked for the member's data to be replaced at some time during the copy. */
-  readonly wasRequested: boolean;
+  readonly wasReinitRequested: boolean;
 }
 
 /**
@@ -41,7 +41,7 @@ export interface RunningCopy {
  */
 const STALL_MS_MIN = 10_000;
 /** The minimum time without progress before a copy is aborted although its source's host is reachable. */
-const REACHABLE_STALL_MS_MIN = 30_000;
+const REACHABLE_SOURCE_STALL_MS_MIN = 30_000;
 /**
  * A copy may also be without progress for this fraction of the time that it has worked, so that hours of work
  * are not discarded for a pause of minutes.
@@ -72,12 +72,12 @@ export function whyCopyUnwanted(view: MemberView, plan: Plan, copy: RunningCopy)
   const member = memberById(state, selfId);
   if (plan.reason === "stopped-by-operator" || plan.reason === "stopping") return "the member is stopped";
   if (copy.kind === "rewind")
-    return isToBeReplaced(member, promises.dataId, view.hasAside) ? "a new clone is requested" : null;
+    return isDataToBeReplaced(member, promises.dataId, view.hasAside) ? "a new clone is requested" : null;
   const hasData = postgres.kind !== "absent" && view.needsClone === null;
-  if (copy.wasRequested && member?.data === "ready" && hasData) return "the new clone is cancelled";
+  if (copy.wasReinitRequested && member?.data === "ready" && hasData) return "the new clone is cancelled";
   // A new `member reinit` does not abort a clone that makes progress, because that clone already does what
   // the operator asks for.
-  const hasNewReinit = (reinitOf(view)?.id ?? copy.reinitId) !== copy.reinitId;
+  const hasNewReinit = (latestReinitOf(view)?.id ?? copy.reinitId) !== copy.reinitId;
   return hasNewReinit && copy.stillMs >= STALL_MS_MIN
     ? "it makes no progress, and a new clone is requested"
     : null;
@@ -104,7 +104,12 @@ export function whyStalled(view: MemberView, copy: RunningCopy, nowMs: number): 
   if (lostReason !== null) return `${stallText}, and ${lostReason}`;
   if (stillMs >= Math.max(STALL_MS_MAX, serverMs)) return stallText;
   if (phase === PHASE_AWAITING_CHECKPOINT || phase === PHASE_LISTING_FILES) return null;
-  const limitMs = Math.max(REACHABLE_STALL_MS_MIN, streamMs, serverMs, workedMs * TOLERATED_STALL_FRACTION);
+  const limitMs = Math.max(
+    REACHABLE_SOURCE_STALL_MS_MIN,
+    streamMs,
+    serverMs,
+    workedMs * TOLERATED_STALL_FRACTION,
+  );
   // TCP backs off during an outage, so its next retransmission may come as long after the outage as the
   // outage lasted.
   const outageMs = Math.max(0, stillMs - heardMs);

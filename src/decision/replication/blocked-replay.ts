@@ -29,7 +29,7 @@ const WAIT_FOR_OTHERS_MS_MAX = 2_000;
  */
 const WAIT_BEFORE_RESUME_MS_MAX = 10_000;
 /** If replay is still blocked at the same position after this time, PostgreSQL is restarted. */
-const UNBLOCK_MS_MAX = 10_000;
+const RESTART_IF_BLOCKED_AFTER_MS = 10_000;
 /** Replay that has advanced within this time is regarded as making progress. */
 const RECENT_PROGRESS_MS = 2_000;
 
@@ -85,7 +85,7 @@ export function decideBlockedReplay(
   postgres: StandbyStatus,
 ): Plan | null {
   if (!isAwaitedByCommits(view)) return null;
-  const { awaitedMs = 0, replayStalledMs: replayStillMs = RECENT_PROGRESS_MS } = view;
+  const { awaitedByCommitsMs: awaitedMs = 0, replayStalledMs: replayStillMs = RECENT_PROGRESS_MS } = view;
   if (!isReplayBlocked(postgres)) {
     const isReplayingLocalWal = postgres.walReceiver === null || postgres.isReplayingOwnWal === true;
     return isReplayingLocalWal && replayStillMs < RECENT_PROGRESS_MS
@@ -105,7 +105,7 @@ export function decideBlockedReplay(
     );
   if (
     Math.min(awaitedMs - Math.max(0, waitForOthersMs - WAIT_FOR_OTHERS_MS_MAX), replayStillMs) >=
-    UNBLOCK_MS_MAX
+    RESTART_IF_BLOCKED_AFTER_MS
   )
     return act("freeing-replay", { kind: "stop", mode: "immediate", freesReplay: true });
   // If the standby accepts no sessions, only the restart can unblock its replay.

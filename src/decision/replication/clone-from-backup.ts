@@ -6,18 +6,23 @@
  * disk that it accepts no more WAL of that epoch (invariant F1 in `roadmap/0002-failover.md`). If other
  * standbys can replace it, the member first asks the leader to remove it from the synchronous standbys.
  */
-import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
+import { type Backup, isBackupOfCluster, restoreSourceOf } from "../../cluster/backup/backup.ts";
 import { assessBackups } from "../../cluster/backup/faults.ts";
-import { backupsAfterTimeline, givenUpTimeline } from "../../cluster/backup/histories.ts";
+import { backupsAfterTimeline, highestAbandonedTimeline } from "../../cluster/backup/histories.ts";
 import { RESTORE_LOSS_TEXT } from "../../cluster/backup/restore.ts";
 import { chooseBackup } from "../../cluster/backup/restore-plan.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import {
-  type BackupAttempt,
+  type BackupCloneProgress,
   type BackupToClone,
   shouldCloneFromBackup,
 } from "../../cluster/replication/backup-clone.ts";
-import { type ClusterState, type EpochState, isNeededByEpoch, type Lineage } from "../../cluster/state.ts";
+import {
+  type ClusterState,
+  type EpochState,
+  isNeededByEpoch,
+  type TimelineLineage,
+} from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import { standbySettings, upstreamOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
@@ -107,7 +112,7 @@ export function decideAbortBackupClone(view: MemberView): Plan | null {
 
 function whyAbortBackupClone(
   view: MemberView,
-  { step, workedMs, stillMs: noProgressMs }: BackupAttempt,
+  { step, workedMs, stillMs: noProgressMs }: BackupCloneProgress,
 ): string | null {
   if (view.backupCloneProblem != null) return view.backupCloneProblem;
   if (!shouldCloneFromBackup(view.state, view.selfId)) return "an operator chose to clone from the primary";
@@ -162,10 +167,10 @@ function backupToClone(view: MemberView, { lineage }: EpochState): BackupToClone
 
 function newestUsableBackup(
   state: ClusterState,
-  lineage: Lineage,
+  lineage: TimelineLineage,
   backups: readonly Backup[],
 ): Backup | string {
-  const clusterBackups = backups.filter((each) => isBackupOf(state, each));
+  const clusterBackups = backups.filter((each) => isBackupOfCluster(state, each));
   if (clusterBackups.length === 0) return "this host sees no backup of this cluster";
   // Backups from before the last restore are unusable, because the WAL that a restore writes may be missing
   // from the archive.
@@ -175,7 +180,7 @@ function newestUsableBackup(
   );
   if (backupsSinceRestore.length === 0) return "no backup was made since the last restore";
   const newest = chooseBackup(
-    backupsAfterTimeline(givenUpTimeline(state), backupsSinceRestore),
+    backupsAfterTimeline(highestAbandonedTimeline(state), backupsSinceRestore),
     { kind: "latest", value: "" },
     lineage,
     null,

@@ -10,7 +10,7 @@ import { type Plan, wait } from "../plan.ts";
 import { siteUpstreamIdOf } from "../site/follow-source.ts";
 import { streamingStandbyOf } from "./choose-upstream.ts";
 import { mayLeaveSyncStandbys } from "./clone-from-backup.ts";
-import { backoffAfter, describeFailure, exhaustingFailureOf } from "./failed-copies.ts";
+import { backoffAfter, describeFailure, failureThatRulesOutSource } from "./failed-copies.ts";
 
 /**
  * Chooses the server from which a member is cloned. That is the usual source or, once that has failed
@@ -21,7 +21,7 @@ import { backoffAfter, describeFailure, exhaustingFailureOf } from "./failed-cop
 export function chooseCloneSource(view: MemberView, reign: EpochState): Upstream | Plan {
   const { state, selfId, observations } = view;
   const usualId = usualCloneSourceOf(state, reign, selfId, observations);
-  const failureOf = (id: MemberId) => exhaustingFailureOf(view, "clone", upstreamOf(state, id));
+  const failureOf = (id: MemberId) => failureThatRulesOutSource(view, "clone", upstreamOf(state, id));
   const usualSourceFailure = failureOf(usualId);
   if (usualSourceFailure === null) return upstreamOf(state, usualId);
   const standbyIds = state.members.flatMap((member) => {

@@ -163,7 +163,7 @@ function mayBePastTarget({ postgres, failedStarts }: MemberView, untilMs: number
  * restart, because PostgreSQL reads the target only at startup.
  * @returns null if the standby has neither a delay nor a leftover target.
  */
-export function decideDelayed(
+export function decideDelayedStandby(
   { isPaused, late, walReceiver }: StandbyStatus,
   delay: EffectiveDelay | null,
 ): Plan | "restart" | null {

@@ -9,12 +9,12 @@ import { type ClusterState, isNeededByEpoch, standbyNameOf } from "../../cluster
 import {
   type ConnectionUsage,
   type ForeignClient,
-  lacksConnection,
+  isServerUnavailableMessage,
   SENDERS_PER_CLONE,
 } from "../../cluster/status/connection-shortage.ts";
 
 /** A member's need for WAL senders or connections on the primary. */
-export interface CapacityClaim {
+export interface ConnectionNeed {
   readonly member: string;
   /** Whether the member needs WAL senders or ordinary connections. */
   readonly of: "sender" | "connection";
@@ -27,7 +27,7 @@ export interface CapacityClaim {
 }
 
 export interface Eviction extends ForeignClient {
-  readonly of: CapacityClaim["of"];
+  readonly of: ConnectionNeed["of"];
   /** The name of the member that needs the freed WAL sender or connection. */
   readonly member: string;
 }
@@ -42,16 +42,16 @@ const NO_WAL_SENDER_ERROR = /max_wal_senders/;
  * Returns what the other members need on the primary, judging by their statuses. The list is empty while the
  * epoch is fenced.
  */
-export function capacityClaimsOn(
+export function connectionNeedsOn(
   state: ClusterState,
   observations: ReadonlyMap<MemberId, Observation>,
   primaryId: MemberId,
-): readonly CapacityClaim[] {
+): readonly ConnectionNeed[] {
   if (state.reign?.primaryId !== primaryId || state.reign.fence !== null) return [];
   return state.members.flatMap((member) => {
     const observation = observations.get(member.id);
     if (member.id === primaryId || !shouldRun(member) || observation?.isConnected !== true) return [];
-    const claim = claimOf(state, observation.status);
+    const claim = connectionNeedOf(state, observation.status);
     return claim === null ? [] : [{ member: member.name, ...claim }];
   });
 }
@@ -90,15 +90,16 @@ export function memberRefusedForCapacity(
     const observation = observations.get(member.id);
     if (member.id === primaryId || !shouldRun(member) || observation?.isConnected !== true) return false;
     const { obstacles, detail } = observation.status;
-    if (obstacles?.upstream !== undefined) return isFull || lacksConnection(obstacles.upstream.why);
-    return /pg_rewind|pg_basebackup/.test(detail ?? "") && lacksConnection(detail ?? "");
+    if (obstacles?.upstream !== undefined)
+      return isFull || isServerUnavailableMessage(obstacles.upstream.why);
+    return /pg_rewind|pg_basebackup/.test(detail ?? "") && isServerUnavailableMessage(detail ?? "");
   });
   return refusedMember?.name ?? null;
 }
 
-function claimOf(state: ClusterState, status: MemberStatus): Omit<CapacityClaim, "member"> | null {
+function connectionNeedOf(state: ClusterState, status: MemberStatus): Omit<ConnectionNeed, "member"> | null {
   const { memberId, reason, detail, obstacles, postgres } = status;
-  if (detail?.includes("pg_rewind") === true && lacksConnection(detail))
+  if (detail?.includes("pg_rewind") === true && isServerUnavailableMessage(detail))
     return { of: "connection", count: 1, name: "guacamole_rewind" };
   if (NO_WAL_SENDER_ERROR.test(detail ?? ""))
     return { of: "sender", count: SENDERS_PER_CLONE, name: "guacamole_clone" };
@@ -120,10 +121,10 @@ function claimOf(state: ClusterState, status: MemberStatus): Omit<CapacityClaim,
  * terminated in the next iteration.
  */
 export function decideEvictions(
-  claims: readonly CapacityClaim[],
+  claims: readonly ConnectionNeed[],
   crowd: ConnectionUsage,
 ): readonly Eviction[] {
-  const unmetClaimantsOf = (of: CapacityClaim["of"]) =>
+  const unmetClaimantsOf = (of: ConnectionNeed["of"]) =>
     claims
       .filter((claim) => claim.of === of)
       .flatMap(({ member, count, name }) => {

@@ -6,7 +6,7 @@
  * loses its WAL, and the other members do not.
  */
 import type { WalDiskSpace, WalKeepSettings } from "../../cluster/replication/retained-wal.ts";
-import { type DiskSpace, diskReserveOf } from "../../cluster/status/disk-space.ts";
+import { type DiskSpace, safeFreeBytesOf } from "../../cluster/status/disk-space.ts";
 import { LAG_TREND_MS, type MemberLag } from "./wal-needs.ts";
 
 const MB = 2 ** 20;
@@ -65,7 +65,7 @@ export function criticalFreeBytesOf({
   freeBytes,
   usedBytes,
 }: Pick<DiskSpace, "freeBytes" | "usedBytes">): number {
-  return Math.min(diskReserveOf(freeBytes + usedBytes), CRITICAL_FREE_BYTES_MAX);
+  return Math.min(safeFreeBytesOf(freeBytes + usedBytes), CRITICAL_FREE_BYTES_MAX);
 }
 
 export interface WalKeepView {
@@ -159,7 +159,7 @@ function budgetsOf({ room: diskSpace, settings, heldBytes: retainedBytes }: WalK
   // A supervisor that cannot trim WAL gets no budget on a full disk, because no other value can be written
   // there until WAL is removed.
   if (freeBytes < MB && canTrim !== true) return { anyMemberBudget: 0, all: 0, full: 0 };
-  const reservedBytes = Math.max((walBytes + freeBytes) / 2, diskReserveOf(freeBytes + usedBytes));
+  const reservedBytes = Math.max((walBytes + freeBytes) / 2, safeFreeBytesOf(freeBytes + usedBytes));
   const anyMemberBudget = walBytes + freeBytes - reservedBytes - settings.maxWalBytes;
   // Recycled segments are free space for WAL, but not for tables on the same file system.
   const availableBytes = (isShared ? Math.min(walBytes, retainedBytes) : walBytes) + freeBytes;
@@ -178,7 +178,7 @@ function budgetsOf({ room: diskSpace, settings, heldBytes: retainedBytes }: WalK
 function isDiskTight({ room: diskSpace, settings }: WalKeepView, surplusBytes: number): boolean {
   const spareBytes = Math.max(
     0,
-    diskSpace.freeBytes - diskReserveOf(diskSpace.freeBytes + diskSpace.usedBytes),
+    diskSpace.freeBytes - safeFreeBytesOf(diskSpace.freeBytes + diskSpace.usedBytes),
   );
   return diskSpace.walBytes > spareBytes && surplusBytes > Math.min(settings.maxWalBytes, spareBytes);
 }

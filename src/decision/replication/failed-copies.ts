@@ -43,7 +43,7 @@ export function isSourceExhausted({ sameCount, count }: FailedCopy): boolean {
  * Returns the failure that has exhausted a source for this kind of copy, or null if the source should be
  * tried again.
  */
-export function exhaustingFailureOf(
+export function failureThatRulesOutSource(
   view: MemberView,
   kind: FailedCopy["kind"],
   source: Upstream,
@@ -116,7 +116,10 @@ export function backoffAfter(failures: readonly FailedCopy[]): Plan | null {
 }
 
 /** Returns the member's latest `member reinit` operation, even if it has finished. */
-export function reinitOf({ state, selfId }: Pick<MemberView, "state" | "selfId">): Operation | undefined {
+export function latestReinitOf({
+  state,
+  selfId,
+}: Pick<MemberView, "state" | "selfId">): Operation | undefined {
   return state.operations.findLast(({ kind, memberId }) => kind === "reinitialize" && memberId === selfId);
 }
 

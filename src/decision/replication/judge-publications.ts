@@ -12,8 +12,8 @@ import type {
   PublicationEffects,
   PublicationEntry,
   PublicationFacts,
-  PublicationShape,
   PublicationWidening,
+  PublicationWithoutFilterTexts,
   TableWithIdentity,
 } from "../../cluster/replication/replica-identity.ts";
 import { type WantedTable, wantedTables } from "./plan-publications.ts";
@@ -35,12 +35,12 @@ export function findIdentityMismatches(
 ): IdentityMismatches {
   const publicationsNeedingIdentity = publications.flatMap((shape) => {
     const operations = shape.operations.filter((each) => each === "update" || each === "delete");
-    return operations.length === 0 ? [] : [{ shape, operations, entryOf: entryFinder(shape) }];
+    return operations.length === 0 ? [] : [{ shape, operations, entryOf: publishedTableFinder(shape) }];
   });
   const flawsOf = (table: TableWithIdentity, identity: ReplicaIdentity) =>
     publicationsNeedingIdentity.flatMap(({ shape, operations, entryOf }) => {
       const entry = entryOf(table);
-      const flaw = entry === null ? null : flawOf(identity, table, entry, shape);
+      const flaw = entry === null ? null : identityFlawOf(identity, table, entry, shape);
       return flaw === null ? [] : [{ ...flaw, publication: shape.name, operations }];
     });
   const reportedFlawsOf = (table: TableWithIdentity) =>
@@ -71,7 +71,7 @@ function identityOf({ identity, keys }: TableWithIdentity): ReplicaIdentity {
  * Returns a function that gives the column list and row filter with which a table is published, or null if
  * the table is not published. A partition uses an ancestor's entry only with `viaRoot`.
  */
-function entryFinder({ allTables, schemas, tables, viaRoot }: PublicationShape) {
+function publishedTableFinder({ allTables, schemas, tables, viaRoot }: PublicationWithoutFilterTexts) {
   const entries = new Map(tables.map((each) => [tableKey(each), each]));
   const isListed = (name: TableName) => entries.has(tableKey(name)) || schemas.includes(name.schema);
   return (table: TableWithIdentity): PublicationEntry | null => {
@@ -83,11 +83,11 @@ function entryFinder({ allTables, schemas, tables, viaRoot }: PublicationShape) 
   };
 }
 
-function flawOf(
+function identityFlawOf(
   identity: ReplicaIdentity,
   { generated }: TableWithIdentity,
   { columns: columnList, filtered }: PublicationEntry,
-  { sendsGenerated }: PublicationShape,
+  { sendsGenerated }: PublicationWithoutFilterTexts,
 ): Pick<IdentityMismatch, "flaw" | "columns"> | null {
   const flawIfAny = (flaw: IdentityMismatch["flaw"], columns: readonly string[]) =>
     columns.length === 0 ? null : { flaw, columns };
@@ -148,15 +148,15 @@ export function publicationEffectsOf(
  * table is locked.
  */
 function wideningOf(
-  before: PublicationShape,
-  after: Omit<PublicationShape, "tables"> & { readonly tables: readonly WantedTable[] },
+  before: PublicationWithoutFilterTexts,
+  after: Omit<PublicationWithoutFilterTexts, "tables"> & { readonly tables: readonly WantedTable[] },
   { tables, changed }: PublicationFacts,
 ): readonly PublicationWidening[] {
   const presentFilters = new Map(
     changed.present.get(before.name)?.tables.map((each) => [tableKey(each), each.where]),
   );
   const wantedFilters = new Map(after.tables.map((each) => [tableKey(each), [each.where, each.shown]]));
-  const [oldEntryOf, newEntryOf] = [entryFinder(before), entryFinder(after)];
+  const [oldEntryOf, newEntryOf] = [publishedTableFinder(before), publishedTableFinder(after)];
   const [rows, columns] = [new Set<string>(), new Set<string>()];
   for (const table of tables) {
     const [oldEntry, newEntry] = [oldEntryOf(table), newEntryOf(table)];

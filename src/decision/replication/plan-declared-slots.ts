@@ -9,10 +9,10 @@
 import {
   DEFAULT_PLUGIN,
   type LogicalSlotSpec,
-  slotOriginOf,
+  slotCreationOriginOf,
 } from "../../cluster/replication/logical-replication.ts";
 import type { SlotStatement } from "../../cluster/replication/subscriptions.ts";
-import type { DeclaredProblem, ObservedLogical } from "../../cluster/roles/catalog.ts";
+import type { DeclaredProblem, ObservedLogicalReplication } from "../../cluster/roles/catalog.ts";
 import type { DeclaredChanges, DeclaredSpec } from "../../cluster/roles/declared.ts";
 import type { LogicalPlan } from "../roles/catalog-step.ts";
 
@@ -20,14 +20,14 @@ export interface DeclaredSlotView {
   /** The name of the slot's database. */
   readonly inside: string;
   readonly slot: string;
-  readonly observed: ObservedLogical;
+  readonly observed: ObservedLogicalReplication;
   /** The names of the logical slots that are declared in any database. */
   readonly declaredSlots: ReadonlySet<string>;
   /**
    * True if the slot was declared when commits were last lost, so that its replication origin may have been
    * lost with them.
    */
-  readonly isBeforeLoss: boolean;
+  readonly wasDeclaredBeforeDataLoss: boolean;
 }
 
 /** Plans the next step for one declared logical slot. @param spec null if the slot is to be dropped. */
@@ -51,7 +51,7 @@ function removalStepOf({
   if (isInThisDatabase && existingSlot.confirmedLsn === null && !existingSlot.isLost)
     return "is still being created, and is dropped after that";
   const belongsToDeclaration = existingSlot === undefined ? !declaredSlots.has(slot) : isInThisDatabase;
-  if (!belongsToDeclaration || !observed.slotMarks.has(slotOriginOf(slot))) return null;
+  if (!belongsToDeclaration || !observed.slotMarks.has(slotCreationOriginOf(slot))) return null;
   return { kind: "drop-logical-slot", inside, slot, isThere: isInThisDatabase };
 }
 
@@ -60,11 +60,11 @@ function removalStepOf({
  * why the slot is not as declared.
  */
 function nextStepOf(
-  { inside, slot, observed, isBeforeLoss }: DeclaredSlotView,
+  { inside, slot, observed, wasDeclaredBeforeDataLoss: isBeforeLoss }: DeclaredSlotView,
   { plugin = DEFAULT_PLUGIN }: LogicalSlotSpec,
 ): SlotStatement | string | null {
   const existingSlot = observed.slots.find(({ name }) => name === slot);
-  const hasOrigin = observed.slotMarks.has(slotOriginOf(slot));
+  const hasOrigin = observed.slotMarks.has(slotCreationOriginOf(slot));
   const recreateAdvice = `drop it ('guacamole slot remove ${slot}'), add it again, and resynchronize the consumer from scratch`;
   if (existingSlot !== undefined && existingSlot.database !== inside)
     return `has the name of ${existingSlot.database === null ? "a physical slot" : `a slot of the database ${existingSlot.database}`}: choose another`;

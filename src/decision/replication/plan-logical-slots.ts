@@ -23,7 +23,7 @@ export interface LogicalSlotsView {
   /** On a standby, the logical slots of the present primary. Null if this member is the primary. */
   readonly primary: readonly LogicalSlot[] | null;
   /** True if a linked standby cluster may synchronize the logical slots too. */
-  readonly hasSite?: boolean;
+  readonly hasStandbyCluster?: boolean;
 }
 
 /**
@@ -36,7 +36,7 @@ export function planLogicalSlots({
   others: otherMemberIds,
   seen: observed,
   primary: primarySlots,
-  hasSite,
+  hasStandbyCluster: hasSite,
 }: LogicalSlotsView): readonly SlotStep[] {
   const needsSiteSlot =
     hasSite === true && (primarySlots ?? observed.logical).some(({ isKept, isLost }) => isKept && !isLost);

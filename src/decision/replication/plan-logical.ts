@@ -7,7 +7,7 @@ import {
   includesSubscription,
   type SubscriptionRef,
 } from "../../cluster/replication/paused-subscriptions.ts";
-import type { ObservedLogical } from "../../cluster/roles/catalog.ts";
+import type { ObservedLogicalReplication } from "../../cluster/roles/catalog.ts";
 import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
 import type { LogicalPlan } from "../roles/catalog-step.ts";
 import { planDeclaredSlot } from "./plan-declared-slots.ts";
@@ -33,7 +33,7 @@ export interface LogicalView {
 export function planLogical(
   inside: string,
   { publications = {}, subscriptions = {}, logicalSlots = {} }: DatabaseSpec,
-  observed: ObservedLogical,
+  observed: ObservedLogicalReplication,
   { major, featureLevel, held, declaredSlots, slotsBeforeLoss }: LogicalView,
 ): LogicalPlan {
   const view = { inside, observed, major, featureLevel, declaredSlots };
@@ -46,7 +46,7 @@ export function planLogical(
       ),
     ),
     ...Object.entries(logicalSlots).map(([slot, spec]) =>
-      planDeclaredSlot({ ...view, slot, isBeforeLoss: slotsBeforeLoss.includes(slot) }, spec),
+      planDeclaredSlot({ ...view, slot, wasDeclaredBeforeDataLoss: slotsBeforeLoss.includes(slot) }, spec),
     ),
   ];
   return { steps: plans.flatMap(({ steps }) => steps), unmet: plans.flatMap(({ unmet }) => unmet) };

@@ -31,7 +31,7 @@ export interface SlotsView {
   /** The slots for which another member retains WAL. */
   readonly retainedElsewhere: ReadonlySet<string>;
   /** True if every other member has recently reported its slots, so that `retainedElsewhere` is complete. */
-  readonly areOthersKnown?: boolean;
+  readonly haveAllMembersReported?: boolean;
   /** The position from which a slot that is created now would retain WAL. */
   readonly redoLsn: Lsn;
 }
@@ -44,7 +44,7 @@ export function planSlots(view: SlotsView): readonly SlotStep[] {
     seen: observedSlots,
     positions,
     retainedElsewhere,
-    areOthersKnown,
+    haveAllMembersReported: areOthersKnown,
     redoLsn,
   } = view;
   const slotOf = (name: string) => observedSlots.find((slot) => slot.name === name);

@@ -18,8 +18,12 @@ import type {
   SubscriptionRole,
   SubscriptionStatement,
 } from "../../cluster/replication/subscriptions.ts";
-import { commentWithRecord, entriesAfter, type TableRecord } from "../../cluster/replication/table-record.ts";
-import type { ObservedLogical } from "../../cluster/roles/catalog.ts";
+import {
+  commentWithRecord,
+  type TableGapRecord,
+  updatedCatalogEntries,
+} from "../../cluster/replication/table-record.ts";
+import type { ObservedLogicalReplication } from "../../cluster/roles/catalog.ts";
 import type { LogicalPlan } from "../roles/catalog-step.ts";
 
 /**
@@ -32,7 +36,7 @@ export interface SubscriptionView {
   /** The name of the subscription's database. */
   readonly inside: string;
   readonly subscription: string;
-  readonly observed: ObservedLogical;
+  readonly observed: ObservedLogicalReplication;
   /** The major version of the local PostgreSQL. */
   readonly major: number;
   /** The cluster's feature level. */
@@ -120,7 +124,7 @@ function nextStepOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next
     return (
       planConnectionChange(view, spec, present, publisher) ??
       planPublicationSwitch(view, spec, present, publisher, publisherProblem) ??
-      planUpkeep(view, present, publisher, publisherProblem)
+      planSubscribedTablesUpdate(view, present, publisher, publisherProblem)
     );
   const obstacles = [
     ...(publisherProblem === null ? [] : [publisherProblem]),
@@ -206,7 +210,7 @@ function planLocalChange(
     return present.isEnabled ? { statement: { ...step, isEnabled: false }, isUpkeep: true } : null;
   const isEnabled = spec.isEnabled !== false && !isPausedByRestore;
   if (present.isEnabled && !isEnabled) return { statement: { ...step, isEnabled } };
-  const owner = getsDedicatedRole(view) ? nextOwner(present.ownership) : null;
+  const owner = getsDedicatedRole(view) ? decideSubscriptionOwner(present.ownership) : null;
   if (owner !== null) return { statement: { ...step, kind: "own-subscription", ...owner }, isUpkeep: true };
   if (isEnabled === present.isEnabled) return null;
   // Enabling a new subscription for the first time is part of its creation and not drift: nobody has disabled
@@ -261,7 +265,7 @@ function planConnectionChange(
 function storeRecordStatement(
   { inside, subscription }: SubscriptionView,
   { comment }: ObservedSubscription,
-  record: TableRecord,
+  record: TableGapRecord,
 ) {
   return {
     kind: "set-subscription",
@@ -288,7 +292,10 @@ function planPublicationSwitch(
   if (publisherProblem !== null) return [publisherProblem];
   const { system, tables: wantedEntries, formerTables, lsn, slots } = publisher;
   const { awaited, ...recordWithoutSwitch } = present.record ?? { system, tables: {} };
-  const formerEntries = entriesAfter(present.record, present.tables, { system, tables: formerTables ?? {} });
+  const formerEntries = updatedCatalogEntries(present.record, present.tables, {
+    system,
+    tables: formerTables ?? {},
+  });
   const confirmedLsn = slots.find(({ name }) => name === present.slot)?.confirmedLsn ?? null;
   const hasNewPublication = publications.some((each) => !present.publications.includes(each));
   const losesEntry = Object.entries(wantedEntries).some(([name, entries]) =>
@@ -339,7 +346,7 @@ function tablesWithOlderBacklog(
  * Plans the step that keeps a subscription's tables and its record in line with the publisher, or returns the
  * problems that remain.
  */
-function planUpkeep(
+function planSubscribedTablesUpdate(
   view: SubscriptionView,
   present: ObservedSubscription,
   publisher: ObservedPublisher,
@@ -350,7 +357,7 @@ function planUpkeep(
   const { system } = publisher;
   const hasSlot = publisher.slots.some(({ name, isLost }) => name === present.slot && !isLost);
   const isSlotLost = !hasSlot || present.record?.isSlotLost === true;
-  const entries = entriesAfter(present.record, subscribed, publisher);
+  const entries = updatedCatalogEntries(present.record, subscribed, publisher);
   const tablesWithNewEntries = Object.keys(entries).filter((name) =>
     entries[name]?.some((each) => present.record?.tables[name]?.includes(each) === false),
   );
@@ -361,7 +368,7 @@ function planUpkeep(
           tables: [...new Set([...tablesWithOlderBacklog(present, publisher), ...tablesWithNewEntries])],
           lsn: publisher.lsn,
         };
-  const record: TableRecord = {
+  const record: TableGapRecord = {
     system,
     tables: entries,
     ...(gained === undefined ? {} : { gained }),
@@ -451,7 +458,9 @@ function formatTableNames(tables: readonly string[]): string {
  *
  * @returns null if nothing changes.
  */
-export function nextOwner(present: SubscriptionOwnership): { readonly to: SubscriptionRole | null } | null {
+export function decideSubscriptionOwner(
+  present: SubscriptionOwnership,
+): { readonly to: SubscriptionRole | null } | null {
   const { role, owner, runsAsOwner, tableOwners, powerfulOwners, memberOf, closedSchemas, isReady } = present;
   if (owner === "other" || (owner === "superuser" && (runsAsOwner || powerfulOwners.length > 0))) return null;
   const ordinaryOwners = tableOwners.filter((each) => !powerfulOwners.includes(each));

@@ -3,8 +3,8 @@ import type { Observation } from "../../cluster/observation.ts";
 import type { ObservedSlots } from "../../cluster/replication/replication-slots.ts";
 import {
   isRetentionSlot,
+  membersWithRetentionSlots,
   neededWalStartOf,
-  retainingMembers,
   retentionSlotOf,
 } from "../../cluster/replication/retention-slots.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -14,13 +14,13 @@ import type { SlotsView } from "./plan-slots.ts";
  * Builds the input of `planSlots` for the slots that retain WAL on this member for the other members. Each
  * slot is advanced to the position that its member reports.
  */
-export function retentionView(
+export function retentionSlotsViewOf(
   state: ClusterState,
   selfId: MemberId,
   observations: ReadonlyMap<MemberId, Observation>,
   { slots: observedSlots, redoLsn }: ObservedSlots,
 ): SlotsView {
-  const retainingIds = retainingMembers(state).map(({ id }) => id);
+  const retainingIds = membersWithRetentionSlots(state).map(({ id }) => id);
   const otherMemberIds = retainingIds.includes(selfId) ? retainingIds.filter((id) => id !== selfId) : [];
   const declared = otherMemberIds.map(retentionSlotOf);
   const positions = new Map(

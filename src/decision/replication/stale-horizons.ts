@@ -9,8 +9,8 @@ import type { Lsn } from "../../base/lsn.ts";
 import { isMemberSlot } from "../../cluster/replication/logical-slots.ts";
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
-import type { HoldingSlot } from "../../cluster/status/obstacles.ts";
-import { ABSENT_MS_MAX } from "./wal-needs.ts";
+import type { XminHoldingSlot } from "../../cluster/status/obstacles.ts";
+import { RETAIN_FOR_UNREACHABLE_MS_MAX } from "./wal-needs.ts";
 
 export interface StaleHorizon {
   readonly name: string;
@@ -18,10 +18,14 @@ export interface StaleHorizon {
 }
 
 /** For each inactive slot, by name, the time since which it has been inactive. */
-export type IdleSince = ReadonlyMap<string, number>;
+export type IdleSinceBySlot = ReadonlyMap<string, number>;
 
 /** Returns the times since which slots are inactive, updated with a new observation of the slots. */
-export function updateIdleSince(before: IdleSince, slots: readonly HoldingSlot[], nowMs: number): IdleSince {
+export function updateIdleSince(
+  before: IdleSinceBySlot,
+  slots: readonly XminHoldingSlot[],
+  nowMs: number,
+): IdleSinceBySlot {
   return new Map(
     slots.flatMap(({ name, isActive }) => (isActive ? [] : [[name, before.get(name) ?? nowMs]])),
   );
@@ -29,8 +33,8 @@ export function updateIdleSince(before: IdleSince, slots: readonly HoldingSlot[]
 
 export interface HorizonsView {
   readonly spec: ClusterSpec;
-  readonly slots: readonly HoldingSlot[];
-  readonly idleSince: IdleSince;
+  readonly slots: readonly XminHoldingSlot[];
+  readonly idleSince: IdleSinceBySlot;
   /** The position at which the present timeline started. Null on the first timeline. */
   readonly timelineLsn: Lsn | null;
 }
@@ -51,6 +55,8 @@ export function findStaleHorizons(view: HorizonsView, nowMs: number): readonly S
       return [{ name, reason: "follows-primary" }];
     if (timelineLsn !== null && (restartLsn ?? 0) <= timelineLsn)
       return [{ name, reason: "unused-since-promotion" }];
-    return !holdsCatalogs && nowMs - sinceMs >= ABSENT_MS_MAX ? [{ name, reason: "unused-for-long" }] : [];
+    return !holdsCatalogs && nowMs - sinceMs >= RETAIN_FOR_UNREACHABLE_MS_MAX
+      ? [{ name, reason: "unused-for-long" }]
+      : [];
   });
 }

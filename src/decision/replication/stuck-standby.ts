@@ -5,7 +5,7 @@
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { Member } from "../../cluster/member.ts";
-import type { Observation, Recovery, StandbyStatus } from "../../cluster/observation.ts";
+import type { Observation, RecoveryToConsistency, StandbyStatus } from "../../cluster/observation.ts";
 import type { EpochState } from "../../cluster/state.ts";
 import { switchPointOf } from "../failover/lineage.ts";
 import type { MemberView } from "../member-view.ts";
@@ -96,21 +96,22 @@ export function mayRefetchDamage(
  * How long paused replay stays paused after the fence. If another member can be chosen as successor, that
  * happens within this time, and the pause is preserved.
  */
-const KEEP_PAUSE_MS = 5_000;
+const KEEP_REPLAY_PAUSED_AFTER_FENCE_MS = 5_000;
 
 /**
  * Checks whether a pledged standby (one that has recorded that it accepts no more WAL from the old primary)
  * must replay up to `doubtedLsn`. The standby has received WAL that may be zeros because segments vanished on
  * the primary, and only replay can show whether that WAL is intact.
  */
-export function mustReplayDoubtedWal(
+export function mustReplayPossiblyZeroedWal(
   { fenceKnownMs }: MemberView,
   { doubtedLsn }: EpochState,
   postgres: StandbyStatus,
 ): boolean {
   const { replayedLsn, receivedLsn, damagedAtLsn, late, isPaused, walReceiver } = postgres;
   if (doubtedLsn === undefined || damagedAtLsn !== undefined || late !== undefined) return false;
-  if (walReceiver !== null || (isPaused === true && (fenceKnownMs ?? 0) < KEEP_PAUSE_MS)) return false;
+  if (walReceiver !== null || (isPaused === true && (fenceKnownMs ?? 0) < KEEP_REPLAY_PAUSED_AFTER_FENCE_MS))
+    return false;
   return replayedLsn < doubtedLsn && doubtedLsn <= receivedLsn;
 }
 
@@ -124,7 +125,10 @@ const CONSISTENCY_WAIT_MS = 10_000;
  * Returns why only a clone can help a standby with damaged WAL that waits for more WAL before it can become
  * consistent. Null if the wait may still end by itself.
  */
-export function whyNeverConsistent({ startingMs }: MemberView, { consistentAt }: Recovery): string | null {
+export function whyNeverConsistent(
+  { startingMs }: MemberView,
+  { consistentAt }: RecoveryToConsistency,
+): string | null {
   return (startingMs ?? 0) < CONSISTENCY_WAIT_MS
     ? null
     : `${CLONE_REASONS.walDamaged} ${formatLsn(consistentAt.lsn)}`;

@@ -45,7 +45,7 @@ const STALLED_AFTER_MS = 30_000;
 const RECEIVE_TIMEOUT_MS = 70_000;
 
 /** Updates a subscription's progress with a new probe. @param before null for the first probe. */
-export function progressAfter(
+export function updateSubscriptionProgress(
   before: SubscriptionProgress | null,
   sample: SubscriptionSample,
   nowMs: number,

@@ -84,7 +84,7 @@ export const LAG_TREND_MS = 10_000;
 /** The statuses of other members do not yet reflect WAL that was written within this time. */
 const STATUS_DELAY_MS = 3_000;
 /** How long WAL is retained for an unreachable member. A reboot or a network outage is over by then. */
-export const ABSENT_MS_MAX = 600_000;
+export const RETAIN_FOR_UNREACHABLE_MS_MAX = 600_000;
 /** The status of a member is ignored after this time without contact. */
 const CONTACT_AGE_MS_MAX = 10_000;
 /** The `application_name` of `pg_basebackup` in a clone. */
@@ -128,7 +128,7 @@ export function updateWalNeeds(before: WalNeeds | null, view: WalNeedsView, nowM
   for (const member of state.members) {
     if (member.id === selfId || !mayNeedWal(state, member)) continue;
     const previousNeed = previous?.members.get(member.id);
-    const need = needOf(view, member, systemIdentifier, previousNeed, nowMs) ?? UNOBSERVED_NEED;
+    const need = walNeedOf(view, member, systemIdentifier, previousNeed, nowMs) ?? UNOBSERVED_NEED;
     const { bytes, isGone } = lagOf(state, wal, need);
     const averageBytes =
       previousNeed === undefined ? bytes : bytes + decayed(previousNeed.usualBytes - bytes, LAG_TREND_MS);
@@ -170,7 +170,7 @@ function mayNeedWal(state: ClusterState, { kind, isLeaving, name }: Member): boo
  * Determines from which position a member needs WAL, from the best evidence available.
  * @returns undefined if nothing is known about the member.
  */
-function needOf(
+function walNeedOf(
   view: WalNeedsView,
   { id, stopped }: Member,
   systemIdentifier: string,
@@ -273,14 +273,14 @@ export function hasObservedAllMembers(
 
 /**
  * Returns the lag of each member for which WAL is retained now. A member that has been unreachable for more
- * than `ABSENT_MS_MAX` is omitted, unless commits wait for it.
+ * than `RETAIN_FOR_UNREACHABLE_MS_MAX` is omitted, unless commits wait for it.
  */
 export function memberLagsOf(state: ClusterState, selfId: MemberId, needs: WalNeeds): readonly MemberLag[] {
   const awaitedIds = standbysAwaitedByCommits(state, selfId, needs);
   return [...needs.members].flatMap(
     ([id, { bytes, usualBytes: averageBytes, isStreaming, isGone, aliveAtMs }]) => {
       const isAwaited = awaitedIds.includes(id);
-      if (!isAwaited && needs.atMs - aliveAtMs > ABSENT_MS_MAX) return [];
+      if (!isAwaited && needs.atMs - aliveAtMs > RETAIN_FOR_UNREACHABLE_MS_MAX) return [];
       return [{ id, bytes, grownBytes: Math.max(0, bytes - averageBytes), isStreaming, isAwaited, isGone }];
     },
   );

@@ -15,17 +15,17 @@ import {
   type BreakGlassRole,
   type BreakGlassStatus,
   expiresAtMs,
-  type GuardedGrant,
-  type GuardedStatus,
   isOpen,
+  type SupervisedGrant,
+  type SupervisedGrantStatus,
 } from "../../cluster/roles/break-glass.ts";
-import type { LocalAccess } from "../../cluster/roles/local-access.ts";
+import type { LocalBreakGlassRecord } from "../../cluster/roles/local-access.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 
 export interface BreakGlassView {
   readonly grants: readonly BreakGlassGrant[];
   /** The grants whose expiry the supervisor enforces. Null if the supervisor cannot be asked. */
-  readonly guarded: readonly GuardedStatus[] | null;
+  readonly guarded: readonly SupervisedGrantStatus[] | null;
   /** Returns how long this member has known a grant to be open, by the member's own clock. */
   readonly knownMs: (grantId: string) => number;
   /** True if this member is the primary, and its PostgreSQL accepts writes. */
@@ -36,7 +36,7 @@ export interface BreakGlassView {
 }
 
 export type BreakGlassStep =
-  | { readonly kind: "guard"; readonly grants: readonly GuardedGrant[]; readonly reason: string }
+  | { readonly kind: "guard"; readonly grants: readonly SupervisedGrant[]; readonly reason: string }
   | {
       readonly kind: "open-role";
       readonly role: string;
@@ -49,22 +49,27 @@ export type BreakGlassStep =
 /**
  * How long an ended grant is still sent to the supervisor, so that `pg_hba.conf` keeps rejecting its role.
  */
-const REJECT_AFTER_END_MS = 3_600_000;
+const REJECT_ENDED_GRANT_MS = 3_600_000;
 
 /** Returns the member's next steps, in order. Each step can be repeated without harm. */
 export function decideBreakGlass(view: BreakGlassView): readonly BreakGlassStep[] {
-  return [...decideGuard(view), ...decideRoles(view)];
+  return [...decideSupervisorUpdate(view), ...decideRoles(view)];
 }
 
 /**
  * Returns a step that sends the grants to the supervisor, if the supervisor's list differs from the cluster
  * state.
  */
-function decideGuard({ grants, guarded, knownMs, nowWallMs }: BreakGlassView): readonly BreakGlassStep[] {
+function decideSupervisorUpdate({
+  grants,
+  guarded,
+  knownMs,
+  nowWallMs,
+}: BreakGlassView): readonly BreakGlassStep[] {
   if (guarded === null) return [];
   const grantsToGuard = grants.flatMap((grant) => {
     const expiryMs = expiresAtMs(grant);
-    const hasEndedLongAgo = grant.ended !== null && nowWallMs - grant.ended.atMs > REJECT_AFTER_END_MS;
+    const hasEndedLongAgo = grant.ended !== null && nowWallMs - grant.ended.atMs > REJECT_ENDED_GRANT_MS;
     if (expiryMs === null || hasEndedLongAgo) return [];
     const { id, role, address, durationMs, ended } = grant;
     return [
@@ -74,7 +79,7 @@ function decideGuard({ grants, guarded, knownMs, nowWallMs }: BreakGlassView): r
   const isSame =
     guarded.length === grantsToGuard.length &&
     grantsToGuard.every((grant) =>
-      isGuardedAsExpected(
+      isSupervisedAsExpected(
         grant,
         guarded.find(({ id }) => id === grant.id),
       ),
@@ -84,7 +89,10 @@ function decideGuard({ grants, guarded, knownMs, nowWallMs }: BreakGlassView): r
     : [{ kind: "guard", grants: grantsToGuard, reason: "the supervisor's list of access is out of date" }];
 }
 
-function isGuardedAsExpected(expected: GuardedGrant, status: GuardedStatus | undefined): boolean {
+function isSupervisedAsExpected(
+  expected: SupervisedGrant,
+  status: SupervisedGrantStatus | undefined,
+): boolean {
   if (status === undefined || status.durationMs !== expected.durationMs) return false;
   return status.expiresAtMs === expected.expiresAtMs && (!expected.isOver || status.remainingMs === null);
 }
@@ -158,9 +166,9 @@ export function decideGrantEnd(
 export function decideLocalAccess(
   { localAccess = [] }: ClusterState,
   memberId: MemberId,
-  records: readonly LocalAccess[],
+  records: readonly LocalBreakGlassRecord[],
 ): { readonly told: readonly string[]; readonly changes: readonly Change[] } {
-  const isRecorded = ({ id }: LocalAccess) => localAccess.some((recorded) => recorded.id === id);
+  const isRecorded = ({ id }: LocalBreakGlassRecord) => localAccess.some((recorded) => recorded.id === id);
   return {
     told: records.filter(isRecorded).map(({ id }) => id),
     changes: records

@@ -8,7 +8,7 @@ import {
   type DeclaredDrop,
   type DropTargets,
   declaredDrops,
-  isForOneObject,
+  isOneTimeDrop,
   objectKeyOfDrop,
 } from "../../cluster/roles/drop-targets.ts";
 import type { CatalogPlan, CatalogStep } from "./catalog-step.ts";
@@ -18,7 +18,7 @@ import type { CatalogPlan, CatalogStep } from "./catalog-step.ts";
  * @param isStale is true for a drop that may already have been carried out without a recorded target. Such a
  * drop is disabled.
  */
-export function newTargets(
+export function dropTargetsToRecord(
   declared: DeclaredSpec,
   observed: ObservedCatalog,
   recordedTargets: DropTargets,
@@ -26,7 +26,7 @@ export function newTargets(
 ): DropTargets {
   const entries = declaredDrops(declared).flatMap((drop) => {
     const oid =
-      isForOneObject(drop) && recordedTargets[drop.key] === undefined ? oidOf(drop, observed) : undefined;
+      isOneTimeDrop(drop) && recordedTargets[drop.key] === undefined ? oidOf(drop, observed) : undefined;
     return oid === undefined ? [] : [[drop.key, isStale(drop) ? null : oid] as const];
   });
   return Object.fromEntries(entries);
@@ -38,14 +38,14 @@ export function newTargets(
  * A role that is known to be a later role of the same name is not reported. Instead, `replaced` lists the
  * declarations of such roles that have nothing left to drop, so that the caller removes these declarations.
  */
-export function withDropsGuarded(
+export function withoutDropsOfOtherObjects(
   plan: CatalogPlan,
   declared: DeclaredSpec,
   observed: ObservedCatalog,
   targets: DropTargets,
 ): CatalogPlan & { readonly replaced: readonly string[] } {
   const isSpared = (drop: DeclaredDrop) =>
-    targets[drop.key] === null || (isForOneObject(drop) && targets[drop.key] !== oidOf(drop, observed));
+    targets[drop.key] === null || (isOneTimeDrop(drop) && targets[drop.key] !== oidOf(drop, observed));
   const sparedDrops = new Map(
     declaredDrops(declared)
       .filter(isSpared)

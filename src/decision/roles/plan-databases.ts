@@ -157,10 +157,10 @@ function whyImpossible({ name, spec, present, declared, observed }: DatabaseCont
     return `Its encoding is ${present.encoding}, which cannot be changed: dump the database, and create a new one.`;
   if (locale !== undefined && locale !== present.locale)
     return `Its locale is ${present.locale}, which cannot be changed: dump the database, and create a new one.`;
-  return present.inside === null ? null : whyNotExtension(spec, present.inside);
+  return present.inside === null ? null : whyExtensionIsImpossible(spec, present.inside);
 }
 
-function whyNotExtension(
+function whyExtensionIsImpossible(
   { extensions = {}, isTrusted }: DatabaseSpec,
   inside: ObservedDatabaseContents,
 ): string | null {
@@ -185,17 +185,17 @@ function requiredRolesOf({
     ...(spec?.owner === undefined ? [] : [spec.owner]),
     ...granteesIn(spec?.privileges),
     ...OBJECT_KINDS.flatMap((kind) => Object.values(spec?.[kind] ?? {}).flatMap(granteesIn)),
-    ...rolesInDefaults(spec?.defaultPrivileges),
+    ...rolesInDefaultPrivileges(spec?.defaultPrivileges),
   ]);
   return [
     ...(owner === undefined ? [] : [owner]),
     ...granteesIn(privileges),
     ...schemaRoles,
-    ...rolesInDefaults(defaultPrivileges),
+    ...rolesInDefaultPrivileges(defaultPrivileges),
   ];
 }
 
-function rolesInDefaults(defaults: DatabaseSpec["defaultPrivileges"] = {}): readonly string[] {
+function rolesInDefaultPrivileges(defaults: DatabaseSpec["defaultPrivileges"] = {}): readonly string[] {
   return Object.entries(defaults).flatMap(([creator, grants]) => [
     creator,
     ...CREATABLE_KINDS.flatMap((kind) => granteesIn(grants[kind])),

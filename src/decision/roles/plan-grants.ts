@@ -15,7 +15,7 @@ import {
   type DefaultGrants,
   EVERY_OBJECT,
   type Grants,
-  normalizeDetailedName,
+  normalizeSignatureOrColumn,
   OBJECT_KINDS,
   type ObjectGrants,
   type ObjectKind,
@@ -69,7 +69,7 @@ export function planGrants(spec: DatabaseSpec, context: GrantContext): GrantPlan
     return [
       ...planInSchema(schema, each, context),
       ...Object.entries(each.defaultPrivileges ?? {}).map(([creator, grants]) =>
-        planDefaults(
+        planDefaultPrivileges(
           { schema, creator, grants, databaseDefaults: spec.defaultPrivileges?.[creator] ?? {} },
           context,
         ),
@@ -77,7 +77,7 @@ export function planGrants(spec: DatabaseSpec, context: GrantContext): GrantPlan
     ];
   });
   const databasePlans = Object.entries(spec.defaultPrivileges ?? {}).map(([creator, grants]) =>
-    planDefaults({ schema: null, creator, grants, databaseDefaults: {} }, context),
+    planDefaultPrivileges({ schema: null, creator, grants, databaseDefaults: {} }, context),
   );
   const all = [...schemaPlans, ...databasePlans];
   return { steps: all.flatMap(({ steps }) => steps), unmet: all.flatMap(({ unmet }) => unmet) };
@@ -88,7 +88,7 @@ function planInSchema(schema: string, spec: SchemaSpec, context: GrantContext): 
   for (const kind of OBJECT_KINDS) {
     const present = context.inside.objects.get(schema)?.[kind] ?? [];
     const remaining = kind === "columns" ? columnsAfterTableRevokes(present, plans) : present;
-    plans.push(planObjects({ schema, kind, wanted: spec[kind] ?? {}, present: remaining }, context));
+    plans.push(planObjectGrants({ schema, kind, wanted: spec[kind] ?? {}, present: remaining }, context));
   }
   return plans;
 }
@@ -119,14 +119,17 @@ function columnsAfterTableRevokes(
   });
 }
 
-interface ObjectsSpec {
+interface ObjectGrantsInput {
   readonly schema: string;
   readonly kind: ObjectKind;
   readonly wanted: ObjectGrants;
   readonly present: readonly ObservedObject[];
 }
 
-function planObjects({ schema, kind, wanted, present }: ObjectsSpec, context: GrantContext): GrantPlan {
+function planObjectGrants(
+  { schema, kind, wanted, present }: ObjectGrantsInput,
+  context: GrantContext,
+): GrantPlan {
   const { database } = context;
   const unmet = new Set(describeMissingObjects(schema, kind, wanted, present));
   const groups = new Map<string, { readonly names: ObjectName[]; readonly change: PrivilegeChange }>();
@@ -184,7 +187,7 @@ function grantsOf(
   const matchingEntries = [
     ...entries.filter(([key]) => key === EVERY_OBJECT),
     ...entries.filter(([key]) => key === name),
-    ...entries.filter(([key]) => isDetailedKeyOf(key, object)),
+    ...entries.filter(([key]) => matchesSignatureOrColumn(key, object)),
   ];
   return new Map(matchingEntries.flatMap(([, grants]) => Object.entries(grants)));
 }
@@ -197,9 +200,9 @@ function describeMissingObjects(
   present: readonly ObservedObject[],
 ): readonly string[] {
   return Object.keys(wanted).flatMap((key) => {
-    const isPresent = present.some((object) => object.name === key || isDetailedKeyOf(key, object));
+    const isPresent = present.some((object) => object.name === key || matchesSignatureOrColumn(key, object));
     if (key === EVERY_OBJECT || isPresent) return [];
-    const normalizedKey = normalizeDetailedName(key);
+    const normalizedKey = normalizeSignatureOrColumn(key);
     const similarNames = present.flatMap((object) =>
       object.detail !== null && normalizedKey.startsWith(`${object.name}(`) ? [formatObjectName(object)] : [],
     );
@@ -217,9 +220,9 @@ function formatObjectName({ name, detail }: ObjectName): string {
 }
 
 /** Checks whether the key names this function with its argument types, or this column with its table. */
-function isDetailedKeyOf(key: string, object: ObjectName): boolean {
+function matchesSignatureOrColumn(key: string, object: ObjectName): boolean {
   const text = formatObjectName(object);
-  return object.detail !== null && (key === text || normalizeDetailedName(key) === text);
+  return object.detail !== null && (key === text || normalizeSignatureOrColumn(key) === text);
 }
 
 /**
@@ -240,7 +243,7 @@ function withheldPrivilegesOf(
   return kind === "functions" && isDangerous && !isExecutableByAll ? granted : [];
 }
 
-interface DefaultsSpec {
+interface DefaultPrivilegesInput {
   /** Null if the default privileges apply in all schemas. */
   readonly schema: string | null;
   readonly creator: string;
@@ -249,8 +252,8 @@ interface DefaultsSpec {
   readonly databaseDefaults: DefaultGrants;
 }
 
-function planDefaults(
-  { schema, creator, grants, databaseDefaults }: DefaultsSpec,
+function planDefaultPrivileges(
+  { schema, creator, grants, databaseDefaults }: DefaultPrivilegesInput,
   context: GrantContext,
 ): GrantPlan {
   const { database, inside, isTrusted, isPowerful } = context;

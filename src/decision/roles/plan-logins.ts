@@ -33,7 +33,7 @@ export function serverRolesOf(
   if (spec.isAbsent === true)
     return [...usedLoginNames(item, logins), item].map((name) => ({ item, name, spec: rest }));
   const overlapState = previousLoginState(logins, observed.now);
-  const lockedSpec = { ...LOCKED_ATTRIBUTES, since: spec.since, ...trustOf(spec) };
+  const lockedSpec = { ...LOCKED_ATTRIBUTES, since: spec.since, ...isTrustedFieldOf(spec) };
   const dueAt = logins.previous.until;
   const serverRoles: ServerRoleSpec[] = [];
   if (logins.previous.login !== "self")
@@ -99,7 +99,7 @@ function loginSpec(role: string, spec: RoleSpec, observedRole: ObservedRole | un
     databases[name] = { ...databases[name], ...each };
   return {
     since,
-    ...trustOf(spec),
+    ...isTrustedFieldOf(spec),
     login: true,
     inherit: true,
     connectionLimit: spec.connectionLimit ?? observedRole?.connectionLimit ?? -1,
@@ -111,7 +111,7 @@ function loginSpec(role: string, spec: RoleSpec, observedRole: ObservedRole | un
   };
 }
 
-function trustOf({ isTrusted }: RoleSpec): { readonly isTrusted?: true } {
+function isTrustedFieldOf({ isTrusted }: RoleSpec): { readonly isTrusted?: true } {
   return isTrusted === true ? { isTrusted } : {};
 }
 

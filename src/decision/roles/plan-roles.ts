@@ -33,7 +33,7 @@ interface RolePlan {
  * The first major version of PostgreSQL in which a membership can have several grantors, so that `REVOKE`
  * must name the grantor.
  */
-const GRANTORS_MAJOR_MIN = 16;
+const MULTIPLE_GRANTORS_MAJOR_MIN = 16;
 
 /**
  * Compares the declared roles with the catalogs, and returns the steps grouped by kind. A declaration that is
@@ -57,7 +57,7 @@ export function planRoles(declared: DeclaredSpec, observed: ObservedCatalog): Ro
   const drops: CatalogStep[] = [];
   for (const [item, spec] of roles) {
     const serverRoles = serverRolesOf(item, spec, observed);
-    const why = firstOf(
+    const why = firstNonNullResult(
       serverRoles,
       (serverRole) =>
         whyLoginNameTaken(serverRole, observed) ??
@@ -87,7 +87,7 @@ export function planRoles(declared: DeclaredSpec, observed: ObservedCatalog): Ro
   return { attributes, memberships, settings, drops, impossible };
 }
 
-function firstOf<T>(all: readonly T[], find: (each: T) => string | null): string | null {
+function firstNonNullResult<T>(all: readonly T[], find: (each: T) => string | null): string | null {
   for (const each of all) {
     const found = find(each);
     if (found !== null) return found;
@@ -187,7 +187,7 @@ function membershipSteps(
           kind: "revoke-role",
           role: group,
           member: name,
-          grantor: major >= GRANTORS_MAJOR_MIN ? each.grantor : null,
+          grantor: major >= MULTIPLE_GRANTORS_MAJOR_MIN ? each.grantor : null,
           isAdminOnly,
         },
         `memberOf ${group}`,

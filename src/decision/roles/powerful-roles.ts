@@ -7,9 +7,9 @@ import { BREAK_GLASS_PREFIX } from "../../cluster/roles/break-glass.ts";
 import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
 import {
   type DeclaredSpec,
-  POWERFUL_FLAGS,
-  POWERFUL_ROLES,
   type PowerfulRoles,
+  PRIVILEGED_PREDEFINED_ROLES,
+  PRIVILEGED_ROLE_FLAGS,
 } from "../../cluster/roles/declared.ts";
 import { loginName } from "../../cluster/roles/login-pair.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
@@ -22,7 +22,7 @@ export function powerfulRoles(
   { roles }: ObservedCatalog,
   declared: DeclaredSpec["roles"] = {},
 ): ReadonlySet<string> {
-  const privileged = new Set(POWERFUL_ROLES);
+  const privileged = new Set(PRIVILEGED_PREDEFINED_ROLES);
   const membersByGroup = new Map<string, string[]>();
   const addMember = (group: string, name: string) => {
     const all = membersByGroup.get(group);
@@ -30,14 +30,14 @@ export function powerfulRoles(
     else all.push(name);
   };
   for (const [name, role] of roles) {
-    if (POWERFUL_FLAGS.some((power) => role[power])) privileged.add(name);
+    if (PRIVILEGED_ROLE_FLAGS.some((power) => role[power])) privileged.add(name);
     for (const { role: group } of role.memberOf) addMember(group, name);
   }
   for (const [name, role] of Object.entries(declared)) {
     if (role.logins !== undefined)
       for (const login of ["a", "b"] as const) addMember(name, loginName(name, login));
     if (role.isTrusted !== true) continue;
-    if (POWERFUL_FLAGS.some((power) => role[power] === true)) privileged.add(name);
+    if (PRIVILEGED_ROLE_FLAGS.some((power) => role[power] === true)) privileged.add(name);
     for (const [group, membership] of Object.entries(role.memberOf ?? {}))
       if (membership !== "none") addMember(group, name);
   }
@@ -62,7 +62,7 @@ const NAMES_RECORDED_MAX = 10_000;
  * Returns the privileged roles, each with all roles that it is a member of. guacamole's own roles are left
  * out, because no user's `pg_hba.conf` rule admits them. Returns null if there are too many names to record.
  */
-export function powerfulWithGroups(
+export function powerfulRolesWithMemberships(
   observed: ObservedCatalog,
   declared: DeclaredSpec["roles"] = {},
 ): PowerfulRoles {

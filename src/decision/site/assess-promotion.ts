@@ -11,7 +11,7 @@ import type {
   StandbyClusterState,
 } from "../../cluster/site/standby-cluster.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
-import { runningDataMembers } from "../cluster-view.ts";
+import { dataMembersThatShouldRun } from "../cluster-view.ts";
 
 /**
  * The end of the WAL on the member that has the most, and the source as that member finds it now.
@@ -27,7 +27,7 @@ interface PromotionFindings {
 
 /** Returns the members that may become primary, and can be asked for the end of their WAL. */
 export function promotableMembers(snapshot: ClusterSnapshot): readonly Member[] {
-  return runningDataMembers(snapshot.state).filter(
+  return dataMembersThatShouldRun(snapshot.state).filter(
     (member) =>
       whyNeverPrimary(snapshot.state.spec, member) === null &&
       !isUnreachable(snapshot, member.id) &&
@@ -54,7 +54,7 @@ export function assessPromotion(
     ...epochProbes.flatMap(({ lastPositions = [] }) => lastPositions),
     ...hosts.flatMap(({ address, position }) => (position === undefined ? [] : [{ address, ...position }])),
   ];
-  const doubts = doubtsOf(
+  const doubts = reasonsToSuspectLoss(
     following,
     hostPositions,
     isShutdown && primary === null ? epochProbes : [],
@@ -80,7 +80,7 @@ export function assessPromotion(
  * Lists the reasons, a sentence each, why the source may have commits that the positions on this site's
  * timeline do not reveal.
  */
-function doubtsOf(
+function reasonsToSuspectLoss(
   { halt, history }: StandbyClusterState,
   hostPositions: readonly HostPosition[],
   probesIfShutDown: readonly SourceStatus[],

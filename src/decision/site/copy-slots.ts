@@ -7,13 +7,13 @@ import type { PostgresStatus } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import type { LogicalSlot } from "../../cluster/replication/logical-slots.ts";
 import {
-  carriesSlots,
   FEEDBACK_MS_MAX,
   hasCaughtUp,
   type PositionedSlot,
   type SiteSlotCopies,
   slotsOfTakenOffer,
-  wantsFeedback,
+  syncsSlotsBetweenSites,
+  wantsHotStandbyFeedback,
 } from "../../cluster/site/carried-slots.ts";
 import type { SourcePrimary } from "../../cluster/site/standby-cluster.ts";
 import { type ClusterState, memberById } from "../../cluster/state.ts";
@@ -39,7 +39,7 @@ export function mayCopySlots(view: MemberView, source: SourcePrimary | null): bo
  * The replay lag below which the standby leader is no burden to the source. Less WAL than this leaves few
  * dead rows, and an idle source has no recent commit either.
  */
-const BEHIND_BYTES_MIN = 16 * 2 ** 20;
+const HARMFUL_LAG_BYTES_MIN = 16 * 2 ** 20;
 
 /**
  * Checks whether the source has had to retain rows or WAL for this standby leader for too long, because of a
@@ -48,15 +48,15 @@ const BEHIND_BYTES_MIN = 16 * 2 ** 20;
  * @param behindMs the time since the standby leader last had replayed everything. The age of the last commit
  * is not enough, because it is also high if the source was idle.
  */
-export function burdensSource(
+export function holdsBackSourceTooLong(
   { state, selfId, observations, postgres }: MemberView,
   source: SourcePrimary,
   behindMs: number,
 ): boolean {
   const overdue = observations.get(selfId)?.status.logical?.overdue;
   if (overdue === undefined || postgres.kind !== "standby") return false;
-  const isBehind = source.lsn - postgres.replayedLsn >= BEHIND_BYTES_MIN && behindMs > FEEDBACK_MS_MAX;
-  return overdue === "query" ? !wantsFeedback(state, selfId) : isBehind;
+  const isBehind = source.lsn - postgres.replayedLsn >= HARMFUL_LAG_BYTES_MIN && behindMs > FEEDBACK_MS_MAX;
+  return overdue === "query" ? !wantsHotStandbyFeedback(state, selfId) : isBehind;
 }
 
 /**
@@ -68,7 +68,12 @@ export function isSlotSynchronizer({ state, selfId, canCopySlots }: MemberView):
   const { following } = state;
   // The restart that drops the copies before a promotion must not create new ones.
   const areCopiesWanted = following?.ending == null || slotsOfTakenOffer(state).length > 0;
-  if (following?.headId !== selfId || !areCopiesWanted || !carriesSlots(state) || canCopySlots !== true)
+  if (
+    following?.headId !== selfId ||
+    !areCopiesWanted ||
+    !syncsSlotsBetweenSites(state) ||
+    canCopySlots !== true
+  )
     return false;
   const self = memberById(state, selfId);
   return self !== undefined && whyNeverPrimary(state.spec, self) === null;

@@ -14,15 +14,15 @@ import type { PrimaryStatus } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { type HandoverOffer, openOffer } from "../../cluster/site/link.ts";
 import { isSameHistory, type StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
-import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
+import { isAsyncDurability, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import type { ClusterState, EpochState } from "../../cluster/state.ts";
-import { whyUnfit, whyUnfitForAll } from "../../cluster/status/fitness.ts";
+import { whyUnfitForAllClients, whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
+  dataMembersThatShouldRun,
   hasRecentContact,
   responsiveStandbyOf,
-  runningDataMembers,
 } from "../cluster-view.ts";
 import { cleanShutdownPosition } from "../failover/choose-successor.ts";
 import { hasSlotCopy } from "../failover/impact.ts";
@@ -32,12 +32,12 @@ import { hasSlotCopy } from "../failover/impact.ts";
  * of the epoch. The fence comes after the shutdown checkpoint (`isShuttingDown`). Without a pledge by then,
  * the epoch ends as in any other failover.
  */
-const PLEDGE_MS_MAX = 4_000;
+const PLEDGE_WAIT_MS_MAX = 4_000;
 /**
  * How long the members of the standby cluster get to receive the last WAL record. The other site accepts no
  * writes meanwhile.
  */
-const OFFER_MS_MAX = 3_000;
+const OFFERED_WAL_WAIT_MS_MAX = 3_000;
 
 /** Returns the fingerprint of the primary's timeline if the link does not have it yet, or else null. */
 export function unrecordedFingerprintOf(
@@ -54,7 +54,7 @@ export function unrecordedFingerprintOf(
  * Checks whether this site has offered the primary role to the other site, or is stopping its primary in
  * order to.
  */
-export function isCeding(state: ClusterState): boolean {
+export function isHandingOverPrimaryRole(state: ClusterState): boolean {
   const { link, switchover } = state;
   return (
     link?.own.offer != null || (switchover?.toSite !== undefined && isRunning(state, switchover.operationId))
@@ -62,17 +62,17 @@ export function isCeding(state: ClusterState): boolean {
 }
 
 /**
- * Decides the next step for a fenced epoch of a site that `isCeding`. Null means that a successor is chosen
+ * Decides the next step for a fenced epoch of a site that `isHandingOverPrimaryRole`. Null means that a successor is chosen
  * within this site, as usual.
  */
-export function decideCeding(view: ClusterView, reign: EpochState): ClusterDecision | null {
+export function decideHandoverStep(view: ClusterView, reign: EpochState): ClusterDecision | null {
   const { state, nowMs, fenceSinceMs } = view;
   const { link } = state;
   if (link?.own.offer != null) return hold("site-ceded", link.other?.name ?? null);
   const shutdownPosition = cleanShutdownPosition(view, reign);
   if (shutdownPosition !== null)
     return propose({ kind: "cede", epoch: reign.epoch, lsn: shutdownPosition.lsn }, "site-ceded");
-  const untilMs = (fenceSinceMs ?? nowMs) + PLEDGE_MS_MAX;
+  const untilMs = (fenceSinceMs ?? nowMs) + PLEDGE_WAIT_MS_MAX;
   const mayYetStopCleanly =
     hasRecentContact(view, reign.primaryId) && responsiveStandbyOf(view, reign.primaryId) === null;
   return mayYetStopCleanly && nowMs < untilMs ? hold("switchover-stopping", null, untilMs) : null;
@@ -81,19 +81,25 @@ export function decideCeding(view: ClusterView, reign: EpochState): ClusterDecis
 /**
  * Accepts the other site's offer once its last WAL record is on as many members as a commit of this site
  * would need. With fewer copies, the first failover on this site could lose the record. Refuses the offer
- * after `OFFER_MS_MAX`. Null if there is no offer to decide.
+ * after `OFFERED_WAL_WAIT_MS_MAX`. Null if there is no offer to decide.
  */
-export function decideOffer(view: ClusterView, following: StandbyClusterState): ClusterDecision | null {
+export function decideAnswerToOffer(
+  view: ClusterView,
+  following: StandbyClusterState,
+): ClusterDecision | null {
   const { link, spec } = view.state;
   const offer = link == null ? null : openOffer(link);
   if (offer === null) return null;
-  const members = runningDataMembers(view.state);
+  const members = dataMembersThatShouldRun(view.state);
   const membersWithAllWal = members.filter((member) => hasOfferedWal(view, following, offer, member));
-  const requiredCount = Math.min(members.length, isLeased(spec) ? 1 : synchronousStandbysOf(spec) + 1);
-  const untilMs = (view.offerSinceMs ?? view.nowMs) + OFFER_MS_MAX;
+  const requiredCount = Math.min(
+    members.length,
+    isAsyncDurability(spec) ? 1 : synchronousStandbysOf(spec) + 1,
+  );
+  const untilMs = (view.siteOfferSinceMs ?? view.nowMs) + OFFERED_WAL_WAIT_MS_MAX;
   // Until the offer's deadline, only a member without any known problem will do. After it, any member that is
   // not useless will.
-  const whyNot = view.nowMs < untilMs ? whyUnfit : whyUnfitForAll;
+  const whyNot = view.nowMs < untilMs ? whyUnfitForSomeClients : whyUnfitForAllClients;
   const { slots = [] } = offer;
   const candidates = membersWithAllWal.filter(
     ({ id }) =>

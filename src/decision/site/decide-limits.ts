@@ -8,9 +8,9 @@ import type { PlannedRestart } from "../../cluster/members/restart.ts";
 import type { SiteLimits } from "../../cluster/site/readiness-results.ts";
 import { limitsBelow, otherSiteLimitsOf, siteLimitsOf } from "../../cluster/site/site-limits.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type ClusterDecision, hold, progress } from "../cluster-decision.ts";
+import { advanceOperation, type ClusterDecision, hold } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
-import { waitedMs } from "../members/operation-waits.ts";
+import { msWithoutProgress } from "../members/operation-waits.ts";
 
 /**
  * The next step of the standby cluster's Raft leader. `occasion` identifies the limits and the primary site's
@@ -96,21 +96,22 @@ export function awaitStandbyClusterLimits(
   // restart has finished.
   if (lowLimits.length === 0 && !(isLogged(waitingPrefix) && otherLimits?.restartId !== undefined))
     return null;
-  const mayKeepWaiting = otherLimits?.restartId !== undefined || waitedMs(view, operationId) < timeoutMs;
+  const mayKeepWaiting =
+    otherLimits?.restartId !== undefined || msWithoutProgress(view, operationId) < timeoutMs;
   const why =
     otherLimits === null
       ? "it is not responding, or does not report its values"
       : (otherLimits.whyNotRaised ??
         (mayKeepWaiting || !isLogged(waitingPrefix) ? null : "it has not begun to restart"));
   if (why !== null)
-    return progress(
+    return advanceOperation(
       operationId,
       "other-site",
       `${notWaitingPrefix}: ${why}. A member there with a lower ${risingLimits.join(", ")} restarts automatically when the new value arrives in the WAL`,
     );
   return isLogged(waitingPrefix)
     ? hold("restart-awaits-site", site)
-    : progress(
+    : advanceOperation(
         operationId,
         "other-site",
         `${waitingPrefix}, whose members restart with a higher ${lowLimits.join(", ")} first`,

@@ -13,26 +13,26 @@ import { isOnHistory } from "../../cluster/backup/histories.ts";
 import { completeRecordEndOf } from "../../cluster/observation.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { archiveOfMajor, withRenewedData } from "../../cluster/site/apply-renewal.ts";
+import { archiveChangesForMajor, withReclonedData } from "../../cluster/site/apply-renewal.ts";
 import type { SiteData } from "../../cluster/site/link.ts";
 import { differingSiteDataOf, hasSiteData } from "../../cluster/site/site-major.ts";
 import {
   historyWithFingerprints,
   isSameHistory,
   type MajorReclone,
+  newestSharedTimeline,
   type SourcePrimary,
   type StandbyClusterState,
-  sharedTimeline,
 } from "../../cluster/site/standby-cluster.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
   dataMembers,
+  dataMembersThatShouldRun,
   hasRecentContact,
   recentStatusOf,
   responsiveStandbyOf,
-  runningDataMembers,
 } from "../cluster-view.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
@@ -80,7 +80,7 @@ export function decideMajorReclone(
   if (!isStarted) return null;
   // The standby leader is not replaced for being stopped, because any other member in that role would stop
   // and clone too.
-  const candidates = runningDataMembers(state).filter(
+  const candidates = dataMembersThatShouldRun(state).filter(
     ({ id, name }) => hasRecentContact(view, id) && delayOf(state.spec, name) === null,
   );
   const standbyLeader = candidates.find(({ id }) => id === following.headId);
@@ -90,7 +90,7 @@ export function decideMajorReclone(
   const holdsLastData =
     standbyLeader !== undefined &&
     responsiveStandbyOf(view, standbyLeader.id) !== null &&
-    hasLastData(view, standbyLeader.id);
+    hasLastUsableCopy(view, standbyLeader.id);
   const next =
     standbyLeader === undefined || holdsLastData
       ? (emptyMember ?? standbyLeader ?? candidates[0])
@@ -117,7 +117,7 @@ function isCloneTarget({ address, history }: MajorReclone, primary: SourcePrimar
 function isWalEndKnown(view: ClusterView, { headId }: StandbyClusterState): boolean {
   const standbyLeader = responsiveStandbyOf(view, headId);
   return standbyLeader === null
-    ? runningDataMembers(view.state).every(({ id }) => hasNoUsableData(view, id))
+    ? dataMembersThatShouldRun(view.state).every(({ id }) => hasNoUsableData(view, id))
     : standbyLeader.isReplayingOwnWal !== true;
 }
 
@@ -130,7 +130,7 @@ function hasNoUsableData(view: ClusterView, id: MemberId): boolean {
  * Checks whether this member has the last usable copy of the site's data: there are other members that could
  * be promoted, but none of them is seen running with that data.
  */
-function hasLastData(
+function hasLastUsableCopy(
   { state, observations }: Pick<MemberView, "state" | "observations">,
   id: MemberId,
 ): boolean {
@@ -154,7 +154,7 @@ function decideSwitchToClone(
   { epoch }: StandbyClusterState,
   renewal: MajorReclone,
 ): ClusterDecision | null {
-  const holder = runningDataMembers(view.state).find(({ id }) => {
+  const holder = dataMembersThatShouldRun(view.state).find(({ id }) => {
     const status = recentStatusOf(view, id);
     return (
       status?.postgres.kind === "stopped" &&
@@ -185,7 +185,7 @@ function whyDataMustStay(
     const walEnd = standby === null ? null : completeRecordEndOf(standby);
     return walEnd !== null && !isOnHistory(walEnd, from.history);
   });
-  return address === null || isAhead || sharedTimeline(history, from.history) !== history.timeline
+  return address === null || isAhead || newestSharedTimeline(history, from.history) !== history.timeline
     ? `${majorClause}, and this site may have commits that did not go into that upgrade`
     : null;
 }
@@ -207,14 +207,14 @@ export function decideStandbyLeaderReclone(
   if (following.headId !== selfId) return null;
   const why = postgres.kind === "absent" ? null : `the other site has PostgreSQL ${renewal.major}`;
   const plan = clone(
-    withSourceAsPrimary({ ...view, state: withRenewedData(state, following, renewal) }),
+    withSourceAsPrimary({ ...view, state: withReclonedData(state, following, renewal) }),
     why,
   );
   const isCloning = view.observations.get(selfId)?.status.work?.kind === "clone";
   // Between two attempts to clone, the member serves reads from its old data.
   if (plan.actions.length === 0) return postgres.kind === "stopped" && !isCloning ? null : plan;
   const newArchive = directoryInCommand(
-    archiveOfMajor(state, renewal.major).cluster?.["restore_command"] ?? "",
+    archiveChangesForMajor(state, renewal.major).cluster?.["restore_command"] ?? "",
   );
   const majorFields = {
     newMajor: renewal.major,
@@ -223,7 +223,7 @@ export function decideStandbyLeaderReclone(
   };
   // The member with the last usable data must not remove it to free space. Otherwise each standby leader in
   // turn would remove its data, and the loss of the other site would leave no data at all.
-  const mayRemoveDataFirst = !hasLastData(view, selfId) || memberById(state, selfId)?.data !== "ready";
+  const mayRemoveDataFirst = !hasLastUsableCopy(view, selfId) || memberById(state, selfId)?.data !== "ready";
   const actions = plan.actions.map((each) => {
     if (each.kind !== "clone") return each;
     const { mayRemoveFirst: _first, ...cloneKeepingData } = each;

@@ -8,26 +8,26 @@ import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { compareWal } from "../../cluster/failover/timelines.ts";
-import { carriesSlots, slotsOfTakenOffer } from "../../cluster/site/carried-slots.ts";
+import { slotsOfTakenOffer, syncsSlotsBetweenSites } from "../../cluster/site/carried-slots.ts";
 import { sourceEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import type { PendingPromotion, StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
-import { isLeased, mayDegrade, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
+import { isAsyncDurability, mayDegradeQuorum, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
+  dataMembersThatShouldRun,
   hasRecentContact,
   responsiveStandbyOf,
-  runningDataMembers,
 } from "../cluster-view.ts";
-import { byMerit, LEASED_SYNC_STANDBYS, pledgedCandidates } from "../failover/choose-successor.ts";
+import { byBestSuccessor, LEASED_SYNC_STANDBYS, pledgedCandidates } from "../failover/choose-successor.ts";
 import { hasSlotsToDrop } from "./copy-slots.ts";
 
 /**
  * How long the leader waits for the pledge of a responsive standby that may have more WAL than the others, or
  * be a better primary.
  */
-const PLEDGE_MS_MAX = 4_000;
+const PLEDGE_WAIT_MS_MAX = 4_000;
 /**
  * How long the leader waits for the pledge of a responsive standby that is needed only as one of the first
  * synchronous standbys.
@@ -67,14 +67,14 @@ export function decideSitePromotion(
 ): ClusterDecision {
   const { state, nowMs } = view;
   const { spec } = state;
-  const members = runningDataMembers(state);
+  const members = dataMembersThatShouldRun(state);
   const pledgedMembers = pledgedCandidates(
     view,
     sourceEpochStateOf(state, following),
     members.map(({ id }) => id),
   )
     .filter(({ memberId }) => !mustRestartToDropSlots(view, memberId))
-    .toSorted(byMerit);
+    .toSorted(byBestSuccessor);
   const [furthest] = pledgedMembers;
   if (
     promotion.isLast === true &&
@@ -111,7 +111,7 @@ export function decideSitePromotion(
   const isStandbyLeaderMissing = unpledgedMembers.some(({ id }) => id === following.headId);
   // A standby leader that restarts to drop its slot copies may have more WAL than all other members.
   const mayRestart =
-    promotion.loss !== null && carriesSlots(state) && isRunningOrStarting(view, following.headId);
+    promotion.loss !== null && syncsSlotsBetweenSites(state) && isRunningOrStarting(view, following.headId);
   const isStandbyLeaderAwaited = hasSlots || mayRestart;
   if (isStandbyLeaderMissing && isStandbyLeaderAwaited && nowMs < standbyLeaderUntilMs)
     return hold("promotion-waiting", `for ${memberName(state, following.headId)}`, standbyLeaderUntilMs);
@@ -134,7 +134,7 @@ export function decideSitePromotion(
   const k = Math.min(synchronousStandbysOf(spec), syncCandidates.length);
   const mayFindBetterSuccessor = promotion.loss !== null || (chosen.isUnfit && standbyLeader === undefined);
   const waitMs = mayFindBetterSuccessor
-    ? PLEDGE_MS_MAX
+    ? PLEDGE_WAIT_MS_MAX
     : standbyIds.length < k
       ? SYNC_STANDBY_PLEDGE_MS_MAX
       : 0;
@@ -148,9 +148,9 @@ export function decideSitePromotion(
       kind: "appoint",
       memberId,
       previousEpoch: following.epoch,
-      cohort: isLeased(spec)
+      cohort: isAsyncDurability(spec)
         ? LEASED_SYNC_STANDBYS
-        : { standbyIds, k: mayDegrade(spec) ? Math.min(k, standbyIds.length) : k },
+        : { standbyIds, k: mayDegradeQuorum(spec) ? Math.min(k, standbyIds.length) : k },
       position: { timeline: position.timeline, lsn: position.lsn },
       timelines,
       reason: "site-promoted",

@@ -19,24 +19,24 @@ import { sourceEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import {
   historyWithFingerprints,
   isSameHistory,
+  newestSharedTimeline,
   type SourcePrimary,
   type SourceStatus,
   type StandbyClusterState,
-  sharedTimeline,
 } from "../../cluster/site/standby-cluster.ts";
 import { memberById, memberName, type Operation } from "../../cluster/state.ts";
-import { type ClusterDecision, finish, hold, propose } from "../cluster-decision.ts";
+import { type ClusterDecision, finishOperation, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
   dataMembers,
+  dataMembersThatShouldRun,
   hasRecentContact,
-  isAboutToBeReplaced,
+  isAboutToBeRecloned,
   responsiveStandbyOf,
-  runningDataMembers,
 } from "../cluster-view.ts";
 import { streamingStandbyOf } from "../replication/choose-upstream.ts";
 import { describeTransferredSlots } from "./copy-slots.ts";
-import { decideOffer } from "./decide-handover.ts";
+import { decideAnswerToOffer } from "./decide-handover.ts";
 import { decideMajorReclone } from "./decide-major-reclone.ts";
 import { decideSitePromotion } from "./decide-site-promotion.ts";
 import { observedSourcePrimary, shouldMoveStandbyLeader, streamingStandbyLeader } from "./follow-source.ts";
@@ -44,12 +44,12 @@ import { observedSourcePrimary, shouldMoveStandbyLeader, streamingStandbyLeader 
 export function decideStandbyCluster(view: ClusterView, following: StandbyClusterState): ClusterDecision {
   if (following.ending !== null) return decideSitePromotion(view, following, following.ending);
   return (
-    decideOffer(view, following) ??
+    decideAnswerToOffer(view, following) ??
     decideMajorReclone(view, following) ??
-    decideSource(view, following) ??
+    decideSourceUpdate(view, following) ??
     decideStandbyLeader(view, following) ??
     decideDataReady(view, following) ??
-    decideOperations(view) ??
+    decideFinishedOperations(view) ??
     decideHold(view, following)
   );
 }
@@ -71,7 +71,7 @@ function sourceProbeOf(
  * Records a new address or timeline of the source's primary, or halts replication if the source was reset to
  * an earlier state. Null if neither is needed.
  */
-function decideSource(view: ClusterView, following: StandbyClusterState): ClusterDecision | null {
+function decideSourceUpdate(view: ClusterView, following: StandbyClusterState): ClusterDecision | null {
   const { epoch, address, history, halt } = following;
   const { link, systemIdentifier } = view.state;
   // Until the other site has reported where its timelines branch off, they cannot be distinguished from this
@@ -122,7 +122,7 @@ function isFormerPrimary(
 ): boolean {
   // While no source is recorded, `history` is this site's own history, so the other site's report decides.
   if (address === null && link != null) return primary.timeline <= (link.theirs.tookFrom ?? 0);
-  return primary.timeline < history.timeline && sharedTimeline(primary, history) === primary.timeline;
+  return primary.timeline < history.timeline && newestSharedTimeline(primary, history) === primary.timeline;
 }
 
 /**
@@ -131,7 +131,7 @@ function isFormerPrimary(
  */
 function decideStandbyLeader(view: ClusterView, following: StandbyClusterState): ClusterDecision | null {
   const { state } = view;
-  const candidates = runningDataMembers(state).filter(
+  const candidates = dataMembersThatShouldRun(state).filter(
     ({ id, name }) =>
       hasRecentContact(view, id) &&
       delayOf(state.spec, name) === null &&
@@ -200,17 +200,17 @@ function decideDataReady(view: ClusterView, following: StandbyClusterState): Clu
       member.data !== "ready" &&
       responsiveStandbyOf(view, member.id) !== null &&
       isStreamingSourceTimeline(view, following, member) &&
-      !isAboutToBeReplaced(view, member.id),
+      !isAboutToBeRecloned(view, member.id),
   );
   return readyMember === undefined
     ? null
     : propose({ kind: "mark-data-ready", memberId: readyMember.id }, "data-ready");
 }
 
-function decideOperations(view: ClusterView): ClusterDecision | null {
+function decideFinishedOperations(view: ClusterView): ClusterDecision | null {
   for (const operation of view.state.operations) {
     const message = operation.status === "running" ? successMessageOf(view, operation) : null;
-    if (message !== null) return finish(operation.id, "succeeded", message);
+    if (message !== null) return finishOperation(operation.id, "succeeded", message);
   }
   return null;
 }

@@ -26,7 +26,7 @@ export function decideDropStaleSlots(view: MemberView): Plan | null {
   if (postgres.kind !== "standby" || postgres.isPromoting === true) return null;
   const hasStaleSlots =
     following.ending === null
-      ? postgres.logicalSlots === "copies" && !keepsCopies(view)
+      ? postgres.logicalSlots === "copies" && !keepsSynchronizedSlots(view)
       : hasSlotsToDrop(state, view.selfId, postgres);
   if (!hasStaleSlots) return null;
   const plan = restartStandby(view, reign);
@@ -43,7 +43,7 @@ export function decideDropStaleSlots(view: MemberView): Plan | null {
  * Checks whether this member keeps its synchronized slots. As long as the source allows synchronization,
  * PostgreSQL advances the standby leader's copies, and drops those whose slots are gone.
  */
-function keepsCopies(view: MemberView): boolean {
+function keepsSynchronizedSlots(view: MemberView): boolean {
   const logical = observedSourcePrimary(view)?.logical;
   return (
     isSlotSynchronizer(view) && (logical === undefined || logical.hasSiteSlot || logical.slots.length > 0)

@@ -25,7 +25,7 @@ import { act, type Plan } from "../plan.ts";
 import { streamingStandbyOf } from "../replication/choose-upstream.ts";
 import { mayCopySlots } from "./copy-slots.ts";
 import { waitForRemovedWal } from "./keep-standby-cluster-data.ts";
-import { comparisonOf, isStandbyLeaderOfExternalSource } from "./same-history.ts";
+import { currentWalComparisonOf, isStandbyLeaderOfExternalSource } from "./same-history.ts";
 
 interface ObservedCluster {
   readonly state: ClusterState;
@@ -64,7 +64,7 @@ export function withSourceAsPrimary(view: MemberView): MemberView {
  */
 export function withWhyNoWalArrives(view: MemberView, plan: Plan): Plan {
   const { postgres } = view;
-  const problem = comparisonOf(view)?.problem;
+  const problem = currentWalComparisonOf(view)?.problem;
   if (problem !== undefined)
     return { ...plan, detail: `it resumes once its WAL is compared with the source's: ${problem}` };
   if (plan.reason !== "connecting" || !isStandbyLeaderOfExternalSource(view)) return plan;
@@ -106,7 +106,7 @@ export function decideStandbyClusterPledge({ state: { following }, promises }: M
  * Raises the plan's pace while the other site's offer is open. That site is waiting for an answer, so the
  * leader must learn quickly which members have its last WAL record.
  */
-export function withHandoverPace({ state: { link } }: MemberView, plan: Plan): Plan {
+export function withFastPollingDuringOffer({ state: { link } }: MemberView, plan: Plan): Plan {
   return link != null && openOffer(link) !== null ? { ...plan, pace: "urgent" } : plan;
 }
 
@@ -177,7 +177,7 @@ export function mayStreamFromSiteUpstream(
  * Returns why this member's timeline is not the source's timeline with the same number, whatever the member
  * has recorded. Null if the fingerprints show no difference.
  */
-export function whyOtherTimeline(
+export function whyTimelineDiffersFromSource(
   { state, timelineMark: fingerprint }: MemberView,
   timeline: TimelineId,
 ): string | null {
@@ -221,7 +221,7 @@ export function streamingStandbyLeader({
 }
 
 /** Returns the oldest WAL position that this member's upstream still has. Null if that is not known. */
-export function siteUpstreamWalOf(observed: ObservedCluster): Omit<WalGapEvidence, "untilLsn"> | null {
+export function oldestUpstreamWalOf(observed: ObservedCluster): Omit<WalGapEvidence, "untilLsn"> | null {
   const { following } = observed.state;
   const primaryFromLsn = upstreamPositionOf(observed)?.walFromLsn ?? null;
   return following == null || primaryFromLsn === null ? null : { primaryFromLsn, epoch: following.epoch };

@@ -8,13 +8,13 @@ import { type EpochState, memberById, memberName } from "../../cluster/state.ts"
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 import { CLONE_REASONS } from "../replication/clone-reasons.ts";
-import { awaitsComparison, isStandbyLeaderOfExternalSource } from "./same-history.ts";
+import { awaitsWalComparison, isStandbyLeaderOfExternalSource } from "./same-history.ts";
 
 /**
  * Returns the field of a rewind or clone request that says how diverged WAL must be saved
  * (`DivergedWalProtection`). It is set only in a standby cluster.
  */
-export function divergedWalCareOf(
+export function divergedWalProtectionOf(
   view: MemberView,
   reign: EpochState,
 ): { readonly forkCare?: DivergedWalProtection } {
@@ -74,7 +74,7 @@ export function keepStandbyClusterData(
       "the standby leader must first compare its WAL with that of the source",
       "soon",
     );
-  return awaitsComparison(view)
+  return awaitsWalComparison(view)
     ? wait("connecting", "its WAL is compared with the source's first", "soon")
     : null;
 }

@@ -62,7 +62,7 @@ function isConnectedToSource({ following }: ClusterState, { postgres }: LocalSta
  * Returns the comparison that the member's last probe made for the present end of its WAL. Null if there is
  * none.
  */
-export function comparisonOf(view: MemberView): WalComparison | null {
+export function currentWalComparisonOf(view: MemberView): WalComparison | null {
   const { following } = view.state;
   const probe = view.observations.get(view.selfId)?.status.source;
   const position = positionToCompare(view.state, view);
@@ -76,13 +76,13 @@ export function comparisonOf(view: MemberView): WalComparison | null {
  * Checks whether this member must neither stream from the source nor be rewound to it yet. If nothing can be
  * compared, it may do both.
  */
-export function awaitsComparison(view: MemberView): boolean {
+export function awaitsWalComparison(view: MemberView): boolean {
   if (!isStandbyLeaderOfExternalSource(view)) return false;
   const { postgres } = view;
   if (postgres.kind !== "standby") return !needsWalToStart(view);
   if (postgres.isReplayingOwnWal === true) return !isConnectedToSource(view.state, view);
   if (positionToCompare(view.state, view) === null) return false;
-  const likeness = comparisonOf(view)?.likeness;
+  const likeness = currentWalComparisonOf(view)?.likeness;
   return likeness !== "same" && likeness !== "unknown";
 }
 

@@ -16,7 +16,7 @@ import {
   readPatroniDynamicFile,
 } from "../../supervisor/adopt/patroni-files.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
-import { tryPort } from "../try-port.ts";
+import { listenErrorOf } from "../try-port.ts";
 
 const PATRONI_DEFAULT_PORT = 8008;
 
@@ -36,7 +36,7 @@ export function isPatroniHost({ postgres }: Pick<MemberConfig, "postgres">): boo
 export function awaitsHealthPort(config: MemberConfig): boolean {
   const { healthListen, postgres } = config;
   if (healthListen === null || postgres === null || !isPatroniHost(config)) return false;
-  const listenError = tryPort(healthListen);
+  const listenError = listenErrorOf(healthListen);
   if (listenError !== null) return listenError.code === "EADDRINUSE";
   const patroni = readCachedPatroniConfig(statePaths(postgres.dataDir));
   return healthListen.port === (patroni?.apiPort ?? PATRONI_DEFAULT_PORT);

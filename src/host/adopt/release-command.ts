@@ -6,9 +6,9 @@
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { Released } from "../../cli/adopt/released.ts";
+import type { ReleaseResult } from "../../cli/adopt/released.ts";
 import { shellQuotePath } from "../../cluster/adopt/former-starts.ts";
-import { directoryInCommand, quoted } from "../../cluster/backup/archive-setting.ts";
+import { directoryInCommand, quoteForWalCommand } from "../../cluster/backup/archive-setting.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import { isRetentionSlot } from "../../cluster/replication/retention-slots.ts";
 import type { MemberConfig, PostgresConfig } from "../../config/config.ts";
@@ -17,10 +17,10 @@ import { wasRemoved } from "../../consensus/removal-record.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import {
   renderReleasedConf,
-  upstreamCopies,
+  upstreamLoginFilesToCopy,
   usualConfigPaths,
 } from "../../postgres/adopt/released-config.ts";
-import { guardPointerOf, withoutGuard } from "../../postgres/adopt/start-guard.ts";
+import { guardPointerFileOf, withoutGuard } from "../../postgres/adopt/start-guard.ts";
 import { shellArchiveCommands } from "../../postgres/backup/shell-archive.ts";
 import { inspectDataDirectory, majorOfData, unmarkDataDirectory } from "../../postgres/data-directory.ts";
 import { writeDataFile } from "../../postgres/data-files.ts";
@@ -35,7 +35,7 @@ import { signalProcess } from "../../system/own-processes.ts";
 import { systemClock } from "../../system/system-clock.ts";
 import { withDataLock } from "../data-lock.ts";
 import { stopPoolerUnderLock } from "../pooler/stop-pooler.ts";
-import { reachSupervisor } from "../reach-supervisor.ts";
+import { connectOrStartSupervisor } from "../reach-supervisor.ts";
 import {
   debianPathsOf,
   formerConfigurationsOf,
@@ -50,7 +50,7 @@ import {
  * The limit for stopping PostgreSQL. A clean shutdown writes a checkpoint, so the limit counts from the last
  * progress. An older supervisor applies it to the whole shutdown.
  */
-const STOP_LIMIT = { deadlineMs: 300_000, whileAdvancing: true } as const;
+const POSTGRES_STOP_TIMEOUT = { deadlineMs: 300_000, whileAdvancing: true } as const;
 const SUPERVISOR_EXIT_MS_MAX = 20_000;
 const POLL_MS = 50;
 
@@ -61,7 +61,7 @@ const POLL_MS = 50;
 export async function release(
   configPath: string | null,
   onChange?: () => void,
-): Promise<Result<Released, string>> {
+): Promise<Result<ReleaseResult, string>> {
   const config = loadMemberConfig(configPath, process.env);
   if (!config.ok) return err(`the configuration is not valid: ${config.error.join("; ")}`);
   const { postgres, dataDir } = config.value;
@@ -78,7 +78,7 @@ export async function release(
     onChange?.();
     const poolerStopped = await stopPoolerUnderLock(config.value);
     if (!poolerStopped.ok) return poolerStopped;
-    const stopped = await stopEverything(config.value, postgres, { binDirectory, paths, lock });
+    const stopped = await stopPostgresAndSupervisor(config.value, postgres, { binDirectory, paths, lock });
     if (!stopped.ok) return stopped;
     try {
       return releaseFiles(paths, binDirectory);
@@ -111,13 +111,13 @@ function whyNotRelease(dataDir: string, { dataDir: dataDirectory }: PostgresConf
  * Stops PostgreSQL, and then the supervisor, which would otherwise start it again. Taking the supervisor's
  * lock proves that no supervisor remains. On success the caller holds that lock.
  */
-async function stopEverything(
+async function stopPostgresAndSupervisor(
   config: MemberConfig,
   postgres: PostgresConfig,
   { binDirectory, paths, lock }: { binDirectory: string; paths: StatePaths; lock: StateLock },
 ): Promise<Result<null, string>> {
-  const supervisor = await reachSupervisor(config, postgres, binDirectory);
-  const stopped = await supervisor.request({ kind: "stop", mode: "fast", ...STOP_LIMIT });
+  const supervisor = await connectOrStartSupervisor(config, postgres, binDirectory);
+  const stopped = await supervisor.request({ kind: "stop", mode: "fast", ...POSTGRES_STOP_TIMEOUT });
   supervisor.close();
   if (!stopped.ok) return err(`PostgreSQL does not stop: ${stopped.message}`);
   const lockHolder = findLockHolder(paths);
@@ -135,7 +135,7 @@ async function stopEverything(
  * Writes the plain configuration, and moves guacamole's state directory aside. The data directory's marker
  * file is removed only after the configuration is complete, so that an interrupted command can be repeated.
  */
-function releaseFiles(paths: StatePaths, binDirectory: string): Result<Released, string> {
+function releaseFiles(paths: StatePaths, binDirectory: string): Result<ReleaseResult, string> {
   const { dataDirectory, stateDirectory } = paths;
   const storedSettings = readJson(paths.settingsFile);
   if (!storedSettings.ok) return err(storedSettings.error);
@@ -156,7 +156,7 @@ function releaseFiles(paths: StatePaths, binDirectory: string): Result<Released,
     (file) => [paths[file], configPaths[file]] as const,
   );
   if (configPaths.revocationsFile !== null) copies.push([paths.revocationsFile, configPaths.revocationsFile]);
-  copies.push(...upstreamCopies(settings, memberFilesOf(paths, hasOwnTls), configPaths));
+  copies.push(...upstreamLoginFilesToCopy(settings, memberFilesOf(paths, hasOwnTls), configPaths));
   for (const [from, to] of copies) {
     saveOriginal(to);
     const contents = readFileSync(from, "utf8").replace(/^# Written by guacamole\..*\n/, "");
@@ -173,7 +173,7 @@ function releaseFiles(paths: StatePaths, binDirectory: string): Result<Released,
   if (former.debian === null) writeDataFile(defaultPaths.configFile, text, defaultPaths.configFile);
   const debian = former.debian === null ? null : giveToDebian(paths, former.debian, text);
   const notes = [...(debian?.notes ?? []), ...removeStartGuards(paths, former)];
-  rmSync(guardPointerOf(dataDirectory), { force: true });
+  rmSync(guardPointerFileOf(dataDirectory), { force: true });
   dropRetentionSlots(dataDirectory);
   unmarkDataDirectory(dataDirectory);
   const keptIn = unusedPath(`${stateDirectory}.released`);
@@ -200,7 +200,7 @@ function withoutGuacamoleProgram(settings: ManagedSettings): ManagedSettings {
   const parameters = { ...settings.parameters };
   for (const name of ["archive_command", "restore_command"] as const) {
     const directory = directoryInCommand(parameters[name] ?? "");
-    if (directory !== null) parameters[name] = shellArchiveCommands(quoted(directory))[name];
+    if (directory !== null) parameters[name] = shellArchiveCommands(quoteForWalCommand(directory))[name];
   }
   return { ...settings, parameters };
 }

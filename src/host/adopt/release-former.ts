@@ -20,9 +20,9 @@ import {
   DEBIAN_ROOT,
   debianClusterOf,
   enableStartConf,
-  findConfigurations,
+  findExternalConfigurations,
   replaceFile,
-  unguardedText,
+  textWithoutStartGuard,
 } from "../../supervisor/former-service/configurations.ts";
 import { removePurgeDecoy } from "../../supervisor/former-service/debian-purge.ts";
 import { recordedConfigFiles } from "../../supervisor/former-service/disable-start-methods.ts";
@@ -39,7 +39,7 @@ export interface FormerConfigurations {
    * The Debian clusters from before a major upgrade. Their tools cannot start the data, and purging the old
    * major version's package would delete it.
    */
-  readonly ofOldMajors: readonly FormerConfiguration[];
+  readonly oldMajorClusters: readonly FormerConfiguration[];
   readonly others: readonly FormerConfiguration[];
 }
 
@@ -48,7 +48,7 @@ export interface FormerConfigurations {
  * adopted the server, and left Debian's files unchanged.
  */
 export function formerConfigurationsOf(paths: StatePaths, debianRoot = DEBIAN_ROOT): FormerConfigurations {
-  const all = findConfigurations(paths, recordedConfigFiles(paths), debianRoot);
+  const all = findExternalConfigurations(paths, recordedConfigFiles(paths), debianRoot);
   const major = majorOfData(paths.dataDirectory);
   const clusters = all.filter((each): each is DebianCluster => each.start !== null);
   const ofOldMajors = clusters.filter(
@@ -58,7 +58,7 @@ export function formerConfigurationsOf(paths: StatePaths, debianRoot = DEBIAN_RO
   const debian = clusters.find((each) => !ofOldMajors.includes(each)) ?? null;
   return {
     debian,
-    ofOldMajors,
+    oldMajorClusters: ofOldMajors,
     others: all.filter((each) => ![debian, ...ofOldMajors].some((one) => one === each)),
   };
 }
@@ -66,7 +66,10 @@ export function formerConfigurationsOf(paths: StatePaths, debianRoot = DEBIAN_RO
 /**
  * Returns why this user cannot hand the configuration back to Debian's tools, or null if nothing prevents it.
  */
-export function whyNotGiveToDebian({ debian, ofOldMajors }: FormerConfigurations): string | null {
+export function whyNotGiveToDebian({
+  debian,
+  oldMajorClusters: ofOldMajors,
+}: FormerConfigurations): string | null {
   const unwritable = ofOldMajors.find(({ isWritable }) => !isWritable);
   if (unwritable !== undefined)
     return `this user may not rename ${unwritable.file}, through which purging the former major version's package would delete the data: run this command as root`;
@@ -106,7 +109,7 @@ export function giveToDebian(
   const root = dirname(dirname(directory));
   const baseFile = join(paths.dataDirectory, "postgresql.conf");
   writeDurably(unusedPath(`${file}.before-release`), (write) =>
-    write(Buffer.from(unguardedText(paths, file), "latin1")),
+    write(Buffer.from(textWithoutStartGuard(paths, file), "latin1")),
   );
   emptyConfD(directory);
   // Secrets go into `postgresql.auto.conf`. Every user may read `postgresql.conf`, because Debian's `psql`
@@ -180,11 +183,11 @@ function emptyConfD(directory: string): void {
  */
 export function removeStartGuards(
   paths: StatePaths,
-  { ofOldMajors, others }: FormerConfigurations,
+  { oldMajorClusters: ofOldMajors, others }: FormerConfigurations,
 ): readonly string[] {
   for (const { file } of ofOldMajors) renameDurably(file, unusedPath(`${file}.before-release`));
   return others.map(({ file, isGuarded, isWritable }) => {
-    if (isGuarded && isWritable) replaceFile(file, unguardedText(paths, file));
+    if (isGuarded && isWritable) replaceFile(file, textWithoutStartGuard(paths, file));
     return `${file} has the settings from before the takeover, and no replication: do not start PostgreSQL with it.`;
   });
 }

@@ -14,10 +14,10 @@ import type {
 } from "../../config/custom-tls-config.ts";
 import { certificatesIn } from "../../peer/certificates.ts";
 import {
-  hasRoot,
-  namesFitHandshake,
+  doCaNamesFitHandshake,
+  hasRootCa,
   revocationCoverageOf,
-  whyNotPresentable,
+  whyChainIsUnusable,
 } from "../../peer/custom-certificates.ts";
 import { revocationListsIn } from "../../peer/revocation-list.ts";
 import { certificatePathOf } from "../../postgres/certificate-path.ts";
@@ -50,7 +50,7 @@ export function readServerCertificate(files: CertificateFiles): Result<CustomSer
   const pair = readCertificateAndKey(files, SERVER_CERTIFICATE_KEYS);
   if (!pair.ok) return pair;
   const { cert, key, endsAtMs } = pair.value;
-  const validation = catchReadError(() => whyNotPresentable(certificatesIn(cert)));
+  const validation = catchReadError(() => whyChainIsUnusable(certificatesIn(cert)));
   const problem = validation.ok ? validation.value : validation.error;
   if (problem !== null) return err(`${files.certificateFile} ${problem} (${SERVER_CERTIFICATE_KEYS})`);
   const path = catchReadError(() => certificatePathOf(certificatesIn(cert)));
@@ -62,9 +62,9 @@ export function readClientCas({ caFile, crlFile }: ClientAuthorityFiles): Result
   const chain = readChain(caFile, CA_KEY);
   if (!chain.ok) return chain;
   const authorities = chain.value.map(({ pem }) => pem);
-  if (!hasRoot(authorities))
+  if (!hasRootCa(authorities))
     return err(`${caFile} has no root certificate, and PostgreSQL trusts no chain without one (${CA_KEY})`);
-  if (!namesFitHandshake(authorities))
+  if (!doCaNamesFitHandshake(authorities))
     return err(
       `${caFile} has more CAs than a handshake can name: leave only those that sign for clients (${CA_KEY})`,
     );

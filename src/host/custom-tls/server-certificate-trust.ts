@@ -38,7 +38,7 @@ export function serverCertificateTrustOf(
   const presentedChain = certificatesOf(chainPem);
   const [leaf] = presentedChain;
   if (leaf === undefined) return { roots: null, isNamed: false, untilMs: null };
-  const isUsable = (each: X509Certificate) => isValid(each, wallMs) && isForServers(each);
+  const isUsable = (each: X509Certificate) => isValid(each, wallMs) && canAuthenticateServer(each);
   const chainToRootIn = (pem: string) =>
     extendToRoot(
       [leaf],
@@ -99,7 +99,7 @@ function isValid({ validFromDate, validToDate }: X509Certificate, wallMs: number
  * Checks whether the certificate may authenticate a server, and has no RSA key that is too short. `keyUsage`
  * lists the extended key usages, and is absent if they are not restricted.
  */
-function isForServers({ keyUsage, publicKey }: X509Certificate): boolean {
+function canAuthenticateServer({ keyUsage, publicKey }: X509Certificate): boolean {
   const bits = publicKey.asymmetricKeyDetails?.modulusLength ?? RSA_BITS_MIN;
   return (keyUsage?.includes(SERVER_AUTH_OID) ?? true) && bits >= RSA_BITS_MIN;
 }

@@ -15,7 +15,7 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import type { HooksPort } from "../../agent/ports.ts";
-import { lineText } from "../../api/http/line-sentences.ts";
+import { operationLineText } from "../../api/http/line-sentences.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -234,7 +234,7 @@ export class Hooks implements HooksPort {
         GUACAMOLE_PRIMARY: primary,
         GUACAMOLE_EPOCH: String(epoch),
         GUACAMOLE_RESULT: result,
-        GUACAMOLE_DETAIL: typeof detail === "string" ? detail : lineText(detail),
+        GUACAMOLE_DETAIL: typeof detail === "string" ? detail : operationLineText(detail),
       },
     };
   }

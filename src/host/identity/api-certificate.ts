@@ -1,10 +1,10 @@
 /** Chooses the certificates that the API presents. */
 import type { TlsMaterial } from "../../api/server/listen-api.ts";
 import type { CertificateFiles } from "../../config/custom-tls-config.ts";
-import { selfSigned } from "../../peer/certificates.ts";
+import { createSelfSignedCertificate } from "../../peer/certificates.ts";
 import { type MemberTls, readMemberTls } from "../../store/member-files.ts";
 import { CannotStart, type MemberProcessOptions } from "../member-options.ts";
-import { hostsOf } from "../members/membership.ts";
+import { certificateHostsOf } from "../members/membership.ts";
 import { type CustomCertificate, CustomCertificateFiles } from "./custom-certificate.ts";
 
 /**
@@ -27,7 +27,10 @@ export async function initialApiTls(
   custom: CustomCertificate | null,
 ): Promise<TlsMaterial> {
   if (isMember) return apiTls(readMemberTls(config.dataDir), custom);
-  return custom ?? toCertAndKey(await selfSigned(config.name, hostsOf(config), clock.wallMs()));
+  return (
+    custom ??
+    toCertAndKey(await createSelfSignedCertificate(config.name, certificateHostsOf(config), clock.wallMs()))
+  );
 }
 
 /**

@@ -16,9 +16,9 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Result } from "../../base/result.ts";
 import {
-  type AuthorityStep,
-  authorityStep,
+  type CaRotationStep,
   type CertificateAuthority,
+  caRotationStepOf,
 } from "../../cluster/identity/authority-change.ts";
 import type { CertificatesStatus } from "../../cluster/identity/certificates-status.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -30,7 +30,7 @@ import {
 import {
   type AgreedAuthorities,
   authoritiesToTrust,
-  mayStaySignedBy,
+  mayKeepCertificateSignedBy,
   needsLatestStateToRenew,
 } from "../../decision/identity/decide-trust.ts";
 import {
@@ -40,10 +40,10 @@ import {
   isSignedBy,
   type MemberSubject,
   readCertificate,
-  renewMember,
+  renewMemberCertificate,
 } from "../../peer/certificates.ts";
 import { type MemberTls, readMemberTls, writeMemberTls } from "../../store/member-files.ts";
-import { type AgreedRevocations, Revocations } from "../roles/revocations.ts";
+import { RevocationListBuilder, type RevocationState } from "../roles/revocations.ts";
 import type { CustomCertificate, CustomCertificateFiles } from "./custom-certificate.ts";
 
 /** A part of the member that uses certificates. */
@@ -77,27 +77,27 @@ export interface CertificateManagerOptions {
    * Returns whether PostgreSQL has revocation lists of custom client CAs, in which case the cluster's CAs
    * need lists too. If absent, it has none.
    */
-  readonly needsLists?: () => boolean;
+  readonly needsRevocationLists?: () => boolean;
   readonly takers: readonly CertificateConsumer[];
   /**
    * Returns the certificates that PostgreSQL has, or null if they are unknown. The option itself is null on a
    * member without PostgreSQL.
    */
-  readonly installed: (() => MemberTls | null) | null;
+  readonly postgresCertificates: (() => MemberTls | null) | null;
   /**
    * A number from 0 to 1, different for each member, that says how much earlier the member renews its
    * certificate.
    */
-  readonly earliness: number;
+  readonly renewalJitter: number;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-type CertificateState = AgreedRevocations &
+type CertificateState = RevocationState &
   Pick<ClusterState, "formerAuthorities" | "revocationCount"> & { readonly clusterId: ClusterId };
 
 interface SigningChoice {
-  readonly agreed: CertificateState;
+  readonly clusterState: CertificateState;
   readonly authority: CertificateAuthority;
   readonly isOfAuthority: boolean;
 }
@@ -118,8 +118,8 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
    * The step of the CA rotation that this member knew before it set `#loadedTls`. Null if there was no
    * rotation.
    */
-  #loadedStep: AuthorityStep | null = null;
-  readonly #revocations = new Revocations();
+  #loadedRotationStep: CaRotationStep | null = null;
+  readonly #revocations = new RevocationListBuilder();
   /**
    * How many revocations the lists on disk cover. `#loadedRevocationCount` is the same number for the lists
    * that PostgreSQL has.
@@ -135,7 +135,7 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
   #areNamesChecked = false;
   readonly #parseCertificate = memoized(readCertificate);
   readonly #signerOf = memoized(signerOf);
-  readonly #describeLoaded = memoized(describeLoaded);
+  readonly #describeLoaded = memoized(describeLoadedCertificates);
 
   /** The status as of the last check. Null before the first check. */
   get status(): CertificatesStatus | null {
@@ -167,10 +167,10 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
       if (loaded.ok) this.#pendingConsumers.delete(consumer);
       else this.options.log.warn("certificate.not-taken", { by: consumer.name, why: loaded.error });
     }
-    const { installed } = this.options;
-    if (this.#pendingConsumers.size === 0 && (installed === null || isSame(installed(), this.#tls))) {
+    const { postgresCertificates: installed } = this.options;
+    if (this.#pendingConsumers.size === 0 && (installed === null || isSameTls(installed(), this.#tls))) {
       this.#loadedTls = this.#tls;
-      this.#loadedStep = authorityChange == null ? null : authorityStep(authorityChange);
+      this.#loadedRotationStep = authorityChange == null ? null : caRotationStepOf(authorityChange);
       if (installed === null || installed()?.revocationsPem === this.#tls.revocationsPem)
         this.#loadedRevocationCount = this.#revocationCount;
     }
@@ -188,24 +188,24 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
     const trusted = authoritiesToTrust(authoritiesOf(agreed), certificatesIn(this.#tls.caPem));
     const caPem = trusted.join("");
     const before = this.#tls;
-    const { pem: revocationsPem, isWhole: areListsComplete } = await this.#revocations.lists(
+    const { pem: revocationsPem, isWhole: areListsComplete } = await this.#revocations.buildLists(
       agreed,
       trusted,
       before.revocationsPem,
       clock.wallMs(),
-      this.options.needsLists?.(),
+      this.options.needsRevocationLists?.(),
     );
     if (caPem !== before.caPem) {
-      this.#replace({ ...before, caPem, revocationsPem });
+      this.#replaceTls({ ...before, caPem, revocationsPem });
       log.info("certificate.authorities", { trusted: trusted.map(fingerprint).join(" ") });
     } else if (revocationsPem !== before.revocationsPem) {
-      this.#replace({ ...before, revocationsPem }, ({ refusesRevoked }) => refusesRevoked === true);
+      this.#replaceTls({ ...before, revocationsPem }, ({ refusesRevoked }) => refusesRevoked === true);
       log.info("certificate.revocations", { count: agreed.revocationCount ?? 0 });
     }
     if (areListsComplete) this.#revocationCount = agreed.revocationCount ?? 0;
   }
 
-  #replace(tls: MemberTls, isAffected: (consumer: CertificateConsumer) => boolean = () => true): void {
+  #replaceTls(tls: MemberTls, isAffected: (consumer: CertificateConsumer) => boolean = () => true): void {
     writeMemberTls(this.options.dataDirectory, tls);
     this.#tls = tls;
     for (const consumer of this.options.takers)
@@ -213,8 +213,8 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
   }
 
   async #renewIfDue(): Promise<void> {
-    const { clock, earliness, log } = this.options;
-    const { agreed, authority, isOfAuthority } = await this.#chooseSigner();
+    const { clock, renewalJitter: earliness, log } = this.options;
+    const { clusterState: agreed, authority, isOfAuthority } = await this.#chooseSigner();
     const { clusterId } = agreed;
     const subject = { ...this.options.subject, clusterId };
     const present = this.#parseCertificate(this.#tls.certificatePem);
@@ -227,8 +227,8 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
     };
     const reason = whyRenew(present, wanted, clock.wallMs(), earliness);
     if (reason !== null) {
-      const certificatePem = await renewMember(authority, this.#tls, subject, clock.wallMs());
-      this.#replace({ ...this.#tls, certificatePem });
+      const certificatePem = await renewMemberCertificate(authority, this.#tls, subject, clock.wallMs());
+      this.#replaceTls({ ...this.#tls, certificatePem });
       const until = new Date(this.#parseCertificate(certificatePem).notAfterMs).toISOString();
       log.info("certificate.renewed", { reason, until });
     }
@@ -250,10 +250,10 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
       needsLatestStateToRenew(authoritiesOf(knownState), signer) &&
       !(await isUpToDate())
     )
-      return { agreed: knownState, authority: other, isOfAuthority: true };
+      return { clusterState: knownState, authority: other, isOfAuthority: true };
     const agreed = cluster();
-    const isOfAuthority = mayStaySignedBy(authoritiesOf(agreed), signer);
-    return { agreed, authority: agreed.authority, isOfAuthority };
+    const isOfAuthority = mayKeepCertificateSignedBy(authoritiesOf(agreed), signer);
+    return { clusterState: agreed, authority: agreed.authority, isOfAuthority };
   }
 
   #checkCustomCertificate(): void {
@@ -289,10 +289,12 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
           ? []
           : [`the API keeps the old certificate: ${customFiles.problem}`]),
         ...[...this.#pendingConsumers].map(({ name }) => `${name} has not loaded the new certificate yet`),
-        ...certificateProblems({ member, ownEndsMs, authorityEndsMs }, clock.wallMs()).map(describeProblem),
+        ...certificateProblems({ member, customEndsMs: ownEndsMs, authorityEndsMs }, clock.wallMs()).map(
+          describeProblem,
+        ),
       ],
       ...(this.#loadedTls === null ? {} : this.#describeLoaded(this.#loadedTls)),
-      ...(this.#loadedStep === null ? {} : { step: this.#loadedStep }),
+      ...(this.#loadedRotationStep === null ? {} : { step: this.#loadedRotationStep }),
       ...(this.#loadedRevocationCount === 0 ? {} : { revocations: this.#loadedRevocationCount }),
     };
   }
@@ -320,7 +322,7 @@ function memoized<K, V>(read: (key: K) => V): (key: K) => V {
   };
 }
 
-function describeLoaded(tls: MemberTls): Pick<CertificatesStatus, "trusted" | "issuer"> {
+function describeLoadedCertificates(tls: MemberTls): Pick<CertificatesStatus, "trusted" | "issuer"> {
   const signer = signerOf(tls);
   const trusted = certificatesIn(tls.caPem).map(fingerprint);
   return { trusted, ...(signer === null ? {} : { issuer: fingerprint(signer) }) };
@@ -345,7 +347,7 @@ function authoritiesOf({
   };
 }
 
-function isSame(one: MemberTls | null, other: MemberTls): boolean {
+function isSameTls(one: MemberTls | null, other: MemberTls): boolean {
   return one?.caPem === other.caPem && one.certificatePem === other.certificatePem;
 }
 

@@ -8,7 +8,7 @@ import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { PresentedCertificate } from "../../api/identity/presented-certificate.ts";
 import type { Api } from "../../api/server/create-api.ts";
-import { plainAddress } from "../../api/server/failed-authentication.ts";
+import { withoutIpv4MappedPrefix } from "../../api/server/failed-authentication.ts";
 import { serveProxiedConnection } from "../../api/server/listen-api.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
@@ -44,7 +44,7 @@ const RETRY_MS = 5_000;
  * Within this time a client must have sent a request and received the start of the answer. Bun closes idle
  * connections only after their first request.
  */
-const FIRST_ANSWER_MS = 60_000;
+const FIRST_ANSWER_TIMEOUT_MS = 60_000;
 /**
  * The maximum of a client's data that is buffered until its server reads it. The limit is larger than any
  * request of the API.
@@ -59,7 +59,7 @@ export class ClientCertificateListener {
   #authorities: string | null = null;
   #listener: SecureListener | null = null;
   #problem: string | null = null;
-  #triedAtMs = 0;
+  #lastOpenAttemptAtMs = 0;
   #connectionCount = 0;
   #isStopped = false;
 
@@ -91,7 +91,8 @@ export class ClientCertificateListener {
    * @param authorities the CAs in PEM. With null no CA is trusted, and the port is closed.
    */
   trust(authorities: string | null): void {
-    const isRetryDue = this.#problem !== null && this.#options.clock.nowMs() - this.#triedAtMs >= RETRY_MS;
+    const isRetryDue =
+      this.#problem !== null && this.#options.clock.nowMs() - this.#lastOpenAttemptAtMs >= RETRY_MS;
     if (authorities === this.#authorities && !isRetryDue) return;
     this.#authorities = authorities;
     this.#closeConnections();
@@ -117,7 +118,7 @@ export class ClientCertificateListener {
     this.#listener = null;
     const before = this.#problem;
     this.#problem = null;
-    this.#triedAtMs = this.#options.clock.nowMs();
+    this.#lastOpenAttemptAtMs = this.#options.clock.nowMs();
     if (this.#isStopped || this.#serverCertificate === null || this.#authorities === null) return;
     const { cert, key } = this.#serverCertificate;
     try {
@@ -149,7 +150,7 @@ export class ClientCertificateListener {
   }
 
   async #admit(socket: SecureSocket): Promise<void> {
-    const address = plainAddress(socket.remoteAddress);
+    const address = withoutIpv4MappedPrefix(socket.remoteAddress);
     if (this.#connections.size >= CONNECTIONS_MAX) {
       this.#logRefusal(`${this.#connections.size} connections are open already`, address);
       socket.destroy();
@@ -164,7 +165,7 @@ export class ClientCertificateListener {
       return;
     }
     this.#connectionCount += 1;
-    const { directory, firstAnswerMs = FIRST_ANSWER_MS } = this.#options;
+    const { directory, firstAnswerMs = FIRST_ANSWER_TIMEOUT_MS } = this.#options;
     const path = join(directory, String(this.#connectionCount % SOCKET_NAME_COUNT));
     const connection = new ProxiedConnection(socket, firstAnswerMs, () =>
       this.#connections.delete(connection),
@@ -190,7 +191,7 @@ export class ClientCertificateListener {
 
   #logRefusal(reason: string, address: string): void {
     const { clock, log } = this.#options;
-    const from = plainAddress(address);
+    const from = withoutIpv4MappedPrefix(address);
     if (this.#refusalLogLimiter.isNew(from, reason, clock.nowMs()))
       log.warn("api.certificate-refused", { reason, address: from });
   }

@@ -4,11 +4,11 @@
  */
 import { recordVerdict } from "../../agent/kubernetes/chart-secret.ts";
 import type { Result } from "../../base/result.ts";
-import type { SitePlan } from "../../bootstrap/bootstrapper-options.ts";
+import type { ResolvedSiteSpec } from "../../bootstrap/bootstrapper-options.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 
-type PlanResult = Result<SitePlan | null, string>;
+type PlanResult = Result<ResolvedSiteSpec | null, string>;
 
 /**
  * Records the verdict on the chart's Secret, but only if the Secret still contains the spec that was judged.
@@ -25,8 +25,11 @@ export async function recordBootstrapVerdict(
   const api = kubernetesApi(kubernetes);
   const secretResult = await api.get("Secret", kubernetes.wantedSecret);
   if (!secretResult.ok) return;
-  const { planInSecret } = await import("../members/read-plan.ts");
+  const { readBootstrapPlanFromSecret } = await import("../members/read-plan.ts");
   const keyOf = (plan: PlanResult) => (plan.ok ? plan.value?.mark : plan.error);
-  if (keyOf(await planInSecret(secretResult.value, cluster, founding.secret)) === keyOf(judgedPlan))
+  if (
+    keyOf(await readBootstrapPlanFromSecret(secretResult.value, cluster, founding.secret)) ===
+    keyOf(judgedPlan)
+  )
     await recordVerdict({ api, clock, log }, secretResult.value, refusal);
 }

@@ -12,7 +12,7 @@ import { kubernetesApi } from "./kubernetes-api.ts";
  * Returns the reason not to form a cluster, or null if the primary's Service has never belonged to one.
  * Unlike the check of the backup storage, this also protects a cluster that has no backups.
  */
-export async function holdForService(config: KubernetesConfig): Promise<BootstrapHold | null> {
+export async function holdIfServiceWasUsed(config: KubernetesConfig): Promise<BootstrapHold | null> {
   const { primaryService } = config;
   if (primaryService === null) return null;
   const holdBecause = (why: string) =>

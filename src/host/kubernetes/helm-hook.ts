@@ -10,13 +10,13 @@ import { apiAddressIn } from "../../config/kubernetes-config.ts";
 import { decideRollout, type RolloutView } from "../../decision/kubernetes/decide-rollout.ts";
 import {
   decideSpecWait,
-  newSpecWatch,
+  newSpecWaitState,
   type SpecObservation,
 } from "../../decision/kubernetes/decide-spec-wait.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { whyChartSpecMalformed } from "../members/read-plan.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
-import { ReleaseReader } from "./release-reader.ts";
+import { HelmReleaseReader } from "./release-reader.ts";
 
 /** The path at which the hook's pod mounts the spec of the revision that Helm is about to install. */
 const NEXT_SPEC_PATH = "/etc/guacamole/next/spec.yaml";
@@ -25,7 +25,7 @@ const POLL_INTERVAL_MS = 1_000;
 interface HookContext {
   readonly name: string;
   readonly namespace: string;
-  readonly reader: ReleaseReader;
+  readonly reader: HelmReleaseReader;
   readonly clock: Clock;
   readonly print: (line: string) => void;
 }
@@ -35,7 +35,7 @@ interface HookContext {
  */
 const HOOK_CHECKS: Readonly<Record<string, (hook: HookContext) => Promise<string | null>>> = {
   async check(hook) {
-    const refusal = (await whyNotSpec(hook)) ?? whyNotRollout(hook, await readRollout(hook));
+    const refusal = (await whySpecIsRefused(hook)) ?? whyRolloutIsRefused(hook, await readRollout(hook));
     // The hint is printed now because, with --wait, Helm runs no later hook and prints no notes until the
     // pods are ready.
     if (refusal === null) hook.print(`If the pods do not become ready, ${statusCommand(hook)} says why.`);
@@ -45,7 +45,7 @@ const HOOK_CHECKS: Readonly<Record<string, (hook: HookContext) => Promise<string
     );
   },
   async rollback(hook) {
-    return withRollbackAdvice(hook, whyNotRollout(hook, await readRollout(hook)));
+    return withRollbackAdvice(hook, whyRolloutIsRefused(hook, await readRollout(hook)));
   },
   /**
    * This hook also refuses if Kubernetes does not answer, because a rollback that stops all pods repairs
@@ -56,7 +56,7 @@ const HOOK_CHECKS: Readonly<Record<string, (hook: HookContext) => Promise<string
     const why = `That revision has the value 'recover', which stops all pods. 'helm -n ${hook.namespace} history ${hook.name}' lists the others.`;
     return withRollbackAdvice(hook, why);
   },
-  spec: awaitSpec,
+  spec: awaitSpecVerdict,
 };
 
 /** Runs the hook that the first argument names. @returns the exit code. */
@@ -72,7 +72,7 @@ export async function runHelmHook(
     return EXIT.usage;
   }
   const api = kubernetesApi({ apiAddress: apiAddressIn(env) });
-  const reader = new ReleaseReader(api, { prefix: name, count: Number(members) }, templateHash);
+  const reader = new HelmReleaseReader(api, { prefix: name, count: Number(members) }, templateHash);
   const refusal = await run({ name, namespace, reader, clock, print });
   if (refusal === null) return EXIT.ok;
   // Helm 4 prints all lines as one quoted string, so the message says how to read them again.
@@ -84,7 +84,7 @@ export async function runHelmHook(
  * Returns why the next revision's spec is refused, or null. Only its form is checked, because everything else
  * may depend on the new pods. An unchanged spec is not checked, so that it cannot block another change.
  */
-async function whyNotSpec({ name, reader, print }: HookContext): Promise<string | null> {
+async function whySpecIsRefused({ name, reader, print }: HookContext): Promise<string | null> {
   const text = await unlessMissing(readFile(NEXT_SPEC_PATH, "utf8"));
   if (text === null) return null;
   const currentText = await reader.specText().catch((error: unknown) => {
@@ -102,7 +102,7 @@ function readRollout({ reader, print }: HookContext): Promise<RolloutView | null
   });
 }
 
-function whyNotRollout({ name, namespace }: HookContext, view: RolloutView | null): string | null {
+function whyRolloutIsRefused({ name, namespace }: HookContext, view: RolloutView | null): string | null {
   const decision = view && decideRollout(view);
   if (decision?.reason !== "takes-majority") return null;
   const { ending, down } = decision;
@@ -137,7 +137,7 @@ function statusCommand({ name, namespace }: HookContext): string {
  * Waits until the members have applied, accepted or refused the chart's spec, or until the wait times out.
  * Returns the text of a refusal, or null.
  */
-async function awaitSpec(hook: HookContext): Promise<string | null> {
+async function awaitSpecVerdict(hook: HookContext): Promise<string | null> {
   const { reader, clock, print } = hook;
   const statusHint = statusCommand(hook);
   const printedLines = new Set<string>();
@@ -146,7 +146,7 @@ async function awaitSpec(hook: HookContext): Promise<string | null> {
     printedLines.add(line);
     return null;
   };
-  let watch = newSpecWatch(clock.nowMs());
+  let watch = newSpecWaitState(clock.nowMs());
   for (
     let observation: SpecObservation = { isApplied: false, verdict: null, pods: [] };
     ;

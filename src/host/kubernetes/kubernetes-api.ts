@@ -13,7 +13,7 @@ import type {
 import { messageOf } from "../../base/message-of.ts";
 import { parseJsonObject } from "../../base/nesting.ts";
 import { err, ok } from "../../base/result.ts";
-import { shortened } from "../../base/shortened.ts";
+import { shortenMessage } from "../../base/shortened.ts";
 import type { KubernetesConfig } from "../../config/kubernetes-config.ts";
 import { http } from "../../system/http.ts";
 
@@ -61,7 +61,10 @@ export function kubernetesApi({ apiAddress }: Pick<KubernetesConfig, "apiAddress
     const { isOk, status, text } = answer.value;
     const object = isOk ? parseJsonObject<Partial<KubernetesObject>>(text) : null;
     if (object?.kind === kind && object.metadata?.name === name) return ok(object as KubernetesObject);
-    return err({ status, why: `Kubernetes' API answers ${status} (${shortened(messageIn(text))})` });
+    return err({
+      status,
+      why: `Kubernetes' API answers ${status} (${shortenMessage(errorMessageIn(text))})`,
+    });
   };
   return {
     get: (kind, name) => send(kind, name, null),
@@ -73,6 +76,6 @@ export function kubernetesApi({ apiAddress }: Pick<KubernetesConfig, "apiAddress
  * Extracts only the `message` of an error response, because the rest of a response may be the contents of a
  * Secret.
  */
-function messageIn(text: string): string {
+function errorMessageIn(text: string): string {
   return /"message":\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1]?.replaceAll('\\"', "'") ?? "no message";
 }

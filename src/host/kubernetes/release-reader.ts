@@ -3,8 +3,8 @@
 import {
   APPLIED_ANNOTATION,
   APPLIED_TO_ANNOTATION,
+  secretValueOf,
   specHashOf,
-  textIn,
   verdictIn,
 } from "../../agent/kubernetes/chart-secret.ts";
 import type { KubernetesApi, KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
@@ -40,7 +40,7 @@ interface StatefulSet {
 const PROBE_DEADLINE_MS = 3_000;
 
 /** Each method throws an `Error` if Kubernetes does not answer, or answers with an error other than 404. */
-export class ReleaseReader {
+export class HelmReleaseReader {
   readonly #api: KubernetesApi;
   readonly #desiredPods: DesiredPods;
   readonly #templateHash: string;
@@ -65,7 +65,7 @@ export class ReleaseReader {
   /** Returns the spec that the members have been given in the chart's Secret, or null if there is none. */
   async specText(): Promise<string | null> {
     const secret = await this.#get("Secret", `${this.#desiredPods.prefix}-wanted`);
-    return secret && textIn(secret, "spec.yaml");
+    return secret && secretValueOf(secret, "spec.yaml");
   }
 
   async observeSpec(): Promise<SpecObservation> {

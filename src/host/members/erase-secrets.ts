@@ -8,7 +8,7 @@
 import { closeSync, fsyncSync, lstatSync, openSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
-import { selfSigned } from "../../peer/certificates.ts";
+import { createSelfSignedCertificate } from "../../peer/certificates.ts";
 import { type ErasureReport, reportErased } from "../../peer/report-erased.ts";
 import { storePaths } from "../../store/marker.ts";
 import { readMemberTls } from "../../store/member-files.ts";
@@ -79,7 +79,7 @@ async function eraseSupervisorsFiles(
   if (!connected.ok) throw new Error(connected.error);
   try {
     const tls = {
-      ...(await selfSigned(config.name, ["localhost"], clock.wallMs())),
+      ...(await createSelfSignedCertificate(config.name, ["localhost"], clock.wallMs())),
       caPem,
       revocationsPem: null,
     };

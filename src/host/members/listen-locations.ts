@@ -12,7 +12,7 @@ import { formatHostPort, parseHostPort } from "../../config/host-port.ts";
 import { findServer } from "../../supervisor/postmaster.ts";
 import type { SupervisorReport } from "../../supervisor/socket/protocol.ts";
 import { whyNotWritable } from "../../system/write-access.ts";
-import { tryPort } from "../try-port.ts";
+import { listenErrorOf } from "../try-port.ts";
 
 type Socket = Pick<ListenSettings, "socketDirectory" | "port">;
 
@@ -33,7 +33,7 @@ export function currentSocketOf(postgres: PostgresConfig): Socket {
  * Returns why a restart with the configured address and socket would leave the server down or unreachable.
  * Null if no such problem is known.
  */
-export function whyNotRelocate(postgres: PostgresConfig, running: ListenSettings): string | null {
+export function whyNewListenLocationFails(postgres: PostgresConfig, running: ListenSettings): string | null {
   const { listen, socketDir, advertise, user } = postgres;
   const isOtherPort = listen.port !== running.port;
   if (isOtherPort && parseHostPort(advertise)?.port === running.port)
@@ -41,7 +41,8 @@ export function whyNotRelocate(postgres: PostgresConfig, running: ListenSettings
   // The running server occupies its current port, so if the port stays the same, the address is tested with
   // any free port.
   const testEndpoint = { host: listen.host, port: isOtherPort ? listen.port : 0 };
-  const bindFailure = isOtherPort || listen.host !== running.listenAddresses ? tryPort(testEndpoint) : null;
+  const bindFailure =
+    isOtherPort || listen.host !== running.listenAddresses ? listenErrorOf(testEndpoint) : null;
   if (bindFailure !== null)
     return `[postgres] listen, ${formatHostPort(listen)}, cannot be opened (${bindFailure.code || bindFailure.why})`;
   const socketProblem =
@@ -51,7 +52,7 @@ export function whyNotRelocate(postgres: PostgresConfig, running: ListenSettings
 
 export class ListenLocations {
   /** Where the server will listen after its next start. */
-  readonly next: ListenSettings;
+  readonly afterNextStart: ListenSettings;
   /** The configured settings that have no effect, each with the reason, as in `MemberStatus`. */
   readonly notInForce: readonly string[] = [];
   readonly #postgres: PostgresConfig;
@@ -61,7 +62,7 @@ export class ListenLocations {
    */
   readonly #serverAtStart: ReturnType<typeof findServer>;
   /**
-   * Where the running server listens, or `next` if none is running. Null if that is unknown until the
+   * Where the running server listens, or `afterNextStart` if none is running. Null if that is unknown until the
    * supervisor answers.
    */
   #current: ListenSettings | null;
@@ -77,21 +78,21 @@ export class ListenLocations {
   ) {
     this.#postgres = postgres;
     this.#serverAtStart = runningServer;
-    const why = runningServer && whyNotRelocate(postgres, runningServer.place);
-    this.next =
+    const why = runningServer && whyNewListenLocationFails(postgres, runningServer.place);
+    this.afterNextStart =
       runningServer !== null && why !== null ? runningServer.place : configuredListenLocation(postgres);
     if (why !== null)
       this.notInForce = [
         `PostgreSQL keeps its current address and socket, because ${why}: correct that, and restart guacamole`,
       ];
-    this.#current = runningServer?.place ?? (mayBeInOtherContainer ? null : this.next);
+    this.#current = runningServer?.place ?? (mayBeInOtherContainer ? null : this.afterNextStart);
   }
 
   /** Updates the current location from a report of the supervisor. */
   update({ postmaster }: Pick<SupervisorReport, "postmaster">): void {
     const locationAtStart =
       postmaster?.pid === this.#serverAtStart?.pid ? this.#serverAtStart?.place : undefined;
-    this.#current = postmaster?.place ?? locationAtStart ?? this.next;
+    this.#current = postmaster?.place ?? locationAtStart ?? this.afterNextStart;
   }
 
   /**
@@ -99,7 +100,7 @@ export class ListenLocations {
    * socket.
    */
   withSocket<Others extends object>(others: Others): Others & Socket {
-    const current = () => this.#current ?? this.next;
+    const current = () => this.#current ?? this.afterNextStart;
     return {
       ...others,
       get socketDirectory() {

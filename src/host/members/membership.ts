@@ -24,9 +24,9 @@ import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.t
 import type { Member, MemberAddresses } from "../../cluster/member.ts";
 import { NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
 import type { Endpoint, MemberConfig } from "../../config/config.ts";
-import { createAuthority, createKeyAndRequest, signMember } from "../../peer/certificates.ts";
+import { createAuthority, createKeyAndRequest, signMemberRequest } from "../../peer/certificates.ts";
 import { bootstrapEntries } from "../../raft/node.ts";
-import { formStore, joinStore, loadIdentity } from "../../store/identity.ts";
+import { createStoreForNewCluster, joinStore, loadIdentity } from "../../store/identity.ts";
 import { storePaths } from "../../store/marker.ts";
 import { type MemberTls, writeMemberTls } from "../../store/member-files.ts";
 import { newId, newSecret } from "../../system/system-random.ts";
@@ -61,8 +61,8 @@ export async function formCluster(
   const memberId = newId() as MemberId;
   const authority = await createAuthority(clusterId, clock.wallMs());
   const key = await createKeyAndRequest(commonNameOf(memberId));
-  const subject = { memberId, name: config.name, hosts: hostsOf(config) };
-  const signed = await signMember(authority, key.csrPem, subject, clock.wallMs());
+  const subject = { memberId, name: config.name, hosts: certificateHostsOf(config) };
+  const signed = await signMemberRequest(authority, key.csrPem, subject, clock.wallMs());
   if (!signed.ok) return err(refusal(409, "certificate", signed.error));
   const caPem = authority.certificatePem;
   const tls = { caPem, certificatePem: signed.value, privateKeyPem: key.privateKeyPem };
@@ -77,7 +77,7 @@ export async function formCluster(
       name: clusterName,
       spec: NEW_CLUSTER_SPEC,
       authority,
-      member: asMember(config, memberId),
+      member: memberFromConfig(config, memberId),
       token: {
         id: token.id,
         secretHash: hashSecret(token.secret),
@@ -91,8 +91,8 @@ export async function formCluster(
   };
   const entries = bootstrapEntries(memberId, encodeCommand(command));
   const store = () =>
-    storeOnce(config, memberId, tls, (databasePath) => {
-      formStore({ databasePath, clusterId, memberId, entries, rules: { apply } });
+    createStoreWithTlsFiles(config, memberId, tls, (databasePath) => {
+      createStoreForNewCluster({ databasePath, clusterId, memberId, entries, rules: { apply } });
       log.info("member.formed", { clusterId, memberId, clusterName });
     });
   const answer = { clusterId, memberId, token: formatToken(token), caPem };
@@ -107,7 +107,10 @@ export async function joinCluster(
   const token = parseJoinToken(request.token);
   if (!token.ok) return err(refusal(422, "invalid-request", token.error));
   const { csrPem, privateKeyPem } = await createKeyAndRequest(config.name);
-  const { apiAddress, peerAddress, postgresAddress, kind, tags } = asMember(config, newId() as MemberId);
+  const { apiAddress, peerAddress, postgresAddress, kind, tags } = memberFromConfig(
+    config,
+    newId() as MemberId,
+  );
   const admitted = await requestAdmission({
     address: request.address,
     token: token.value,
@@ -115,7 +118,7 @@ export async function joinCluster(
     joiner: {
       csrPem,
       name: config.name,
-      hosts: [...hostsOf(config)],
+      hosts: [...certificateHostsOf(config)],
       addresses: { api: apiAddress, peer: peerAddress, postgres: postgresAddress },
       kind,
       tags,
@@ -128,16 +131,21 @@ export async function joinCluster(
   const promotableFrom = admitted.value.promotableFrom as LogIndex;
   const peers = admitted.value.peers.map((peer) => ({ id: peer.id as MemberId, address: peer.address }));
   const store = () =>
-    storeOnce(config, memberId, { caPem: trustedPem, certificatePem, privateKeyPem }, (databasePath) => {
-      joinStore({ databasePath, clusterId, memberId, promotableFrom, peers, recoveryEpoch });
-      log.info("member.joined", { clusterId, memberId, clusterName, address: request.address });
-    });
+    createStoreWithTlsFiles(
+      config,
+      memberId,
+      { caPem: trustedPem, certificatePem, privateKeyPem },
+      (databasePath) => {
+        joinStore({ databasePath, clusterId, memberId, promotableFrom, peers, recoveryEpoch });
+        log.info("member.joined", { clusterId, memberId, clusterName, address: request.address });
+      },
+    );
   const answer = { clusterId, clusterName, memberId };
   return ok({ memberId, readyFromIndex: promotableFrom, recoveryEpoch, told: answer, store });
 }
 
 /** Writes the member's TLS files and creates its store. Does nothing if an earlier call has succeeded. */
-export function storeOnce(
+export function createStoreWithTlsFiles(
   { dataDir }: MemberConfig,
   memberId: MemberId,
   tls: Omit<MemberTls, "revocationsPem">,
@@ -166,7 +174,7 @@ export async function admitMember(
   const memberId = newId() as MemberId;
   const { authority, clusterId, name: clusterName } = consensus.state;
   const subject = { memberId, name: request.name, hosts: request.hosts, clusterId };
-  const signed = await signMember(authority, request.csrPem, subject, clock.wallMs());
+  const signed = await signMemberRequest(authority, request.csrPem, subject, clock.wallMs());
   if (!signed.ok) return err(refusal(422, "invalid-request", signed.error));
   const member: Member = {
     id: memberId,
@@ -233,7 +241,7 @@ export function addressesToRecord(
   recorded: MemberAddresses,
   listenLocations?: ListenLocations,
 ): MemberAddresses {
-  const updatedAddress = ({ advertise, listen, isGuessed }: Endpoint, old: string) =>
+  const updatedAddress = ({ advertise, listen, isAdvertiseGuessed: isGuessed }: Endpoint, old: string) =>
     isGuessed ? old.replace(/\d+$/, `${listen.port}`) : advertise;
   const postgresAddress = updatedAddress(postgres ?? api, recorded.postgresAddress);
   return {
@@ -244,7 +252,7 @@ export function addressesToRecord(
 }
 
 /** Returns this host as a member, as its configuration file describes it. */
-export function asMember(config: MemberConfig, id: MemberId): Member {
+export function memberFromConfig(config: MemberConfig, id: MemberId): Member {
   return {
     id,
     name: config.name,
@@ -256,7 +264,7 @@ export function asMember(config: MemberConfig, id: MemberId): Member {
 }
 
 /** Returns all host names and IP addresses of this member, for its certificate. */
-export function hostsOf({ api, peer, postgres }: MemberConfig): readonly string[] {
+export function certificateHostsOf({ api, peer, postgres }: MemberConfig): readonly string[] {
   const addresses = [api.advertise, peer.advertise, ...(postgres === null ? [] : [postgres.advertise])];
   return [
     ...new Set([

@@ -4,18 +4,18 @@
  */
 
 import { dirname } from "node:path";
-import { textIn } from "../../agent/kubernetes/chart-secret.ts";
+import { secretValueOf } from "../../agent/kubernetes/chart-secret.ts";
 import type { KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
-import { SPEC_FORM } from "../../api/spec/spec-form.ts";
+import { SPEC_FILE_VALIDATOR } from "../../api/spec/spec-form.ts";
 import { SPEC_BYTES_MAX } from "../../api/spec/spec-size.ts";
 import { hashJson } from "../../base/json-hash.ts";
 import { isRecord, mapValues } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { PlanPart, SitePlan } from "../../bootstrap/bootstrapper-options.ts";
+import type { ResolvedSiteSpec, SpecReadScope } from "../../bootstrap/bootstrapper-options.ts";
 import { CliError, EXIT } from "../../cli/client/exit-code.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
 import { parseSpecFile, type SpecFile, type SpecSections } from "../../cli/spec/read-spec.ts";
-import { requireSites, type SiteSpec, specOfSite } from "../../cli/spec/spec-of-site.ts";
+import { requireValidSites, type SiteSpec, specOfSite } from "../../cli/spec/spec-of-site.ts";
 import type { MemberConfig } from "../../config/config.ts";
 import { kubernetesApi } from "../kubernetes/kubernetes-api.ts";
 
@@ -34,11 +34,11 @@ let parseCache: { readonly text: string; readonly name: string; readonly file: P
  * Reads this cluster's plan from the spec file. The value is null if this host has no spec file. An error
  * gives the line and the remedy, and has no final full stop.
  */
-export async function readPlan(
+export async function readBootstrapPlan(
   { founding, kubernetes }: Pick<MemberConfig, "founding" | "kubernetes">,
   cluster: string,
-  part: PlanPart = "all",
-): Promise<Result<SitePlan | null, string>> {
+  part: SpecReadScope = "all",
+): Promise<Result<ResolvedSiteSpec | null, string>> {
   if (founding === null) return ok(null);
   const { specFile: path, secret } = founding;
   if (path !== undefined) {
@@ -46,34 +46,38 @@ export async function readPlan(
     if (!text.ok)
       return err(`${text.error}. [cluster] spec-file must name a file that guacamole's user can read`);
     return catchCliError(async () =>
-      planOf(await parseCached(text.value, path, dirname(path), part), cluster, secret),
+      bootstrapPlanOf(await parseCached(text.value, path, dirname(path), part), cluster, secret),
     );
   }
   if (kubernetes?.wantedSecret == null) return ok(null);
   const found = await kubernetesApi(kubernetes).get("Secret", kubernetes.wantedSecret);
   if (!found.ok) return err(`${CHART_SPEC_NAME} cannot be read: ${found.error.why}`);
-  return planInSecret(found.value, cluster, secret, part);
+  return readBootstrapPlanFromSecret(found.value, cluster, secret, part);
 }
 
-/** Does the same as `readPlan` for the Secret in which the Helm chart stores its spec. */
-export async function planInSecret(
+/** Does the same as `readBootstrapPlan` for the Secret in which the Helm chart stores its spec. */
+export async function readBootstrapPlanFromSecret(
   specSecret: KubernetesObject,
   cluster: string,
   secret: string,
-  part: PlanPart = "all",
-): Promise<Result<SitePlan | null, string>> {
-  const text = textIn(specSecret, "spec.yaml");
+  part: SpecReadScope = "all",
+): Promise<Result<ResolvedSiteSpec | null, string>> {
+  const text = secretValueOf(specSecret, "spec.yaml");
   return text === null
     ? ok(null)
     : catchCliError(async () =>
-        planOf(await parseCached(text, CHART_SPEC_NAME, CHART_SECRETS_DIRECTORY, part), cluster, secret),
+        bootstrapPlanOf(
+          await parseCached(text, CHART_SPEC_NAME, CHART_SECRETS_DIRECTORY, part),
+          cluster,
+          secret,
+        ),
       );
 }
 
 /** Reads the Helm chart's spec for a cluster that is already initialized. */
 export function readChartSpec(text: string, cluster: string): Promise<Result<SiteSpec, string>> {
   return catchCliError(async () =>
-    specOfSite(parseSpecFile(text, CHART_SPEC_NAME, CHART_SECRETS_DIRECTORY), SPEC_FORM, cluster),
+    specOfSite(parseSpecFile(text, CHART_SPEC_NAME, CHART_SECRETS_DIRECTORY), SPEC_FILE_VALIDATOR, cluster),
   );
 }
 
@@ -83,25 +87,30 @@ export function readChartSpec(text: string, cluster: string): Promise<Result<Sit
  */
 export async function whyChartSpecMalformed(text: string, cluster: string): Promise<string | null> {
   const read = await catchCliError(async () =>
-    requireSites(parseSpecFile(text, CHART_SPEC_NAME), SPEC_FORM, cluster, true),
+    requireValidSites(parseSpecFile(text, CHART_SPEC_NAME), SPEC_FILE_VALIDATOR, cluster, true),
   );
   return read.ok ? null : read.error;
 }
 
 /** Parses a spec file, or takes it from the cache. @throws {CliError} if it cannot be parsed. */
-async function parseCached(text: string, name: string, directory: string, part: PlanPart): Promise<SpecFile> {
+async function parseCached(
+  text: string,
+  name: string,
+  directory: string,
+  part: SpecReadScope,
+): Promise<SpecFile> {
   if (parseCache?.text !== text || parseCache.name !== name)
     parseCache = { text, name, file: Promise.try(parseSpecFile, text, name, directory) };
   const file = await parseCache.file;
-  return part === "all" ? file : { ...file, content: onlyLinks(file.content) };
+  return part === "all" ? file : { ...file, content: onlyFollowSections(file.content) };
 }
 
 /** Reduces a spec to its `follow` sections, which describe the links between sites. */
-function onlyLinks(block: unknown): SpecSections {
+function onlyFollowSections(block: unknown): SpecSections {
   const { follow, sites } = isRecord(block) ? block : {};
   return {
     ...(follow !== undefined && { follow }),
-    ...(isRecord(sites) && { sites: mapValues(sites, onlyLinks) }),
+    ...(isRecord(sites) && { sites: mapValues(sites, onlyFollowSections) }),
   };
 }
 
@@ -117,8 +126,12 @@ async function catchCliError<Value>(read: () => Promise<Value>): Promise<Result<
 }
 
 /** Extracts the plan for one cluster from a spec file. @throws {CliError} if the spec is not valid. */
-async function planOf(file: SpecFile, cluster: string, clusterSecret: string): Promise<SitePlan> {
-  const spec = specOfSite(file, SPEC_FORM, cluster, true);
+async function bootstrapPlanOf(
+  file: SpecFile,
+  cluster: string,
+  clusterSecret: string,
+): Promise<ResolvedSiteSpec> {
+  const spec = specOfSite(file, SPEC_FILE_VALIDATOR, cluster, true);
   const lineOf = (...paths: readonly (readonly string[])[]) =>
     `${file.name}: line ${paths.map(file.find).toSorted((a, b) => a.lacking - b.lacking)[0]?.line}`;
   const locationOf = (part: string, site = cluster) => lineOf(["sites", site, part], [part]);
@@ -150,7 +163,7 @@ async function planOf(file: SpecFile, cluster: string, clusterSecret: string): P
     mark: hashJson(requested),
     fromFiles: spec.fromFiles,
     files: spec.files,
-    explain(part, { why, errors = [] }) {
+    explainRefusal(part, { why, errors = [] }) {
       if (part === "sections") return `${spec.locationOf({ detail: why, errors })}: ${why}`;
       return part === "initialize" && Object.keys(initialize).length === 0
         ? why

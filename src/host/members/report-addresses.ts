@@ -1,4 +1,4 @@
-import { hasAddresses, proposeMove } from "../../agent/members/address-loop.ts";
+import { hasAddresses, proposeNewAddresses } from "../../agent/members/address-loop.ts";
 import type { Proposer } from "../../agent/this-member.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberAddresses } from "../../cluster/member.ts";
@@ -23,7 +23,7 @@ export async function handleAddressReport(
   // The addresses are already recorded. The leader may still be unable to connect to the caller, and must not
   // get the same proposal every second.
   if (member !== undefined && hasAddresses(member, addresses)) return null;
-  await proposeMove(self, callerId, addresses);
+  await proposeNewAddresses(self, callerId, addresses);
   return null;
 }
 

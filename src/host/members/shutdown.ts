@@ -13,7 +13,7 @@ import { processState } from "../../supervisor/process/process-table.ts";
 import { connectSupervisor } from "../../supervisor/socket/client.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
-import { directoryId, postgresIn, signalOwn } from "../../system/own-processes.ts";
+import { directoryId, postgresIn, signalOwnProcess } from "../../system/own-processes.ts";
 import { systemClock as clock } from "../../system/system-clock.ts";
 import { shutdownSignal } from "../this-process.ts";
 
@@ -50,7 +50,7 @@ function hostPathsOf({ configPath, supervisorSocket }: ShutdownTarget): Result<H
  * Sends one request over a new connection, so that it also reaches a supervisor that was started after the
  * previous request.
  */
-async function askOnce<Kind extends "end-host" | "cancel-end">(
+async function askSupervisorOverNewConnection<Kind extends "end-host" | "cancel-end">(
   socketPath: string,
   request: SupervisorRequest & { readonly kind: Kind },
 ): Promise<Result<SupervisorResponse<Kind>, { readonly why: string; readonly isAbsent: boolean }>> {
@@ -66,7 +66,7 @@ async function askOnce<Kind extends "end-host" | "cancel-end">(
 export async function cancelShutdown(host: ShutdownTarget): Promise<Result<boolean, string>> {
   const paths = hostPathsOf(host);
   if (!paths.ok || paths.value === null) return paths.ok ? ok(false) : paths;
-  const answer = await askOnce(paths.value.socketPath, { kind: "cancel-end" });
+  const answer = await askSupervisorOverNewConnection(paths.value.socketPath, { kind: "cancel-end" });
   if (!answer.ok) return err(answer.error.why);
   if (answer.value.ok) return ok(answer.value.wasEnding);
   return answer.value.code === "unsupported" ? ok(false) : err(answer.value.message);
@@ -102,7 +102,7 @@ export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOut
       kind: "end-host",
       ...(shouldStart ? { begin } : {}),
     };
-    const answer = await askOnce(socketPath, pollRequest);
+    const answer = await askSupervisorOverNewConnection(socketPath, pollRequest);
     if (answer.ok && answer.value.ok) {
       const { ending, look } = answer.value;
       if (shouldStart) [startedByPid, printedNoteCount] = [look.supervisor?.pid, 0];
@@ -156,7 +156,7 @@ async function stopWithoutSupervisor(dataDirectory: string): Promise<ShutdownOut
   const postmaster = findPostmaster();
   if (postmaster === null)
     return { kind: "done", text: "No PostgreSQL managed by guacamole was found running." };
-  signalOwn(postmaster, "SIGINT");
+  signalOwnProcess(postmaster, "SIGINT");
   while (findPostmaster() !== null && !shutdownSignal.aborted) await clock.sleep(POLL_MS);
   return hasShutDown(dataDirectory)
     ? { kind: "done", text: "PostgreSQL is stopped. It starts again with guacamole's supervisor." }

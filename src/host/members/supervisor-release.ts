@@ -6,19 +6,19 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import type { Result } from "../../base/result.ts";
 import type { SupervisorStatus } from "../../cluster/observation.ts";
-import { whyBusy } from "../../supervisor/process/replace-supervisor.ts";
+import { whySupervisorIsBusy } from "../../supervisor/process/replace-supervisor.ts";
 import {
   type DesiredStartSettings,
   differingSettingsOf,
-  type StartedWith,
+  type SupervisorStartSettings,
 } from "../../supervisor/process/started-with.ts";
 import type { SupervisorReport } from "../../supervisor/socket/protocol.ts";
 
-export interface SupervisorReleaseOptions {
+export interface SupervisorReplacerOptions {
   /** The member's release. */
   readonly release: string;
   /** The settings with which the supervisor should run. */
-  readonly wanted: DesiredStartSettings;
+  readonly desiredSettings: DesiredStartSettings;
   /**
    * Replaces the supervisor with one of the member's release, and resolves to the new pid, or to the reason
    * why the old supervisor keeps running. Null if the supervisor is not started by the member.
@@ -38,8 +38,8 @@ const WHY_ALREADY_REPLACED = "it was replaced once already: restart guacamole";
 const RETRY_MS_MIN = 5_000;
 const RETRY_MS_MAX = 600_000;
 
-export class SupervisorRelease {
-  readonly #options: SupervisorReleaseOptions;
+export class SupervisorReplacer {
+  readonly #options: SupervisorReplacerOptions;
   #reportedRelease: string | null = null;
   #differingSettings = "";
   /**
@@ -52,7 +52,7 @@ export class SupervisorRelease {
   #retryMs = RETRY_MS_MIN;
   #retryAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: SupervisorReleaseOptions) {
+  constructor(options: SupervisorReplacerOptions) {
     this.#options = options;
   }
 
@@ -77,7 +77,7 @@ export class SupervisorRelease {
    * Resolves when no replacement is in progress. Until then, the caller must not start a supervisor merely
    * because none answers.
    */
-  async settled(): Promise<void> {
+  async awaitReplacement(): Promise<void> {
     await this.#replacing;
   }
 
@@ -86,7 +86,7 @@ export class SupervisorRelease {
    * replacement where possible.
    */
   handleReport(report: SupervisorReport): void {
-    const { release, wanted, replace, clock } = this.#options;
+    const { release, desiredSettings: wanted, replace, clock } = this.#options;
     const reportedRelease = report.supervisor?.release ?? UNREPORTED_RELEASE;
     const { startedWith, binDirectory = "" } = report.supervisor ?? {};
     const differingSettings =
@@ -98,7 +98,8 @@ export class SupervisorRelease {
       this.#retryAtMs = Number.NEGATIVE_INFINITY;
     }
     if ((reportedRelease === release && differingSettings === "") || this.#replacing !== null) return;
-    const why = this.#whyIrreplaceable(reportedRelease === release, startedWith) ?? whyBusy(report);
+    const why =
+      this.#whyIrreplaceable(reportedRelease === release, startedWith) ?? whySupervisorIsBusy(report);
     if (why !== null) this.#whyNotReplaced = why;
     if (replace === null || why !== null || clock.nowMs() < this.#retryAtMs) return;
     this.#replacing = this.#replace(replace, reportedRelease).finally(() => {
@@ -106,7 +107,7 @@ export class SupervisorRelease {
     });
   }
 
-  #whyIrreplaceable(isSameRelease: boolean, startedWith: StartedWith | undefined): string | null {
+  #whyIrreplaceable(isSameRelease: boolean, startedWith: SupervisorStartSettings | undefined): string | null {
     const isStartedElsewhere = this.#options.replace === null;
     if (!isSameRelease) return isStartedElsewhere ? WHY_IN_OTHER_CONTAINER : null;
     if (isStartedElsewhere || startedWith?.environment === null) return WHY_STARTED_SEPARATELY;

@@ -10,7 +10,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { BACKUPS } from "../../cluster/backup/calls.ts";
 import type { CallHost } from "../../cluster/host-calls.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
-import { WalTimes } from "../../cluster/monitoring/wal-times.ts";
+import { PrimaryLsnHistory } from "../../cluster/monitoring/wal-times.ts";
 import type { Probe } from "../../postgres/probe.ts";
 
 export interface HostGaugesOptions extends ThisMember {
@@ -35,7 +35,7 @@ const BACKUPS_CACHE_MS = 30_000;
  */
 export function hostGauges(options: HostGaugesOptions) {
   const { selfId, consensus, roomWatch, probe, ask, clock, log } = options;
-  const times = new WalTimes();
+  const times = new PrimaryLsnHistory();
   const recordPrimaryLsn = () => {
     const { reign, following } = consensus.state;
     const walSourceId = following?.headId ?? reign?.primaryId;

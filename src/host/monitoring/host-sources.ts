@@ -8,8 +8,8 @@ import { parseJson } from "../../base/nesting.ts";
 import { ok, type Result } from "../../base/result.ts";
 import { RELEASE } from "../../base/version.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
-import { poolerMessages } from "../../cluster/monitoring/pooler-messages.ts";
-import { serverMessages } from "../../cluster/monitoring/server-messages.ts";
+import { maskPoolerLog } from "../../cluster/monitoring/pooler-messages.ts";
+import { filterServerLog } from "../../cluster/monitoring/server-messages.ts";
 import { FILE_BYTES_MAX, type MemberFiles } from "../../cluster/monitoring/support-files.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import {
@@ -32,7 +32,7 @@ import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
 import { installationOf } from "../../postgres/versions.ts";
 import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
 import { runProgram } from "../../system/program.ts";
-import { type FileContent, type FileSource, supportFile } from "./support-file.ts";
+import { createSupportFile, type FileContent, type FileSource } from "./support-file.ts";
 
 /**
  * The keys of `guacamole.toml` whose values are shown. Other values are masked, so a new key is hidden until
@@ -63,7 +63,7 @@ const POSTGRES_LOG_BYTES = 8 * FILE_BYTES_MAX;
 const JOURNAL_LINES = 4_000;
 export const ABSENT_ON_WITNESS: FileContent = { none: "a witness has no PostgreSQL" };
 
-export interface Host {
+export interface BundleHost {
   /** The path of `guacamole.toml`. If null, the default path is used, where the file need not exist. */
   readonly configPath: string | null;
   /** Null if the configuration is not valid. */
@@ -73,7 +73,7 @@ export interface Host {
 }
 
 /** Returns the source of each file by the file's name, and the secrets in the host's `guacamole.toml`. */
-export function hostSources({ configPath, config, environment, clock }: Host) {
+export function hostBundleSources({ configPath, config, environment, clock }: BundleHost) {
   const fileText = readHostFile(configPath);
   const masked = maskedConfig(fileText.ok ? fileText.value : "", environment);
   const postgresSource =
@@ -95,25 +95,25 @@ export function hostSources({ configPath, config, environment, clock }: Host) {
     },
     "journal.log": readJournal,
     "supervisor.log": postgresSource(async ({ dataDir }) => {
-      const { text, isCut } = await readRotated(statePaths(dataDir).supervisorLogFile, FILE_BYTES_MAX);
+      const { text, isCut } = await readRotatedLog(statePaths(dataDir).supervisorLogFile, FILE_BYTES_MAX);
       return { log: text, note: truncationNoteOf(isCut) };
     }),
     "postgresql-control.txt": postgresSource((postgres, signal) =>
       readControlDataText(postgres, environment, signal),
     ),
     "postgresql.log": postgresSource(async ({ dataDir }) => {
-      const { text, isCut } = await readRotated(statePaths(dataDir).postgresLogFile, POSTGRES_LOG_BYTES);
-      return { text: serverMessages(text, "stderr"), note: truncationNoteOf(isCut) };
+      const { text, isCut } = await readRotatedLog(statePaths(dataDir).postgresLogFile, POSTGRES_LOG_BYTES);
+      return { text: filterServerLog(text, "stderr"), note: truncationNoteOf(isCut) };
     }),
     "postgresql-collector.log": postgresSource(readCollectorLog),
     // Only this file of the pooler's directory is included, because the others contain passwords and keys.
     "pgbouncer.ini": poolerSource(async ({ poolerDirectory }) => {
-      const { text, isCut } = await readRotated(join(poolerDirectory, INI_FILE), FILE_BYTES_MAX);
+      const { text, isCut } = await readRotatedLog(join(poolerDirectory, INI_FILE), FILE_BYTES_MAX);
       return { text, note: truncationNoteOf(isCut) };
     }),
     "pooler.log": poolerSource(async ({ poolerLogFile }) => {
-      const { text, isCut } = await readRotated(poolerLogFile, FILE_BYTES_MAX);
-      return { text: poolerMessages(text), note: truncationNoteOf(isCut) };
+      const { text, isCut } = await readRotatedLog(poolerLogFile, FILE_BYTES_MAX);
+      return { text: maskPoolerLog(text), note: truncationNoteOf(isCut) };
     }),
   } satisfies Record<string, FileSource>;
   return { sources, secrets: masked.secrets };
@@ -132,9 +132,9 @@ export async function readHostFiles(
   const config = loaded.ok ? loaded.value : null;
   const hasData = config !== null && existsSync(config.dataDir);
   if (!hasData && !existsSync(configPath ?? DEFAULT_CONFIG_PATH)) return null;
-  const { sources, secrets } = hostSources({ configPath, config, environment, clock });
+  const { sources, secrets } = hostBundleSources({ configPath, config, environment, clock });
   const files = await Promise.all(
-    Object.entries(sources).map(([name, source]) => supportFile(name, source, secrets, clock)),
+    Object.entries(sources).map(([name, source]) => createSupportFile(name, source, secrets, clock)),
   );
   return { member: config?.name ?? "this-host", files, problem: null };
 }
@@ -164,7 +164,7 @@ function truncationNoteOf(isCut: boolean): string | undefined {
   return isCut ? "earlier lines are left out" : undefined;
 }
 
-async function readRotated(path: string, bytesMax: number): Promise<LogFileTail> {
+async function readRotatedLog(path: string, bytesMax: number): Promise<LogFileTail> {
   const logEnd = await readLogFileTail([path, `${path}.1`], bytesMax);
   if (logEnd !== null) return logEnd;
   throw new Error(`${path} does not exist: it has not run here, or logs to the output of its container`);
@@ -226,7 +226,7 @@ async function readCollectorLog({ dataDir }: PostgresConfig): Promise<FileConten
   const { path, format } = first;
   const logEnd = await readLogFileTail(await collectorFiles(path), POSTGRES_LOG_BYTES);
   if (logEnd === null) throw new Error(`${path} does not exist`);
-  return { text: serverMessages(logEnd.text, format), note: truncationNoteOf(logEnd.isCut) };
+  return { text: filterServerLog(logEnd.text, format), note: truncationNoteOf(logEnd.isCut) };
 }
 
 /**
@@ -237,7 +237,7 @@ export function maskedConfig(fileText: string, environment: Environment): Masked
   const tree = parseToml(fileText);
   const secrets: string[] = [];
   const renderKey = (name: string, key: string, value: unknown): string => {
-    const isHarmless = Object.hasOwn(KEYS, key) && (HARMLESS_KEYS.test(key) || isProgram(key, value));
+    const isHarmless = Object.hasOwn(KEYS, key) && (HARMLESS_KEYS.test(key) || isPlainHookPath(key, value));
     if (!isHarmless && key !== "tags.custom")
       secrets.push(...[value].flat().filter((each) => typeof each === "string"));
     return `${name} = ${JSON.stringify(isHarmless ? value : MASK)}\n`;
@@ -256,7 +256,7 @@ export function maskedConfig(fileText: string, environment: Environment): Masked
  * Checks whether the value is a hook's plain program path. A hook with arguments is not valid, and the
  * arguments may be secrets.
  */
-function isProgram(key: string, value: unknown): boolean {
+function isPlainHookPath(key: string, value: unknown): boolean {
   return key.startsWith("hooks.") && /^\/[\w./-]+$/.test(String(value));
 }
 

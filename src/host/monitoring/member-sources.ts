@@ -17,8 +17,8 @@ import type { Probe } from "../../postgres/probe.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 import type { SupervisorLink } from "../supervisor-link.ts";
-import { ABSENT_ON_WITNESS, hostSources } from "./host-sources.ts";
-import { type FileContent, type FileSource, supportFile } from "./support-file.ts";
+import { ABSENT_ON_WITNESS, hostBundleSources } from "./host-sources.ts";
+import { createSupportFile, type FileContent, type FileSource } from "./support-file.ts";
 
 const EVENTS_MAX = 2_000;
 const ASK_DEADLINE_MS = 3_000;
@@ -29,19 +29,19 @@ export interface RunningMember {
   readonly supervisor: SupervisorLink | null;
   readonly probe: Probe | null;
   /** Sends a GET request to the member's own API. */
-  readonly view: (path: string) => Promise<Response>;
+  readonly getFromOwnApi: (path: string) => Promise<Response>;
 }
 
 /**
  * Produces one file of the bundle. It never rejects: after a failure, the returned file says why its content
  * is missing.
  */
-export function memberFile(
+export function createMemberBundleFile(
   name: SupportFileName,
   options: MemberProcessOptions,
-  { consensus, supervisor, probe, view }: RunningMember,
+  { consensus, supervisor, probe, getFromOwnApi: view }: RunningMember,
 ): Promise<SupportFile> {
-  const host = hostSources({ ...options, configPath: options.configPath ?? null });
+  const host = hostBundleSources({ ...options, configPath: options.configPath ?? null });
   const readApiText = async (path: string): Promise<string> => {
     const response = await view(path);
     const text = await response.text();
@@ -88,7 +88,12 @@ export function memberFile(
       return { text: settings.map((each) => settingLine(each, isFromFile(each.name))).join("") };
     },
   };
-  return supportFile(name, sources[name], [...host.secrets, ...secretsOf(consensus.state)], options.clock);
+  return createSupportFile(
+    name,
+    sources[name],
+    [...host.secrets, ...secretsOf(consensus.state)],
+    options.clock,
+  );
 }
 
 async function latestEvents(consensus: Consensus): Promise<FileContent> {

@@ -36,7 +36,7 @@ export type FileSource = (signal: AbortSignal) => Promise<FileContent>;
  * the reason.
  * @param knownSecrets the secrets of this host and its cluster.
  */
-export async function supportFile(
+export async function createSupportFile(
   name: string,
   source: FileSource,
   knownSecrets: readonly string[],

@@ -110,7 +110,7 @@ async function post(
   }
   const { isOk, status, text } = answer.value;
   const detail = `HTTP ${status}${status >= 300 && status < 400 ? ", and redirects are not followed" : ""}`;
-  const responseText = withoutPartsOf(target, text)
+  const responseText = withoutUrlParts(target, text)
     .replace(/[\p{Cc}\s]+/gu, " ")
     .trim();
   return {
@@ -134,7 +134,7 @@ function escapeForChat(text: string): string {
  * Removes the parts of the webhook's URL from a response, because servers quote a path that they do not know,
  * and the URL is a secret.
  */
-function withoutPartsOf(url: string, text: string): string {
+function withoutUrlParts(url: string, text: string): string {
   const parts = url.split(/[/?&=:@#]/).filter((part) => part.length >= 6);
   return [...parts, ...parts.map((part) => percentDecoded(part))].reduce(
     (rest, part) => rest.replaceAll(part, "…"),

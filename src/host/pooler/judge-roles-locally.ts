@@ -3,9 +3,9 @@
  * and after a planned change.
  */
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
-import type { JudgedChange, RolesQuestion } from "../../cluster/pooler/refusals.ts";
+import type { RoleAccessChange, RolesQuestion } from "../../cluster/pooler/refusals.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { judgeChange } from "../../decision/pooler/judge-roles.ts";
+import { predictRoleAccess } from "../../decision/pooler/judge-roles.ts";
 import type { MemberPostgres } from "../local-postgres.ts";
 
 /**
@@ -16,13 +16,13 @@ export async function judgeRolesLocally(
   { newCatalog, poolerRole }: Pick<MemberPostgres, "newCatalog" | "poolerRole">,
   state: ClusterState,
   question: RolesQuestion,
-): Promise<readonly JudgedChange[]> {
+): Promise<readonly RoleAccessChange[]> {
   const { spec, generation } = state;
   const catalog = newCatalog();
   try {
     const observed = await catalog.read();
     const admissions = await poolerRole.admissions(needsPoolerRole(state) ? question.names : []);
-    return judgeChange({ observed, admissions, declared: spec.declared, generation }, question);
+    return predictRoleAccess({ observed, admissions, declared: spec.declared, generation }, question);
   } finally {
     await catalog.close();
   }

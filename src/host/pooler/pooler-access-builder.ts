@@ -16,8 +16,8 @@ import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
 import { groupsIn } from "../../cluster/pooler/group-members.ts";
 import {
+  canPoolersMatchGroups,
   type HostRanges,
-  matchesGroups,
   pooledRules,
   rulesOfServer,
 } from "../../cluster/pooler/pooled-rules.ts";
@@ -28,7 +28,7 @@ import type { SupervisorLink } from "../supervisor-link.ts";
 import { PoolerCertificate } from "./pooler-certificate.ts";
 
 export interface PoolerAccessBuilderOptions extends ThisMember {
-  readonly supervisor: Pick<SupervisorLink, "installed" | "ownTls">;
+  readonly supervisor: Pick<SupervisorLink, "installedTls" | "ownTls">;
   /** The member's data directory, not PostgreSQL's. */
   readonly dataDirectory: string;
 }
@@ -53,7 +53,7 @@ export class PoolerAccessBuilder {
   async #accessFor({ primaryId, standbyId }: Route): Promise<PoolerAccess> {
     const { selfId, consensus, supervisor, clock } = this.#options;
     const { state } = consensus;
-    const { installed, ownTls } = supervisor;
+    const { installedTls: installed, ownTls } = supervisor;
     const roleOf = (id: MemberId) => (id === primaryId && state.following == null ? "primary" : "standby");
     const needsRanges = accessInForce(state).hba.some(({ address }) => address?.startsWith("same"));
     const ranges = needsRanges ? hostRanges() : null;
@@ -64,8 +64,8 @@ export class PoolerAccessBuilder {
         hasGroups,
       );
     const byGroups = {
-      primaryRules: rulesOf(primaryId, matchesGroups(state)),
-      standbyRules: rulesOf(standbyId, matchesGroups(state)),
+      primaryRules: rulesOf(primaryId, canPoolersMatchGroups(state)),
+      standbyRules: rulesOf(standbyId, canPoolersMatchGroups(state)),
     };
     const hasGroups = groupsIn(Object.values(byGroups).flat()) !== null;
     const parameters = parametersOf(state.spec.postgres?.parameters, selfId, roleOf(selfId));

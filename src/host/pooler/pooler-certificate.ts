@@ -17,7 +17,7 @@ import {
   type KeyedCertificate,
   readCertificate,
 } from "../../peer/certificates.ts";
-import { signRole } from "../../peer/role-certificate.ts";
+import { signRoleCertificate } from "../../peer/role-certificate.ts";
 
 const DAY_MS = 86_400_000;
 const VALIDITY_MS = 365 * DAY_MS;
@@ -76,7 +76,7 @@ export class PoolerCertificate {
   async #sign(authority: CertificateAuthority, key: string | undefined, wallMs: number) {
     const privateKeyPem = key ?? (await createKeyAndRequest(POOLER_ROLE)).privateKeyPem;
     const request = await createRequestForKey(POOLER_ROLE, privateKeyPem);
-    const signed = await signRole(authority, request, POOLER_ROLE, wallMs + VALIDITY_MS);
+    const signed = await signRoleCertificate(authority, request, POOLER_ROLE, wallMs + VALIDITY_MS);
     if (!signed.ok) throw new Error(signed.error);
     const { certificatePem, expiresAtMs } = signed.value;
     this.#log.info("pooler.certificate-signed", { until: new Date(expiresAtMs).toISOString() });

@@ -6,7 +6,7 @@
 import { messageOf } from "../../base/message-of.ts";
 import { EXIT } from "../../cli/client/exit-code.ts";
 import type { LocalAccessOptions } from "../../cli/client/ports.ts";
-import type { LocalAccess } from "../../cluster/roles/local-access.ts";
+import type { LocalBreakGlassRecord } from "../../cluster/roles/local-access.ts";
 import type { MemberConfig, PostgresConfig } from "../../config/config.ts";
 import { loadMemberConfig } from "../../config/config-file.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
@@ -21,19 +21,19 @@ import { systemClock } from "../../system/system-clock.ts";
 import { newId } from "../../system/system-random.ts";
 import { ownUser } from "../../system/system-user.ts";
 import { currentSocketOf } from "../members/listen-locations.ts";
-import { reachSupervisor } from "../reach-supervisor.ts";
+import { connectOrStartSupervisor } from "../reach-supervisor.ts";
 import { EXIT_FAILED, EXIT_USAGE, fail } from "../this-process.ts";
 
 const PROBE_DEADLINE_MS = 2_000;
 /** How long a PostgreSQL that this command has started may take until it accepts connections. */
-const READY_MS_MAX = 60_000;
+const STARTUP_WAIT_MS_MAX = 60_000;
 const POLL_MS = 100;
 
 /**
  * Runs `psql` as the superuser, and records the start and the end of the access.
  * @returns the exit code of `psql`, or an exit code for the reason why `psql` was not run.
  */
-export async function accessLocally(options: LocalAccessOptions): Promise<number> {
+export async function runLocalBreakGlass(options: LocalAccessOptions): Promise<number> {
   const config = loadMemberConfig(options.configPath, process.env);
   if (!config.ok) return fail(`the configuration is not valid:\n  ${config.error.join("\n  ")}`, EXIT_USAGE);
   const { postgres } = config.value;
@@ -63,7 +63,7 @@ export async function accessLocally(options: LocalAccessOptions): Promise<number
   }
   let exitCode: number = EXIT.refused;
   try {
-    const problem = await becomeReady(config.value, postgres, binDirectory, options.mayStart);
+    const problem = await ensurePostgresReady(config.value, postgres, binDirectory, options.mayStart);
     if (problem !== null) return fail(problem, EXIT.refused);
     exitCode = await runPsql(binDirectory, postgres, openingRecord, options.arguments);
     return exitCode;
@@ -79,7 +79,7 @@ export async function accessLocally(options: LocalAccessOptions): Promise<number
   }
 }
 
-function openingRecordOf({ reason, who }: LocalAccessOptions, username: string): LocalAccess {
+function openingRecordOf({ reason, who }: LocalAccessOptions, username: string): LocalBreakGlassRecord {
   const session = newId();
   const sudoer = process.env["SUDO_USER"];
   const systemUser = sudoer === undefined ? username : `${username} (sudo: ${sudoer})`;
@@ -99,7 +99,7 @@ function openingRecordOf({ reason, who }: LocalAccessOptions, username: string):
  * Checks that PostgreSQL accepts the superuser's connections, and starts it first if that is needed and
  * allowed. Returns null on success, and otherwise a message with the reason and the remedy.
  */
-async function becomeReady(
+async function ensurePostgresReady(
   config: MemberConfig,
   postgres: PostgresConfig,
   binDirectory: string,
@@ -115,7 +115,7 @@ async function becomeReady(
     if (!mayStart)
       return `PostgreSQL accepts no connections (${firstResult.detail}); --start starts it as a read-only standby`;
     await startAsStandby(config, postgres, binDirectory);
-    const untilMs = systemClock.nowMs() + READY_MS_MAX;
+    const untilMs = systemClock.nowMs() + STARTUP_WAIT_MS_MAX;
     let lastDetail = firstResult.detail;
     while (systemClock.nowMs() < untilMs) {
       const result = await probeOnce();
@@ -138,7 +138,7 @@ async function startAsStandby(
   postgres: PostgresConfig,
   binDirectory: string,
 ): Promise<void> {
-  const client = await reachSupervisor(config, postgres, binDirectory);
+  const client = await connectOrStartSupervisor(config, postgres, binDirectory);
   try {
     const report = await ask(client, { kind: "look", isPatient: true });
     const { newestEpoch } = report.look.promises;
@@ -156,7 +156,7 @@ async function startAsStandby(
 async function runPsql(
   binDirectory: string,
   postgres: PostgresConfig,
-  { who }: LocalAccess,
+  { who }: LocalBreakGlassRecord,
   parameters: readonly string[],
 ): Promise<number> {
   const { socketDirectory, port } = currentSocketOf(postgres);

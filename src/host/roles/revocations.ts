@@ -9,7 +9,7 @@ import { fingerprint } from "../../peer/certificates.ts";
 import { revocationListsIn, serialsRevokedBy, signRevocations } from "../../peer/revocation-list.ts";
 
 /** The parts of the cluster state from which the revocation lists are built. */
-export type AgreedRevocations = Pick<ClusterState, "authority" | "authorityChange" | "roleCertificates">;
+export type RevocationState = Pick<ClusterState, "authority" | "authorityChange" | "roleCertificates">;
 
 /** The revocation lists for this host's PostgreSQL. */
 export interface RevocationLists {
@@ -29,7 +29,7 @@ export interface RevocationLists {
  * certificates too. So if the list of one CA is unavailable, this class returns no list at all. Accepting a
  * revoked certificate for a moment is better than losing replication.
  */
-export class Revocations {
+export class RevocationListBuilder {
   /**
    * The CAs and the revoked serial numbers for which the last complete lists were built. Null if there are no
    * such lists yet, or if the last lists were incomplete.
@@ -45,8 +45,8 @@ export class Revocations {
    * they are empty.
    * @throws if the key of a CA cannot be read.
    */
-  async lists(
-    agreed: AgreedRevocations,
+  async buildLists(
+    agreed: RevocationState,
     trusted: readonly string[],
     present: string | null,
     wallMs: number,

@@ -7,7 +7,7 @@ const STANDARD_OUTPUT = 1;
  * Returns a signal that is aborted once nobody reads standard output. A command that prints only occasionally
  * would otherwise notice that at its next line, which may never come.
  */
-export function readerGoneSignal(): AbortSignal {
+export function stdoutClosedSignal(): AbortSignal {
   const controller = new AbortController();
   const pollTimer = setInterval(() => {
     if (!hasNoReader(STANDARD_OUTPUT)) return;

@@ -9,12 +9,12 @@
 import type { Clock } from "../../base/clock.ts";
 import { compileEagerly } from "./runtime-settings.ts";
 
-const MEASUREMENT_MS = 7_000;
+const CPU_MEASUREMENT_MS = 7_000;
 /**
  * The length of a second, short measurement just before memory is released. It catches work that has only
  * just started, which may be a failover.
  */
-const LAST_MEASUREMENT_MS = 300;
+const FINAL_IDLE_CHECK_MS = 300;
 /**
  * These three thresholds are fractions of one core. From `LOAD_CPU_FRACTION` on, the thread compiles eagerly.
  * From `BURST_CPU_FRACTION` on, a release of memory becomes due. Below `IDLE_CPU_FRACTION`, the process is
@@ -34,7 +34,7 @@ export interface Runtime {
   /** Returns the processor time that all threads have used so far. */
   cpuTimeMs(): number;
   compileEagerly(isEager: boolean): void;
-  shrink(): void;
+  releaseMemory(): void;
 }
 
 const RUNTIME: Runtime = {
@@ -43,7 +43,7 @@ const RUNTIME: Runtime = {
     return (user + system) / 1_000;
   },
   compileEagerly,
-  shrink: () => Bun.shrink(),
+  releaseMemory: () => Bun.shrink(),
 };
 
 /**
@@ -58,13 +58,13 @@ export async function releaseMemoryWhenIdle(clock: Clock, runtime = RUNTIME): Pr
   };
   let dueAtMs = clock.nowMs();
   for (;;) {
-    const cpuFraction = await measureCpuFraction(MEASUREMENT_MS);
+    const cpuFraction = await measureCpuFraction(CPU_MEASUREMENT_MS);
     if (cpuFraction >= LOAD_CPU_FRACTION) runtime.compileEagerly(true);
     if (cpuFraction >= BURST_CPU_FRACTION) dueAtMs = clock.nowMs();
     if (cpuFraction >= IDLE_CPU_FRACTION || clock.nowMs() < dueAtMs) continue;
-    if ((await measureCpuFraction(LAST_MEASUREMENT_MS)) >= IDLE_CPU_FRACTION) continue;
+    if ((await measureCpuFraction(FINAL_IDLE_CHECK_MS)) >= IDLE_CPU_FRACTION) continue;
     runtime.compileEagerly(false);
-    runtime.shrink();
+    runtime.releaseMemory();
     dueAtMs = clock.nowMs() + RELEASE_INTERVAL_MS;
   }
 }

@@ -7,7 +7,7 @@ import { closeSync } from "node:fs";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { openDatagram, sendDatagram } from "../../supervisor/process/libc.ts";
-import { STAND_IN_VARIABLE } from "../../supervisor/process/member-guard.ts";
+import { STARTED_BY_SUPERVISOR_VARIABLE } from "../../supervisor/process/member-guard.ts";
 
 export interface ServiceManagerOptions {
   readonly environment: Readonly<Record<string, string | undefined>>;
@@ -37,7 +37,7 @@ export class ServiceManager {
     const { environment } = options;
     // The service manager accepts no messages from a process that it has not started, such as a member that
     // the supervisor started.
-    const isStandIn = environment[STAND_IN_VARIABLE] !== undefined;
+    const isStandIn = environment[STARTED_BY_SUPERVISOR_VARIABLE] !== undefined;
     this.#socketPath = isStandIn ? null : (environment["NOTIFY_SOCKET"] ?? null);
   }
 

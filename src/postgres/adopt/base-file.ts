@@ -8,7 +8,7 @@ import { removeDurably, writeDurably } from "../../disk/durable-file.ts";
 import { writeDataFile } from "../data-files.ts";
 import { ownedSettingsIn, secretsIn } from "../parameters/auto-conf.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
-import { COPIED_FILES } from "./existing-standby.ts";
+import { COPIED_CONFIG_FILES } from "./existing-standby.ts";
 
 const ADOPTED_HEADER = "# Settings of the PostgreSQL that ran here before the takeover.";
 
@@ -30,7 +30,7 @@ const INITDB_PARAMETERS =
  *
  * @param inSpec the names of the parameters in the cluster layer of the spec.
  */
-export function baseFilesOf(
+export function renderAdoptedConfigFiles(
   settings: readonly ExistingSetting[],
   inSpec: readonly string[],
 ): readonly string[] {
@@ -52,18 +52,18 @@ const stagedFileOf = ({ stateDirectory }: Directories, name: string) => join(sta
  * Writes the new files into the state directory, without installing them. Call it before the data gets the
  * cluster's marker file: until then the server must be able to start as before, with all of its settings.
  *
- * @param texts the files' texts, in the order of `COPIED_FILES`. Null stands for an empty file.
+ * @param texts the files' texts, in the order of `COPIED_CONFIG_FILES`. Null stands for an empty file.
  */
-export function stageBaseFiles(directories: Directories, texts: readonly (string | null)[]): void {
-  for (const [index, name] of COPIED_FILES.entries())
+export function stageAdoptedConfigFiles(directories: Directories, texts: readonly (string | null)[]): void {
+  for (const [index, name] of COPIED_CONFIG_FILES.entries())
     writeDurably(stagedFileOf(directories, name), texts[index] ?? "");
 }
 
 /**
  * Moves the staged files into the data directory, once the data belongs to the cluster. It is safe to repeat.
  */
-export function installBaseFiles(directories: Directories): void {
-  for (const name of COPIED_FILES) {
+export function installStagedConfigFiles(directories: Directories): void {
+  for (const name of COPIED_CONFIG_FILES) {
     const stagedFile = stagedFileOf(directories, name);
     if (!existsSync(stagedFile)) continue;
     replaceKeepingOriginal(join(directories.dataDirectory, name), readFileSync(stagedFile, "utf8"));

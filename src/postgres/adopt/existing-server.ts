@@ -73,7 +73,7 @@ const DATABASE_QUERY = `
 type DatabaseFacts = Required<Pick<ExistingServer, "extensions" | "unlogged">>;
 
 /** The fields of `ExistingServer` that come from the host, and not from SQL. */
-type HostField = "service" | "manager";
+type NonSqlField = "service" | "manager";
 
 /**
  * Reads the server and each database that allows connections. If PostgreSQL refuses the login or a query, the
@@ -82,7 +82,7 @@ type HostField = "service" | "manager";
 export async function readExistingServer(
   binDirectory: string,
   socket: ExistingSocket,
-): Promise<Result<Omit<ExistingServer, HostField>, PsqlFailure>> {
+): Promise<Result<Omit<ExistingServer, NonSqlField>, PsqlFailure>> {
   const serverResult = await queryExistingServer(binDirectory, socket, [
     `SELECT row_to_json(r) FROM (${SERVER_QUERY}) AS r`,
   ]);
@@ -90,7 +90,7 @@ export async function readExistingServer(
   // The cast is safe, because this is the server's answer to guacamole's own query.
   const { openDatabases, closedWithUnlogged, ...row } = parseJson(serverResult.value.lines[0] ?? "") as Omit<
     ExistingServer,
-    HostField | "extensions" | "parameters"
+    NonSqlField | "extensions" | "parameters"
   > & {
     readonly parameters: readonly ParameterRow[];
     readonly openDatabases: readonly string[];

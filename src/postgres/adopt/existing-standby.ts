@@ -14,7 +14,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { HistoryFacts, StandbyData } from "../../cluster/adopt/existing-data.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { readControlData } from "../control-data.ts";
-import { readDataTrace } from "../failover/data-trace.ts";
+import { readDataDirectoryState } from "../failover/data-trace.ts";
 import { psql } from "../psql.ts";
 import { classifySegments, countWrittenPages, segmentsIn } from "../wal/wal-pages.ts";
 import { hasRecordAt, validPartOfPage } from "../wal/wal-records.ts";
@@ -38,15 +38,18 @@ export interface StandbyWal {
   readonly data: StandbyData;
   /** The last pages of the standby's WAL, the newest first. */
   readonly samples: readonly WalPageSample[];
-  readonly form: WalSizes;
+  readonly walSizes: WalSizes;
 }
 
 /**
  * Reads a standby's history and last WAL pages from its files. Returns null if there is no WAL, or a file
  * cannot be read.
  */
-export async function readStandby(binDirectory: string, dataDirectory: string): Promise<StandbyWal | null> {
-  const trace = await readDataTrace(binDirectory, dataDirectory);
+export async function readStandbyWal(
+  binDirectory: string,
+  dataDirectory: string,
+): Promise<StandbyWal | null> {
+  const trace = await readDataDirectoryState(binDirectory, dataDirectory);
   const control = await readControlData(binDirectory, dataDirectory);
   if (trace === null || !control.ok) return null;
   const { consistentAt, walSegmentBytes: segmentBytes, walPageBytes: pageBytes } = control.value;
@@ -65,19 +68,19 @@ export async function readStandby(binDirectory: string, dataDirectory: string): 
       closeSync(file);
     }
   };
-  return { data: { ...trace.found, consistentAt, continuesAfter }, samples, form };
+  return { data: { ...trace.found, consistentAt, continuesAfter }, samples, walSizes: form };
 }
 
 /**
- * Reads the history of a data directory as `readStandby` does, for the plan of an adoption. The data may also
+ * Reads the history of a data directory as `readStandbyWal` does, for the plan of an adoption. The data may also
  * be a primary's.
  */
 export async function readHistory(binDirectory: string, dataDirectory: string): Promise<HistoryFacts | null> {
-  const standby = await readStandby(binDirectory, dataDirectory);
+  const standby = await readStandbyWal(binDirectory, dataDirectory);
   const newestLsn = standby?.samples[0]?.lsn;
   if (standby === null || newestLsn === undefined) return null;
   const { continuesAfter: _, ...data } = standby.data;
-  const segmentStartLsns = segmentsIn(join(dataDirectory, "pg_wal"), standby.form).map(
+  const segmentStartLsns = segmentsIn(join(dataDirectory, "pg_wal"), standby.walSizes).map(
     ({ startLsn }) => startLsn,
   );
   return { data, fromLsn: segmentStartLsns.sort((one, other) => one - other)[0] ?? newestLsn, newestLsn };
@@ -87,13 +90,13 @@ export async function readHistory(binDirectory: string, dataDirectory: string): 
  * The configuration files that a clone would copy from the primary, and that an adopted standby therefore
  * gets too.
  */
-export const COPIED_FILES = ["postgresql.conf", "postgresql.auto.conf"] as const;
+export const COPIED_CONFIG_FILES = ["postgresql.conf", "postgresql.auto.conf"] as const;
 
 export interface PrimaryAnswer {
   /** True if the primary's WAL contains the last pages of the standby's WAL, byte for byte. */
   readonly hasWal: boolean;
   /**
-   * The texts of the files, in the order of `COPIED_FILES`. An element is null if the primary does not have
+   * The texts of the files, in the order of `COPIED_CONFIG_FILES`. An element is null if the primary does not have
    * that file.
    */
   readonly files: readonly (string | null)[];
@@ -103,15 +106,15 @@ export interface PrimaryAnswer {
  * Asks the primary whether it has the standby's last WAL pages, and fetches its configuration files. If the
  * primary refuses the login or does not answer, the error has PostgreSQL's message.
  */
-export async function askPrimary(
+export async function askPrimaryForWalAndConfig(
   binDirectory: string,
   source: ReplicationConnection,
-  { samples, form }: Pick<StandbyWal, "samples" | "form">,
+  { samples, walSizes: form }: Pick<StandbyWal, "samples" | "walSizes">,
   signal: AbortSignal,
 ): Promise<Result<PrimaryAnswer, string>> {
   const script = [
     ...samples.map((sample) => pageComparisonQuery(sample, form)),
-    ...COPIED_FILES.map(
+    ...COPIED_CONFIG_FILES.map(
       (file) =>
         `SELECT coalesce(translate(encode(pg_read_binary_file('${file}', 0, 1000000, true), 'base64'), E'\\n', ''), '-')`,
     ),
@@ -173,7 +176,7 @@ function newestPageSamples(
 }
 
 function pageSampleAt(file: number, offset: number, startLsn: Lsn, form: WalSizes): WalPageSample {
-  const { bytes, isDated } = validPartOfPage(file, offset, startLsn, form);
+  const { bytes, hasTimestamp: isDated } = validPartOfPage(file, offset, startLsn, form);
   const contents = Buffer.alloc(bytes);
   readSync(file, contents, 0, bytes, offset);
   return {

@@ -2,7 +2,7 @@
 import type { ClusterId } from "../../base/ids.ts";
 import type { PlannedHostSettings } from "../../cluster/adopt/host.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
-import { type ConfigPaths, DEFAULTS, ownedSettings } from "../parameters/render-config.ts";
+import { type ConfigPaths, DEFAULTS, managedParameterValues } from "../parameters/render-config.ts";
 
 /** Placeholder settings for a server that has no upstream and listens on no TCP address. */
 export const UNCONFIGURED_SETTINGS: ManagedSettings = {
@@ -24,7 +24,7 @@ export function plannedSettingsOf(
   paths: ConfigPaths & { readonly postgresLogFile: string },
 ): Omit<PlannedHostSettings, "whyNoPort" | "canMakeSocket"> {
   const settingsWithUpstream = (upstream: ManagedSettings["upstream"]) =>
-    Object.fromEntries(ownedSettings({ ...UNCONFIGURED_SETTINGS, ...host, upstream }, paths));
+    Object.fromEntries(managedParameterValues({ ...UNCONFIGURED_SETTINGS, ...host, upstream }, paths));
   return {
     defaults: Object.fromEntries(DEFAULTS),
     primary: settingsWithUpstream(null),

@@ -1,12 +1,12 @@
 /** The configuration that `guacamole release` writes, so that PostgreSQL runs without guacamole. */
 import { dirname, join } from "node:path";
 import { type ManagedSettings, withIpAddresses } from "../../cluster/managed-settings.ts";
-import type { MemberFiles } from "../conninfo.ts";
+import type { CredentialFiles } from "../conninfo.ts";
 import { ownedSettingsIn, withoutOwnedSettings } from "../parameters/auto-conf.ts";
 import {
   type ConfigPaths,
   DEFAULTS,
-  ownedSettings,
+  managedParameterValues,
   quoteSetting,
   sortedParameters,
 } from "../parameters/render-config.ts";
@@ -55,9 +55,9 @@ export function usualConfigPaths(
  * Returns the files that a standby needs to connect to its upstream, besides the server's TLS files. Each is
  * a pair of its present and its new path.
  */
-export function upstreamCopies(
+export function upstreamLoginFilesToCopy(
   { asksPassword, upstream }: ManagedSettings,
-  from: MemberFiles,
+  from: CredentialFiles,
   { upstreamFiles: to, keyFile }: ConfigPaths,
 ): readonly (readonly [string, string])[] {
   const names = [
@@ -95,7 +95,10 @@ export function renderReleasedConf(settings: ManagedSettings, base: string, path
   const renderLine = ([name, value]: readonly [string, string]): string => `${name} = ${quoteSetting(value)}`;
   // The upstream is given only by its name, because nothing would keep its resolved addresses up to date.
   const upstream = settings.upstream && withIpAddresses(settings.upstream, undefined);
-  const managedValues = ownedSettings({ ...settings, upstream, synchronousStandbyNames: null }, paths);
+  const managedValues = managedParameterValues(
+    { ...settings, upstream, synchronousStandbyNames: null },
+    paths,
+  );
   // Each parameter appears only once, because editing a line that a later one overrides would have no effect.
   const namesSetLater = new Set([
     ...Object.keys(settings.parameters ?? {}),

@@ -74,7 +74,7 @@ const SESSION_SOURCES = new Set(["global", "database", "user", "database user", 
  * With these sources, `pg_settings` hides the configured value: the session has its own, PostgreSQL has
  * computed one from the configured value, or guacamole's file overrides it.
  */
-const HIDING_SOURCES = new Set([...SESSION_SOURCES, "override", "guacamole"]);
+const SOURCES_HIDING_CONFIGURED_VALUE = new Set([...SESSION_SOURCES, "override", "guacamole"]);
 const STARTUP_SOURCES = new Set(["command line", "environment variable"]);
 
 /**
@@ -90,7 +90,9 @@ export function settingsInForce(
     parameters: rows.map((row) => {
       const { name, unit, type, choices } = row;
       const text = row.typed ?? row.inFiles ?? row.builtIn;
-      const setting = SESSION_SOURCES.has(row.source) ? (normalized(row, text) ?? text) : row.setting;
+      const setting = SESSION_SOURCES.has(row.source)
+        ? (normalizeSettingValue(row, text) ?? text)
+        : row.setting;
       return { name, setting, unit, type, choices };
     }),
   };
@@ -100,7 +102,8 @@ function settingOf(row: ParameterRow): ExistingSetting | null {
   const { name, source, file, inFiles, typed } = row;
   const runningValue = configTextOf(row);
   if (STARTUP_SOURCES.has(source)) return { name, value: runningValue, source: "command-line" };
-  if (HIDING_SOURCES.has(source) && typed !== null) return { name, value: typed, source: "command-line" };
+  if (SOURCES_HIDING_CONFIGURED_VALUE.has(source) && typed !== null)
+    return { name, value: typed, source: "command-line" };
   const fileSource = file?.endsWith("/postgresql.auto.conf") === true ? "alter-system" : "file";
   if (inFiles !== null && !isPending(row)) return { name, value: inFiles, source: fileSource };
   return source === "configuration file" ? { name, value: runningValue, source: fileSource } : null;
@@ -109,15 +112,16 @@ function settingOf(row: ParameterRow): ExistingSetting | null {
 /** Checks whether the files have a value that waits for a reload or a restart, or that PostgreSQL rejects. */
 function isPending(row: ParameterRow): boolean {
   const { source, inFiles } = row;
-  if (inFiles === null || HIDING_SOURCES.has(source) || source === "command line") return false;
-  return !isSameValue(normalized(row, inFiles) ?? inFiles, row);
+  if (inFiles === null || SOURCES_HIDING_CONFIGURED_VALUE.has(source) || source === "command line")
+    return false;
+  return !isSameValue(normalizeSettingValue(row, inFiles) ?? inFiles, row);
 }
 
 /**
  * Returns the value as `pg_settings` would show it, or null if the text is not a valid value of this
  * parameter.
  */
-function normalized(row: ExistingParameter, text: string): string | null {
+function normalizeSettingValue(row: ExistingParameter, text: string): string | null {
   const value = normalizeValue(text, { ...row, min: null, max: null });
   return value.ok ? value.value : null;
 }

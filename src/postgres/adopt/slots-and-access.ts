@@ -45,7 +45,7 @@ const ruleFileSql = (setting: string, view: string, field: string) => `
  * Columns that only later versions of PostgreSQL have are read from the row as JSON, so that the query runs
  * on all versions.
  */
-const QUERY = `
+const SLOTS_AND_ACCESS_QUERY = `
   SELECT jsonb_build_object(
     'slots', jsonb_build_object(
       'all', (
@@ -86,7 +86,7 @@ export async function readSlotsAndAccess(
   binDirectory: string,
   socket: ExistingSocket,
 ): Promise<Result<SlotsAndAccess, string>> {
-  const result = await queryExistingServer(binDirectory, socket, [QUERY]);
+  const result = await queryExistingServer(binDirectory, socket, [SLOTS_AND_ACCESS_QUERY]);
   // The cast is safe, because this is the server's answer to guacamole's own query.
   return result.ok ? ok(parseJson(result.value.lines[0] ?? "") as SlotsAndAccess) : err(result.error.message);
 }

@@ -44,7 +44,7 @@ const GUARD_FILE_HEADER = "# Written by guacamole. 'guacamole release' lets Post
  * Returns the path of the guard for configurations outside the data directory. guacamole's own server never
  * reads this file.
  */
-export function formerGuardFileOf({ stateDirectory }: Pick<GuardPaths, "stateDirectory">): string {
+export function outsideConfigGuardFileOf({ stateDirectory }: Pick<GuardPaths, "stateDirectory">): string {
   return join(stateDirectory, "guard-former.conf");
 }
 
@@ -55,14 +55,14 @@ export function dataGuardFileOf({ stateDirectory }: Pick<GuardPaths, "stateDirec
 
 /** Returns the line that includes the guard in a configuration outside the data directory. */
 export function guardLineOf(paths: Pick<GuardPaths, "stateDirectory">): string {
-  return `include_if_exists = ${quoteSetting(formerGuardFileOf(paths))}`;
+  return `include_if_exists = ${quoteSetting(outsideConfigGuardFileOf(paths))}`;
 }
 
 /** Checks whether this host has the guard of an adoption, or its data was copied from a host that has it. */
 export function isGuarded(paths: GuardPaths): boolean {
   return (
-    hasLine(readTextOrEmpty(formerGuardFileOf(paths)), ADOPTED_GUARD_LINE) ||
-    hasLine(readTextOrEmpty(baseFileOf(paths)), ADOPTED_INCLUDE_LINE)
+    hasLine(readTextOrEmpty(outsideConfigGuardFileOf(paths)), ADOPTED_GUARD_LINE) ||
+    hasLine(readTextOrEmpty(postgresqlConfOf(paths)), ADOPTED_INCLUDE_LINE)
   );
 }
 
@@ -89,12 +89,12 @@ export function writeGuard(paths: GuardPaths, isAdopted = true): void {
   ];
   writeGuardFile(hbaFile, "local all postgres peer map=guacamole");
   writeGuardFile(dataGuardFile, ...guardSettings);
-  if (isAdopted) writeFormerGuard(paths, true);
+  if (isAdopted) writeOutsideConfigGuard(paths, true);
   writeGuardFile(
     join(dataDirectory, GUARD_POINTER_FILE),
     `include_if_exists = ${quoteSetting(dataGuardFile)}`,
   );
-  const baseFile = baseFileOf(paths);
+  const baseFile = postgresqlConfOf(paths);
   const line = isAdopted ? ADOPTED_INCLUDE_LINE : PLAIN_INCLUDE_LINE;
   if (hasLine(readTextOrEmpty(baseFile), line)) return;
   // The file may have any encoding, and `latin1` preserves its bytes.
@@ -106,13 +106,13 @@ export function writeGuard(paths: GuardPaths, isAdopted = true): void {
  * Writes the guard for configurations outside the data directory. A configuration that includes it starts no
  * server, and directs Debian's tools to an empty directory in which no server runs.
  */
-export function writeFormerGuard(paths: Pick<GuardPaths, "stateDirectory">, isAdopted: boolean): void {
+export function writeOutsideConfigGuard(paths: Pick<GuardPaths, "stateDirectory">, isAdopted: boolean): void {
   // `pg_ctlcluster` exits with this directory's name in its error message, which explains the failure.
   const emptyDirectory = join(paths.stateDirectory, BLOCKING_PARAMETER);
   // The directory must exist, because Debian's backup timers look up its owner.
   mkdirSync(emptyDirectory, { recursive: true });
   writeGuardFile(
-    formerGuardFileOf(paths),
+    outsideConfigGuardFileOf(paths),
     isAdopted ? ADOPTED_GUARD_LINE : `${BLOCKING_PARAMETER} = here`,
     `data_directory = ${quoteSetting(emptyDirectory)}`,
     `external_pid_file = ${quoteSetting(join(emptyDirectory, "none.pid"))}`,
@@ -129,8 +129,8 @@ function writeGuardFile(file: string, ...lines: readonly string[]): void {
  * names.
  */
 export async function isDataGuarded(paths: GuardPaths): Promise<boolean> {
-  const base = await unlessMissing(readFile(baseFileOf(paths), "utf8"));
-  const pointer = await unlessMissing(stat(guardPointerOf(paths.dataDirectory)));
+  const base = await unlessMissing(readFile(postgresqlConfOf(paths), "utf8"));
+  const pointer = await unlessMissing(stat(guardPointerFileOf(paths.dataDirectory)));
   return (
     pointer !== null && [ADOPTED_INCLUDE_LINE, PLAIN_INCLUDE_LINE].some((line) => hasLine(base ?? "", line))
   );
@@ -140,9 +140,9 @@ export async function isDataGuarded(paths: GuardPaths): Promise<boolean> {
  * Returns a string that changes when `postgresql.conf` or the guard's file in the data directory is written
  * or removed. It only calls `stat`, and reads neither file.
  */
-export async function guardStampOf(paths: GuardPaths): Promise<string> {
-  const base = await unlessMissing(stat(baseFileOf(paths)));
-  const pointer = await unlessMissing(stat(guardPointerOf(paths.dataDirectory)));
+export async function guardChangeKeyOf(paths: GuardPaths): Promise<string> {
+  const base = await unlessMissing(stat(postgresqlConfOf(paths)));
+  const pointer = await unlessMissing(stat(guardPointerFileOf(paths.dataDirectory)));
   return [base, pointer].map((file) => `${file?.ino} ${file?.ctimeMs} ${file?.size}`).join();
 }
 
@@ -154,7 +154,7 @@ export async function guardStampOf(paths: GuardPaths): Promise<string> {
  * needs no free space and cannot recreate a file that the next start has removed. If another program has
  * started the server, its options are not removed, because an adoption reads them.
  */
-export async function dropStartOptions({ dataDirectory, stateDirectory }: GuardPaths): Promise<void> {
+export async function clearPostmasterOpts({ dataDirectory, stateDirectory }: GuardPaths): Promise<void> {
   const path = join(dataDirectory, "postmaster.opts");
   const guacamoleOption = `"config_file=${stateDirectory}/`;
   // The newline shows that PostgreSQL has finished writing the line.
@@ -179,7 +179,7 @@ export function withoutGuard(base: string): string {
 }
 
 /** Returns the path of the file in the data directory through which `postgresql.conf` includes the guard. */
-export function guardPointerOf(dataDirectory: string): string {
+export function guardPointerFileOf(dataDirectory: string): string {
   return join(dataDirectory, GUARD_POINTER_FILE);
 }
 
@@ -187,7 +187,7 @@ function hasLine(text: string, line: string): boolean {
   return text.split(/\r?\n/).includes(line);
 }
 
-function baseFileOf({ dataDirectory }: GuardPaths): string {
+function postgresqlConfOf({ dataDirectory }: GuardPaths): string {
   return join(dataDirectory, "postgresql.conf");
 }
 

@@ -36,7 +36,7 @@ const CACHED_FILES_MAX = 6;
  * ends at a file that neither `restore_command` nor `pg_wal` provides.
  * @throws {UnknownWalFormat}
  */
-export async function withArchive<T>(
+export async function withArchiveWalSource<T>(
   options: ArchiveSourceOptions,
   read: (source: WalSource) => Promise<T>,
 ): Promise<T> {

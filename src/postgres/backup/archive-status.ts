@@ -85,7 +85,10 @@ export function lastWalOnHistory(history: ArchivedHistory): string | null {
  * Lists the files in `names` that belong to the server's history and are not known to be archived, if the
  * timeline of `lastWal` was abandoned. Otherwise the list is empty.
  */
-export function doubtedAmong(names: readonly string[], history: ArchivedHistory): readonly string[] {
+export function unarchivedAfterAbandonedTimeline(
+  names: readonly string[],
+  history: ArchivedHistory,
+): readonly string[] {
   const lastWal = lastWalOnHistory(history);
   return lastWal === history.lastWal ? [] : unarchivedAmong(names, { ...history, lastWal });
 }
@@ -95,7 +98,10 @@ export function doubtedAmong(names: readonly string[], history: ArchivedHistory)
  * between is then missing from the archive.
  * @returns null if there is no such gap.
  */
-export function firstAfterGap(names: readonly string[], history: ArchivedHistory): string | null {
+export function firstSegmentAfterArchiveGap(
+  names: readonly string[],
+  history: ArchivedHistory,
+): string | null {
   const { lastWal, segmentBytes } = history;
   const last = lastWal === null ? null : parseWalSegment(lastWal, segmentBytes);
   const segments = unarchivedAmong(names, history).flatMap(

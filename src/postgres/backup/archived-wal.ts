@@ -58,7 +58,7 @@ const LONG_PAGE_HEADER = { bytes: 40, timelineAt: 4, systemAt: 24 } as const;
  * @param localFile the path of the part of the same segment that this member already has, which must contain
  * the same WAL. Null if there is none.
  */
-export function whyNotSegment(
+export function whyFetchedSegmentIsInvalid(
   file: string,
   { timeline, startLsn }: WalSegment,
   systemIdentifier: string,

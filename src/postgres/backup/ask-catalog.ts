@@ -1,7 +1,7 @@
 /** Reads the catalogs of a server on this host, for a search of the WAL or for a temporary copy. */
 import { parseJson } from "../../base/nesting.ts";
 import { psql, type SuperuserSession } from "../psql.ts";
-import { programSession } from "../session-settings.ts";
+import { programSessionSettings } from "../session-settings.ts";
 
 export interface QueriedServer {
   /** The server's Unix socket. Null if the server is not running. */
@@ -23,7 +23,7 @@ export async function runScriptIn(
 ) {
   if (socket === null) throw new Error("PostgreSQL is not running on this host. Name another --member");
   // `lock_timeout` is set because a catalog may be locked, and the session must not wait for ever.
-  const settings = { ...programSession(major), lock_timeout: "30s", client_encoding: "UTF8" };
+  const settings = { ...programSessionSettings(major), lock_timeout: "30s", client_encoding: "UTF8" };
   const result = await psql({
     ...programOptions,
     script,

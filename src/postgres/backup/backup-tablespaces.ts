@@ -41,12 +41,12 @@ export type TablespaceLocations = ReadonlyMap<string, string>;
  * Returns the tablespaces' locations from the links in `pg_tblspc`. The server reports the same paths to
  * `pg_basebackup`.
  */
-export function locationsOf(dataDirectory: string): TablespaceLocations {
+export function tablespaceLocationsOf(dataDirectory: string): TablespaceLocations {
   return new Map(tablespaceLinksOf(dataDirectory).map((link) => [basename(link), readlinkSync(link)]));
 }
 
 /** Returns why a server with these tablespaces cannot be copied, or null if it can. */
-export function whyNotMappable(locations: TablespaceLocations): string | null {
+export function whyTablespacesCannotBeCopied(locations: TablespaceLocations): string | null {
   const [oid, location] = [...locations].find(([, each]) => !isAbsolute(each)) ?? [];
   if (oid === undefined) return null;
   return `pg_tblspc/${oid} is a relative link, to ${location}. Move that tablespace to a directory outside the data, and link to it by its absolute path`;
@@ -59,7 +59,10 @@ export function whyNotMappable(locations: TablespaceLocations): string | null {
  * @param locations the server's tablespaces at the time when the backup started.
  * @throws {Error} if the backup has a tablespace that is not among them.
  */
-export async function encloseTablespaces(backup: string, locations: TablespaceLocations): Promise<void> {
+export async function makeTablespaceLinksRelative(
+  backup: string,
+  locations: TablespaceLocations,
+): Promise<void> {
   const linkDirectory = join(backup, "pg_tblspc");
   const lines: string[] = [];
   for (const entry of await readdir(linkDirectory, { withFileTypes: true })) {

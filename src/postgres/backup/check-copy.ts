@@ -10,7 +10,7 @@ import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
 import type { RestoreTestCheck } from "../../cluster/backup/backups-spec.ts";
-import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { SUPERUSER } from "../../cluster/roles/check-role.ts";
 import { readTail } from "../../disk/read-part.ts";
 import { type ProgramFailure, type ProgramOptions, runProgram } from "../../system/program.ts";
@@ -27,7 +27,7 @@ export interface CheckedCopy extends IsolatedServerOptions {
 }
 
 /** The result of one check that has not failed, as a clause for the restore test's message. */
-export type Finding = { readonly passed: string } | { readonly skipped: string };
+export type CheckOutcome = { readonly passed: string } | { readonly skipped: string };
 
 type Settings = Readonly<Record<string, string>>;
 
@@ -118,7 +118,7 @@ function formatFirstFew(items: readonly string[]): string {
 /** Verifies the copy's files against the manifest of `pg_basebackup`. Call it before the recovery. */
 export async function checkFiles(
   copy: Pick<CheckedCopy, "binDirectory" | "dataDirectory" | "signal">,
-): Promise<Finding> {
+): Promise<CheckOutcome> {
   if (isProgramMissing(copy, "pg_verifybackup"))
     return { skipped: "files (pg_verifybackup is not installed)" };
   const { binDirectory, dataDirectory, signal } = copy;
@@ -142,7 +142,7 @@ export async function checkFiles(
 }
 
 /** Verifies the page checksums with `pg_checksums`. The copy's server must be shut down. */
-export async function checkPages(copy: CheckedCopy): Promise<Finding> {
+export async function checkPages(copy: CheckedCopy): Promise<CheckOutcome> {
   if (isProgramMissing(copy, "pg_checksums"))
     return { skipped: "page checksums (pg_checksums is not installed)" };
   const badBlocks: string[] = [];
@@ -176,7 +176,7 @@ export async function checkPages(copy: CheckedCopy): Promise<Finding> {
 export async function checkContents(
   copy: CheckedCopy,
   checks: readonly RestoreTestCheck[],
-): Promise<readonly Finding[]> {
+): Promise<readonly CheckOutcome[]> {
   const logFile = checksLogOf(copy.workDirectory);
   const reader = newReaderName();
   await using server = startIsolatedServer(copy, {
@@ -187,16 +187,17 @@ export async function checkContents(
   const isReady = await server.untilReady(copy.clock);
   copy.signal.throwIfAborted();
   if (!isReady)
-    throw failure(
+    throw faultOrPlainError(
       (await loggedDamageErrors(copy)).size > 0,
       `PostgreSQL does not start with the recovered data; ${logFile} says why`,
     );
   const databases = await listDatabases(copy);
-  for (const database of databases) await requireSql(copy, database, ROLLBACK_PREPARED_SQL);
+  for (const database of databases) await runScriptOrThrow(copy, database, ROLLBACK_PREPARED_SQL);
   const relations = await checkRelations(copy, databases);
-  await admitReader(copy, databases, reader);
-  if ("passed" in relations) for (const database of databases) await compareCounts(copy, database, reader);
-  const halfDropped = await requireSql(copy, databases[0] ?? "", HALF_DROPPED_QUERY);
+  await createReaderRole(copy, databases, reader);
+  if ("passed" in relations)
+    for (const database of databases) await compareHeapAndIndexRowCounts(copy, database, reader);
+  const halfDropped = await runScriptOrThrow(copy, databases[0] ?? "", HALF_DROPPED_QUERY);
   const findings = [
     relations,
     ...halfDropped.map((name) => ({ skipped: `database ${name} (it is half dropped)` })),
@@ -206,7 +207,7 @@ export async function checkContents(
 }
 
 /** Returns a `BackupFault` if there is evidence of damage, and otherwise a plain error. */
-function failure(isFault: boolean, message: string): Error {
+function faultOrPlainError(isFault: boolean, message: string): Error {
   return isFault ? new BackupFault("contents", message) : new Error(message);
 }
 
@@ -265,10 +266,14 @@ function describeFailure(copy: CheckedCopy, failure: ProgramFailure): string {
   return `failed${code === null ? "" : ` with SQLSTATE ${code}`} (${checksLogOf(copy.workDirectory)} has the error)`;
 }
 
-async function requireSql(copy: CheckedCopy, database: string, script: string): Promise<readonly string[]> {
+async function runScriptOrThrow(
+  copy: CheckedCopy,
+  database: string,
+  script: string,
+): Promise<readonly string[]> {
   const result = await runScript(copy, database, SUPERUSER, script);
   if (result.ok) return result.lines;
-  throw failure(
+  throw faultOrPlainError(
     (await loggedDamageErrors(copy)).size > 0,
     `a query of the catalog in database "${database}" ${describeFailure(copy, result.error)}`,
   );
@@ -298,31 +303,35 @@ const PREPARE_AMCHECK_SQL = `
   FROM pg_extension WHERE extname = 'amcheck' \\gexec`;
 
 async function listDatabases(copy: CheckedCopy): Promise<readonly string[]> {
-  const [preferredDatabase, fallbackDatabase] = MEMBER_DATABASES;
-  const lines = await requireSql(copy, preferredDatabase, DATABASES_QUERY).catch(() =>
-    requireSql(copy, fallbackDatabase, DATABASES_QUERY),
+  const [preferredDatabase, fallbackDatabase] = REWIND_DATABASES;
+  const lines = await runScriptOrThrow(copy, preferredDatabase, DATABASES_QUERY).catch(() =>
+    runScriptOrThrow(copy, fallbackDatabase, DATABASES_QUERY),
   );
   return lines.map((line) => String(parseJson(line)));
 }
 
 /** Creates the role that reads the tables, and grants it access in each database. */
-async function admitReader(copy: CheckedCopy, databases: readonly string[], reader: string): Promise<void> {
-  await requireSql(copy, databases[0] ?? "", createReaderScript(reader));
+async function createReaderRole(
+  copy: CheckedCopy,
+  databases: readonly string[],
+  reader: string,
+): Promise<void> {
+  await runScriptOrThrow(copy, databases[0] ?? "", createReaderScript(reader));
   const admission = grantReaderScript(reader, privilegedSettings(copy.major));
-  for (const database of databases) await requireSql(copy, database, admission);
+  for (const database of databases) await runScriptOrThrow(copy, database, admission);
 }
 
 /**
  * Checks all tables and indexes with `pg_amcheck`. The superuser can run it, because `amcheck` evaluates an
  * index's expressions as the owner of its table.
  */
-async function checkRelations(copy: CheckedCopy, databases: readonly string[]): Promise<Finding> {
+async function checkRelations(copy: CheckedCopy, databases: readonly string[]): Promise<CheckOutcome> {
   const subject = "tables and indexes";
   if (isProgramMissing(copy, "pg_amcheck")) return { skipped: `${subject} (pg_amcheck is not installed)` };
   const availabilityQuery = "SELECT name FROM pg_available_extensions WHERE name = 'amcheck'";
-  if ((await requireSql(copy, databases[0] ?? "", availabilityQuery)).length === 0)
+  if ((await runScriptOrThrow(copy, databases[0] ?? "", availabilityQuery)).length === 0)
     return { skipped: `${subject} (the extension amcheck is not installed)` };
-  for (const database of databases) await requireSql(copy, database, PREPARE_AMCHECK_SQL);
+  for (const database of databases) await runScriptOrThrow(copy, database, PREPARE_AMCHECK_SQL);
   const report: string[] = [];
   const args = ["--all", "--install-missing", "--heapallindexed", "--progress", "--no-password"];
   const result = await runOnCopy(copy, ["pg_amcheck", ...args], {
@@ -367,7 +376,7 @@ async function checkRelations(copy: CheckedCopy, databases: readonly string[]): 
  * with the OID and the rows that a sequential scan finds, and one line with the rows that an index scan
  * finds.
  */
-const COUNT_TWICE_SQL = `
+const COUNT_HEAP_AND_INDEX_ROWS_SQL = `
   SET search_path = pg_catalog;
   SET client_encoding = SQL_ASCII;
   SET jit = off;
@@ -387,9 +396,13 @@ const COUNT_TWICE_SQL = `
  * pages. An index-only scan counts them if the visibility map shows the page as all-visible, and otherwise
  * fails to read the page.
  */
-async function compareCounts(copy: CheckedCopy, database: string, reader: string): Promise<void> {
+async function compareHeapAndIndexRowCounts(
+  copy: CheckedCopy,
+  database: string,
+  reader: string,
+): Promise<void> {
   copy.onProgress(`counting the rows of tables and indexes in database "${database}"`);
-  const result = await runScript(copy, database, reader, COUNT_TWICE_SQL);
+  const result = await runScript(copy, database, reader, COUNT_HEAP_AND_INDEX_ROWS_SQL);
   const isDamaged = !result.ok && (await loggedDamageErrors(copy)).size > 0;
   const mismatchedOids = result.lines.flatMap((line, at) => {
     const [, oid, rows] = /^(\d+)\|(\d+)$/.exec(line) ?? [];
@@ -399,14 +412,14 @@ async function compareCounts(copy: CheckedCopy, database: string, reader: string
   if (mismatchedOids.length > 0) {
     const query = `
       SELECT format('%s in file %s', oid::regclass, pg_relation_filepath(oid)) FROM pg_class WHERE oid IN (${mismatchedOids.join()})`;
-    const tables = formatFirstFew(await requireSql(copy, database, query));
+    const tables = formatFirstFew(await runScriptOrThrow(copy, database, query));
     throw new BackupFault(
       "contents",
       `a table lacks rows that its index has, in database "${database}": ${tables}. ${CLUSTER_DAMAGE_REMEDY}`,
     );
   }
   if (!result.ok)
-    throw failure(
+    throw faultOrPlainError(
       isDamaged,
       `counting the rows in database "${database}" ${describeFailure(copy, result.error)}`,
     );
@@ -476,12 +489,12 @@ async function checkQueries(
   databases: readonly string[],
   checks: readonly RestoreTestCheck[],
   reader: string,
-): Promise<Finding> {
+): Promise<CheckOutcome> {
   const failed: string[] = [];
   for (const [at, check] of checks.entries()) {
     copy.onProgress(`query ${at + 1} of ${checks.length}`);
     const why = databases.includes(check.database)
-      ? await whyNotTrue(copy, check, reader)
+      ? await whyUserQueryFails(copy, check, reader)
       : "did not run: the copy has no such database that allows connections";
     if (why !== null) failed.push(`query ${at + 1} in database "${check.database}" ${why}`);
   }
@@ -491,7 +504,7 @@ async function checkQueries(
   );
 }
 
-async function whyNotTrue(
+async function whyUserQueryFails(
   copy: CheckedCopy,
   { database, sql }: RestoreTestCheck,
   reader: string,

@@ -3,9 +3,9 @@
  * the cluster. guacamole only prints these commands, because only a person knows whether the old rows still
  * fit.
  */
-import type { CopyRequest } from "../../cluster/backup/search-or-copy.ts";
+import type { TemporaryCopyRequest } from "../../cluster/backup/search-or-copy.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
-import { literal } from "../quote-sql.ts";
+import { quoteSqlLiteral } from "../quote-sql.ts";
 import { databasesOf, type QueriedServer, rowsOf, runScriptIn } from "./ask-catalog.ts";
 import { ROLLBACK_PREPARED_SQL } from "./check-copy.ts";
 import { shellCommand } from "./pgbackrest.ts";
@@ -20,7 +20,7 @@ type Table = Record<"oid" | "name" | "owner" | "shape", string> & Record<"sequen
  * For each state that a table can have in the live cluster, the sentence that is printed above the load
  * command. A command that may do harm is printed as a shell comment.
  */
-const HEADINGS = {
+const HEADINGS_BY_TABLE_STATE = {
   dropped: "To bring the dropped table back:",
   keyed: "To insert the old rows whose unique key is missing (a row whose key was changed comes twice):",
   triggered: "INSERT triggers or rules would fire, and may change rows. If that is right, run without #:",
@@ -53,7 +53,7 @@ const QUIET_PSQL_OPTIONS = ["-Xq", "-o", "/dev/null", "-v", "ON_ERROR_STOP=1"];
 export async function instructionsFor(
   copy: QueriedServer,
   live: QueriedServer,
-  request: CopyRequest,
+  request: TemporaryCopyRequest,
 ): Promise<string[]> {
   const copyDatabases = await databasesOf(copy);
   const database =
@@ -62,7 +62,11 @@ export async function instructionsFor(
   const loadCommands = await loadCommandsOf(copy, live, request, database).catch((error: Error) => [
     `Warning: ${error.message}.`,
   ]);
-  const lines = ["To connect:", `  ${commandOn(copy, "psql", database ?? "postgres")}`, ...loadCommands];
+  const lines = [
+    "To connect:",
+    `  ${clientCommandFor(copy, "psql", database ?? "postgres")}`,
+    ...loadCommands,
+  ];
   // A line break in a name would end a shell comment, and the shell would run the rest of the name.
   return lines.map((line) =>
     /\p{Cc}/u.test(line) ? "  # No command: a name has a control character." : line,
@@ -72,7 +76,7 @@ export async function instructionsFor(
 async function loadCommandsOf(
   copy: QueriedServer,
   live: QueriedServer,
-  { table, addresses }: CopyRequest,
+  { table, addresses }: TemporaryCopyRequest,
   database?: string,
 ) {
   // Prepared transactions in the copy would hold their locks for ever and block a dump, so they are ended
@@ -83,7 +87,7 @@ async function loadCommandsOf(
   ))
     await runScriptIn(copy, each.database, ROLLBACK_PREPARED_SQL);
   if (database === undefined) throw new Error("the copy has no such database");
-  const dump = (...options: readonly string[]) => commandOn(copy, "pg_dump", database, ...options);
+  const dump = (...options: readonly string[]) => clientCommandFor(copy, "pg_dump", database, ...options);
   // The superuser can log in to the primary only from the primary's host.
   const isPrimary = (await rowsOf(live, "SELECT WHERE NOT pg_is_in_recovery()")).length > 0;
   const host = addresses[0]?.replace(/^\[|\]?:\d+$/g, "") ?? "";
@@ -91,16 +95,20 @@ async function loadCommandsOf(
   if (![...(await databasesOf(live)).values()].includes(database))
     return [
       "To bring the database back (if the load breaks off, the new database is incomplete):",
-      `  ${dump("--create")} | ${onPrimary(commandOn(live, "psql", "postgres", ...QUIET_PSQL_OPTIONS))}`,
+      `  ${dump("--create")} | ${onPrimary(clientCommandFor(live, "psql", "postgres", ...QUIET_PSQL_OPTIONS))}`,
     ];
   if (table === null) return ["To dump a table:", `  ${dump("-t", "TABLE")}`];
   const tables = await rowsOf<Table>(copy, tablesQuery(table), database);
   if (tables.length === 0) throw new Error(`the copy has no table ${table} in that database`);
   const [owner = "", ...otherOwners] = new Set(tables.map((each) => each.owner));
-  const loginQuery = `SELECT FROM pg_authid WHERE rolname = ${literal(owner)} AND rolcanlogin AND rolpassword IS NOT NULL`;
+  const loginQuery = `SELECT FROM pg_authid WHERE rolname = ${quoteSqlLiteral(owner)} AND rolcanlogin AND rolpassword IS NOT NULL`;
   const uri = `postgresql://${encodeURIComponent(owner)}@${addresses}/${encodeURIComponent(database)}?target_session_attrs=read-write`;
   const canOwnerLogIn = otherOwners.length === 0 && (await rowsOf(live, loginQuery)).length > 0;
-  const liveStates = await rowsOf<{ fate: keyof typeof HEADINGS }>(live, liveStatesQuery(tables), database);
+  const liveStates = await rowsOf<{ fate: keyof typeof HEADINGS_BY_TABLE_STATE }>(
+    live,
+    liveTableStatesQuery(tables),
+    database,
+  );
   return [...Map.groupBy(tables, (_, at) => liveStates[at]?.fate ?? "dropped")].flatMap(([fate, group]) => {
     // A data-only dump would also reset the table's sequences to their old values, and later inserts would
     // fail.
@@ -118,9 +126,12 @@ async function loadCommandsOf(
     const options = [...QUIET_PSQL_OPTIONS, "-c", ["BEGIN", ...advances].join("; "), "-f", "-"];
     const loadCommand = canOwnerLogIn
       ? shellCommand([`${live.binDirectory}/psql`, ...options, uri])
-      : onPrimary(commandOn(live, "psql", database, ...options));
+      : onPrimary(clientCommandFor(live, "psql", database, ...options));
     const commentPrefix = fate === "dropped" || fate === "keyed" ? "" : "# ";
-    return [HEADINGS[fate], `  ${commentPrefix}(${dumpCommand} && echo 'COMMIT;') | ${loadCommand}`];
+    return [
+      HEADINGS_BY_TABLE_STATE[fate],
+      `  ${commentPrefix}(${dumpCommand} && echo 'COMMIT;') | ${loadCommand}`,
+    ];
   });
 }
 
@@ -129,7 +140,7 @@ async function loadCommandsOf(
  * unique key that is nullable or partial does not prevent duplicate rows, so it is ignored. INSERT is the bit
  * 4 in `tgtype`, and the value 3 in `ev_type`.
  */
-function liveStatesQuery(tables: readonly Table[]): string {
+function liveTableStatesQuery(tables: readonly Table[]): string {
   return `
     SELECT CASE WHEN EXISTS (SELECT FROM pg_class WHERE oid = id AND oid::regclass::text <> name) THEN 'renamed'
       WHEN to_regclass(name) IS NULL THEN 'dropped'
@@ -138,7 +149,7 @@ function liveStatesQuery(tables: readonly Table[]): string {
         AND indkey[0:indnkeyatts - 1] <@ ARRAY(SELECT attnum FROM pg_attribute WHERE attrelid = indrelid AND attnotnull)) THEN 'keyless'
       WHEN EXISTS (SELECT FROM pg_trigger WHERE tgrelid = to_regclass(name) AND NOT tgisinternal AND tgenabled IN ('O', 'A') AND tgtype & 4 > 0)
         OR EXISTS (SELECT FROM pg_rewrite WHERE ev_class = id AND ev_type = '3') THEN 'triggered' ELSE 'keyed' END AS fate
-    FROM (VALUES ${tables.map(({ oid, name, shape }, at) => `(${at}, ${oid}::oid, ${literal(name)}, ${literal(shape)})`)}) AS old (at, id, name, shape) ORDER BY at`;
+    FROM (VALUES ${tables.map(({ oid, name, shape }, at) => `(${at}, ${oid}::oid, ${quoteSqlLiteral(name)}, ${quoteSqlLiteral(shape)})`)}) AS old (at, id, name, shape) ORDER BY at`;
 }
 
 /**
@@ -150,7 +161,7 @@ function liveStatesQuery(tables: readonly Table[]): string {
 function tablesQuery(nameOrNumbers: string): string {
   return `
     WITH named AS (
-      SELECT oid FROM pg_class, unnest(ARRAY[${(/^[\d,]+$/.test(nameOrNumbers) ? nameOrNumbers.split(",") : [nameOrNumbers]).map(literal)}]) AS word
+      SELECT oid FROM pg_class, unnest(ARRAY[${(/^[\d,]+$/.test(nameOrNumbers) ? nameOrNumbers.split(",") : [nameOrNumbers]).map(quoteSqlLiteral)}]) AS word
       WHERE word IN (oid::text, relfilenode::text) OR oid::regclass::text IN (word, 'public.' || word, 'public.' || quote_ident(word)))
     SELECT oid, oid::regclass::text AS name, pg_get_userbyid(relowner) AS owner, ${TABLE_FINGERPRINT} AS shape, owned.* FROM pg_class, LATERAL (
       SELECT coalesce(array_agg(objid::regclass::text), '{}') AS sequences, coalesce(array_agg(format(
@@ -166,7 +177,7 @@ function tablesQuery(nameOrNumbers: string): string {
  * Returns a shell command that runs one of PostgreSQL's client programs as the superuser. The person who runs
  * the command must be allowed to use `sudo`.
  */
-function commandOn(
+function clientCommandFor(
   { socket, binDirectory }: QueriedServer,
   program: string,
   database: string,

@@ -7,8 +7,8 @@
  * `SET ROLE`, so the reader role logs in by itself.
  */
 import { randomBytes } from "node:crypto";
-import { POWERFUL_ROLES } from "../../cluster/roles/declared.ts";
-import { literal } from "../quote-sql.ts";
+import { PRIVILEGED_PREDEFINED_ROLES } from "../../cluster/roles/declared.ts";
+import { quoteSqlLiteral } from "../quote-sql.ts";
 
 /** Objects with a lower OID were created by `initdb`. */
 const FIRST_NORMAL_OID = 16_384;
@@ -45,7 +45,7 @@ export function createReaderScript(reader: string): string {
 const IS_SAFE_TO_EXECUTE = `
   (lanpltrusted OR provolatile = 'i') AND NOT (prosecdef AND EXISTS (
     SELECT FROM pg_roles WHERE pg_has_role(proowner, pg_roles.oid, 'MEMBER')
-      AND (rolsuper OR rolcreaterole OR rolreplication OR rolname IN (${[...POWERFUL_ROLES].map(literal).join(", ")}))))`;
+      AND (rolsuper OR rolcreaterole OR rolreplication OR rolname IN (${[...PRIVILEGED_PREDEFINED_ROLES].map(quoteSqlLiteral).join(", ")}))))`;
 
 /**
  * Returns the script, to be run in each database, that grants the reader role the privileges which it needs
@@ -57,7 +57,7 @@ const IS_SAFE_TO_EXECUTE = `
 export function grantReaderScript(reader: string, settings: Readonly<Record<string, string>>): string {
   // `pg_read_all_data` does not cover large objects.
   const lines = Object.entries({ ...settings, lo_compat_privileges: "on" }).map(
-    ([name, value]) => `ALTER ROLE ${reader} IN DATABASE :"DBNAME" SET ${name} = ${literal(value)};`,
+    ([name, value]) => `ALTER ROLE ${reader} IN DATABASE :"DBNAME" SET ${name} = ${quoteSqlLiteral(value)};`,
   );
   // With SQL_ASCII, names are sent back to the server byte for byte.
   return `

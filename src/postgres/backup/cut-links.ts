@@ -16,7 +16,7 @@ const WRITTEN_DIRECTORY = /^(?:base|global|pg_[a-z_]+)$/;
  * @throws {Error} if another directory that PostgreSQL writes into is a link, or if a tablespace is shared
  * with the member's data or lies inside the copy.
  */
-export async function cutLinks(copy: string, memberDataDirectory: string): Promise<void> {
+export async function isolateCopyFromSymlinks(copy: string, memberDataDirectory: string): Promise<void> {
   const links = readdirSync(copy, { withFileTypes: true }).filter(
     (each) => each.isSymbolicLink() && WRITTEN_DIRECTORY.test(each.name),
   );

@@ -32,11 +32,11 @@ import { readHead } from "../../disk/read-part.ts";
  * The subdirectory into which files are written before they get their final name. Leftover files can be found
  * there without listing the whole archive.
  */
-export const INCOMING = ".incoming";
+export const INCOMING_DIRECTORY = ".incoming";
 /** The suffix under which an incomplete file that another program left in the archive is set aside. */
 const INCOMPLETE_SUFFIX = ".incomplete";
 /**
- * A file in `INCOMING` that has not been modified for this long is removed. If its writer is still running,
+ * A file in `INCOMING_DIRECTORY` that has not been modified for this long is removed. If its writer is still running,
  * that writer fails and PostgreSQL tries again.
  */
 const ABANDONED_AFTER_MS = 60_000;
@@ -68,7 +68,7 @@ type Comparison = "absent" | "same" | "torn" | "other";
  */
 export function archiveFile(file: string, directory: string): { readonly aside: string | null } {
   requireArchive(directory);
-  requireNotForeign(file, directory);
+  requireArchiveOfSameCluster(file, directory);
   const target = join(directory, basename(file));
   let aside: string | null = null;
   if (!isArchived(compare(file, target), target)) aside = copyIntoArchive(file, directory, target);
@@ -114,7 +114,7 @@ const DRY_RUN_MARKER_PREFIX = ".dry-run-";
  * @param dryRunId the number of a dry run. The marker of a dry run applies only to that dry run.
  */
 function markerPathIn(directory: string, dryRunId: number | undefined): string {
-  return join(directory, dryRunId === undefined ? INCOMING : `${DRY_RUN_MARKER_PREFIX}${dryRunId}`);
+  return join(directory, dryRunId === undefined ? INCOMING_DIRECTORY : `${DRY_RUN_MARKER_PREFIX}${dryRunId}`);
 }
 
 /**
@@ -151,7 +151,7 @@ export function requireArchive(directory: string): void {
   if (!stats.isDirectory()) throw new Error(`${directory} is not a directory`);
   if (lacksArchiveMarker(directory) && stats.dev === statSync(`${directory}/..`).dev)
     throw new Error(
-      `${directory} is empty. Is its disk mounted? If a new archive is to begin there, make the directory ${join(directory, INCOMING)} as PostgreSQL's system user`,
+      `${directory} is empty. Is its disk mounted? If a new archive is to begin there, make the directory ${join(directory, INCOMING_DIRECTORY)} as PostgreSQL's system user`,
     );
 }
 
@@ -195,7 +195,7 @@ export async function foreignSegmentAmong(
   return foreign;
 }
 
-function requireNotForeign(file: string, directory: string): void {
+function requireArchiveOfSameCluster(file: string, directory: string): void {
   const name = basename(file);
   const system = SEGMENT_NAME.test(name) ? systemIdentifierOf(file) : null;
   if (system === null) return;
@@ -236,11 +236,11 @@ function isArchived(comparison: Comparison, target: string): boolean {
 }
 
 /**
- * Copies the file into `INCOMING`, and then gives the copy its final name.
+ * Copies the file into `INCOMING_DIRECTORY`, and then gives the copy its final name.
  * @returns the path to which a torn file was moved, or null.
  */
 function copyIntoArchive(file: string, directory: string, target: string): string | null {
-  const incoming = join(directory, INCOMING);
+  const incoming = join(directory, INCOMING_DIRECTORY);
   failsWith(["EEXIST"], () => mkdirSync(incoming));
   const temporaryFile = join(incoming, `${basename(file)}-${crypto.randomUUID()}`);
   try {

@@ -10,7 +10,7 @@ import { formatLsn, type Lsn, parseLsn } from "../../base/lsn.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { runProgram } from "../../system/program.ts";
 import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
-import { recordBefore } from "../wal/replay-end.ts";
+import { firstRecordOfEarlierPage } from "../wal/replay-end.ts";
 import { requireKnownFormat } from "../wal/wal-format.ts";
 import { segmentName, type WalSizes } from "../wal/wal-segments.ts";
 import { type ArchiveFetch, fetchFromArchive } from "./fetch-from-archive.ts";
@@ -115,7 +115,7 @@ export async function* dumpSegments(
     }
     // The last record may continue in the next segment, so the next run starts before that record.
     await using pages = new RecoveryPages(directory, SINGLE_TIMELINE, form);
-    const nextStartLsn = (await recordBefore(pages, at + segmentBytes)) ?? at + segmentBytes;
+    const nextStartLsn = (await firstRecordOfEarlierPage(pages, at + segmentBytes)) ?? at + segmentBytes;
     // If one record fills the entire segment, `pg_waldump` finds no record. That is no problem, because the
     // next run starts at the same LSN.
     yield { at, name, problem: nextStartLsn === startLsn ? null : problem };

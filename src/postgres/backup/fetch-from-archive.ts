@@ -48,7 +48,7 @@ const DEADLINE_MS = 60_000;
  * Environment variables override the tools' configuration files, but not options in the command. If the
  * command has `--archive-async`, the variables only make the queue as short as possible.
  */
-function withoutSpool(command: string): Readonly<Record<string, string>> {
+function noPrefetchEnvironment(command: string): Readonly<Record<string, string>> {
   return {
     // pgBackRest refuses `--spool-path` unless `archive-async` is on.
     ...(command.includes("--spool-path") ? {} : { PGBACKREST_ARCHIVE_ASYNC: "n" }),
@@ -86,7 +86,7 @@ export function runWalCommand(
   const { dataDirectory: directory, wal, path, environment: extraVariables, signal } = run;
   const values: Readonly<Record<string, string>> = { p: path, f: wal, r: wal, "%": "%" };
   const command = ["/bin/sh", "-c", template.replaceAll(placeholders, (_all, name) => values[name] ?? "")];
-  const spoolVariables = run.isSequential === true ? {} : withoutSpool(template);
+  const spoolVariables = run.isSequential === true ? {} : noPrefetchEnvironment(template);
   const environment = { ...serverEnvironment(process.env, directory), ...spoolVariables, ...extraVariables };
   const limit =
     signal === undefined

@@ -29,7 +29,7 @@ const FIRST_NORMAL_OID = 16_384;
 const [PG_TYPE, PG_CLASS] = [1247, 1259];
 
 /**
- * Returns the query for the relations that `changesOf` needs for these commits, which must all be of one
+ * Returns the query for the relations that `destructiveChangesOf` needs for these commits, which must all be of one
  * database. The query locks no user table.
  */
 export function relationsQuery(commits: readonly Commit[]): string {
@@ -47,21 +47,21 @@ export function relationsQuery(commits: readonly Commit[]): string {
 }
 
 /**
- * Checks whether `changesOf` may find anything in the commit, so that the catalog is not queried for ordinary
+ * Checks whether `destructiveChangesOf` may find anything in the commit, so that the catalog is not queried for ordinary
  * transactions.
  */
-export function mayMatter(commit: Commit, minRows: number): boolean {
-  return commit.of("remove").size > 0 || changesOf(commit, new Map(), minRows).length > 0;
+export function mayHaveDestructiveChanges(commit: Commit, minRows: number): boolean {
+  return commit.of("remove").size > 0 || destructiveChangesOf(commit, new Map(), minRows).length > 0;
 }
 
 /**
  * Returns the drops, truncations, rewrites and large deletions or updates that the commit made.
  * @param catalog is empty if the database cannot be queried.
  */
-export function changesOf(commit: Commit, catalog: Catalog, minRows: number): JudgedChange[] {
+export function destructiveChangesOf(commit: Commit, catalog: Catalog, minRows: number): JudgedChange[] {
   if (commit.of("drop-database").size > 0)
     return [{ kind: "drop-database", isUncertain: false, relations: [], rows: null }];
-  const rows = (["delete", "update"] as const).map((kind) => rowsIn(commit, catalog, kind));
+  const rows = (["delete", "update"] as const).map((kind) => rowChangeIn(commit, catalog, kind));
   const fileChanges =
     commit.of("remove").size === 0 ? [] : [dropIn(commit, catalog), truncationIn(commit, catalog)];
   return [...fileChanges, ...rows].filter(
@@ -124,7 +124,7 @@ function truncationIn(commit: Commit, catalog: Catalog): JudgedChange {
  * Adds up the rows that the commit deleted or updated. The result is uncertain if a file no longer belongs to
  * any relation, because it may have been a TOAST table, whose rows are only chunks of values.
  */
-function rowsIn({ of }: Commit, catalog: Catalog, kind: "delete" | "update"): JudgedChange {
+function rowChangeIn({ of }: Commit, catalog: Catalog, kind: "delete" | "update"): JudgedChange {
   const rowCountsByFile = [...of(kind)].filter(
     ([file]) => catalog.get(file)?.isTable ?? file >= FIRST_NORMAL_OID,
   );

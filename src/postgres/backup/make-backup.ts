@@ -4,10 +4,14 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
-import { type JobProgram, runProgram } from "../../system/program.ts";
+import { type JobProgramOptions, runProgram } from "../../system/program.ts";
 import { type CopyProgress, parseCopyProgress } from "../replication/clone.ts";
 import { tablespaceMappingOption } from "../tablespaces.ts";
-import { encloseTablespaces, TABLESPACES_DIRECTORY, type TablespaceLocations } from "./backup-tablespaces.ts";
+import {
+  makeTablespaceLinksRelative,
+  TABLESPACES_DIRECTORY,
+  type TablespaceLocations,
+} from "./backup-tablespaces.ts";
 
 export interface BasebackupOptions {
   readonly binDirectory: string;
@@ -17,7 +21,7 @@ export interface BasebackupOptions {
   readonly tablespaces: TablespaceLocations;
   /** The empty directory into which the backup is written. */
   readonly target: string;
-  readonly program: JobProgram;
+  readonly program: JobProgramOptions;
   readonly onProgress: (progress: CopyProgress) => void;
 }
 
@@ -82,7 +86,7 @@ export async function takeBasebackup(run: BasebackupOptions): Promise<Result<Com
       `pg_basebackup leaves out ${abortOnSkippedFile.signal.reason}, which is a link or a special file. Put the data itself there, or move it with a tablespace`,
     );
   if (!copied.ok) return err(copied.error.message);
-  await encloseTablespaces(target, run.tablespaces);
+  await makeTablespaceLinksRelative(target, run.tablespaces);
   const label = await readFile(join(target, "backup_label"), "utf8");
   const startWal = /^START WAL LOCATION: .*\(file ([0-9A-F]{24})\)$/m.exec(label)?.[1];
   if (startWal === undefined) return err("the backup's label does not say where its recovery begins");

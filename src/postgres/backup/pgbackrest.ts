@@ -61,7 +61,7 @@ export function infoCommand(tool: PgBackRest, ...options: readonly string[]): re
 }
 
 /**
- * Returns the command whose output `whyNoBackups` parses. The command reads only pgBackRest's configuration
+ * Returns the command whose output `whyHostCannotBackUp` parses. The command reads only pgBackRest's configuration
  * file, and contacts no repository.
  */
 export function repositoryHostCommand(tool: PgBackRest): readonly string[] {
@@ -82,7 +82,7 @@ export const REMOTE_REPOSITORY_LIMITATION = {
  * Returns why pgBackRest cannot take backups on this host, or null if no obstacle is known. pgBackRest 2.45
  * shows the `repo-host` of its first repository only.
  */
-export function whyNoBackups({ repository }: PgBackRest, help: string): string | null {
+export function whyHostCannotBackUp({ repository }: PgBackRest, help: string): string | null {
   const isOld = Number(/^pgBackRest 2\.(\d+)/.exec(help)?.[1]) < REMOTE_REPOSITORY_LIMITATION.untilMinor;
   const labels = (repository ?? 1) === 1 ? "current|  repo1" : `  repo${repository}`;
   return isOld && new RegExp(`^(?:${labels}): \\S`, "m").test(help) ? REMOTE_REPOSITORY_LIMITATION.why : null;

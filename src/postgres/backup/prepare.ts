@@ -1,10 +1,10 @@
 /**
- * Runs the SQL of a `Preparation` on the primary: switching to a new WAL file so that the current one is
+ * Runs the SQL of a `WalPreparation` on the primary: switching to a new WAL file so that the current one is
  * archived, or writing a checkpoint after a tablespace was created.
  */
 import type postgres from "postgres";
 import { parseLsn } from "../../base/lsn.ts";
-import type { Preparation, WalEnd } from "../../cluster/backup/backup.ts";
+import type { WalEnd, WalPreparation } from "../../cluster/backup/backup.ts";
 import { TEST_WRITE_STATEMENTS } from "../probe-query.ts";
 
 const IS_ARCHIVING_QUERY = "SELECT WHERE current_setting('archive_mode') <> 'off'";
@@ -30,7 +30,7 @@ const FLUSH_LSN_QUERY =
  */
 export async function runPreparation(
   sql: postgres.Sql,
-  preparation: Preparation,
+  preparation: WalPreparation,
   point?: string,
 ): Promise<WalEnd | null> {
   const isWalSwitch = preparation === "close-wal";

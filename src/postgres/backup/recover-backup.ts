@@ -12,12 +12,12 @@ import type { Clock } from "../../base/clock.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { RestoreTarget } from "../../cluster/backup/restore.ts";
 import { requireControlData } from "../control-data.ts";
-import { cleanAutoConf } from "../parameters/auto-conf.ts";
+import { removeFromAutoConf } from "../parameters/auto-conf.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
-import { pauseInCopy } from "../replication/pause-subscriptions.ts";
+import { pauseSubscriptionsInCopy } from "../replication/pause-subscriptions.ts";
 import { ScratchServer, type ScratchServerOptions, type ScratchSettings } from "../scratch-server.ts";
-import { LOG_LINE_PREFIX, recoveryResultIn, wrongSizeIn } from "./recovery-log.ts";
-import { withPath } from "./shell-path.ts";
+import { LOG_LINE_PREFIX, recoveryResultIn, wrongSegmentSizeIn } from "./recovery-log.ts";
+import { substitutePathPlaceholder } from "./shell-path.ts";
 import { type UnusableObject, unusableObjectsIn } from "./unusable-objects.ts";
 
 export interface BackupRecovery {
@@ -116,7 +116,7 @@ async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupR
     restoreCommand?.endsWith(failAsNotFound) === false
   )
     return { ...failed, restoreCommand: `(${restoreCommand}\n)${failAsNotFound}` };
-  const wrongSize = wrongSizeIn(log);
+  const wrongSize = wrongSegmentSizeIn(log);
   if (wrongSize === null || restoreCommand === null) return null;
   // If the short segment is padded with zeros, PostgreSQL replays it up to its last complete record.
   const padWithZeros = ` && case %f in *.history) ;; *) truncate -c -s ${wrongSize.segmentBytes} %p;; esac`;
@@ -137,7 +137,7 @@ async function runServer(recovery: BackupRecovery): Promise<readonly UnusableObj
   // Somebody may have created `recovery.signal` as root, so the file is replaced and not overwritten.
   rmSync(recoverySignal, { force: true });
   writeFileSync(recoverySignal, "");
-  if (recovery.restoreCommand !== null) cleanAutoConf(dataDirectory, new Set(["restore_command"]));
+  if (recovery.restoreCommand !== null) removeFromAutoConf(dataDirectory, new Set(["restore_command"]));
   // The WAL record of `CREATE TABLESPACE` names an absolute path, where files may remain even after their
   // data directory is gone. With a read-only `pg_tblspc`, PostgreSQL cannot create the link, and recovery
   // fails before it writes to that path.
@@ -149,7 +149,7 @@ async function runServer(recovery: BackupRecovery): Promise<readonly UnusableObj
     const isClean = isPromoted && (await server.stop("fast"));
     if (signal.aborted) throw new Error("it was cancelled");
     if (!isClean) return null;
-    const paused = await pauseInCopy(server);
+    const paused = await pauseSubscriptionsInCopy(server);
     if (!paused.ok) throw new Error(paused.error);
     return await unusableObjectsIn(server);
   } finally {
@@ -257,5 +257,5 @@ function renderSettings(recovery: IsolatedServerOptions): string {
  */
 export function withAbsolutePath(command: string, dataDirectory: string): string {
   const absolutePath = `${dataDirectory.replaceAll("%", "%%")}/%p`;
-  return withPath(command, absolutePath, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));
+  return substitutePathPlaceholder(command, absolutePath, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));
 }

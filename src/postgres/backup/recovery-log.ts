@@ -20,8 +20,11 @@ export function recoveryResultIn(log: string): LoggedResult {
   return {
     endWal: restored.at(-1) ?? null,
     highestWal: restored.toSorted().at(-1) ?? null,
-    lastCommitMs: timeAfter(log, "last completed transaction was at log time"),
-    nextCommitMs: timeAfter(log, String.raw`recovery stopping before \w+ of transaction \d+, time`),
+    lastCommitMs: loggedTimeAfterPhrase(log, "last completed transaction was at log time"),
+    nextCommitMs: loggedTimeAfterPhrase(
+      log,
+      String.raw`recovery stopping before \w+ of transaction \d+, time`,
+    ),
     hasReachedTarget: !log.includes(`FATAL:  ${TARGET_NOT_REACHED}`),
   };
 }
@@ -31,7 +34,7 @@ export function restoredWalIn(log: string): readonly string[] {
   return [...log.matchAll(/LOG: {2}restored log file "([0-9A-F]{24})"/g)].map(([, wal = ""]) => wal);
 }
 
-function timeAfter(log: string, phrase: string): number | null {
+function loggedTimeAfterPhrase(log: string, phrase: string): number | null {
   const [, day, time] = [...log.matchAll(new RegExp(`LOG: {2}${phrase} ${TIME}`, "g"))].at(-1) ?? [];
   return day === undefined ? null : Date.parse(`${day}T${time}Z`);
 }
@@ -46,7 +49,9 @@ export function describeRecoveryEnd(log: string): string {
  * Describes the first file from the archive that did not have the size of a segment. Returns null if there
  * was no such file.
  */
-export function wrongSizeIn(log: string): { readonly why: string; readonly segmentBytes: number } | null {
+export function wrongSegmentSizeIn(
+  log: string,
+): { readonly why: string; readonly segmentBytes: number } | null {
   const [, wal, bytes, expectedBytes] =
     /FATAL: {2}archive file "(\w+)" has wrong size: (\d+) instead of (\d+)/.exec(log) ?? [];
   if (wal === undefined) return null;
@@ -57,7 +62,7 @@ export function wrongSizeIn(log: string): { readonly why: string; readonly segme
 }
 
 /** The start of the failure message for a recovery that stopped at a `CREATE TABLESPACE`. */
-export const LATER_TABLESPACE = "a tablespace was created after the backup";
+export const TABLESPACE_AFTER_BACKUP_MESSAGE = "a tablespace was created after the backup";
 
 /** Returns why the recovering server exited. The text contains no output of `restore_command`. */
 export function describeRecoveryFailure(log: string, tablespaceAdvice: string): string {
@@ -69,7 +74,7 @@ export function describeRecoveryFailure(log: string, tablespaceAdvice: string): 
   const [, tablespaceLocation] =
     /CONTEXT: {2}WAL redo at \S+ for Tablespace\/CREATE: \d+ "(.*)"/.exec(logAfterFatal) ?? [];
   if (tablespaceLocation !== undefined && why.includes('"pg_tblspc/'))
-    return `${LATER_TABLESPACE}. Its directory ${tablespaceLocation} may have files of a later time, so recovery has stopped before it. ${tablespaceAdvice}`;
+    return `${TABLESPACE_AFTER_BACKUP_MESSAGE}. Its directory ${tablespaceLocation} may have files of a later time, so recovery has stopped before it. ${tablespaceAdvice}`;
   if (why.includes("is not a child of this server's history") || why.includes("does not contain minimum"))
     return `the backup is not on the target's timeline (${why}). Choose a backup from before the timelines diverged`;
   if (why.includes("before consistent recovery point"))

@@ -2,14 +2,14 @@
  * A shell replacement for `guacamole wal`, for a host on which the guacamole executable is missing. Unlike
  * `guacamole wal`, it refuses to archive over a torn file instead of replacing it.
  */
-import { INCOMING } from "./directory-archive.ts";
+import { INCOMING_DIRECTORY } from "./directory-archive.ts";
 
 /**
  * Returns one line of shell code that archives a file. Both arguments are inserted between double quotes, and
  * `$d` must hold the archive directory.
  */
 const archiveScript = (file: string, name: string) =>
-  `t="$d/${INCOMING}/${name}-$$"; test -e "$d/${name}" || { cp "${file}" "$t" && sync "$t" && mv -n "$t" "$d/${name}"; rm -f "$t"; }; cmp -s "${file}" "$d/${name}" && sync "$d/${name}" "$d" || exit 1`;
+  `t="$d/${INCOMING_DIRECTORY}/${name}-$$"; test -e "$d/${name}" || { cp "${file}" "$t" && sync "$t" && mv -n "$t" "$d/${name}"; rm -f "$t"; }; cmp -s "${file}" "$d/${name}" && sync "$d/${name}" "$d" || exit 1`;
 
 /**
  * Returns an `archive_command` and a `restore_command` that need only the shell.

@@ -7,7 +7,7 @@
  * Replaces `%p` with the path, quoted as its position in the command requires.
  * @param shouldReplace returns whether the `%p` at an offset is replaced.
  */
-export function withPath(
+export function substitutePathPlaceholder(
   command: string,
   path: string,
   shouldReplace: (at: number) => boolean = () => true,

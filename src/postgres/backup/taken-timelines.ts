@@ -13,8 +13,8 @@ import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts"
 import { touchDataFile, writeDataFile } from "../data-files.ts";
 import type { History } from "../wal/recovery-pages.ts";
 import {
-  isPlaceholder,
-  newestHistory,
+  isPlaceholderHistory,
+  newestTimelineWithHistory,
   PLACEHOLDER_HISTORY,
   parseTimelineHistory,
 } from "../wal/timeline-history.ts";
@@ -44,7 +44,7 @@ export function removeTimelinePlaceholders(dataDirectory: string, after: Timelin
   const walDirectory = join(dataDirectory, "pg_wal");
   for (const name of readdirSync(walDirectory)) {
     const file = join(walDirectory, name);
-    if (name.endsWith(".history") && timelineOfWal(name) > after && isPlaceholder(file)) rmSync(file);
+    if (name.endsWith(".history") && timelineOfWal(name) > after && isPlaceholderHistory(file)) rmSync(file);
   }
 }
 
@@ -83,8 +83,8 @@ export async function fillTimelineGaps(
  * standby that streams from the clone requests every number after its own timeline. An ancestor's history
  * file is a prefix of the newest file, and the other numbers get placeholders.
  */
-export function completeHistories(dataDirectory: string): void {
-  const newest = newestHistory(dataDirectory);
+export function writeEarlierHistoryFiles(dataDirectory: string): void {
+  const newest = newestTimelineWithHistory(dataDirectory);
   if (newest === null) return;
   // The file is read as latin1 to preserve its bytes, because the name of a restore point in it may have any
   // encoding.
@@ -93,7 +93,7 @@ export function completeHistories(dataDirectory: string): void {
   const first = timelineOfLine.find((each) => each !== undefined) ?? newest;
   for (let timeline = first + 1; timeline < newest; timeline += 1) {
     const [file, at] = [historyPath(dataDirectory, timeline), timelineOfLine.indexOf(timeline as TimelineId)];
-    if (existsSync(file) && (at < 0 || !isPlaceholder(file))) continue;
+    if (existsSync(file) && (at < 0 || !isPlaceholderHistory(file))) continue;
     if (at < 0) touchDataFile(file);
     // PostgreSQL puts a line break between the contents of the parent's file and the new line, so this prefix
     // is byte for byte the file in the archive.
@@ -105,13 +105,13 @@ export function completeHistories(dataDirectory: string): void {
  * Recreates a timeline's history file that has vanished, with the text that PostgreSQL writes at a promotion.
  * Then writes the earlier history files.
  */
-export function writeHistories(dataDirectory: string, { timeline, ancestors }: History): void {
+export function recreateHistoryFiles(dataDirectory: string, { timeline, ancestors }: History): void {
   const file = historyPath(dataDirectory, timeline);
   const lines = ancestors.map(
     (each) => `${each.timeline}\t${formatLsn(each.endLsn)}\tno recovery target specified\n`,
   );
   if (!existsSync(file)) writeDataFile(file, lines.join("\n"));
-  completeHistories(dataDirectory);
+  writeEarlierHistoryFiles(dataDirectory);
 }
 
 function historyPath(dataDirectory: string, timeline: number): string {

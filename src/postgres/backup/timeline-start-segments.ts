@@ -18,7 +18,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
 import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
-import { firstRecordFrom, readRecordChain, recordBefore } from "../wal/replay-end.ts";
+import { firstRecordFrom, firstRecordOfEarlierPage, readRecordChain } from "../wal/replay-end.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";
 import { hasPageAt, openIfExists, segmentName, type WalSizes } from "../wal/wal-segments.ts";
 
@@ -125,7 +125,7 @@ async function endOfRecords(
   const { walDirectory, form, startLsn, forkLsn: branchLsn } = segment;
   await using pages = new RecoveryPages(walDirectory, history, form);
   const pageLsn = startLsn + pageAt;
-  const first = (await recordBefore(pages, pageLsn)) ?? (await firstRecordFrom(pages, pageLsn));
+  const first = (await firstRecordOfEarlierPage(pages, pageLsn)) ?? (await firstRecordFrom(pages, pageLsn));
   if (first === null) return pageAt;
   const endLsn = (await readRecordChain(pages, first, ({ end }) => end < branchLsn)) ?? first;
   return Math.max(pageLsn, Math.min(endLsn, branchLsn)) - startLsn;

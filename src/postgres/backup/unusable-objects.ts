@@ -42,7 +42,9 @@ const UNUSABLE_OBJECTS_QUERY = `
  * and has been shut down.
  * @throws {Error} if the catalog cannot be read.
  */
-export async function unusableObjectsIn({ scratch }: ScratchServer): Promise<readonly UnusableObject[]> {
+export async function unusableObjectsIn({
+  singleUserOptions: scratch,
+}: ScratchServer): Promise<readonly UnusableObject[]> {
   const result = await runScratch(
     { ...scratch, settings: { ...scratch.settings, ...SINGLE_USER_SETTINGS } },
     UNUSABLE_OBJECTS_QUERY,

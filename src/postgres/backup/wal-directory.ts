@@ -6,11 +6,11 @@
 import { readdir, rm } from "node:fs/promises";
 import { endianness } from "node:os";
 import { extname, join } from "node:path";
-import { positionInName } from "../../base/wal-names.ts";
+import { segmentPositionDigitsOf } from "../../base/wal-names.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
-import type { WalCut } from "../../cluster/backup/expiry.ts";
+import type { WalRemovalBoundary } from "../../cluster/backup/expiry.ts";
 import { readHead } from "../../disk/read-part.ts";
-import { askProgram } from "../../system/program.ts";
+import { runShortProgram } from "../../system/program.ts";
 
 /** The decompression program for each file extension. */
 const DECOMPRESSORS: Readonly<Record<string, string>> = {
@@ -59,7 +59,7 @@ export class WalDirectory {
    * Checks whether the directory has WAL of this cluster before the cut.
    * @throws {Error} if the directory may not be this cluster's archive.
    */
-  async hasOld(cut: WalCut): Promise<boolean> {
+  async hasOldWal(cut: WalRemovalBoundary): Promise<boolean> {
     return (await this.#oldFiles(cut).next()).done !== true;
   }
 
@@ -67,28 +67,29 @@ export class WalDirectory {
    * Removes this cluster's WAL before the cut, oldest first, so that an interruption leaves no gap.
    * @throws {Error} if the directory may not be this cluster's archive, or if a file cannot be removed.
    */
-  async removeOld(cut: WalCut, signal: AbortSignal): Promise<void> {
+  async removeOldWal(cut: WalRemovalBoundary, signal: AbortSignal): Promise<void> {
     for await (const name of this.#oldFiles(cut)) {
       signal.throwIfAborted();
       await rm(join(this.#path, name), { force: true });
     }
   }
 
-  async *#oldFiles({ before, timeline, evidence }: WalCut): AsyncGenerator<string> {
+  async *#oldFiles({ before, timeline, evidence }: WalRemovalBoundary): AsyncGenerator<string> {
     const names = (await readdir(this.#path)).filter((name) => REMOVABLE_FILE_NAME.test(name)).sort();
     const isCompanionFile = (name: string) => /\.(?:backup|incomplete)/.test(name);
     const evidenceFile = names.find((name) => name.startsWith(evidence) && !isCompanionFile(name));
     if (evidenceFile === undefined)
       throw new Error(`${this.#path} does not have ${evidence}, which restore_command has returned`);
-    if (!(await this.#isOurs(evidenceFile)))
+    if (!(await this.#isOfThisCluster(evidenceFile)))
       throw new Error(`${join(this.#path, evidenceFile)} cannot be read as WAL of this cluster`);
     const oldNames = names.filter(
-      (name) => positionInName(name) < positionInName(before) && timelineOfWal(name) <= timeline,
+      (name) =>
+        segmentPositionDigitsOf(name) < segmentPositionDigitsOf(before) && timelineOfWal(name) <= timeline,
     );
     for (const files of Map.groupBy(oldNames, (name) => name.slice(0, SEGMENT_NAME_LENGTH)).values()) {
       const segments = files.filter((name) => !isCompanionFile(name));
       const ourSegments: string[] = [];
-      for (const name of segments) if (await this.#isOurs(name)) ourSegments.push(name);
+      for (const name of segments) if (await this.#isOfThisCluster(name)) ourSegments.push(name);
       // A `.backup` or `.incomplete` file is not checked for a system identifier, so it is removed only
       // together with its segment.
       if (ourSegments.length > 0 && ourSegments.length === segments.length)
@@ -97,7 +98,7 @@ export class WalDirectory {
     }
   }
 
-  async #isOurs(name: string): Promise<boolean> {
+  async #isOfThisCluster(name: string): Promise<boolean> {
     const path = join(this.#path, name);
     const decompressor = DECOMPRESSORS[extname(name)];
     const header =
@@ -119,6 +120,6 @@ export class WalDirectory {
  */
 async function decompressedHeader(decompressor: string, path: string): Promise<Buffer | null> {
   const script = `"$1" -dc < "$2" | od -An -v -tx1 -N${HEADER_BYTES}`;
-  const result = await askProgram(["/bin/sh", "-c", script, "sh", decompressor, path]);
+  const result = await runShortProgram(["/bin/sh", "-c", script, "sh", decompressor, path]);
   return result.ok ? Buffer.from(result.value.stdout.replaceAll(/\s/g, ""), "hex") : null;
 }

@@ -5,7 +5,7 @@
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
-import type { Lineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
 import { parseWalSegment, segmentName } from "../wal/wal-segments.ts";
 import { restoredWalIn } from "./recovery-log.ts";
 
@@ -16,7 +16,12 @@ export type WalFault =
    * `words` is PostgreSQL's error message. `isCut` means that the file arrived with the wrong size, which an
    * interrupted transfer can also cause.
    */
-  | { readonly file: string; readonly isReturned: true; readonly words: string; readonly isCut?: true };
+  | {
+      readonly file: string;
+      readonly isReturned: true;
+      readonly errorMessage: string;
+      readonly isCut?: true;
+    };
 
 const WAL_ENDED_ERROR =
   /(?:FATAL|PANIC): {2}(?:recovery ended before configured|WAL ends before|could not locate (?:required|a valid) checkpoint)/;
@@ -31,7 +36,7 @@ const UNREADABLE_RECORD_ERROR =
 export function walFaultIn(
   log: string,
   startWal: string,
-  history: Lineage | undefined,
+  history: TimelineLineage | undefined,
   segmentBytes: number,
 ): WalFault | null {
   const [, timeline] = /FATAL: {2}recovery target timeline (\d+) does not exist/.exec(log) ?? [];
@@ -40,7 +45,7 @@ export function walFaultIn(
   const [, truncatedFile, sizeError = ""] =
     /FATAL: {2}archive file "(\w+)" has (wrong size.*)/.exec(log) ?? [];
   if (truncatedFile !== undefined)
-    return { file: truncatedFile, isReturned: true, words: sizeError, isCut: true };
+    return { file: truncatedFile, isReturned: true, errorMessage: sizeError, isCut: true };
   if (!WAL_ENDED_ERROR.test(log)) return null;
   const fetched = restoredWalIn(log);
   // PostgreSQL fetches the file with the checkpoint record before all others, and again when replay reaches
@@ -72,7 +77,9 @@ export function walFaultIn(
     );
     // If the archive did not return the file, PostgreSQL has read the backup's copy of it or the previous
     // timeline's file instead, both of which end early.
-    return restored.includes(file) ? { file, isReturned: true, words } : { file, isReturned: false };
+    return restored.includes(file)
+      ? { file, isReturned: true, errorMessage: words }
+      : { file, isReturned: false };
   }
   if (lastRestoredLsn === null && replayedLsn === null) return { file: startWal, isReturned: false };
   return { file: fileAt(Math.max(lastRestoredLsn ?? 0, replayedLsn ?? 0) + segmentBytes), isReturned: false };

@@ -11,8 +11,8 @@ import { isPresent, unlessMissingSync } from "../../disk/missing.ts";
 import { walSizesOf } from "../control-data.ts";
 import { readControlDataCached } from "../control-file.ts";
 import { hasRecoverySignal, readMarkerOrThrow } from "../data-directory.ts";
-import { newestHistory, readAncestors } from "../wal/timeline-history.ts";
-import { newestWalPage, nextWalFiles, walPagesAt } from "../wal/wal-pages.ts";
+import { newestTimelineWithHistory, readAncestors } from "../wal/timeline-history.ts";
+import { hashWalPagesAt, newestWalPage, nextWalFiles } from "../wal/wal-pages.ts";
 import type { WalSizes } from "../wal/wal-segments.ts";
 import { hasResetSentinel } from "./reset-sentinel.ts";
 
@@ -23,18 +23,18 @@ import { hasResetSentinel } from "./reset-sentinel.ts";
 const PRIMARY_STATES: ReadonlySet<string> = new Set(["in production", "shutting down", "shut down"]);
 
 /** The result of reading a data directory's trace. */
-export interface TraceReading {
+export interface DataDirectoryReading {
   readonly found: FoundData;
   /**
    * The newest WAL page that is complete and will not change, with its file. Null if there is no such page.
    */
-  readonly newest: { readonly page: WalPage; readonly file: string } | null;
+  readonly newestWalPage: { readonly page: WalPage; readonly file: string } | null;
   /**
    * The paths of `pg_wal` and of the segments that are written next. No WAL can be added without a change to
    * one of them.
    */
-  readonly growing: readonly string[];
-  readonly form: WalSizes;
+  readonly walPathsToWatch: readonly string[];
+  readonly walSizes: WalSizes;
   /** True if the control file has `wal_level = minimal`, as it does after `pg_resetwal`. */
   readonly isMinimal: boolean;
 }
@@ -65,11 +65,11 @@ export function checkpointKey(dataDirectory: string): string {
  * no record.
  * @throws errors of the file system, because what cannot be read is no evidence.
  */
-export async function readDataTrace(
+export async function readDataDirectoryState(
   binDirectory: string,
   dataDirectory: string,
   recorded: Pick<RecordedData, "page" | "tail" | "hasSentinel"> | null = null,
-): Promise<TraceReading | null> {
+): Promise<DataDirectoryReading | null> {
   const controlBefore = controlBytes(dataDirectory);
   const control = await readControlDataCached(binDirectory, dataDirectory);
   const walDirectory = join(dataDirectory, "pg_wal");
@@ -86,21 +86,27 @@ export async function readDataTrace(
     beganAt: ancestors.at(-1)?.endLsn ?? null,
     ancestors,
     redoLsn,
-    newestTimeline: Math.max(timeline, newestHistory(dataDirectory) ?? 0) as TimelineId,
+    newestTimeline: Math.max(timeline, newestTimelineWithHistory(dataDirectory) ?? 0) as TimelineId,
     isPrimary: PRIMARY_STATES.has(state),
     isBackup: isPresent(join(dataDirectory, "backup_label")),
     isToRecover: hasRecoverySignal(dataDirectory),
     marker: readMarkerOrThrow(dataDirectory),
-    pages: page === null ? [] : walPagesAt(walDirectory, page.lsn, form),
-    ...(tail && { tails: walPagesAt(walDirectory, tail.lsn, form, tail.bytes) }),
+    pages: page === null ? [] : hashWalPagesAt(walDirectory, page.lsn, form),
+    ...(tail && { tails: hashWalPagesAt(walDirectory, tail.lsn, form, tail.bytes) }),
     ...(server !== null && { server }),
     ...(lacksSentinel && { lacksSentinel }),
   };
   const newest = newestWalPage(walDirectory, form, checkpointLsn);
   const growing = [walDirectory, ...nextWalFiles(walDirectory, form, checkpointLsn)];
   return controlBytes(dataDirectory).equals(controlBefore)
-    ? { found, newest, growing, form, isMinimal: control.value.isMinimal === true }
-    : readDataTrace(binDirectory, dataDirectory, recorded);
+    ? {
+        found,
+        newestWalPage: newest,
+        walPathsToWatch: growing,
+        walSizes: form,
+        isMinimal: control.value.isMinimal === true,
+      }
+    : readDataDirectoryState(binDirectory, dataDirectory, recorded);
 }
 
 /**

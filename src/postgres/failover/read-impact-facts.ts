@@ -12,9 +12,9 @@ import {
 import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import {
   GUACAMOLE_APPLICATION_NAME,
-  queriesWithin,
   type SuperuserLoginInfo,
   type SuperuserServer,
+  superuserQueryRunner,
 } from "../local-session.ts";
 import { HAS_UNLOGGED } from "./unlogged-files.ts";
 
@@ -65,7 +65,7 @@ export async function readUnloggedTables(
   deadlineMs: number,
 ): Promise<UnloggedTables> {
   const untilMs = server.clock.nowMs() + deadlineMs;
-  const runQuery = queriesWithin(server, home, deadlineMs, SHORT_LOCK_TIMEOUT);
+  const runQuery = superuserQueryRunner(server, home, deadlineMs, SHORT_LOCK_TIMEOUT);
   const [{ databases } = { databases: [] }] = await runQuery<{ databases: string[] }>(
     home.database,
     DATABASES_QUERY,
@@ -102,12 +102,12 @@ const SESSIONS_AND_SLOTS_QUERY = `
  * Counts the server's client sessions and lists its replication slots, without guacamole's own. Rejects if
  * the server cannot be queried.
  */
-export async function readServerUsers(
+export async function readSessionsAndSlots(
   server: SuperuserServer,
   home: SuperuserLoginInfo,
   deadlineMs: number,
 ): Promise<SessionsAndSlots> {
-  const [row] = await queriesWithin(
+  const [row] = await superuserQueryRunner(
     server,
     home,
     deadlineMs,

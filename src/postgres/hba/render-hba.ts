@@ -2,7 +2,7 @@
  * Renders the texts of `pg_hba.conf` and `pg_ident.conf`. `supervisor/configuration.ts` writes them to disk.
  */
 
-import { DEFAULT_RULES, ownRules, REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
+import { DEFAULT_RULES, internalRules, REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { commonNameOf, MEMBER_NAME_PREFIX } from "../../cluster/identity/common-name.ts";
 import type { AccessLines, ManagedSettings } from "../../cluster/managed-settings.ts";
@@ -20,7 +20,7 @@ export function renderHba(
 ): string {
   return [
     "# Written by guacamole. Changes made here are lost.",
-    ...ownRules(asksPassword, admitsPoolers, admitsLink).map(renderRuleLine),
+    ...internalRules(asksPassword, admitsPoolers, admitsLink).map(renderRuleLine),
     ...(breakGlassRules.length === 0 ? [] : ["# Break-glass access.", ...breakGlassRules]),
     "",
     ...(access === null ? DEFAULT_RULES.map(renderRuleLine) : access.hba),

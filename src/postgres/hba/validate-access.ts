@@ -12,7 +12,7 @@ import { existsSync, mkdtempDisposableSync, readdirSync, rmSync, writeFileSync }
 import { join } from "node:path";
 import type { AccessFault, AccessTestResult } from "../../cluster/hba/access-test-result.ts";
 import type { CustomTls } from "../../cluster/identity/custom-tls.ts";
-import { createSkeletonWithoutWal, withAnyData } from "../parameters/dry-start.ts";
+import { createSkeletonWithoutWal, withRealOrScratchData } from "../parameters/dry-start.ts";
 import { runScratch, type ScratchSettings } from "../scratch-server.ts";
 
 export interface AccessTestOptions {
@@ -73,7 +73,7 @@ export async function testAccessRules(options: AccessTestOptions): Promise<Acces
 /** Runs `testAccessRules` before the host's first start, when the host may have no data. */
 export async function testAccessRulesUnconfigured(options: AccessTestOptions): Promise<AccessTestResult> {
   using temporaryDirectory = mkdtempDisposableSync(join(options.workDirectory, TEST_DIRECTORY_PREFIX));
-  const result = await withAnyData(
+  const result = await withRealOrScratchData(
     { ...options, scratchDirectory: join(temporaryDirectory.path, "data") },
     (dataDirectory) => testAccessRules({ ...options, dataDirectory }),
   );

@@ -19,7 +19,7 @@ import {
   type FileTree,
   forEachConcurrently,
   initForkOf,
-  isMapFork,
+  isFsmOrVmFork,
   listFileTree,
   relationFingerprintOf,
 } from "./relation-files.ts";
@@ -44,18 +44,18 @@ export interface Manifest {
 }
 
 const FRAME_BYTES = 4 * 2 ** 20;
-const LENGTH_BYTES = 4;
+const FRAME_HEADER_BYTES = 4;
 /**
  * The contents of these directories belong to one server, and are left out of the bundle as they are left out
  * of a base backup.
  */
-const NOT_COPIED = /^(?:pg_wal|pg_replslot|pg_stat|pg_stat_tmp|pg_dynshmem)\//;
+const EXCLUDED_DIRECTORIES = /^(?:pg_wal|pg_replslot|pg_stat|pg_stat_tmp|pg_dynshmem)\//;
 
 /**
  * Lists the files in the wanted subdirectories of the data directory, and in this major version's directory
  * of each tablespace.
  */
-function treeOf(dataDirectory: string, isWanted: (name: string) => boolean): Promise<FileTree> {
+function listDataFiles(dataDirectory: string, isWanted: (name: string) => boolean): Promise<FileTree> {
   const major = majorOfData(dataDirectory);
   const topDirectories = readdirSync(dataDirectory, { withFileTypes: true })
     .filter((entry) => isWanted(entry.name) && (entry.isDirectory() || entry.name === "pg_wal"))
@@ -88,8 +88,8 @@ export async function buildManifest(
   const [oldTree, newTree] = await Promise.all([
     // Only relation files are linked, so the old WAL directory is not listed. It may contain the new WAL
     // directory, and a `lost+found`.
-    treeOf(oldDirectory, (name) => name === "base"),
-    treeOf(newDirectory, isPostgresDataEntry),
+    listDataFiles(oldDirectory, (name) => name === "base"),
+    listDataFiles(newDirectory, isPostgresDataEntry),
   ]);
   const oldPathsByInode = new Map(oldTree.files.map(({ inode, path }) => [inode, path]));
   const newPaths = new Set(newTree.files.map(({ path }) => path));
@@ -104,11 +104,11 @@ export async function buildManifest(
       links.push({
         path,
         from,
-        mark: isMapFork(path) ? null : await relationFingerprintOf(join(newDirectory, path)),
+        mark: isFsmOrVmFork(path) ? null : await relationFingerprintOf(join(newDirectory, path)),
       });
   });
   const copies = newFiles
-    .filter(({ path }) => !NOT_COPIED.test(path))
+    .filter(({ path }) => !EXCLUDED_DIRECTORIES.test(path))
     .map(({ path, bytes }) => ({ path, bytes, size: bytes }));
   const version = { path: "PG_VERSION", bytes: Bun.file(join(newDirectory, "PG_VERSION")).size };
   const directories = newTree.directories.filter(
@@ -159,7 +159,7 @@ export async function writeBundle(file: string, newDirectory: string, manifest: 
   const hash = new Bun.CryptoHasher("sha256");
   const writeFrame = async (contents: Uint8Array) => {
     const packed = await Bun.zstdCompress(contents, { level: 1 });
-    const frame = Buffer.concat([Buffer.alloc(LENGTH_BYTES), packed]);
+    const frame = Buffer.concat([Buffer.alloc(FRAME_HEADER_BYTES), packed]);
     frame.writeUInt32BE(packed.length);
     hash.update(frame);
     await output.writeFile(frame);
@@ -181,7 +181,7 @@ export async function writeBundle(file: string, newDirectory: string, manifest: 
  * A range of a file in the bundle. It has `bytes` bytes from the file's `offset`, and starts at the position
  * `at` in its frame.
  */
-export interface FilePart {
+export interface BundledFileRange {
   readonly path: string;
   readonly size: number;
   readonly offset: number;
@@ -190,8 +190,8 @@ export interface FilePart {
 }
 
 /** Returns the file ranges that each frame after the manifest contains. */
-export function framesOf({ copies }: Manifest): readonly (readonly FilePart[])[] {
-  const frames: FilePart[][] = [];
+export function framesOf({ copies }: Manifest): readonly (readonly BundledFileRange[])[] {
+  const frames: BundledFileRange[][] = [];
   let at = FRAME_BYTES;
   for (const { path, bytes: totalBytes, size } of copies) {
     let offset = 0;
@@ -217,9 +217,12 @@ export async function* readBundle(pieces: AsyncIterable<Buffer>, sha256: string)
   for await (const piece of pieces) {
     hash.update(piece);
     unparsed = Buffer.concat([unparsed, piece]);
-    while (unparsed.length >= LENGTH_BYTES && unparsed.length >= LENGTH_BYTES + unparsed.readUInt32BE()) {
-      const end = LENGTH_BYTES + unparsed.readUInt32BE();
-      yield await Bun.zstdDecompress(unparsed.subarray(LENGTH_BYTES, end));
+    while (
+      unparsed.length >= FRAME_HEADER_BYTES &&
+      unparsed.length >= FRAME_HEADER_BYTES + unparsed.readUInt32BE()
+    ) {
+      const end = FRAME_HEADER_BYTES + unparsed.readUInt32BE();
+      yield await Bun.zstdDecompress(unparsed.subarray(FRAME_HEADER_BYTES, end));
       unparsed = unparsed.subarray(end);
     }
   }

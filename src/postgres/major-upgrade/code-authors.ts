@@ -1,5 +1,5 @@
 /** Finds the roles that are not superusers, and that own code which `pg_upgrade` may run as the superuser. */
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
+import { type SuperuserLoginInfo, type SuperuserServer, superuserQueryRunner } from "../local-session.ts";
 import { CODE_AUTHORS_QUERY, DATABASES_QUERY, NAMES_LISTED_MAX } from "./survey-server.ts";
 
 /**
@@ -11,7 +11,7 @@ export async function readCodeAuthors(
   home: SuperuserLoginInfo,
   deadlineMs: number,
 ): Promise<readonly string[]> {
-  const query = queriesWithin(server, home, deadlineMs);
+  const query = superuserQueryRunner(server, home, deadlineMs);
   const queryNames = async (database: string, list: string) =>
     (await query<{ names: string[] }>(database, `SELECT ${list} AS names`)).flatMap(({ names }) => names);
   const authors = new Set<string>();

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { runProgram } from "../../system/program.ts";
 import { psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
-import { superuserSession } from "../session-settings.ts";
+import { superuserSessionSettings } from "../session-settings.ts";
 import type { UpgradeRun } from "./pg-upgrade.ts";
 import { CODE_AUTHORS_QUERY, type LocalServer } from "./survey-server.ts";
 
@@ -47,7 +47,7 @@ const IS_DATABASE_LOCKED = `CASE WHEN current_setting('guacamole.tick', true) = 
  * none, and `pg_blocking_pids` is costly. Each check prints a line, so that `psql` exits when the process
  * that reads its output is gone.
  */
-const WATCH_QUERY = `SELECT pg_stat_clear_snapshot() \\; SELECT CASE WHEN ${IS_DATABASE_LOCKED} OR EXISTS (
+const BLOCKED_SESSIONS_QUERY = `SELECT pg_stat_clear_snapshot() \\; SELECT CASE WHEN ${IS_DATABASE_LOCKED} OR EXISTS (
     SELECT FROM pg_stat_activity AS waiter WHERE CASE
       WHEN wait_event_type IS DISTINCT FROM 'Lock' OR wait_event NOT IN ('relation', 'object', 'virtualxid') THEN false
       WHEN application_name = '${APPLICATION_NAME}' THEN EXISTS (SELECT FROM pg_locks WHERE pid = waiter.pid AND waitstart < clock_timestamp() - interval '2 s')
@@ -65,8 +65,9 @@ export interface SchemaDump {
 
 /** Dumps the schema into the file. The error is a clause that says why there is no dump. */
 export async function dumpSchema(dump: SchemaDump): Promise<Result<null, string>> {
-  let why = await dumpWatched(dump);
-  for (let attempt = 1; why === "locked" && attempt < ATTEMPTS_MAX; attempt++) why = await dumpWatched(dump);
+  let why = await dumpUnlessBlocking(dump);
+  for (let attempt = 1; why === "locked" && attempt < ATTEMPTS_MAX; attempt++)
+    why = await dumpUnlessBlocking(dump);
   return why === null ? ok(null) : err(WHY_NOT_DUMPED[why] ?? why);
 }
 
@@ -74,8 +75,14 @@ export async function dumpSchema(dump: SchemaDump): Promise<Result<null, string>
  * Makes one attempt at the dump.
  * @returns null on success. Otherwise a key of `WHY_NOT_DUMPED`, or a program's error message.
  */
-async function dumpWatched({ run, server, database, file, mayRunCode }: SchemaDump): Promise<string | null> {
-  const { options: _options, ...baseSettings } = superuserSession(server.major);
+async function dumpUnlessBlocking({
+  run,
+  server,
+  database,
+  file,
+  mayRunCode,
+}: SchemaDump): Promise<string | null> {
+  const { options: _options, ...baseSettings } = superuserSessionSettings(server.major);
   const session: SuperuserSession = {
     kind: "superuser",
     socket: { directory: server.socketDirectory, port: server.port },
@@ -89,7 +96,7 @@ async function dumpWatched({ run, server, database, file, mayRunCode }: SchemaDu
   const watching = psql({
     binDirectory: server.binDirectory,
     session,
-    script: `${snapshotQueryOf(mayRunCode)}\n${WATCH_QUERY}`,
+    script: `${snapshotQueryOf(mayRunCode)}\n${BLOCKED_SESSIONS_QUERY}`,
     environment: { PGAPPNAME: APPLICATION_NAME },
     signal,
     onOutputLine: (line) => (line in WHY_NOT_DUMPED ? stop.abort(line) : snapshot.resolve(line)),

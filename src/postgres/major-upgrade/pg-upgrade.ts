@@ -6,14 +6,19 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { type JobProgram, type ProgramFailure, runProgram, serverEnvironment } from "../../system/program.ts";
+import {
+  type JobProgramOptions,
+  type ProgramFailure,
+  runProgram,
+  serverEnvironment,
+} from "../../system/program.ts";
 import type { ControlData } from "../control-data.ts";
 import { failureMessagesOf } from "../parameters/validate-config.ts";
 import { runScratch, type ScratchSettings, scratchArguments } from "../scratch-server.ts";
-import { programSession, renderOptions } from "../session-settings.ts";
+import { programSessionSettings, renderPgOptions } from "../session-settings.ts";
 import type { Installation } from "../versions.ts";
 import { linkCarriedOverEntries } from "./carried-over-entries.ts";
-import { modesOf } from "./relation-files.ts";
+import { permissionModesOf } from "./relation-files.ts";
 import { type LocalServer, rolesEncodingOf } from "./survey-server.ts";
 
 /**
@@ -38,7 +43,7 @@ export interface UpgradeRun {
   readonly workDirectory: string;
   /** True if the old data is a temporary copy, whose WAL nobody needs. */
   readonly isCopy: boolean;
-  readonly program: JobProgram;
+  readonly program: JobProgramOptions;
   /**
    * Receives the output lines of `pg_upgrade` and `initdb`. The lines name the programs' steps, and contain
    * no user data or secrets.
@@ -54,7 +59,7 @@ const MESSAGE_CHARACTERS_MAX = 1_500;
  * Writes the side's configuration file, and returns the settings for the side's server. The file's name is
  * relative, because `pg_upgrade` passes options through two shells.
  */
-function settingsOf(run: UpgradeRun, side: "old" | "made"): ScratchSettings {
+function prepareServerSettings(run: UpgradeRun, side: "old" | "made"): ScratchSettings {
   const file = `upgrade-${side}.conf`;
   // PostgreSQL 17.0 to 17.5 refuse any other value of `max_slot_wal_keep_size` during an upgrade.
   const text = `${run[side].configuration}max_slot_wal_keep_size = -1\n`;
@@ -80,7 +85,7 @@ export function removeConfigurations(workDirectory: string): void {
 function runUpgradeProgram(run: UpgradeRun, command: readonly string[]) {
   const environment = {
     ...serverEnvironment(process.env, run.made.dataDirectory),
-    PGOPTIONS: renderOptions(programSession(run.old.programs.major)),
+    PGOPTIONS: renderPgOptions(programSessionSettings(run.old.programs.major)),
   };
   const { program, onOutputLine = () => undefined } = run;
   return runProgram({ command, environment, ...program, onOutputLine });
@@ -103,7 +108,7 @@ export async function initdbLike(
     `--pgdata=${dataDirectory}`,
     ...(like.hasChecksums ? ["--data-checksums"] : noChecksumsOptions),
     `--wal-segsize=${like.walSegmentBytes / 2 ** 20}`,
-    ...(modesOf(run.old.dataDirectory).file === 0o600 ? [] : ["--allow-group-access"]),
+    ...(permissionModesOf(run.old.dataDirectory).file === 0o600 ? [] : ["--allow-group-access"]),
     ...(walDirectory === null ? [] : [`--waldir=${walDirectory}`]),
     `--encoding=${await rolesEncodingOf(server)}`,
     ...["--username=postgres", "--auth=reject", "--locale=C", "--no-instructions"],
@@ -124,7 +129,11 @@ export async function querySingleUser(
   statement: string,
 ): Promise<string> {
   const { programs, dataDirectory } = run[side];
-  const scratch = { binDirectory: programs.binDirectory, dataDirectory, settings: settingsOf(run, side) };
+  const scratch = {
+    binDirectory: programs.binDirectory,
+    dataDirectory,
+    settings: prepareServerSettings(run, side),
+  };
   const result = await runScratch({ ...scratch, ...run.program }, statement);
   if (result.ok) return result.value.stdout;
   const reason = failureMessagesOf(result.error.stderr) || result.error.message;
@@ -149,11 +158,11 @@ export async function pgUpgrade(run: UpgradeRun, livePort: number | null): Promi
     ...["--link", ...modeOptions, ...portOptions, "--username=postgres", `--socketdir=${workDirectory}`],
     ...[`--old-bindir=${old.programs.binDirectory}`, `--new-bindir=${made.programs.binDirectory}`],
     ...[`--old-datadir=${old.dataDirectory}`, `--new-datadir=${made.dataDirectory}`],
-    `--old-options=${scratchArguments(settingsOf(run, "old")).join(" ")}`,
-    `--new-options=${scratchArguments(settingsOf(run, "made")).join(" ")}`,
+    `--old-options=${scratchArguments(prepareServerSettings(run, "old")).join(" ")}`,
+    `--new-options=${scratchArguments(prepareServerSettings(run, "made")).join(" ")}`,
   ]);
   if (!result.ok)
-    throw new Error(result.error.wasCancelled ? result.error.message : whyFailed(run, result.error));
+    throw new Error(result.error.wasCancelled ? result.error.message : whyPgUpgradeFailed(run, result.error));
 }
 
 /** Returns the value for the option `--jobs` of `pg_upgrade`. */
@@ -165,7 +174,7 @@ export function pgUpgradeJobs(): number {
  * Returns the reason for a failure of `pg_upgrade`: its last output, followed by the lines of its report
  * files and the errors in its logs, cut to a maximum length. The logs are copied into the work directory.
  */
-function whyFailed({ made, workDirectory }: UpgradeRun, { message }: ProgramFailure): string {
+function whyPgUpgradeFailed({ made, workDirectory }: UpgradeRun, { message }: ProgramFailure): string {
   const [outputDirectory, copiedDirectory] = [
     join(made.dataDirectory, OUTPUT_DIRECTORY),
     join(workDirectory, OUTPUT_DIRECTORY),

@@ -73,7 +73,10 @@ export async function listFileTree(root: string, starts: readonly string[]): Pro
  * Returns the permissions for new files and directories. As in PostgreSQL, the group may read them if the
  * group may enter the data directory.
  */
-export function modesOf(dataDirectory: string): { readonly directory: number; readonly file: number } {
+export function permissionModesOf(dataDirectory: string): {
+  readonly directory: number;
+  readonly file: number;
+} {
   const isForGroup = (statSync(dataDirectory).mode & 0o050) === 0o050;
   return isForGroup ? { directory: 0o750, file: 0o640 } : { directory: 0o700, file: 0o600 };
 }
@@ -82,7 +85,7 @@ export function modesOf(dataDirectory: string): { readonly directory: number; re
  * Checks whether a file is a free space map or a visibility map. These maps differ between servers that have
  * replayed the same WAL, and may be missing.
  */
-export function isMapFork(path: string): boolean {
+export function isFsmOrVmFork(path: string): boolean {
   return /_(?:fsm|vm)(?:\.\d+)?$/.test(path);
 }
 

@@ -8,8 +8,8 @@ import { link, mkdir, open, symlink } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
 import { tablespaceLinksOf } from "../tablespaces.ts";
-import { type FilePart, framesOf, type Manifest, readBundle, syncAll } from "./bundle.ts";
-import { forEachConcurrently, modesOf, relationFingerprintOf } from "./relation-files.ts";
+import { type BundledFileRange, framesOf, type Manifest, readBundle, syncAll } from "./bundle.ts";
+import { forEachConcurrently, permissionModesOf, relationFingerprintOf } from "./relation-files.ts";
 
 export interface RelinkOptions {
   readonly oldDirectory: string;
@@ -33,11 +33,13 @@ export async function relink(
   const { oldDirectory, newDirectory, signal } = options;
   const frames = readBundle(options.read(""), options.bundleHash);
   const manifest = parseJson(String((await frames.next()).value)) as Manifest;
-  const { file: mode } = modesOf(oldDirectory);
+  const { file: mode } = permissionModesOf(oldDirectory);
   await createDirectories(options, manifest);
   const parts = framesOf(manifest).values();
   for await (const block of frames)
-    await forEachConcurrently(parts.next().value ?? [], (part) => writePart(newDirectory, mode, part, block));
+    await forEachConcurrently(parts.next().value ?? [], (part) =>
+      writeFileRange(newDirectory, mode, part, block),
+    );
   if (parts.next().done !== true) throw new Error("the upgraded files from the primary are incomplete");
 
   const differing: string[] = [];
@@ -64,7 +66,7 @@ async function createDirectories(
   manifest: Manifest,
 ): Promise<void> {
   const createDirectory = (path: string) =>
-    mkdir(path, { recursive: true, mode: modesOf(oldDirectory).directory });
+    mkdir(path, { recursive: true, mode: permissionModesOf(oldDirectory).directory });
   await createDirectory(join(newDirectory, "pg_tblspc"));
   await createDirectory(walDirectory ?? join(newDirectory, "pg_wal"));
   if (walDirectory !== null) await symlink(walDirectory, join(newDirectory, "pg_wal"));
@@ -74,10 +76,10 @@ async function createDirectories(
   for (const directory of manifest.directories) await createDirectory(join(newDirectory, directory));
 }
 
-async function writePart(
+async function writeFileRange(
   directory: string,
   mode: number,
-  { path, size, offset, bytes, at }: FilePart,
+  { path, size, offset, bytes, at }: BundledFileRange,
   block: Buffer,
 ) {
   await using file = await open(join(directory, path), constants.O_WRONLY | constants.O_CREAT, mode);

@@ -5,7 +5,7 @@ import { PGBACKREST_ONLY_PATTERN } from "../../cluster/major-upgrade/former-arch
 import type { UpgradeFacts } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import { psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
-import { programSession } from "../session-settings.ts";
+import { programSessionSettings } from "../session-settings.ts";
 
 export interface LocalServer {
   readonly binDirectory: string;
@@ -52,7 +52,7 @@ const ANALYZE_PARTITIONED = `SELECT format('ANALYZE %s', c.oid::regclass) FROM p
 export const DATABASES_QUERY =
   "SELECT json_agg(datname ORDER BY datname <> 'template1', oid) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
 
-const SERVER_QUERY = `SELECT json_build_object(
+const SERVER_SURVEY_QUERY = `SELECT json_build_object(
   'databases', (${DATABASES_QUERY}),
   'isPrimary', NOT pg_is_in_recovery(),
   'lastArchived', (SELECT last_archived_wal FROM pg_stat_archiver),
@@ -86,7 +86,7 @@ export const CODE_AUTHORS_QUERY = `SELECT rolname FROM pg_roles WHERE NOT rolsup
   UNION SELECT proowner FROM pg_proc JOIN pg_depend ON refclassid = 'pg_proc'::regclass AND refobjid = pg_proc.oid
     JOIN pg_constraint ON classid = 'pg_constraint'::regclass AND objid = pg_constraint.oid AND contypid <> 0)`;
 
-const DATABASE_QUERY = `SELECT json_build_object(
+const DATABASE_SURVEY_QUERY = `SELECT json_build_object(
   'authors', to_json(ARRAY(${CODE_AUTHORS_QUERY})),
   'extensions', (SELECT coalesce(json_agg(extname), '[]') FROM pg_extension),
   'home', (SELECT dattablespace::text FROM pg_database WHERE datname = current_database()),
@@ -94,7 +94,7 @@ const DATABASE_QUERY = `SELECT json_build_object(
     WHERE relnamespace = 'pg_catalog'::regnamespace AND relkind = 'r' AND relname <> 'pg_largeobject'))::jsonb`;
 
 function sessionAt({ major, socketDirectory: directory, port }: LocalServer): SuperuserSession {
-  return { kind: "superuser", socket: { directory, port }, settings: programSession(major) };
+  return { kind: "superuser", socket: { directory, port }, settings: programSessionSettings(major) };
 }
 
 /** Returns the environment with which PostgreSQL's client programs connect to the server as its superuser. */
@@ -109,7 +109,7 @@ export async function surveyServer(server: LocalServer): Promise<ServerSurvey> {
       Pick<ServerSurvey, "isPrimary" | "lastArchived" | "locks" | "ownSubscriptions"> & {
         databases: string[];
       }
-  >(server, "template1", SERVER_QUERY);
+  >(server, "template1", SERVER_SURVEY_QUERY);
   const extensions = new Set<string>();
   const authors = new Set<string>();
   const catalogBytes = new Map<string, number>();
@@ -119,7 +119,7 @@ export async function surveyServer(server: LocalServer): Promise<ServerSurvey> {
       authors: string[];
       home: string;
       bytes: number;
-    }>(server, database, DATABASE_QUERY);
+    }>(server, database, DATABASE_SURVEY_QUERY);
     for (const name of databaseFacts.extensions) extensions.add(name);
     for (const name of databaseFacts.authors) authors.add(name);
     catalogBytes.set(databaseFacts.home, (catalogBytes.get(databaseFacts.home) ?? 0) + databaseFacts.bytes);

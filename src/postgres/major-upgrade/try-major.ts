@@ -9,7 +9,7 @@ import { createEmptyData } from "../parameters/dry-start.ts";
 import { renderPostgresqlConf } from "../parameters/render-config.ts";
 import { type ConfigTest, failureMessagesOf } from "../parameters/validate-config.ts";
 import { runScratch } from "../scratch-server.ts";
-import { programSession } from "../session-settings.ts";
+import { programSessionSettings } from "../session-settings.ts";
 
 const SCRATCH_SETTINGS = { min_dynamic_shared_memory: "0", fsync: "off", default_tablespace: "" };
 
@@ -30,7 +30,7 @@ export async function testMajorVersion(
       {
         binDirectory,
         dataDirectory,
-        settings: { ...programSession(places.major), ...SCRATCH_SETTINGS },
+        settings: { ...programSessionSettings(places.major), ...SCRATCH_SETTINGS },
         signal,
       },
       "SELECT name FROM pg_available_extensions",

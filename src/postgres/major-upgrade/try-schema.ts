@@ -12,7 +12,7 @@ import { type ProgramResult, runProgram } from "../../system/program.ts";
 import { failureMessagesOf } from "../parameters/validate-config.ts";
 import { psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
 import { ScratchServer } from "../scratch-server.ts";
-import { programSession } from "../session-settings.ts";
+import { programSessionSettings } from "../session-settings.ts";
 import { dumpSchema } from "./dump-schema.ts";
 import { initdbLike, type UpgradeRun } from "./pg-upgrade.ts";
 import { databasesOf, type LocalServer, NAMES_LISTED_MAX, superuserEnvironmentOf } from "./survey-server.ts";
@@ -87,12 +87,12 @@ async function testSchemaOnce(testDirectory: string, schemaTest: SchemaTest): Pr
   const [file, logFile] = [join(testDirectory, "dump"), join(testDirectory, "log")];
   const port = server.port === 50_432 ? 50_433 : 50_432;
   await initdbLike(run, server, { hasChecksums: false, walSegmentBytes: 16 * 2 ** 20 }, null);
-  await using scratch = startScratch(run, port, logFile);
+  await using scratch = startScratchServer(run, port, logFile);
   if (!(await scratch.untilReady(clock))) throw new Error(failureMessagesOf(readFileSync(logFile, "utf8")));
   const session: SuperuserSession = {
     kind: "superuser",
     socket: { directory: run.workDirectory, port },
-    settings: { ...programSession(major), ...SESSION_SETTINGS },
+    settings: { ...programSessionSettings(major), ...SESSION_SETTINGS },
   };
   const runTool = (name: string, args: readonly string[], options: object) =>
     runProgram({ command: [join(binDirectory, name), "--no-password", ...args], ...options, ...run.program });
@@ -111,7 +111,7 @@ async function testSchemaOnce(testDirectory: string, schemaTest: SchemaTest): Pr
     directory: testDirectory,
     signal: run.program.signal,
   });
-  if (!restoredRoles.ok) throw failureOf(run, logFile, restoredRoles, null);
+  if (!restoredRoles.ok) throw restoreErrorOf(run, logFile, restoredRoles, null);
 
   const databases = await databasesOf(server);
   const leftOut: { readonly database: string; readonly why: string }[] = [];
@@ -140,7 +140,7 @@ async function testSchemaOnce(testDirectory: string, schemaTest: SchemaTest): Pr
       },
     });
     if (!restored.ok)
-      throw failureOf(run, logFile, restored, `${excerptOf(entry)} in the database ${database}`);
+      throw restoreErrorOf(run, logFile, restored, `${excerptOf(entry)} in the database ${database}`);
   }
   return [
     `PostgreSQL ${major} accepts the roles, and the schema of ${databases.length - leftOut.length} of ${databases.length} databases`,
@@ -151,7 +151,7 @@ async function testSchemaOnce(testDirectory: string, schemaTest: SchemaTest): Pr
   ];
 }
 
-function startScratch({ made, workDirectory, program }: UpgradeRun, port: number, logFile: string) {
+function startScratchServer({ made, workDirectory, program }: UpgradeRun, port: number, logFile: string) {
   return new ScratchServer({
     binDirectory: made.programs.binDirectory,
     dataDirectory: made.dataDirectory,
@@ -180,7 +180,7 @@ function startScratch({ made, workDirectory, program }: UpgradeRun, port: number
  * @param object a phrase for the object that was being restored. If null, the failed statement is quoted
  * instead.
  */
-function failureOf(
+function restoreErrorOf(
   { made, old }: UpgradeRun,
   logFile: string,
   { error }: Extract<ProgramResult, { ok: false }>,

@@ -12,9 +12,9 @@ import { join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { LibraryAnswer } from "../../cluster/parameters/server-settings.ts";
-import { literal } from "../quote-sql.ts";
+import { quoteSqlLiteral } from "../quote-sql.ts";
 import { runScratch, type ScratchSettings } from "../scratch-server.ts";
-import { programSession } from "../session-settings.ts";
+import { programSessionSettings } from "../session-settings.ts";
 import { createEmptyData } from "./dry-start.ts";
 import { renderPostgresqlConf } from "./render-config.ts";
 import { LIBRARY_PREFIXES } from "./settings-query.ts";
@@ -46,9 +46,9 @@ const SMALL_SERVER_SETTINGS: ScratchSettings = {
  * file contains one of the unknown names. A library that must be preloaded either refuses to load, or defines
  * nothing.
  */
-const statementsFor = (names: readonly string[]) => [
+const parameterLookupStatements = (names: readonly string[]) => [
   `CREATE TABLE public.preloaded AS SELECT ${LIBRARY_PREFIXES} AS prefixes`,
-  `CREATE TABLE public.asked AS SELECT json_array_elements_text(${literal(JSON.stringify(names))}) AS name`,
+  `CREATE TABLE public.asked AS SELECT json_array_elements_text(${quoteSqlLiteral(JSON.stringify(names))}) AS name`,
   `CREATE TABLE public.holders AS
     WITH missing AS (SELECT name FROM public.asked EXCEPT SELECT lower(name) FROM pg_settings),
     files AS MATERIALIZED (
@@ -85,10 +85,10 @@ export async function askLibraries(
       {
         binDirectory,
         dataDirectory,
-        settings: { ...programSession(paths.major), ...SMALL_SERVER_SETTINGS },
+        settings: { ...programSessionSettings(paths.major), ...SMALL_SERVER_SETTINGS },
         signal,
       },
-      statementsFor(names)
+      parameterLookupStatements(names)
         .map((each) => each.replaceAll("\n", " "))
         .join("\n"),
     );

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { mayCarrySecret } from "../../cluster/spec/secrets.ts";
-import type { AlteredValues } from "../../cluster/status/start-failure.ts";
+import type { AlterSystemValues } from "../../cluster/status/start-failure.ts";
 import { writeDataFile } from "../data-files.ts";
 import { quoteSetting } from "./render-config.ts";
 import { WAL_KEEP_RAISING_LINE } from "./wal-keep-size-query.ts";
@@ -49,7 +49,7 @@ function parameterNameIn(line: string): string | null {
  *
  * @returns the names of the removed parameters.
  */
-export function cleanAutoConf(dataDirectory: string, owned: ReadonlySet<string>): readonly string[] {
+export function removeFromAutoConf(dataDirectory: string, owned: ReadonlySet<string>): readonly string[] {
   const file = autoConfOf(dataDirectory);
   if (!existsSync(file)) return [];
   const text = readFileSync(file, "utf8");
@@ -98,10 +98,10 @@ const REPORTED_VALUE_LENGTH_MAX = 200;
  */
 export class AutoConfWatch {
   #fileVersion = "";
-  #values: AlteredValues = [];
+  #values: AlterSystemValues = [];
 
   /** All values that the file had at the last call of `find`. A value that may contain a secret is null. */
-  get values(): AlteredValues {
+  get values(): AlterSystemValues {
     return this.#values;
   }
 
@@ -117,7 +117,7 @@ export class AutoConfWatch {
   }
 }
 
-function alteredValuesIn(text: string): AlteredValues {
+function alteredValuesIn(text: string): AlterSystemValues {
   const lines = text.replace(WAL_KEEP_RAISING_LINE, "").split("\n");
   return [...new Map(lines.map((line) => [parameterNameIn(line), line]))].flatMap(([name, line]) =>
     name === null

@@ -1,6 +1,6 @@
 /**
  * Supports a dry start: PostgreSQL is started in a directory without WAL, so it runs its whole startup and
- * exits when it turns to the data. `hasReachedData` detects whether a start got that far.
+ * exits when it turns to the data. `hasStartReachedData` detects whether a start got that far.
  */
 import { copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -50,7 +50,7 @@ export function createEmptyData(
  * Runs a test that needs a control file. The test gets `dataDirectory` if that contains data. Otherwise it
  * gets throwaway data, which is created in `scratchDirectory` and removed afterwards.
  */
-export async function withAnyData<T>(
+export async function withRealOrScratchData<T>(
   {
     binDirectory,
     dataDirectory,
@@ -74,15 +74,15 @@ export async function withAnyData<T>(
  * has set up its memory, log and sockets, and only then reads its data. If it exits earlier, the cause is the
  * configuration or the host, and replacing the data would not help.
  */
-export function hasReachedData(directory: string): boolean {
+export function hasStartReachedData(directory: string): boolean {
   return existsSync(optionsFile(directory));
 }
 
 /**
- * Removes `postmaster.opts`. Call this before a start, so that `hasReachedData` refers to that start and not
+ * Removes `postmaster.opts`. Call this before a start, so that `hasStartReachedData` refers to that start and not
  * to an earlier one.
  */
-export function resetReachedData(directory: string): void {
+export function removePostmasterOpts(directory: string): void {
   rmSync(optionsFile(directory), { force: true });
 }
 

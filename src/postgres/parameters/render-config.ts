@@ -1,13 +1,13 @@
 import { createHash } from "node:crypto";
 import { renderSynchronousStandbyNames } from "../../cluster/failover/synchronous-standby-names.ts";
-import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import type {
   AccessLines,
   DelayedReplay,
   ManagedSettings,
   Upstream,
 } from "../../cluster/managed-settings.ts";
-import { type MemberFiles, renderStreamConninfo, STREAM_TIMEOUT_S } from "../conninfo.ts";
+import { type CredentialFiles, renderStreamConninfo, STREAM_TIMEOUT_S } from "../conninfo.ts";
 import { decoyLibraryPath, LIBRARY_PATH } from "../replication/hold-workers.ts";
 
 /**
@@ -41,7 +41,7 @@ export interface ConfigPaths {
    * The TLS files of the WAL receiver. Its key has a separate file name, so that a standby that pledges to
    * accept no more WAL can remove that name and keep the receiver from connecting.
    */
-  readonly upstreamFiles: MemberFiles;
+  readonly upstreamFiles: CredentialFiles;
   readonly major: number;
   /**
    * True while old WAL files are retained as hard links, so that PostgreSQL must not recycle them. Absent
@@ -64,7 +64,7 @@ export interface ConfigPaths {
    */
   readonly walBuffersFile?: string;
   /** The file to include instead of the base file while PostgreSQL rejects the base file. */
-  readonly baseStandIn?: string | null;
+  readonly baseFallbackFile?: string | null;
   /**
    * The `dynamic_library_path` that the base file sets. It is needed only while subscription workers are kept
    * from starting (`holdsWorkers`).
@@ -173,7 +173,7 @@ function reloadableSettings(
           ...paths.upstreamFiles,
           // Slot synchronization needs a database, in which PostgreSQL queries the logical slots of the
           // upstream.
-          database: slotName === "" ? null : MEMBER_DATABASES[0],
+          database: slotName === "" ? null : REWIND_DATABASES[0],
         });
   return [
     ["primary_conninfo", conninfo],
@@ -291,7 +291,10 @@ export const DEFAULTS: readonly (readonly [string, string])[] = [
 ];
 
 /** Returns the value of every parameter that guacamole manages, by lower-case name. */
-export function ownedSettings(settings: ManagedSettings, paths: ConfigPaths): ReadonlyMap<string, string> {
+export function managedParameterValues(
+  settings: ManagedSettings,
+  paths: ConfigPaths,
+): ReadonlyMap<string, string> {
   return new Map([
     ["data_directory", paths.dataDirectory],
     ...reloadableSettings(settings, paths),
@@ -306,7 +309,7 @@ export function ownedSettings(settings: ManagedSettings, paths: ConfigPaths): Re
 export function forbiddenInAutoConf(settings: ManagedSettings, paths: ConfigPaths): ReadonlySet<string> {
   const configuredNames =
     settings.toleratesAlterSystem === true ? [] : Object.keys(settings.parameters ?? {});
-  return new Set([...ownedSettings(settings, paths).keys(), ...configuredNames]);
+  return new Set([...managedParameterValues(settings, paths).keys(), ...configuredNames]);
 }
 
 /** Returns the arguments for `postgres`, without the program name. */
@@ -333,7 +336,7 @@ export function renderPostgresqlConf(settings: ManagedSettings, paths: ConfigPat
     ...include(paths.walBuffersFile),
     ...(paths.prefersSyncfs === true ? [renderLine(["recovery_init_sync_method", "syncfs"])] : []),
     "",
-    ...include(paths.baseStandIn ?? `${paths.dataDirectory}/postgresql.conf`),
+    ...include(paths.baseFallbackFile ?? `${paths.dataDirectory}/postgresql.conf`),
     "",
     ...(parameters.length === 0
       ? []

@@ -10,12 +10,12 @@
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { canDecodeOnDemand } from "../../cluster/replication/logical-slots.ts";
-import { askProgram } from "../../system/program.ts";
+import { runShortProgram } from "../../system/program.ts";
 
 /** The minimum value that the data requires for one parameter. */
 export interface Requirement {
   readonly name: string;
-  readonly least: string;
+  readonly minimum: string;
   readonly isMet: (value: string) => boolean;
   /** A message that states the minimum, and names the objects that require it. */
   readonly why: string;
@@ -54,13 +54,17 @@ export function requiredCapacity(dataDirectory: string, major: number): readonly
   const originsParameter = major < 18 ? "max_replication_slots" : "max_active_replication_origins";
   return [
     ...(logicalSlots.length === 0 || canDecodeOnDemand(major) ? [] : [logicalWalRequirement(logicalSlots)]),
-    ...atLeast("max_replication_slots", slots.length, `replication slots: ${formatSlotNames(slots)}`),
-    ...atLeast(
+    ...minimumCountRequirement(
+      "max_replication_slots",
+      slots.length,
+      `replication slots: ${formatSlotNames(slots)}`,
+    ),
+    ...minimumCountRequirement(
       originsParameter,
       originCount,
       `the replication origins of subscriptions (${originCount} in use)`,
     ),
-    ...atLeast(
+    ...minimumCountRequirement(
       "max_prepared_transactions",
       preparedCount,
       `prepared transactions: ${preparedCount} are listed in pg_prepared_xacts`,
@@ -71,16 +75,16 @@ export function requiredCapacity(dataDirectory: string, major: number): readonly
 function logicalWalRequirement(slots: readonly Slot[]): Requirement {
   return {
     name: "wal_level",
-    least: "logical",
+    minimum: "logical",
     isMet: (value) => value === "logical",
     why: `wal_level must be logical for logical replication slots: ${formatSlotNames(slots)}`,
   };
 }
 
-function atLeast(name: string, count: number, requiredBy: string): readonly Requirement[] {
+function minimumCountRequirement(name: string, count: number, requiredBy: string): readonly Requirement[] {
   if (count === 0) return [];
   const why = `${name} must be ${count} or more for ${requiredBy}`;
-  return [{ name, least: String(count), isMet: (value) => Number(value) >= count, why }];
+  return [{ name, minimum: String(count), isMet: (value) => Number(value) >= count, why }];
 }
 
 function formatSlotNames(slots: readonly Slot[]): string {
@@ -92,7 +96,7 @@ function formatSlotNames(slots: readonly Slot[]): string {
  * Returns the `postgres` arguments that raise the parameters whose values in the configuration files are too
  * low for the data.
  */
-export async function renderRequiredCapacity(options: {
+export async function renderCapacityArguments(options: {
   readonly binDirectory: string;
   readonly dataDirectory: string;
   readonly major: number;
@@ -101,9 +105,9 @@ export async function renderRequiredCapacity(options: {
 }): Promise<readonly string[]> {
   const { binDirectory, dataDirectory, major, commandLine } = options;
   const raisedValues = new Map<string, string>();
-  for (const { name, least, isMet } of requiredCapacity(dataDirectory, major)) {
+  for (const { name, minimum: least, isMet } of requiredCapacity(dataDirectory, major)) {
     const command = [join(binDirectory, "postgres"), ...commandLine, "-C", name];
-    const showRun = raisedValues.has(name) ? null : await askProgram(command);
+    const showRun = raisedValues.has(name) ? null : await runShortProgram(command);
     // If PostgreSQL cannot read the configuration files, nothing is raised, and the start itself reports the
     // error.
     const value = showRun?.ok === true ? showRun.value.stdout.trim() : raisedValues.get(name);

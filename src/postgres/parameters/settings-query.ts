@@ -35,7 +35,7 @@ const RAISABLE_PARAMETERS = [
  * the configuration files set. A `max_wal_senders` below `WAL_SENDERS_MIN` counts as that minimum, because no
  * server is started with less.
  */
-const VALUE_IN_FILES = `(
+const VALUE_IN_CONFIG_FILES_SQL = `(
   SELECT CASE
     WHEN pg_settings.vartype <> 'integer' THEN lower(value)
     WHEN value !~ '^[0-9]{1,9}$' THEN pg_settings.boot_val
@@ -56,7 +56,7 @@ const VALUE_IN_FILES = `(
 const IS_PENDING_RESTART = `(CASE
   WHEN source <> 'command line' THEN pending_restart AND (source <> 'default' OR EXISTS (
     SELECT FROM pg_file_settings AS file WHERE lower(file.name) = lower(pg_settings.name)))
-  WHEN name IN (${RAISABLE_PARAMETERS.map((name) => `'${name}'`).join(", ")}) THEN setting <> ${VALUE_IN_FILES}
+  WHEN name IN (${RAISABLE_PARAMETERS.map((name) => `'${name}'`).join(", ")}) THEN setting <> ${VALUE_IN_CONFIG_FILES_SQL}
   WHEN name IN ('listen_addresses', 'port', 'unix_socket_directories') AND pending_restart THEN EXISTS (
     SELECT FROM pg_file_settings AS file
     WHERE file.name = pg_settings.name AND file.sourcefile = current_setting('config_file') AND file.setting <> pg_settings.setting)
@@ -73,7 +73,7 @@ const PREPARED_COUNT = `CASE name WHEN '${PREPARED_LIMIT_PARAMETER}' THEN (SELEC
  * `reset_val` is reported. That value may come from ALTER ROLE or ALTER DATABASE instead of the server's
  * configuration, and then the source is `user`.
  */
-const SOURCE = `CASE WHEN source = 'session' AND EXISTS (
+const SETTING_SOURCE_SQL = `CASE WHEN source = 'session' AND EXISTS (
   SELECT FROM own WHERE own.name = lower(pg_settings.name)
     AND coalesce(role, session_user) = session_user AND coalesce(database, current_database()) = current_database()
   ) THEN 'user' ELSE source END`;
@@ -119,7 +119,7 @@ export const SETTINGS_QUERY = `
         'name', name, 'setting', coalesce(CASE WHEN source = 'session' OR name LIKE 'tcp\\_%' THEN reset_val
           WHEN ${IS_WAL_KEEP_RAISED} THEN (SELECT megabytes::text ${FROM_CONFIGURED_WAL_KEEP_LINE}) ELSE setting END, ''),
         'unit', unit, 'type', vartype, 'context', context,
-        'min', min_val, 'max', max_val, 'choices', enumvals, 'source', ${SOURCE},
+        'min', min_val, 'max', max_val, 'choices', enumvals, 'source', ${SETTING_SOURCE_SQL},
         'sourceFile', CASE WHEN ${IS_WAL_KEEP_RAISED} THEN (SELECT sourcefile ${FROM_CONFIGURED_WAL_KEEP_LINE}) ELSE sourcefile END,
         'pendingRestart', ${IS_PENDING_RESTART}, 'inUse', ${PREPARED_COUNT}, 'description', coalesce(short_desc, '')) ORDER BY lower(name)), '[]')
       FROM pg_settings, asked
@@ -179,7 +179,7 @@ const IDLE_SLOTS_LISTED_MAX = 5;
  *   names as a JSON list. The configuration files are read only for a limit that is pending or set on the
  *   command line.
  */
-export const PENDING_QUERY = `
+export const SERVER_CHECK_QUERY = `
   SELECT
     (SELECT coalesce(json_agg(name ORDER BY name), '[]') FROM pg_settings
       WHERE ${IS_PENDING_RESTART}) AS "pendingRestart",
@@ -198,12 +198,12 @@ export const PENDING_QUERY = `
     ${ARCHIVE_FAILURE} AS "archiveFailure",
     (SELECT json_object_agg(name, json_strip_nulls(json_build_object(
         'running', setting::bigint,
-        'wanted', (CASE WHEN pending_restart OR source = 'command line' THEN ${VALUE_IN_FILES} ELSE setting END)::bigint,
+        'wanted', (CASE WHEN pending_restart OR source = 'command line' THEN ${VALUE_IN_CONFIG_FILES_SQL} ELSE setting END)::bigint,
         'inUse', nullif(${PREPARED_COUNT}, 0))))
       FROM pg_settings WHERE name IN (SELECT json_array_elements_text($1::text::json))) AS limits`;
 
-/** One row of `PENDING_QUERY`. */
-export type PendingRow = Pick<
+/** One row of `SERVER_CHECK_QUERY`. */
+export type ServerCheckRow = Pick<
   CheckResult,
   "pendingRestart" | "idleSlots" | "lostSlots" | "readOnly" | "archiveFailure" | "limits"
 >;

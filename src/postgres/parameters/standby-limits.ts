@@ -15,7 +15,7 @@ import {
   type StandbyLimit,
   WAL_SENDERS_MIN,
 } from "../../cluster/parameters/parameter-rules.ts";
-import { askProgram } from "../../system/program.ts";
+import { runShortProgram } from "../../system/program.ts";
 import { withoutGuard } from "../adopt/start-guard.ts";
 
 /** The minimum value of each limit, as the control file records it. */
@@ -58,7 +58,7 @@ export async function renderRaisedLimits(options: {
   const possiblyLowNames = possiblyTooLowLimits([...texts, specLines.join("\n")], needed);
   const raisingArguments = await Promise.all(
     possiblyLowNames.map(async (name) => {
-      const showRun = await askProgram([join(binDirectory, "postgres"), ...commandLine, "-C", name]);
+      const showRun = await runShortProgram([join(binDirectory, "postgres"), ...commandLine, "-C", name]);
       // If PostgreSQL cannot read the configuration files, nothing is raised, and the start itself reports
       // the error.
       const isTooLow = showRun.ok && Number(showRun.value.stdout.trim()) < needed[name];

@@ -23,7 +23,7 @@ import { maskedText } from "../../cluster/spec/secrets.ts";
 import { type ProgramFailure, runProgram } from "../../system/program.ts";
 import { maskQuotedValue } from "../backup/mask-log-message.ts";
 import { runScratch, type ScratchSettings } from "../scratch-server.ts";
-import { createSkeletonWithoutWal, hasReachedData, withAnyData } from "./dry-start.ts";
+import { createSkeletonWithoutWal, hasStartReachedData, withRealOrScratchData } from "./dry-start.ts";
 import { type ConfigPaths, renderCommandLine, renderPostgresqlConf } from "./render-config.ts";
 import { requiredCapacity } from "./required-capacity.ts";
 
@@ -62,7 +62,7 @@ export async function testConfiguration(options: ConfigTest): Promise<Result<nul
     const problem =
       (await whyNoHugePages(test)) ?? (await whyLogUnwritable(test)) ?? (await whyTooLowForData(test));
     if (problem !== null) return err(problem);
-    return (await needsDryStart(test)) ? await startDry(test) : ok(null);
+    return (await needsDryStart(test)) ? await runDryStart(test) : ok(null);
   } finally {
     rmSync(trialDirectory, { recursive: true, force: true });
   }
@@ -71,7 +71,7 @@ export async function testConfiguration(options: ConfigTest): Promise<Result<nul
 /** Runs `testConfiguration` on a host that guacamole has not configured yet, and that may have no data. */
 export async function testOnUnconfiguredHost(test: ConfigTest): Promise<Result<null, string>> {
   const { binDirectory, places: paths, trialDirectory } = test;
-  const result = await withAnyData(
+  const result = await withRealOrScratchData(
     { binDirectory, dataDirectory: paths.dataDirectory, scratchDirectory: `${trialDirectory}-data` },
     (dataDirectory) => testConfiguration({ ...test, places: { ...paths, dataDirectory } }),
   );
@@ -140,11 +140,11 @@ function isOn(value: string | undefined): boolean {
   return value !== undefined && /^(?:on|true|yes|1)$/i.test(value.trim());
 }
 
-const KILOBYTES: Readonly<Record<string, number>> = { "": 1, kB: 1, MB: 1024, GB: 1024 ** 2 };
+const KILOBYTES_PER_UNIT: Readonly<Record<string, number>> = { "": 1, kB: 1, MB: 1024, GB: 1024 ** 2 };
 
 function kilobytesOf(text: string): number {
   const [, count = "0", unit = ""] = /^(\d+)\s*([kMG]B)?$/.exec(text) ?? [];
-  return Number(count) * (KILOBYTES[unit] ?? 0);
+  return Number(count) * (KILOBYTES_PER_UNIT[unit] ?? 0);
 }
 
 /**
@@ -212,7 +212,7 @@ async function needsDryStart(test: RunningConfigTest): Promise<boolean> {
   const { started, binDirectory, signal } = test;
   if (started === null) return true;
   const changed = changedNames(test);
-  const contexts = await contextsOf(binDirectory, signal);
+  const contexts = await parameterContextsOf(binDirectory, signal);
   // The context of an extension's parameter is unknown, so the parameter is assumed to need a restart.
   return changed.some(
     (name) => SESSION_LIBRARY_PARAMETERS.has(name) || (contexts.get(name) ?? "postmaster") === "postmaster",
@@ -225,7 +225,10 @@ const contextsCache = new Map<string, ReadonlyMap<string, string>>();
  * Returns the context of each parameter by lower-case name, as `postgres --describe-config` lists it. The
  * result is cached for each `binDirectory`. The map is empty if the program fails.
  */
-async function contextsOf(binDirectory: string, signal: AbortSignal): Promise<ReadonlyMap<string, string>> {
+async function parameterContextsOf(
+  binDirectory: string,
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, string>> {
   const cached = contextsCache.get(binDirectory);
   if (cached !== undefined) return cached;
   const command = [join(binDirectory, "postgres"), "--describe-config"];
@@ -264,7 +267,7 @@ const DRY_START_SETTINGS: ScratchSettings = {
  * `postgres -C` has already loaded `shared_preload_libraries`. So this server preloads the sessions'
  * libraries instead, because a missing one would prevent every login.
  */
-async function startDry(test: RunningConfigTest): Promise<Result<null, string>> {
+async function runDryStart(test: RunningConfigTest): Promise<Result<null, string>> {
   const { binDirectory, settings, places: paths, trialDirectory, signal } = test;
   const drySettings = {
     ...DRY_START_SETTINGS,
@@ -280,7 +283,7 @@ async function startDry(test: RunningConfigTest): Promise<Result<null, string>> 
     signal,
   });
   // A dry start is expected to exit with an error, because it has no data.
-  return run.ok || hasReachedData(trialDirectory) ? ok(null) : err(whyFailed(run.error));
+  return run.ok || hasStartReachedData(trialDirectory) ? ok(null) : err(whyFailed(run.error));
 }
 
 /** Returns the libraries that sessions preload, as a value for `shared_preload_libraries`. */

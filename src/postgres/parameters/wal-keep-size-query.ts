@@ -5,7 +5,7 @@
  */
 
 /** The name of the file, in the supervisor's state directory, that raises `wal_keep_size`. */
-export const KEPT_WAL_FILE = "kept-wal.conf";
+export const WAL_KEEP_SIZE_FILE = "kept-wal.conf";
 
 /**
  * The prefix that identifies guacamole's raised value in `postgresql.auto.conf`. PostgreSQL reads that file
@@ -18,27 +18,27 @@ export const WAL_KEEP_RAISING_LINE = new RegExp(
   "m",
 );
 
-const IS_KEPT_WAL_FILE = `sourcefile LIKE '%.guacamole/${KEPT_WAL_FILE}'`;
+const IS_WAL_KEEP_SIZE_FILE = `sourcefile LIKE '%.guacamole/${WAL_KEEP_SIZE_FILE}'`;
 const IS_AUTO_CONF = "sourcefile LIKE '%/postgresql.auto.conf'";
 
 /**
  * An SQL condition on a row of `pg_file_settings`: the row is a line with which guacamole raises
  * `wal_keep_size`.
  */
-export const IS_WAL_KEEP_RAISING_LINE = `(name = 'wal_keep_size' AND (${IS_KEPT_WAL_FILE} OR ${IS_AUTO_CONF} AND setting LIKE '${RAISED_VALUE_PREFIX}%MB'))`;
+export const IS_WAL_KEEP_RAISING_LINE = `(name = 'wal_keep_size' AND (${IS_WAL_KEEP_SIZE_FILE} OR ${IS_AUTO_CONF} AND setting LIKE '${RAISED_VALUE_PREFIX}%MB'))`;
 
 /**
  * An SQL condition on a row of `pg_settings`: the row is `wal_keep_size`, and guacamole's raised value is in
  * effect.
  */
-export const IS_WAL_KEEP_RAISED = `coalesce(name = 'wal_keep_size' AND (${IS_KEPT_WAL_FILE}
+export const IS_WAL_KEEP_RAISED = `coalesce(name = 'wal_keep_size' AND (${IS_WAL_KEEP_SIZE_FILE}
   OR ${IS_AUTO_CONF} AND EXISTS (SELECT FROM pg_file_settings WHERE ${IS_AUTO_CONF} AND ${IS_WAL_KEEP_RAISING_LINE})), false)`;
 
 /**
  * A subquery for the lines that set `wal_keep_size`, without guacamole's raising lines. `seqno` is the order
  * in which PostgreSQL reads them. A number without a unit is in megabytes.
  */
-const CONFIGURED_LINES = `(
+const CONFIGURED_WAL_KEEP_LINES = `(
   SELECT seqno, sourcefile, round(coalesce(substring(setting FROM '^\\s*([0-9]+(?:[.][0-9]+)?)')::numeric, 0)
     * 1024 ^ (coalesce(array_position(ARRAY['B', 'kB', 'MB', 'GB', 'TB'], substring(setting FROM '([kMGT]?B)\\s*$')), 3) - 3))::bigint AS megabytes
   FROM pg_file_settings WHERE lower(name) = 'wal_keep_size' AND NOT ${IS_WAL_KEEP_RAISING_LINE}) AS line`;
@@ -47,7 +47,7 @@ const CONFIGURED_LINES = `(
  * The end of a query that selects the line which sets `wal_keep_size` when it is not raised. Such a line
  * always exists, because guacamole writes a default.
  */
-export const FROM_CONFIGURED_WAL_KEEP_LINE = `FROM ${CONFIGURED_LINES} ORDER BY seqno DESC LIMIT 1`;
+export const FROM_CONFIGURED_WAL_KEEP_LINE = `FROM ${CONFIGURED_WAL_KEEP_LINES} ORDER BY seqno DESC LIMIT 1`;
 
 /**
  * Returns one row of type `WalKeepSettings`. The query reads the configuration files only if `wal_keep_size`

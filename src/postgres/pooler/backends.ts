@@ -3,7 +3,7 @@
  */
 import type { Backend } from "../../cluster/pooler/failed-deallocate.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
+import { type SuperuserLoginInfo, type SuperuserServer, superuserQueryRunner } from "../local-session.ts";
 
 const DEADLINE_MS = 5_000;
 
@@ -22,5 +22,5 @@ export function readBackends(
     FROM pg_stat_get_activity(NULL) JOIN pg_roles ON oid = usesysid,
       coalesce(starts_with(ssl_client_dn, '/CN=${POOLER_ROLE}/'), false) AS is_pooled
     WHERE pid = ANY ('{${pids.filter(Number.isSafeInteger).join()}}'::bigint[])`;
-  return queriesWithin(server, loginInfo, DEADLINE_MS)<Backend>(loginInfo.database, query);
+  return superuserQueryRunner(server, loginInfo, DEADLINE_MS)<Backend>(loginInfo.database, query);
 }

@@ -13,7 +13,7 @@ export const CENSUS_SIGNATURE = "public.census()";
 export const IS_POOLED = `starts_with(ssl_client_dn, '/CN=${POOLER_ROLE}/') AND usesysid IS DISTINCT FROM to_regrole('${POOLER_ROLE}')`;
 
 /**
- * Creates the function that returns a `Census` as JSON. The parameter `reserved_connections` exists only
+ * Creates the function that returns a `ConnectionCensus` as JSON. The parameter `reserved_connections` exists only
  * since PostgreSQL 16.
  */
 export const CREATE_CENSUS_FUNCTION = `

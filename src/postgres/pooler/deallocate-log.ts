@@ -15,7 +15,7 @@ import type { LogFormat } from "../../cluster/monitoring/server-messages.ts";
 import type { ServerSettings } from "../../cluster/parameters/server-settings.ts";
 import type { LoggedFailure } from "../../cluster/pooler/failed-deallocate.ts";
 
-/** The parameters that `prefixOf` and `whyUnlogged` read. */
+/** The parameters that `prefixOf` and `whyFailuresAreNotLogged` read. */
 export const LOG_PARAMETERS = [
   "log_line_prefix",
   "log_destination",
@@ -74,7 +74,10 @@ export function failuresIn(log: string, format: LogFormat, prefix: string): read
     if (line.startsWith("\t")) continue;
     const failure =
       format === "stderr"
-        ? failureOfLines([line, ...linesBefore(log, start)].map(readLine), countLoginNames(prefix))
+        ? failureOfLines(
+            [line, ...linesBefore(log, start)].map(readLine),
+            countRoleAndDatabaseEscapes(prefix),
+          )
         : (format === "csvlog" ? failureOfCsv : failureOfJson)(line);
     if (failure !== null) failuresByPid.set(failure.pid, failure);
     if (++count >= CANDIDATE_LINES_MAX) break;
@@ -108,7 +111,7 @@ interface LogLine {
  * Counts how often the prefix contains the role (`%u`) or the database (`%d`). PostgreSQL writes both names
  * as a client sent them, including line breaks, even if it refuses the login.
  */
-function countLoginNames(prefix: string): number {
+function countRoleAndDatabaseEscapes(prefix: string): number {
   return escapesOf(prefix).filter((name) => name === "u" || name === "d").length;
 }
 
@@ -138,7 +141,7 @@ function failureOfLines(
   // longer than the names, and so defeat the length check below.
   if (!error.text.includes(statement) || error.text.includes(":")) return null;
   if (Buffer.byteLength(error.text) + line.bytes < loginNameCount * FORGED_BYTES_PER_NAME) return null;
-  return { pid: line.pid, statement, needsSession: loginNameCount > 0, mayBeHarmless: line.xid === "0" };
+  return { pid: line.pid, statement, mayBeForged: loginNameCount > 0, mayBeHarmless: line.xid === "0" };
 }
 
 /** Matches the separator between a line's severity and its message. French messages use the second form. */
@@ -236,7 +239,7 @@ function failureOfJson(line: string): LoggedFailure | null {
  */
 function failureOfFields(pid: number, xid: number, query: unknown): LoggedFailure | null {
   const statement = DRIVER_DEALLOCATE.exec(String(query))?.[1];
-  return statement === undefined ? null : { pid, statement, needsSession: false, mayBeHarmless: xid === 0 };
+  return statement === undefined ? null : { pid, statement, mayBeForged: false, mayBeHarmless: xid === 0 };
 }
 
 function settingOf({ settings }: LogSettings, name: string): string {
@@ -252,7 +255,7 @@ export function prefixOf(settings: LogSettings): string {
  * Checks whether a log level hides errors. Since PostgreSQL 19 the value may list a level for each process
  * type. The level of backends applies, or else the level without a type.
  */
-function isAboveError(levels: string): boolean {
+function levelHidesErrors(levels: string): boolean {
   const [, level = ""] =
     /\bbackend:(\w+)/i.exec(levels) ?? /(?:^|,)[\s"]*(\w+)[\s"]*(?:,|$)/.exec(levels) ?? [];
   return /^(?:log|fatal|panic)$/i.test(level);
@@ -262,13 +265,13 @@ function isAboveError(levels: string): boolean {
  * Returns why the log does not show the failures, or does not show which process had them. Returns null if
  * the log shows both.
  */
-export function whyUnlogged(settings: LogSettings): string | null {
+export function whyFailuresAreNotLogged(settings: LogSettings): string | null {
   const value = (name: string) => settingOf(settings, name);
   const destination = value("log_destination").toLowerCase();
   if (!/stderr|csvlog|jsonlog/.test(destination)) return "log_destination names no file";
   for (const name of ["log_min_messages", "log_min_error_statement"]) {
-    if (isAboveError(value(name))) return `${name} is above error`;
-    const override = settings.overrides?.[name]?.first.find((each) => isAboveError(each.value));
+    if (levelHidesErrors(value(name))) return `${name} is above error`;
+    const override = settings.overrides?.[name]?.first.find((each) => levelHidesErrors(each.value));
     if (override !== undefined)
       return `${name} of ${override.role ?? override.database ?? "all roles"} is above error`;
   }
@@ -276,5 +279,7 @@ export function whyUnlogged(settings: LogSettings): string | null {
   const escapes = escapesOf(prefixOf(settings)).join("");
   if (!/[pc]/.test(escapes)) return "log_line_prefix lacks %p";
   // Without a timestamp, real lines are short enough to be forged within the names of a refused login.
-  return countLoginNames(prefixOf(settings)) > 1 && !/[mt]/.test(escapes) ? "log_line_prefix lacks %m" : null;
+  return countRoleAndDatabaseEscapes(prefixOf(settings)) > 1 && !/[mt]/.test(escapes)
+    ? "log_line_prefix lacks %m"
+    : null;
 }

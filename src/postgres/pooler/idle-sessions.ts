@@ -1,4 +1,4 @@
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
+import { type SuperuserLoginInfo, type SuperuserServer, superuserQueryRunner } from "../local-session.ts";
 
 /** The deadline is short, because the poolers' clients wait during the query. */
 const DEADLINE_MS = 1_000;
@@ -13,7 +13,7 @@ export async function idleAmong(
   pids: readonly number[],
 ): Promise<readonly number[]> {
   const query = "SELECT pid FROM pg_stat_activity WHERE state = 'idle'";
-  const rows = await queriesWithin(
+  const rows = await superuserQueryRunner(
     server,
     loginInfo,
     DEADLINE_MS,

@@ -12,8 +12,8 @@ export const LOGIN_FUNCTION = "public.login";
 /**
  * The function that returns why a role is refused. A primary of release 0.4.0 does not create this function.
  */
-export const STANDING_FUNCTION = "public.standing";
-export const STANDING_SIGNATURE = `${STANDING_FUNCTION}(text)`;
+export const REFUSAL_FUNCTION = "public.standing";
+export const REFUSAL_FUNCTION_SIGNATURE = `${REFUSAL_FUNCTION}(text)`;
 
 /**
  * SQL for the list of admissions, which binds each admitted name of a privileged role to an oid, as words of
@@ -22,7 +22,7 @@ export const STANDING_SIGNATURE = `${STANDING_FUNCTION}(text)`;
  * The list is stored as the comment of a function. Only a superuser can write that comment, and standbys and
  * backups have it. A table would make the database look like a user's (`pooler-role.ts`).
  */
-export const ADMISSIONS_SQL = `obj_description(to_regprocedure('${STANDING_SIGNATURE}'), 'pg_proc')`;
+export const ADMISSIONS_SQL = `obj_description(to_regprocedure('${REFUSAL_FUNCTION_SIGNATURE}'), 'pg_proc')`;
 
 /** Returns SQL for the bytes of a name in hexadecimal, as a client sends them. */
 export function hexOf(name: string): string {
@@ -45,8 +45,8 @@ const REQUIRE_POOLER_ROLE = `IF session_user <> '${POOLER_ROLE}' THEN
  * The output `salt` is the start of the password hash, up to and including the salt. It changes with the
  * password, and is no secret: PostgreSQL sends it to anybody who tries to log in.
  */
-export const CREATE_STANDING_FUNCTION = `
-  CREATE OR REPLACE FUNCTION ${STANDING_FUNCTION}(wanted text, OUT refusal text, OUT salt text)
+export const CREATE_REFUSAL_FUNCTION = `
+  CREATE OR REPLACE FUNCTION ${REFUSAL_FUNCTION}(wanted text, OUT refusal text, OUT salt text)
   LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $body$
   DECLARE
     asked record;
@@ -120,7 +120,7 @@ export const CREATE_LOGIN_FUNCTION = `
     asked record;
   BEGIN
     ${REQUIRE_POOLER_ROLE}
-    SELECT oid, rolname, rolpassword, (${STANDING_FUNCTION}(wanted)).refusal
+    SELECT oid, rolname, rolpassword, (${REFUSAL_FUNCTION}(wanted)).refusal
       INTO asked FROM pg_catalog.pg_authid WHERE rolname = wanted;
     login := coalesce(asked.rolname, '${UNKNOWN_ROLE}');
     SELECT '${`SCRAM-SHA-256$${SCRAM_ITERATIONS}:`}'

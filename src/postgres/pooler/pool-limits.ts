@@ -6,7 +6,7 @@
  * reserve pool, which is used only while `reserve_pool_timeout` is not 0. So the supervisor opens and closes
  * the reserve pool with that setting.
  */
-import { ownModesOf, type PoolerSpec, type PoolMode } from "../../cluster/pooler/pooler-spec.ts";
+import { type PoolerSpec, type PoolMode, roleModeOverridesOf } from "../../cluster/pooler/pooler-spec.ts";
 import type { BudgetShare } from "../../cluster/pooler/share-budget.ts";
 
 /** Values of PgBouncer's settings, by name. */
@@ -60,7 +60,7 @@ export function reservePoolSizeOf(mode: PoolMode): number {
  * a transaction pool.
  */
 export function poolSizeInFile(spec: PoolerSpec): number {
-  const hasTransactionPools = [spec.mode, ...ownModesOf(spec).map(([, mode]) => mode)].includes(
+  const hasTransactionPools = [spec.mode, ...roleModeOverridesOf(spec).map(([, mode]) => mode)].includes(
     "transaction",
   );
   return hasTransactionPools ? spec.poolSize : Math.max(spec.poolSize, spec.maxClients);
@@ -84,7 +84,7 @@ export function poolSizeForCancel(servers: number): number {
  * a second.
  */
 export function poolLimits(
-  { size, most, takesBack, isCrowded, hasLeftovers }: BudgetShare,
+  { size, most, shouldShrinkBusyPool: takesBack, isBudgetNearlyUsed: isCrowded, hasLeftovers }: BudgetShare,
   resets = false,
 ): PoolLimits {
   return {

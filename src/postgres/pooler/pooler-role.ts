@@ -5,17 +5,17 @@ import { within } from "../../base/within.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { openAsSuperuser, type SuperuserAccess } from "../local-session.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
-import { literal } from "../quote-sql.ts";
-import { superuserSession } from "../session-settings.ts";
+import { quoteSqlLiteral } from "../quote-sql.ts";
+import { superuserSessionSettings } from "../session-settings.ts";
 import { CENSUS_SIGNATURE, CREATE_CENSUS_FUNCTION } from "./census-function.ts";
 import {
   ADMISSIONS_SQL,
   admittedOidSql,
   CREATE_LOGIN_FUNCTION,
-  CREATE_STANDING_FUNCTION,
+  CREATE_REFUSAL_FUNCTION,
   hexOf,
   LOGIN_FUNCTION,
-  STANDING_SIGNATURE,
+  REFUSAL_FUNCTION_SIGNATURE,
 } from "./login-function.ts";
 
 const DEADLINE_MS = 30_000;
@@ -41,7 +41,7 @@ const LOGIN_FUNCTION_OID = `to_regprocedure('${LOGIN_SIGNATURE}')`;
 const ROLE_OID = `to_regrole('${POOLER_ROLE}')`;
 
 /**
- * SQL for a hash that changes with anything that `statementsFor` sets. The hash is stored in the login
+ * SQL for a hash that changes with anything that `poolerRoleSetupStatements` sets. The hash is stored in the login
  * function's comment, so that a new primary can see that everything is in place.
  */
 const FINGERPRINT = `encode(sha256(textsend(concat_ws('|',
@@ -51,7 +51,7 @@ const FINGERPRINT = `encode(sha256(textsend(concat_ws('|',
   (SELECT (datdba, datconnlimit, datacl)::text FROM pg_database WHERE datname = current_database()),
   (SELECT (nspowner, nspacl)::text FROM pg_namespace WHERE nspname = 'public'),
   (SELECT array_agg((proowner, proacl, pg_get_functiondef(oid))::text ORDER BY proname) FROM pg_proc
-    WHERE oid IN (${LOGIN_FUNCTION_OID}, to_regprocedure('${STANDING_SIGNATURE}'), to_regprocedure('${CENSUS_SIGNATURE}')))))), 'hex')`;
+    WHERE oid IN (${LOGIN_FUNCTION_OID}, to_regprocedure('${REFUSAL_FUNCTION_SIGNATURE}'), to_regprocedure('${CENSUS_SIGNATURE}')))))), 'hex')`;
 
 const NAMES_FROM_PARAMETER = "json_array_elements_text($1::text::json) AS name";
 
@@ -131,9 +131,9 @@ export class PoolerRole {
 
   async #ensure(verifier: string, admitted: string, shownRules: string): Promise<boolean> {
     const statements = [
-      ...statementsFor(verifier, this.#options.home().major),
+      ...poolerRoleSetupStatements(verifier, this.#options.home().major),
       // The poolers' check reads the revision of the rules from this comment.
-      `COMMENT ON SCHEMA public IS ${literal(shownRules)}`,
+      `COMMENT ON SCHEMA public IS ${quoteSqlLiteral(shownRules)}`,
     ];
     const version = `${hashJson(statements).slice(0, 16)} `;
     this.#sql ??= this.#open(POOLER_DATABASE);
@@ -205,7 +205,7 @@ export class PoolerRole {
  * @param wanted needs no quoting, because it has only digits, hex digits, colons and blanks.
  */
 function storeAdmissionsSql(wanted: string | null): string {
-  return `COMMENT ON FUNCTION ${STANDING_SIGNATURE} IS '${wanted ?? ""}'`;
+  return `COMMENT ON FUNCTION ${REFUSAL_FUNCTION_SIGNATURE} IS '${wanted ?? ""}'`;
 }
 
 /**
@@ -226,8 +226,8 @@ async function requireNoData(sql: postgres.Sql): Promise<void> {
  * role's settings keep the check of each second out of the logs, and keep users' timeouts from applying to
  * the pooler's sessions.
  */
-function statementsFor(verifier: string, major: number | null): readonly string[] {
-  const settings = Object.entries(superuserSession(major)).filter(
+function poolerRoleSetupStatements(verifier: string, major: number | null): readonly string[] {
+  const settings = Object.entries(superuserSessionSettings(major)).filter(
     ([name]) => !SETTINGS_NOT_FOR_ROLE.has(name),
   );
   const inDatabase = `ALTER ROLE ${POOLER_ROLE} IN DATABASE ${POOLER_DATABASE}`;
@@ -251,10 +251,10 @@ function statementsFor(verifier: string, major: number | null): readonly string[
     `ALTER SCHEMA public OWNER TO ${SUPERUSER}`,
     "REVOKE ALL ON SCHEMA public FROM PUBLIC",
     `GRANT USAGE ON SCHEMA public TO ${POOLER_ROLE}`,
-    CREATE_STANDING_FUNCTION,
+    CREATE_REFUSAL_FUNCTION,
     CREATE_LOGIN_FUNCTION,
     CREATE_CENSUS_FUNCTION,
-    ...[STANDING_SIGNATURE, CENSUS_SIGNATURE, LOGIN_SIGNATURE].flatMap((signature) => [
+    ...[REFUSAL_FUNCTION_SIGNATURE, CENSUS_SIGNATURE, LOGIN_SIGNATURE].flatMap((signature) => [
       `ALTER FUNCTION ${signature} OWNER TO ${SUPERUSER}`,
       `REVOKE ALL ON FUNCTION ${signature} FROM PUBLIC`,
       `GRANT EXECUTE ON FUNCTION ${signature} TO ${POOLER_ROLE}`,

@@ -3,7 +3,7 @@
  * roles.
  */
 import { PGBOUNCER_NAME_PATTERN, type PoolerSettings } from "../../cluster/pooler/pooler.ts";
-import { ownModesOf, pooledRoleOf } from "../../cluster/pooler/pooler-spec.ts";
+import { pooledRoleOf, roleModeOverridesOf } from "../../cluster/pooler/pooler-spec.ts";
 import { reservePoolSizeOf } from "./pool-limits.ts";
 
 /**
@@ -11,8 +11,8 @@ import { reservePoolSizeOf } from "./pool-limits.ts";
  * `PGBOUNCER_NAME_PATTERN` are omitted: PgBouncer 1.24 has no syntax for them, and would refuse the entire
  * file.
  */
-export function rolesWithLines({ spec }: PoolerSettings): readonly string[] {
-  return ownModesOf(spec)
+export function rolesInUsersSection({ spec }: PoolerSettings): readonly string[] {
+  return roleModeOverridesOf(spec)
     .map(([role]) => role)
     .filter((role) => new RegExp(PGBOUNCER_NAME_PATTERN).test(role));
 }
@@ -25,7 +25,7 @@ export function rolesWithLines({ spec }: PoolerSettings): readonly string[] {
  * may have no settings.
  */
 export function userLines(settings: PoolerSettings, formerRoles: readonly string[]): readonly string[] {
-  return [...new Set([...formerRoles, ...rolesWithLines(settings)])].sort().map((role) => {
+  return [...new Set([...formerRoles, ...rolesInUsersSection(settings)])].sort().map((role) => {
     const { mode } = pooledRoleOf(settings.spec, role);
     return [
       role,

@@ -94,13 +94,13 @@ export interface PoolerPaths {
 export function readerNamesFor(databases: readonly string[]): ReadonlyMap<string, string> {
   const databaseNames = new Set(databases);
   const names = databases
-    .filter(canHaveLine)
+    .filter(isValidDatabaseEntryName)
     .map((database) => [`${database}${READ_SUFFIX}`, database] as const);
-  return new Map(names.filter(([name]) => !databaseNames.has(name) && canHaveLine(name)));
+  return new Map(names.filter(([name]) => !databaseNames.has(name) && isValidDatabaseEntryName(name)));
 }
 
 /** A name that has a line in the section `[databases]`, and the database that the name is routed to. */
-export interface PooledName {
+export interface DatabaseEntry {
   readonly name: string;
   readonly database: PooledDatabase;
 }
@@ -109,9 +109,11 @@ export interface PooledName {
  * Returns the names for the databases that allow connections: first the names that are routed to the primary,
  * then the readers' names.
  */
-export function pooledNames(databases: readonly PooledDatabase[]): readonly PooledName[] {
+export function databaseEntriesOf(databases: readonly PooledDatabase[]): readonly DatabaseEntry[] {
   const openDatabases = new Map(databases.filter(({ isOpen }) => isOpen).map((each) => [each.name, each]));
-  const writerNames = [...openDatabases.keys()].filter(canHaveLine).map((name) => [name, name] as const);
+  const writerNames = [...openDatabases.keys()]
+    .filter(isValidDatabaseEntryName)
+    .map((name) => [name, name] as const);
   return [...writerNames, ...readerNamesFor(databases.map(({ name }) => name))].flatMap(
     ([name, databaseName]) => {
       const database = openDatabases.get(databaseName);
@@ -121,7 +123,7 @@ export function pooledNames(databases: readonly PooledDatabase[]): readonly Pool
 }
 
 /** Maps each of the readers' names (`NAME_ro`) among `names` to the name of its database. */
-export function readersOf(names: readonly PooledName[]): ReadonlyMap<string, string> {
+export function readersOf(names: readonly DatabaseEntry[]): ReadonlyMap<string, string> {
   const readers = names.filter(({ name, database }) => name !== database.name);
   return new Map(readers.map(({ name, database }) => [name, database.name]));
 }
@@ -130,7 +132,7 @@ export function readersOf(names: readonly PooledName[]): ReadonlyMap<string, str
  * Checks whether a name can have a line in `[databases]`. PgBouncer 1.24 has no syntax for names that do not
  * match `PGBOUNCER_NAME_PATTERN`.
  */
-function canHaveLine(name: string): boolean {
+function isValidDatabaseEntryName(name: string): boolean {
   return new RegExp(PGBOUNCER_NAME_PATTERN).test(name) && !RESERVED_NAMES.includes(name);
 }
 
@@ -163,12 +165,12 @@ interface RenderSettings extends PoolerSettings {
  */
 export function renderPooler(
   settings: RenderSettings,
-  allNames: readonly PooledName[],
+  allNames: readonly DatabaseEntry[],
   paths: PoolerPaths,
   formerRoles: readonly string[] = [],
 ): RenderedPoolerFiles {
   const { access } = settings;
-  const withheldNames = withholdsReaders(settings) ? [...readersOf(allNames).keys()] : [];
+  const withheldNames = omitsReaderNames(settings) ? [...readersOf(allNames).keys()] : [];
   const names = allNames.filter(({ name }) => !withheldNames.includes(name));
   const users = userLines(settings, formerRoles);
   const ini = [
@@ -208,7 +210,7 @@ export function renderPooler(
  * Checks whether the readers' names are omitted, because no standby can serve readers and they must not fall
  * back to the primary. PgBouncer disconnects the clients of a name that is removed.
  */
-export function withholdsReaders({ spec, primary, standby, isReadOnly }: PoolerSettings): boolean {
+export function omitsReaderNames({ spec, primary, standby, isReadOnly }: PoolerSettings): boolean {
   return spec.readFallback === "none" && standby.member === primary.member && isReadOnly !== true;
 }
 
@@ -236,7 +238,7 @@ export function loginEnvironment(
   };
 }
 
-function databaseLines(settings: RenderSettings, names: readonly PooledName[]): string[] {
+function databaseLines(settings: RenderSettings, names: readonly DatabaseEntry[]): string[] {
   const { spec, holdsWriters, avoidsNames, budget = UNLIMITED } = settings;
   // PgBouncer rotates through a list of hosts in the same way as through the addresses of a host name.
   const addressOf = ({ host, port, addresses = [host] }: PooledServer) => ({

@@ -2,8 +2,8 @@
  * Asks a server for the facts that a session reads once at its login: the oids behind role and database
  * names, and their settings. The pooler's role may read all of them.
  */
-import type { Login, SessionFact } from "../../cluster/pooler/renewal.ts";
-import { literal } from "../quote-sql.ts";
+import type { Login, LoginTimeValue } from "../../cluster/pooler/renewal.ts";
+import { quoteSqlLiteral } from "../quote-sql.ts";
 import type { Row } from "./pooler-session.ts";
 
 /**
@@ -20,7 +20,7 @@ const FACTS_SQL = `
 
 export interface ServerFacts {
   readonly digest: string;
-  readonly facts: readonly SessionFact[];
+  readonly facts: readonly LoginTimeValue[];
 }
 
 /**
@@ -28,14 +28,16 @@ export interface ServerFacts {
  * @param logins the pairs of role and database whose `CONNECT` privilege the query also checks.
  */
 export function factsQuery(known: ServerFacts | null, logins: readonly Login[]): string {
-  const pairs = logins.map(({ role, database }) => `(${literal(role)}, ${literal(database)})`);
+  const pairs = logins.map(
+    ({ role, database }) => `(${quoteSqlLiteral(role)}, ${quoteSqlLiteral(database)})`,
+  );
   const refusedSql = `UNION ALL SELECT 'refused', rolname, datname, '', ''
     FROM (VALUES ${pairs.join(", ")}) AS login (role, database)
       JOIN pg_roles ON rolname = role JOIN pg_database ON datname = database
     WHERE NOT has_database_privilege(pg_roles.oid, pg_database.oid, 'CONNECT')`;
   return `WITH fact (kind, role, database, value) AS (${FACTS_SQL}),
       whole (digest) AS (SELECT sum(hashtextextended(fact::text, 0))::text FROM fact)
-    SELECT * FROM fact, whole WHERE digest <> ${literal(known?.digest ?? "")} ${pairs.length === 0 ? "" : refusedSql}`;
+    SELECT * FROM fact, whole WHERE digest <> ${quoteSqlLiteral(known?.digest ?? "")} ${pairs.length === 0 ? "" : refusedSql}`;
 }
 
 /**
@@ -49,7 +51,7 @@ export function parseFacts(rows: readonly Row[]): {
   const loginOf = ({ role = "", database = "" }: Row) => ({ role, database });
   const factRows = rows.filter(({ kind }) => kind !== "refused");
   const facts = factRows.map(
-    (row): SessionFact => ({
+    (row): LoginTimeValue => ({
       ...loginOf(row),
       kind: row["kind"] === "identity" ? "identity" : "settings",
       value: row["value"] ?? "",

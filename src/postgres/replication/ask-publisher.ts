@@ -16,9 +16,9 @@ import {
 import type { ObservedPublisher, PublisherAccess } from "../../cluster/replication/subscriptions.ts";
 import { GUACAMOLE_APPLICATION_NAME } from "../local-session.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
-import { literal } from "../quote-sql.ts";
-import { FOREIGN_SERVER_PREAMBLE, superuserSession } from "../session-settings.ts";
-import { PUBLISHER_QUERY, type PublishedRow, publishedQuery } from "./logical-catalog-query.ts";
+import { quoteSqlLiteral } from "../quote-sql.ts";
+import { FOREIGN_SERVER_PREAMBLE, superuserSessionSettings } from "../session-settings.ts";
+import { PUBLISHER_QUERY, type PublishedTablesRow, publishedTablesQuery } from "./logical-catalog-query.ts";
 
 /** What a publisher reports about its server and its replication slots. */
 export interface PublisherServer
@@ -31,9 +31,9 @@ export interface PublisherServer
 
 /** What a publisher reports about its server, together with the contents of a subscription's publications. */
 export interface PublisherFacts extends PublisherServer {
-  readonly declared: PublishedRow;
+  readonly declared: PublishedTablesRow;
   /** The contents of the subscription's former publications. Null if they were not requested. */
-  readonly former: PublishedRow | null;
+  readonly former: PublishedTablesRow | null;
 }
 
 /** The PostgreSQL on this host, which is the publisher of a subscription that has no `hosts`. */
@@ -53,7 +53,7 @@ const SLOTS_DEADLINE_MS = 2_000;
  * publication. Other declarations wait for that list, so the publisher's table count is trusted only up to
  * `COUNTED_TABLES_MAX`.
  */
-const PER_TABLE_MS = 1;
+const EXTRA_DEADLINE_PER_TABLE_MS = 1;
 const COUNTED_TABLES_MAX = 300_000;
 const TABLE_COUNT_QUERY = "SELECT count(*)::int AS tables FROM pg_class WHERE relkind IN ('r', 'p')";
 
@@ -81,12 +81,12 @@ export function askPublisher(
   localServer: LocalPublisher,
   clock: Clock,
 ): Promise<Result<PublisherFacts, string>> {
-  return askHosts(spec, localServer, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
+  return queryPublisherHosts(spec, localServer, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
     const server = await query<PublisherServer>(PUBLISHER_QUERY);
     const { tables } = await query<{ tables: number }>(TABLE_COUNT_QUERY);
-    const listDeadlineMs = DEADLINE_MS + PER_TABLE_MS * Math.min(tables, COUNTED_TABLES_MAX);
+    const listDeadlineMs = DEADLINE_MS + EXTRA_DEADLINE_PER_TABLE_MS * Math.min(tables, COUNTED_TABLES_MAX);
     const queryPublications = (names: readonly string[]) =>
-      query<PublishedRow>(publishedQuery(names, server.major), listDeadlineMs);
+      query<PublishedTablesRow>(publishedTablesQuery(names, server.major), listDeadlineMs);
     const [declared, former] = [
       await queryPublications(spec.publications),
       formerPublications === null ? null : await queryPublications(formerPublications),
@@ -103,7 +103,7 @@ export function askPublisherSlots(
   localServer: LocalPublisher,
   clock: Clock,
 ): Promise<Result<PublisherServer, string>> {
-  return askHosts(spec, localServer, { clock, deadlineMs: SLOTS_DEADLINE_MS }, (query) =>
+  return queryPublisherHosts(spec, localServer, { clock, deadlineMs: SLOTS_DEADLINE_MS }, (query) =>
     query<PublisherServer>(PUBLISHER_QUERY),
   );
 }
@@ -118,12 +118,12 @@ export function dropSlots(
   clock: Clock,
   choose: (server: PublisherServer) => readonly string[],
 ): Promise<Result<PublisherServer, string>> {
-  return askHosts(access, localServer, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
+  return queryPublisherHosts(access, localServer, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
     const server = await query<PublisherServer>(PUBLISHER_QUERY);
     const names = choose(server);
     for (const { name, confirmedLsn } of server.slots.filter((each) => names.includes(each.name)))
       await query(`SELECT count(pg_drop_replication_slot(slot_name)) FROM pg_replication_slots
-        WHERE slot_name = ${literal(name)} AND NOT active AND confirmed_flush_lsn - '0/0'::pg_lsn = ${Number(confirmedLsn)}`);
+        WHERE slot_name = ${quoteSqlLiteral(name)} AND NOT active AND confirmed_flush_lsn - '0/0'::pg_lsn = ${Number(confirmedLsn)}`);
     return names.length === 0 ? server : query<PublisherServer>(PUBLISHER_QUERY);
   });
 }
@@ -134,7 +134,7 @@ interface QueryDeadline {
   readonly deadlineMs: number;
 }
 
-async function askHosts<Facts extends PublisherServer>(
+async function queryPublisherHosts<Facts extends PublisherServer>(
   spec: PublisherAccess,
   localServer: LocalPublisher,
   limit: QueryDeadline,
@@ -143,8 +143,8 @@ async function askHosts<Facts extends PublisherServer>(
   const addresses = spec.source.hosts?.map(splitHost) ?? [
     { host: localServer.socketDirectory, port: localServer.port },
   ];
-  const settings = spec.source.hosts === undefined ? superuserSession(localServer.major) : {};
-  const attempts = addresses.map((address) => askHost(spec, address, settings, limit, work));
+  const settings = spec.source.hosts === undefined ? superuserSessionSettings(localServer.major) : {};
+  const attempts = addresses.map((address) => queryPublisherHost(spec, address, settings, limit, work));
   // Of several servers, the one that accepts writes is the publisher. Once it has answered, the other servers
   // are not waited for.
   const isFromPublisher = (answer: Result<Facts, string>) =>
@@ -161,7 +161,7 @@ async function askHosts<Facts extends PublisherServer>(
   return Promise.race([publisherAnswer.promise, failure]);
 }
 
-async function askHost<Facts>(
+async function queryPublisherHost<Facts>(
   { source, password }: PublisherAccess,
   address: Address,
   settings: Readonly<Record<string, string>>,

@@ -3,7 +3,7 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { type JobProgram, type ProgramFailure, runProgram } from "../../system/program.ts";
+import { type JobProgramOptions, type ProgramFailure, runProgram } from "../../system/program.ts";
 import { type ReplicationConnection, renderCopyConninfo } from "../conninfo.ts";
 import { ensureStandbySignal, markDataDirectory } from "../data-directory.ts";
 import { tablespaceMappingOption } from "../tablespaces.ts";
@@ -22,7 +22,7 @@ export interface CloneRun {
   readonly source: ReplicationConnection;
   /** The highest transfer rate, in bytes a second. Null if the rate is not limited. */
   readonly rateMax: number | null;
-  readonly program: JobProgram;
+  readonly program: JobProgramOptions;
   /**
    * Reports the progress of the copy. In the phase `finishing` all files have arrived, and only the rest of
    * the WAL and the sync to disk remain.

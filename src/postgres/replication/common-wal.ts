@@ -5,7 +5,7 @@
  * checkpoint record. But recovery starts earlier, at that checkpoint's redo point, and needs all WAL from
  * there to the point of divergence. Hard links preserve these segments at no cost in space or time.
  *
- * Unused spare segments that were renamed with the prefix `ASIDE_PREFIX` are linked in the same way.
+ * Unused spare segments that were renamed with the prefix `MOVED_SPARE_PREFIX` are linked in the same way.
  * `pg_rewind` then removes only their names, and their blocks are freed later.
  */
 import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
@@ -14,13 +14,13 @@ import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import { createDataDirectory } from "../data-files.ts";
-import { ASIDE_PREFIX } from "../wal/spare-segments.ts";
+import { MOVED_SPARE_PREFIX } from "../wal/spare-segments.ts";
 import { parseWalSegment } from "../wal/wal-segments.ts";
 
 export interface CommonWal {
   readonly dataDirectory: string;
   /** The directory for the hard links. It is on the WAL's file system, but outside the data directory. */
-  readonly keptDirectory: string;
+  readonly hardLinkDirectory: string;
   readonly segmentBytes: number;
   /** The timeline on which the server diverged from its source. */
   readonly forkTimeline: TimelineId;
@@ -37,18 +37,22 @@ const ARCHIVE_STATUS_DIRECTORY = "archive_status";
  * @throws errors of the file system, for example if that directory and the WAL are on different file systems.
  * Then no link remains.
  */
-export function preserveCommonWal({ dataDirectory, keptDirectory, ...divergence }: CommonWal): void {
+export function preserveCommonWal({
+  dataDirectory,
+  hardLinkDirectory: keptDirectory,
+  ...divergence
+}: CommonWal): void {
   rmSync(keptDirectory, { recursive: true, force: true });
   const walDirectory = realpathSync(join(dataDirectory, "pg_wal"));
   mkdirSync(join(keptDirectory, ARCHIVE_STATUS_DIRECTORY), { recursive: true, mode: 0o700 });
   try {
     for (const name of readdirSync(walDirectory))
-      if (isCommon(name, divergence) || name.startsWith(ASIDE_PREFIX))
+      if (isSegmentBeforeDivergence(name, divergence) || name.startsWith(MOVED_SPARE_PREFIX))
         linkSync(join(walDirectory, name), join(keptDirectory, name));
     const statusDirectory = join(walDirectory, ARCHIVE_STATUS_DIRECTORY);
     if (!existsSync(statusDirectory)) return;
     for (const name of readdirSync(statusDirectory)) {
-      if (!isCommon(name.replace(/\.(ready|done)$/, ""), divergence)) continue;
+      if (!isSegmentBeforeDivergence(name.replace(/\.(ready|done)$/, ""), divergence)) continue;
       linkSync(join(statusDirectory, name), join(keptDirectory, ARCHIVE_STATUS_DIRECTORY, name));
     }
   } catch (error) {
@@ -64,8 +68,8 @@ export function preserveCommonWal({ dataDirectory, keptDirectory, ...divergence 
  */
 export function restoreCommonWal({
   dataDirectory,
-  keptDirectory,
-}: Pick<CommonWal, "dataDirectory" | "keptDirectory">): number {
+  hardLinkDirectory: keptDirectory,
+}: Pick<CommonWal, "dataDirectory" | "hardLinkDirectory">): number {
   if (!existsSync(keptDirectory)) return 0;
   const walDirectory = realpathSync(join(dataDirectory, "pg_wal"));
   const missingNames = readdirSync(keptDirectory).filter(
@@ -82,7 +86,7 @@ export function restoreCommonWal({
     }
   syncDirectory(statusDirectory);
   syncDirectory(walDirectory);
-  return missingNames.filter((name) => !name.startsWith(ASIDE_PREFIX)).length;
+  return missingNames.filter((name) => !name.startsWith(MOVED_SPARE_PREFIX)).length;
 }
 
 /** Removes the hard links, once the preserved segments are not needed. */
@@ -94,7 +98,10 @@ export function removeCommonWalLinks(keptDirectory: string): void {
  * Checks whether a file is a WAL segment of the common history that ends at or before the point of
  * divergence.
  */
-function isCommon(name: string, { segmentBytes, forkTimeline, forkLsn }: DivergencePoint): boolean {
+function isSegmentBeforeDivergence(
+  name: string,
+  { segmentBytes, forkTimeline, forkLsn }: DivergencePoint,
+): boolean {
   const segment = parseWalSegment(name, segmentBytes);
   return segment !== null && segment.timeline <= forkTimeline && segment.startLsn + segmentBytes <= forkLsn;
 }

@@ -3,7 +3,7 @@
  * that PostgreSQL would run as the superuser for a subscription. The queries read only catalogs.
  */
 import type postgres from "postgres";
-import type { ExposedTable } from "../../cluster/replication/subscriptions.ts";
+import type { TableWithSuperuserCode } from "../../cluster/replication/subscriptions.ts";
 import { withPartitions } from "./subscription-owner.ts";
 
 const TABLES_LISTED_MAX = 5;
@@ -79,20 +79,20 @@ const PUBLISHED_QUERY = exposedTablesQuery(
  * Returns the first few exposed tables that a subscription writes to. `sql` is connected to the
  * subscription's database. The list is empty if the subscription's owner is not a superuser.
  */
-export async function readExposedAtSubscriber(
+export async function readSuperuserCodeTablesAtSubscriber(
   sql: postgres.Sql,
   id: number,
-): Promise<readonly ExposedTable[]> {
-  return [...(await sql.unsafe<ExposedTable[]>(SUBSCRIBED_QUERY, [String(id)]))];
+): Promise<readonly TableWithSuperuserCode[]> {
+  return [...(await sql.unsafe<TableWithSuperuserCode[]>(SUBSCRIBED_QUERY, [String(id)]))];
 }
 
 /**
  * Returns the first few exposed tables of these publications. `sql` is connected to the database from which a
  * subscription copies as the superuser.
  */
-export async function readExposedAtSource(
+export async function readSuperuserCodeTablesAtSource(
   sql: postgres.Sql,
   publications: readonly string[],
-): Promise<readonly ExposedTable[]> {
-  return [...(await sql.unsafe<ExposedTable[]>(PUBLISHED_QUERY, [JSON.stringify(publications)]))];
+): Promise<readonly TableWithSuperuserCode[]> {
+  return [...(await sql.unsafe<TableWithSuperuserCode[]>(PUBLISHED_QUERY, [JSON.stringify(publications)]))];
 }

@@ -11,7 +11,7 @@ const SESSION_EXIT_MS = 5;
  * @param onEnded is called with a description of each terminated session, and with null for a pause that was
  * ended.
  */
-export async function freeReplay(
+export async function unblockWalReplay(
   sql: postgres.Sql,
   clock: Clock,
   onEnded: (session: string | null) => void,

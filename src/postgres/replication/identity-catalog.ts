@@ -8,11 +8,11 @@ import type {
   ObservedIdentities,
   PublicationChanges,
   PublicationFacts,
-  PublicationShape,
+  PublicationWithoutFilterTexts,
   TableWithIdentity,
 } from "../../cluster/replication/replica-identity.ts";
 import { publicationsQuery, readPublications } from "./publication-catalog.ts";
-import { FILTERED_COLUMNS, type JudgeFilters } from "./row-filter-check.ts";
+import { type CheckRowFilters, FILTERED_COLUMNS } from "./row-filter-check.ts";
 
 const PUBLICATION_SHAPES_QUERY = publicationsQuery(`'filtered', ${FILTERED_COLUMNS}`, "true");
 
@@ -63,7 +63,9 @@ export async function readIdentities(
   changes: PublicationChanges = {},
 ): Promise<ObservedIdentities> {
   const [row] =
-    await sql.unsafe<{ publications: readonly PublicationShape[] | null }[]>(PUBLICATION_SHAPES_QUERY);
+    await sql.unsafe<{ publications: readonly PublicationWithoutFilterTexts[] | null }[]>(
+      PUBLICATION_SHAPES_QUERY,
+    );
   const publications = row?.publications ?? [];
   const plannedSpecs = Object.values(changes).flatMap((spec) => spec ?? []);
   const allPublications = [...publications, ...plannedSpecs];
@@ -90,7 +92,7 @@ export async function readIdentities(
 export async function readPublicationFacts(
   sql: postgres.Sql,
   changes: PublicationChanges,
-  judge: JudgeFilters,
+  judge: CheckRowFilters,
 ): Promise<PublicationFacts> {
   const slots = await sql.unsafe("SELECT FROM pg_replication_slots WHERE database = current_database()");
   const identities = await readIdentities(sql, changes);

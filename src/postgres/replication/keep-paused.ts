@@ -26,16 +26,16 @@ const PAUSED_SUBSCRIPTIONS_QUERY = `
 
 /**
  * Returns the subscriptions on a primary that are still paused. Restored data that needed no recovery never
- * went through `pauseInCopy`, so this function also pauses the subscriptions, once for each restore. Rejects
+ * went through `pauseSubscriptionsInCopy`, so this function also pauses the subscriptions, once for each restore. Rejects
  * with PostgreSQL's message.
  *
  * @param pause the pause of the latest restore. Null if no restore is known.
  */
-export async function keepPaused(
+export async function pauseAndListSubscriptions(
   sql: postgres.Sql,
   pause: RestorePause | null,
 ): Promise<readonly SubscriptionRef[]> {
-  if (pause !== null) await pauseOnce(sql, pause);
+  if (pause !== null) await applyRestorePauseOnce(sql, pause);
   await sql.unsafe(DROP_STALE_PAUSE_ORIGINS);
   return [...(await sql.unsafe<SubscriptionRef[]>(PAUSED_SUBSCRIPTIONS_QUERY))];
 }
@@ -45,7 +45,7 @@ export async function keepPaused(
  * already. The replication origin that records the pause as done is created in the transaction that disables
  * the subscriptions, so a failover loses both or neither.
  */
-async function pauseOnce(sql: postgres.Sql, pause: RestorePause): Promise<void> {
+async function applyRestorePauseOnce(sql: postgres.Sql, pause: RestorePause): Promise<void> {
   const { slots = [], slotsSinceMs = Number.POSITIVE_INFINITY } = pause;
   const doneOrigin = appliedPauseOriginOf(pause);
   const doneOrigins = await sql.unsafe<{ roname: string }[]>(

@@ -3,12 +3,12 @@
  * function is created as a temporary function, in a transaction that is rolled back. So no other session or
  * dump sees the function, and nothing waits for a synchronous standby.
  */
-import { BLOCKS_PER_PART, type HotPart } from "../../cluster/replication/hot-blocks.ts";
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
+import { BLOCKS_PER_FILE_RANGE, type HotFileRange } from "../../cluster/replication/hot-blocks.ts";
+import { type SuperuserLoginInfo, type SuperuserServer, superuserQueryRunner } from "../local-session.ts";
 import { errorCode } from "../probe-session.ts";
 
 /** Selects a sum that grows whenever other blocks may have entered shared buffers. */
-export const TURNOVER_QUERY =
+export const BUFFER_ACTIVITY_QUERY =
   "SELECT sum(blks_read + tup_inserted + tup_updated)::float8 AS turnover FROM pg_stat_database";
 
 /**
@@ -24,17 +24,21 @@ const EVENT_TRIGGERS_QUERY = `
  * The most file ranges in a list. This number of ranges covers 256 GB of files, and takes at most 30 MB of
  * memory in each member.
  */
-const PARTS_MAX = 32_768;
+const FILE_RANGES_MAX = 32_768;
 const DEADLINE_MS = 300_000;
 const UNDEFINED_FILE = "58P01";
-const SETTINGS = { session_replication_role: "replica", lock_timeout: "1000", work_mem: "64MB" };
+const LISTING_SESSION_SETTINGS = {
+  session_replication_role: "replica",
+  lock_timeout: "1000",
+  work_mem: "64MB",
+};
 
 /**
  * Returns an SQL aggregate for the blocks of a file range that meet the condition, as a hexadecimal bitmap.
  */
 const blockBitmapWhere = (condition: string) => `
   coalesce(ltrim(substr(encode(bit_send(
-    bit_or(1::bit(${BLOCKS_PER_PART}) << (block % ${BLOCKS_PER_PART})::int) FILTER (WHERE ${condition})), 'hex'), 9), '0'), '')`;
+    bit_or(1::bit(${BLOCKS_PER_FILE_RANGE}) << (block % ${BLOCKS_PER_FILE_RANGE})::int) FILTER (WHERE ${condition})), 'hex'), 9), '0'), '')`;
 
 // Lists the buffered blocks by file range, hottest range first. `LOAD` comes first, because it fails without
 // writing WAL if the library is missing. The function is called in a select list, where it streams its rows.
@@ -50,21 +54,21 @@ const LIST_SCRIPT = `
       '/', file, (ARRAY['_fsm', '_vm', '_init'])[fork], '.' || nullif(first / blocks_per_segment, 0)) AS path,
     (first % blocks_per_segment * database_block_size)::float8 AS "offset", database_block_size AS "blockBytes", reused, others, buffers
   FROM pg_control_system(), pg_control_init(), (
-    SELECT space, db, file, fork, block / ${BLOCKS_PER_PART} * ${BLOCKS_PER_PART} AS first, count(*)::int AS buffers, sum(uses) AS heat,
+    SELECT space, db, file, fork, block / ${BLOCKS_PER_FILE_RANGE} * ${BLOCKS_PER_FILE_RANGE} AS first, count(*)::int AS buffers, sum(uses) AS heat,
       ${blockBitmapWhere("uses > 1")} AS reused, ${blockBitmapWhere("uses <= 1")} AS others
     FROM (SELECT (page).* FROM (SELECT pg_temp.buffers() AS page OFFSET 0) AS called) AS pages
-    WHERE block IS NOT NULL GROUP BY 1, 2, 3, 4, 5 ORDER BY heat DESC LIMIT ${PARTS_MAX}) AS parts
+    WHERE block IS NOT NULL GROUP BY 1, 2, 3, 4, 5 ORDER BY heat DESC LIMIT ${FILE_RANGES_MAX}) AS parts
   ORDER BY heat DESC;
   ROLLBACK`;
 
-type PartRow = Omit<HotPart, "tiers"> & { reused: string; others: string; buffers: number };
+type FileRangeRow = Omit<HotFileRange, "tiers"> & { reused: string; others: string; buffers: number };
 
 export interface ListedBuffers {
   /**
    * The ranges of relation files that have blocks in shared buffers, hottest first. Each range has two tiers:
    * the blocks that were used more than once, and the other buffered blocks.
    */
-  readonly parts: readonly HotPart[];
+  readonly parts: readonly HotFileRange[];
   readonly bufferCount: number;
 }
 
@@ -74,13 +78,13 @@ export interface ListedBuffers {
  * does not answer.
  */
 export async function listBuffers(server: SuperuserServer, home: SuperuserLoginInfo): Promise<ListedBuffers> {
-  const query = queriesWithin(server, home, DEADLINE_MS, SETTINGS);
+  const query = superuserQueryRunner(server, home, DEADLINE_MS, LISTING_SESSION_SETTINGS);
   const [trigger] = await query<{ evtname: string }>(home.database, EVENT_TRIGGERS_QUERY);
   if (trigger !== undefined)
     throw new Error(
       `shared buffers are not listed, because the event trigger ${trigger.evtname} in the database ${home.database} would fire: limit it to ordinary sessions with ALTER EVENT TRIGGER … ENABLE`,
     );
-  const results = await query<PartRow[]>(home.database, LIST_SCRIPT).catch((error: unknown) => {
+  const results = await query<FileRangeRow[]>(home.database, LIST_SCRIPT).catch((error: unknown) => {
     if (errorCode(error) !== UNDEFINED_FILE) throw error;
     throw new Error(
       "shared buffers are not listed, because PostgreSQL lacks the module pg_buffercache: install its contrib package on every host",

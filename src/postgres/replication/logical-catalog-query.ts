@@ -5,13 +5,13 @@
 import type { TableDefinition } from "../../cluster/replication/logical-replication.ts";
 import type { ObservedSubscription } from "../../cluster/replication/subscriptions.ts";
 import {
-  readComment,
-  type TableEntries,
+  type CatalogEntriesByTable,
+  splitCommentAndRecord,
   withReplacedEntries,
 } from "../../cluster/replication/table-record.ts";
-import type { ObservedLogical } from "../../cluster/roles/catalog.ts";
-import { literal } from "../quote-sql.ts";
-import { OWNERSHIP } from "./subscription-owner.ts";
+import type { ObservedLogicalReplication } from "../../cluster/roles/catalog.ts";
+import { quoteSqlLiteral } from "../quote-sql.ts";
+import { OWNERSHIP_EXPRESSION } from "./subscription-owner.ts";
 
 const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
 
@@ -50,14 +50,14 @@ const publisherOf = (subscription: string) => `
  * Selects the subscriptions with the names in `$1`, and all replication slots. Since PostgreSQL 19, a
  * subscription may have a foreign server instead of a connection string.
  */
-export const LOGICAL_QUERY = `
+export const SUBSCRIPTIONS_AND_SLOTS_QUERY = `
   SELECT
     split_part(current_setting('unix_socket_directories'), ',', 1) AS "socketDirectory",
     current_setting('port')::int AS port,
     (SELECT coalesce(json_agg(json_build_object(
         'name', subname, 'isEnabled', subenabled, 'isSafe', ${IS_SYNCHRONOUS}, 'source', coalesce(subconninfo, ''),
         'isConnected', EXISTS (SELECT FROM pg_stat_subscription WHERE subid = own.oid AND relid IS NULL AND received_lsn IS NOT NULL),
-        'publications', to_json(subpublications), 'slot', subslotname, 'ownership', ${OWNERSHIP},
+        'publications', to_json(subpublications), 'slot', subslotname, 'ownership', ${OWNERSHIP_EXPRESSION},
         'comment', coalesce(obj_description(own.oid, 'pg_subscription'), ''),
         'sharesSlotWith', (SELECT min(datname::text) FROM pg_subscription AS other JOIN pg_database ON pg_database.oid = other.subdbid
           WHERE other.oid <> own.oid AND other.subslotname = own.subslotname AND ${publisherOf("other")} = ${publisherOf("own")}),
@@ -72,7 +72,8 @@ export const LOGICAL_QUERY = `
     ${SLOTS_COLUMN},
     (SELECT coalesce(json_agg(roname), '[]') FROM pg_replication_origin WHERE roname LIKE 'guacamole\\_slot\\_%') AS marks`;
 
-export interface LogicalRow extends Pick<ObservedLogical, "slots" | "subscribedSlots"> {
+export interface SubscriptionsAndSlotsRow
+  extends Pick<ObservedLogicalReplication, "slots" | "subscribedSlots"> {
   readonly socketDirectory: string;
   readonly port: number;
   readonly subscriptions: readonly (Omit<ObservedSubscription, "record"> & { readonly name: string })[];
@@ -80,15 +81,15 @@ export interface LogicalRow extends Pick<ObservedLogical, "slots" | "subscribedS
   readonly marks: readonly string[];
 }
 
-/** Converts the row of `LOGICAL_QUERY` into an observation. */
-export function parseLogicalRow(
-  row: LogicalRow,
-): Omit<ObservedLogical, "publishers" | "publications" | "identities"> {
+/** Converts the row of `SUBSCRIPTIONS_AND_SLOTS_QUERY` into an observation. */
+export function parseSubscriptionsAndSlotsRow(
+  row: SubscriptionsAndSlotsRow,
+): Omit<ObservedLogicalReplication, "publishers" | "publications" | "identities"> {
   const { socketDirectory, port, subscriptions, slots, subscribedSlots, marks } = row;
   return {
     place: { socketDirectory, port },
     subscriptions: new Map(
-      subscriptions.map(({ name, ...each }) => [name, { ...each, ...readComment(each.comment) }]),
+      subscriptions.map(({ name, ...each }) => [name, { ...each, ...splitCommentAndRecord(each.comment) }]),
     ),
     slots,
     subscribedSlots,
@@ -220,8 +221,8 @@ export const PUBLISHER_QUERY = `
  * Returns the query that reads, on a publisher, the tables of these publications and the catalog entries that
  * publish each table (`cluster/replication/table-record.ts`).
  */
-export function publishedQuery(publications: readonly string[], major: number): string {
-  const publicationNames = namesIn(literal(JSON.stringify(publications)));
+export function publishedTablesQuery(publications: readonly string[], major: number): string {
+  const publicationNames = namesIn(quoteSqlLiteral(JSON.stringify(publications)));
   const tableAndAncestors = `(SELECT pg_class.oid${major >= 12 ? " UNION SELECT relid FROM pg_partition_ancestors(pg_class.oid)" : ""})`;
   // The `xmin` of the `pg_inherits` and `pg_depend` rows is part of an entry, because PostgreSQL writes these
   // rows anew when a partition is attached again, or a table returns to its schema.
@@ -248,8 +249,8 @@ export function publishedQuery(publications: readonly string[], major: number): 
         JOIN pg_class ON relnamespace = pg_namespace.oid AND relname = tablename) AS tables`;
 }
 
-/** The row of `publishedQuery`. */
-export interface PublishedRow {
+/** The row of `publishedTablesQuery`. */
+export interface PublishedTablesRow {
   readonly publications: readonly string[];
   readonly comments: readonly string[];
   readonly tables: readonly (TableDefinition & {
@@ -263,8 +264,11 @@ export interface PublishedRow {
  * @param system the publisher's system identifier, to include the earlier entries that the publications
  * record as replaced on that system. If null, replaced entries are left out.
  */
-export function entriesOf({ comments, tables }: PublishedRow, system: string | null): TableEntries {
-  const records = comments.flatMap((each) => readComment(each).record ?? []);
+export function catalogEntriesOf(
+  { comments, tables }: PublishedTablesRow,
+  system: string | null,
+): CatalogEntriesByTable {
+  const records = comments.flatMap((each) => splitCommentAndRecord(each).record ?? []);
   return withReplacedEntries(
     Object.fromEntries(tables.map(({ schema, table, entries }) => [`${schema}.${table}`, entries])),
     records.flatMap((each) => (each.system === system ? [each.tables] : [])),

@@ -12,7 +12,7 @@ import {
   type SubscriptionSpec,
   type SubscriptionState,
   type TableDefinition,
-  whyNotStorable,
+  whyRowsCannotBeStored,
 } from "../../cluster/replication/logical-replication.ts";
 import type { PublicationStatement } from "../../cluster/replication/publications.ts";
 import type {
@@ -26,12 +26,12 @@ import type {
 } from "../../cluster/replication/subscriptions.ts";
 import {
   commentWithRecord,
-  readComment,
   replacedEntriesBetween,
+  splitCommentAndRecord,
 } from "../../cluster/replication/table-record.ts";
-import type { LogicalStatement, ObservedLogical } from "../../cluster/roles/catalog.ts";
-import type { ContentsRequest } from "../../cluster/roles/declared.ts";
-import { identifier, literal } from "../quote-sql.ts";
+import type { LogicalStatement, ObservedLogicalReplication } from "../../cluster/roles/catalog.ts";
+import type { DatabaseContentsRequest } from "../../cluster/roles/declared.ts";
+import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
 import {
   askPublisher,
   askPublisherSlots,
@@ -40,37 +40,39 @@ import {
 } from "./ask-publisher.ts";
 import { readIdentities } from "./identity-catalog.ts";
 import {
-  entriesOf,
+  catalogEntriesOf,
   LEFTOVER_SLOT_QUERY,
-  LOGICAL_QUERY,
-  type LogicalRow,
   PUBLISHER_QUERY,
-  type PublishedRow,
-  parseLogicalRow,
-  publishedQuery,
+  type PublishedTablesRow,
+  parseSubscriptionsAndSlotsRow,
+  publishedTablesQuery,
   STORAGE_TABLES_QUERY,
+  SUBSCRIPTIONS_AND_SLOTS_QUERY,
   SUBSCRIPTIONS_QUERY,
+  type SubscriptionsAndSlotsRow,
   TABLE_SYNC_PROGRESS_QUERY,
   TABLES_QUERY,
 } from "./logical-catalog-query.ts";
-import { renderLogicalStatement, slotCreation, slotRemoval } from "./logical-sql.ts";
+import { createLogicalSlotSql, dropSlotSql, renderLogicalStatement } from "./logical-sql.ts";
 import { publicationSql, readPublications } from "./publication-catalog.ts";
-import type { JudgeFilters } from "./row-filter-check.ts";
+import type { CheckRowFilters } from "./row-filter-check.ts";
 
 /**
  * Reads the logical replication objects of the connected database, and queries the publisher of each declared
  * subscription. Rejects if the database cannot be read.
  */
-export async function readLogical(
+export async function readLogicalReplication(
   sql: postgres.Sql,
-  { publications = {}, subscriptions = {} }: NonNullable<ContentsRequest["logical"]>,
+  { publications = {}, subscriptions = {} }: NonNullable<DatabaseContentsRequest["logical"]>,
   major: number | null,
   clock: Clock,
-  judge: JudgeFilters,
-): Promise<ObservedLogical> {
-  const [row] = await sql.unsafe<LogicalRow[]>(LOGICAL_QUERY, [JSON.stringify(Object.keys(subscriptions))]);
+  judge: CheckRowFilters,
+): Promise<ObservedLogicalReplication> {
+  const [row] = await sql.unsafe<SubscriptionsAndSlotsRow[]>(SUBSCRIPTIONS_AND_SLOTS_QUERY, [
+    JSON.stringify(Object.keys(subscriptions)),
+  ]);
   if (row === undefined) throw new Error("the query for logical replication answers with no row");
-  const observed = parseLogicalRow(row);
+  const observed = parseSubscriptionsAndSlotsRow(row);
   const declaredSubscriptions = Object.entries(subscriptions).flatMap(([name, spec]) =>
     spec === null ? [] : [{ name, spec }],
   );
@@ -138,14 +140,14 @@ async function describePublisher(
     ...server,
     isSelf: local?.system === server.system && local.started === started,
     publications,
-    tables: entriesOf(declared, server.system),
+    tables: catalogEntriesOf(declared, server.system),
     formerTables:
       former !== null && former.publications.length === formerPublications?.length
-        ? entriesOf(former, server.system)
+        ? catalogEntriesOf(former, server.system)
         : null,
     filled,
     hidden: tables.filter((each) => each.isHidden && isNew(each)).map(nameOf),
-    obstacles: whyNotStorable(tables, local?.tables ?? []),
+    obstacles: whyRowsCannotBeStored(tables, local?.tables ?? []),
   });
 }
 
@@ -159,7 +161,7 @@ async function describePublisher(
 async function hasRows(sql: postgres.Sql, { schema, table }: TableDefinition): Promise<boolean> {
   try {
     const storageTables = await sql.unsafe<{ name: string }[]>(STORAGE_TABLES_QUERY, [
-      `${identifier(schema)}.${identifier(table)}`,
+      `${quoteSqlIdentifier(schema)}.${quoteSqlIdentifier(table)}`,
     ]);
     for (const { name } of storageTables) await sql.unsafe(`COPY ${name} TO '/dev/full'`);
     return false;
@@ -271,7 +273,7 @@ export async function executeLogicalStatement(
     if (!isPublisherUnreachable) throw error;
     if (slotRow !== undefined) {
       const { id, conninfo, comment, ...facts } = slotRow;
-      const system = readComment(comment).record?.system ?? null;
+      const system = splitCommentAndRecord(comment).record?.system ?? null;
       await recordLeftoverSlot?.(
         { database, subscription, ...parsePublisherAccess(conninfo), ...facts, system },
         id,
@@ -294,7 +296,7 @@ async function changePublication(
   const { kind, publication } = statement;
   await sql.begin(async (transaction) => {
     const read = async () =>
-      (await transaction.unsafe<PublishedRow[]>(publishedQuery([publication], major)))[0];
+      (await transaction.unsafe<PublishedTablesRow[]>(publishedTablesQuery([publication], major)))[0];
     const before = kind === "set-publication" || kind === "replace-publication" ? await read() : undefined;
     for (const text of publicationSql(statement)) await transaction.unsafe(text, [], SINGLE_STATEMENT);
     if (before === undefined) return;
@@ -302,11 +304,11 @@ async function changePublication(
       await read(),
       await transaction.unsafe<PublisherServer[]>(PUBLISHER_QUERY),
     ];
-    const tables = replacedEntriesBetween(entriesOf(before, system), entriesOf(after, null));
-    const { comment, record } = readComment(before.comments[0] ?? "");
+    const tables = replacedEntriesBetween(catalogEntriesOf(before, system), catalogEntriesOf(after, null));
+    const { comment, record } = splitCommentAndRecord(before.comments[0] ?? "");
     if (record === null && Object.keys(tables).length === 0) return;
     await transaction.unsafe(
-      `COMMENT ON PUBLICATION ${identifier(publication)} IS ${literal(commentWithRecord(comment, { system, tables }))}`,
+      `COMMENT ON PUBLICATION ${quoteSqlIdentifier(publication)} IS ${quoteSqlLiteral(commentWithRecord(comment, { system, tables }))}`,
     );
   });
 }
@@ -335,12 +337,12 @@ export async function withLocalSlot(
   major: number,
   subscribe: () => Promise<void>,
 ): Promise<void> {
-  for (const text of slotCreation(slot, DEFAULT_PLUGIN, major)) await source.unsafe(text);
+  for (const text of createLogicalSlotSql(slot, DEFAULT_PLUGIN, major)) await source.unsafe(text);
   try {
     await subscribe();
   } catch (error) {
     // The slot stays if the error is not PostgreSQL's answer, because the subscription may then exist.
-    if (error instanceof postgres.PostgresError) await source.unsafe(slotRemoval(slot));
+    if (error instanceof postgres.PostgresError) await source.unsafe(dropSlotSql(slot));
     throw error;
   }
 }

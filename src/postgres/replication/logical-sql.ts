@@ -1,9 +1,9 @@
 /** Renders changes of subscriptions and logical slots as SQL. */
 import { unreachable } from "../../base/assert.ts";
-import { slotOriginOf } from "../../cluster/replication/logical-replication.ts";
+import { slotCreationOriginOf } from "../../cluster/replication/logical-replication.ts";
 import type { SlotStatement, SubscriptionStatement } from "../../cluster/replication/subscriptions.ts";
-import { identifier, literal } from "../quote-sql.ts";
-import { ownerChange, roleRemoval } from "./subscription-owner.ts";
+import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
+import { changeSubscriptionOwnerSql, dropSubscriptionRoleSql } from "./subscription-owner.ts";
 
 export interface LogicalSql {
   /** The statements. Each text is a single statement, as the extended query protocol requires. */
@@ -40,33 +40,33 @@ export function renderLogicalStatement(
  * Returns the statements that create a logical slot. From PostgreSQL 17 on it is a failover slot, which
  * standbys synchronize.
  */
-export function slotCreation(slot: string, plugin: string, major: number): readonly string[] {
+export function createLogicalSlotSql(slot: string, plugin: string, major: number): readonly string[] {
   const failoverArguments = major >= 17 ? ", false, false, true" : "";
   return [
     ...DISABLE_TIMEOUTS,
-    `SELECT pg_create_logical_replication_slot(${literal(slot)}, ${literal(plugin)}${failoverArguments})`,
+    `SELECT pg_create_logical_replication_slot(${quoteSqlLiteral(slot)}, ${quoteSqlLiteral(plugin)}${failoverArguments})`,
   ];
 }
 
 /** Returns the statement that drops a slot. The statement fails while a consumer is connected. */
-export function slotRemoval(slot: string): string {
-  return `SELECT pg_drop_replication_slot(${literal(slot)})`;
+export function dropSlotSql(slot: string): string {
+  return `SELECT pg_drop_replication_slot(${quoteSqlLiteral(slot)})`;
 }
 
 function renderSlotStatement(statement: SlotStatement, major: number): readonly string[] {
-  const originName = literal(slotOriginOf(statement.slot));
+  const originName = quoteSqlLiteral(slotCreationOriginOf(statement.slot));
   // The replication origin may exist already. guacamole may read the catalog after the slot is created but
   // before its origin is, and then two sessions create the origin.
   const createOriginIfMissing = `BEGIN PERFORM pg_replication_origin_create(${originName}); EXCEPTION WHEN unique_violation THEN NULL; END`;
-  const originStatements = [SET_SYNCHRONOUS_COMMIT, `DO ${literal(createOriginIfMissing)}`];
+  const originStatements = [SET_SYNCHRONOUS_COMMIT, `DO ${quoteSqlLiteral(createOriginIfMissing)}`];
   switch (statement.kind) {
     case "create-logical-slot":
-      return [...slotCreation(statement.slot, statement.plugin, major), ...originStatements];
+      return [...createLogicalSlotSql(statement.slot, statement.plugin, major), ...originStatements];
     case "mark-logical-slot":
       return originStatements;
     case "drop-logical-slot":
       return [
-        ...(statement.isThere ? [slotRemoval(statement.slot)] : []),
+        ...(statement.isThere ? [dropSlotSql(statement.slot)] : []),
         SET_SYNCHRONOUS_COMMIT,
         `SELECT pg_replication_origin_drop(${originName})`,
       ];
@@ -76,7 +76,7 @@ function renderSlotStatement(statement: SlotStatement, major: number): readonly 
 }
 
 function renderSubscriptionStatement(statement: SubscriptionStatement): LogicalSql {
-  const name = identifier(statement.subscription);
+  const name = quoteSqlIdentifier(statement.subscription);
   const alter = `ALTER SUBSCRIPTION ${name}`;
   switch (statement.kind) {
     case "create-subscription": {
@@ -84,37 +84,37 @@ function renderSubscriptionStatement(statement: SubscriptionStatement): LogicalS
       const options = [
         `enabled = ${isEnabled}`,
         `copy_data = ${copiesData}`,
-        `slot_name = ${literal(slot)}`,
+        `slot_name = ${quoteSqlLiteral(slot)}`,
         // The subscription must confirm only what the synchronous standbys have, because a publisher never
         // resends a confirmed change.
         "synchronous_commit = on",
         ...(ownSource === null ? [] : ["create_slot = false"]),
         ...(isKept ? ["failover = true"] : []),
       ];
-      const publicationList = publications.map(identifier).join(", ");
-      const create = `CREATE SUBSCRIPTION ${name} CONNECTION ${literal(source)} PUBLICATION ${publicationList} WITH (${options.join(", ")})`;
+      const publicationList = publications.map(quoteSqlIdentifier).join(", ");
+      const create = `CREATE SUBSCRIPTION ${name} CONNECTION ${quoteSqlLiteral(source)} PUBLICATION ${publicationList} WITH (${options.join(", ")})`;
       return { texts: [...DISABLE_TIMEOUTS, create] };
     }
     case "set-subscription": {
       const { source, publications, isEnabled, isSafe, comment } = statement;
-      const publicationList = (publications ?? []).map(identifier).join(", ");
+      const publicationList = (publications ?? []).map(quoteSqlIdentifier).join(", ");
       const texts = [
-        ...(source === undefined ? [] : [`${alter} CONNECTION ${literal(source)}`]),
+        ...(source === undefined ? [] : [`${alter} CONNECTION ${quoteSqlLiteral(source)}`]),
         ...(isSafe === undefined ? [] : [`${alter} SET (synchronous_commit = on)`]),
         ...(publications === undefined
           ? []
           : [`${alter} SET PUBLICATION ${publicationList} WITH (refresh = false)`]),
         ...(isEnabled === undefined ? [] : [`${alter} ${isEnabled ? "ENABLE" : "DISABLE"}`]),
-        ...(comment === undefined ? [] : [`COMMENT ON SUBSCRIPTION ${name} IS ${literal(comment)}`]),
+        ...(comment === undefined ? [] : [`COMMENT ON SUBSCRIPTION ${name} IS ${quoteSqlLiteral(comment)}`]),
       ];
       return { texts, isTransaction: true };
     }
     case "own-subscription":
-      return { texts: ownerChange(statement), isTransaction: true };
+      return { texts: changeSubscriptionOwnerSql(statement), isTransaction: true };
     case "refresh-subscription":
       return { texts: [`${alter} REFRESH PUBLICATION`] };
     case "drop-subscription": {
-      const drop = [`DROP SUBSCRIPTION ${name}`, roleRemoval(statement.subscription)];
+      const drop = [`DROP SUBSCRIPTION ${name}`, dropSubscriptionRoleSql(statement.subscription)];
       if (statement.isDetached !== true) return { texts: drop };
       return { texts: [`${alter} DISABLE`, `${alter} SET (slot_name = NONE)`, ...drop], isTransaction: true };
     }

@@ -36,7 +36,9 @@ export const SINGLE_USER_SETTINGS = {
  * Pauses the subscriptions of a recovered copy, in single-user mode. The copy's server must have finished
  * recovery and shut down. The error says why the pause failed.
  */
-export async function pauseInCopy({ scratch }: ScratchServer): Promise<Result<null, string>> {
+export async function pauseSubscriptionsInCopy({
+  singleUserOptions: scratch,
+}: ScratchServer): Promise<Result<null, string>> {
   const result = await runScratch(
     { ...scratch, settings: { ...scratch.settings, ...SINGLE_USER_SETTINGS } },
     PAUSE_SUBSCRIPTIONS_SQL,

@@ -13,8 +13,8 @@ import {
   type TableName,
   tableKey,
 } from "../../cluster/replication/publications.ts";
-import { identifier, literal } from "../quote-sql.ts";
-import { type JudgeFilters, SET_EXACT_FLOATS } from "./row-filter-check.ts";
+import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
+import { type CheckRowFilters, SET_EXACT_FLOATS } from "./row-filter-check.ts";
 
 type DeclaredPublications = Readonly<Record<string, PublicationSpec | null>>;
 
@@ -84,15 +84,16 @@ interface TableRow extends TableName {
 export async function readPublications(
   sql: postgres.Sql,
   declared: DeclaredPublications,
-  judge: JudgeFilters,
+  judge: CheckRowFilters,
 ): Promise<ObservedPublications> {
   await sql.unsafe(SET_EXACT_FLOATS);
   const names = Object.keys(declared);
-  const readTogether = await readExisting(sql, names);
+  const readTogether = await readExistingPublications(sql, names);
   const readSeparately: (readonly ExistingPublication[] | null)[] = [];
   // PostgreSQL can print a row filter only under a lock on its table. If a table is locked, the publications
   // are read one by one, so that the lock affects no other publication.
-  for (const name of readTogether === null ? names : []) readSeparately.push(await readExisting(sql, [name]));
+  for (const name of readTogether === null ? names : [])
+    readSeparately.push(await readExistingPublications(sql, [name]));
   return {
     present: new Map(
       (readTogether ?? readSeparately.flatMap((found) => found ?? [])).map(({ name, ...rest }) => [
@@ -101,14 +102,14 @@ export async function readPublications(
       ]),
     ),
     locked: names.filter((_, at) => readSeparately[at] === null),
-    declared: await judgeTables(sql, declared, judge),
+    declared: await checkDeclaredTables(sql, declared, judge),
   };
 }
 
 type ExistingPublication = ObservedPublication & { readonly name: string };
 
 /** Reads the publications with these names. Returns null if one of their tables is locked. */
-async function readExisting(
+async function readExistingPublications(
   sql: postgres.Sql,
   names: readonly string[],
 ): Promise<readonly ExistingPublication[] | null> {
@@ -124,10 +125,10 @@ async function readExisting(
   }
 }
 
-async function judgeTables(
+async function checkDeclaredTables(
   sql: postgres.Sql,
   declared: DeclaredPublications,
-  judge: JudgeFilters,
+  judge: CheckRowFilters,
 ): Promise<ObservedPublications["declared"]> {
   const tablesByPublication = Object.entries(declared).map(
     ([name, spec]) => [name, namedTables(spec ?? {})] as const,
@@ -159,7 +160,7 @@ async function judgeTables(
  * Matches a string literal, an identifier, or the first part of `name.name.`. For that last form it captures
  * both names.
  */
-const QUALIFIER =
+const SCHEMA_QUALIFIER_PATTERN =
   /'(?:[^']|'')*'|("(?:[^"]|"")+"|[\w$]+)\s*\.\s*(?=("(?:[^"]|"")+"|[\w$]+)\s*\.)|"(?:[^"]|"")+"|[\w$]+/g;
 
 /**
@@ -169,7 +170,7 @@ const QUALIFIER =
 function withoutSchema(where: string, { schema, table }: TableName): string {
   const nameOf = (text = "") =>
     text.startsWith('"') ? text.slice(1, -1).replaceAll('""', '"') : text.toLowerCase();
-  return where.replace(QUALIFIER, (match, first?: string, second?: string) =>
+  return where.replace(SCHEMA_QUALIFIER_PATTERN, (match, first?: string, second?: string) =>
     nameOf(first) === schema && nameOf(second) === table ? "" : match,
   );
 }
@@ -178,7 +179,7 @@ function withoutSchema(where: string, { schema, table }: TableName): string {
  * Renders one change of a publication. Each text is a single statement, and all must run in one transaction.
  */
 export function publicationSql(statement: PublicationStatement): readonly string[] {
-  const name = identifier(statement.publication);
+  const name = quoteSqlIdentifier(statement.publication);
   const drop = `DROP PUBLICATION ${name}`;
   if (statement.kind === "drop-publication") return [drop];
   if (statement.kind === "set-publication") {
@@ -201,13 +202,15 @@ export function publicationSql(statement: PublicationStatement): readonly string
 }
 
 function optionsSql({ operations, viaRoot }: PublicationOptions): string {
-  return `(publish = ${literal(operations.join(", "))}, publish_via_partition_root = ${viaRoot})`;
+  return `(publish = ${quoteSqlLiteral(operations.join(", "))}, publish_via_partition_root = ${viaRoot})`;
 }
 
 function contentsSql({ schemas, tables }: PublicationContents): string {
   const tableClauses = tables.map(({ schema, table, columns, where }) => {
-    const columnList = columns === null ? "" : ` (${columns.map(identifier).join(", ")})`;
-    return `TABLE ONLY ${identifier(schema)}.${identifier(table)}${columnList}${where === null ? "" : ` WHERE (${where})`}`;
+    const columnList = columns === null ? "" : ` (${columns.map(quoteSqlIdentifier).join(", ")})`;
+    return `TABLE ONLY ${quoteSqlIdentifier(schema)}.${quoteSqlIdentifier(table)}${columnList}${where === null ? "" : ` WHERE (${where})`}`;
   });
-  return [...tableClauses, ...schemas.map((schema) => `TABLES IN SCHEMA ${identifier(schema)}`)].join(", ");
+  return [...tableClauses, ...schemas.map((schema) => `TABLES IN SCHEMA ${quoteSqlIdentifier(schema)}`)].join(
+    ", ",
+  );
 }

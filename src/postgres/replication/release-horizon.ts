@@ -1,7 +1,7 @@
 import { finished } from "node:stream/promises";
 import { within } from "../../base/within.ts";
 import { openAsSuperuser, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
-import type { SystemRow } from "../probe-row.ts";
+import type { IdentifySystemRow } from "../probe-row.ts";
 
 const DEADLINE_MS = 5_000;
 
@@ -21,14 +21,14 @@ const FEEDBACK_WITHOUT_XMIN = Buffer.concat([Buffer.from("h"), Buffer.alloc(24)]
  * @see
  * https://www.postgresql.org/docs/current/protocol-replication.html#PROTOCOL-REPLICATION-HOT-STANDBY-FEEDBACK-MESSAGE
  */
-export async function releaseHorizon(
+export async function releaseSlotXmin(
   server: SuperuserServer,
   home: SuperuserLoginInfo,
   slot: string,
 ): Promise<void> {
   const sql = openAsSuperuser(server, home, { idleTimeout: 0, settings: { replication: "database" } });
   const release = async (): Promise<void> => {
-    const [system] = await sql.unsafe<SystemRow[]>("IDENTIFY_SYSTEM");
+    const [system] = await sql.unsafe<IdentifySystemRow[]>("IDENTIFY_SYSTEM");
     if (system === undefined) throw new Error("IDENTIFY_SYSTEM answers with no row");
     // The stream starts at the end of the WAL, so that PostgreSQL has almost nothing to send.
     const stream = await sql.unsafe(`START_REPLICATION SLOT "${slot}" PHYSICAL ${system.xlogpos}`).writable();

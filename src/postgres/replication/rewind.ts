@@ -6,10 +6,10 @@ import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
 import { PHASE_LISTING_FILES } from "../../cluster/replication/copy-status.ts";
-import { lacksConnection } from "../../cluster/status/connection-shortage.ts";
+import { isServerUnavailableMessage } from "../../cluster/status/connection-shortage.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import {
-  type JobProgram,
+  type JobProgramOptions,
   type ProgramFailure,
   type ProgramOutput,
   runProgram,
@@ -29,7 +29,7 @@ export interface RewindRun {
    * `syncfs` only since PostgreSQL 17.
    */
   readonly isSyncedLater: boolean;
-  readonly program: JobProgram;
+  readonly program: JobProgramOptions;
   readonly onProgress: (phase: string, progress: CopyProgress | null) => void;
   /**
    * Called when `pg_rewind` starts to modify the data directory. The call comes before `runRewind` resolves,
@@ -76,7 +76,7 @@ export function mayWorkInOtherDatabase(stderr: string): boolean {
   // A lack of free connections is no reason to change the database. If a connection came free just then, the
   // rewind would run in a database where it may not be allowed to read files, and that failure would lead to
   // a clone.
-  if (lacksConnection(stderr) || stderr.includes("servers diverged")) return false;
+  if (isServerUnavailableMessage(stderr) || stderr.includes("servers diverged")) return false;
   return /could not fetch remote file|connection to server .*failed|could not translate host/s.test(stderr);
 }
 
@@ -110,7 +110,7 @@ export async function archiveDivergedWal(archive: DivergedWalArchive): Promise<s
     archive.timeline,
     archive.forkLsn,
     archive.segmentBytes,
-  ).filter((segment) => isWritten(walDirectory, segment, archive));
+  ).filter((segment) => segmentHasWal(walDirectory, segment, archive));
   const files = segments.map((segment) => segment.name);
   let target = join(archive.forkedDirectory, name);
   for (let count = 2; await holdsOtherPermanentWal(target, walDirectory, files); count += 1)
@@ -133,7 +133,7 @@ export async function archiveDivergedWal(archive: DivergedWalArchive): Promise<s
  * WAL, and those are not saved. The other files are saved in full, because `pg_waldump` needs complete
  * segments.
  */
-function isWritten(walDirectory: string, segment: WalSegment, form: WalSizes): boolean {
+function segmentHasWal(walDirectory: string, segment: WalSegment, form: WalSizes): boolean {
   const file = openIfExists(join(walDirectory, segment.name));
   if (file === null) return false;
   try {

@@ -12,12 +12,12 @@ import { randomBytes } from "node:crypto";
 import postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { withinOr } from "../../base/within.ts";
+import { withDeadlineOr } from "../../base/within.ts";
 import type { RowFilter } from "../../cluster/replication/publications.ts";
-import { identifier, literal } from "../quote-sql.ts";
+import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
 
 /** A row filter to check, with everything that PostgreSQL's answer depends on. */
-export interface FilterQuestion {
+export interface RowFilterToCheck {
   /** The table's name, without its schema. The filter may refer to the table by this name. */
   readonly table: string;
   /** The table's column definitions, as in `CREATE TABLE`. */
@@ -39,7 +39,7 @@ interface CachedAnswer {
  * Checks all row filters of one reading of a database, and returns the verdicts in the same order. Rejects if
  * a connection was lost.
  */
-export type JudgeFilters = (questions: readonly FilterQuestion[]) => Promise<readonly Verdict[]>;
+export type CheckRowFilters = (questions: readonly RowFilterToCheck[]) => Promise<readonly Verdict[]>;
 
 /**
  * Must run in each session in which PostgreSQL prints a row filter. With a lower `extra_float_digits`,
@@ -94,7 +94,7 @@ export class RowFilterChecker {
    * @param shouldCache false for filters that are not declared yet. Their answers must not replace the cached
    * answers for the declared filters.
    */
-  judgeIn(database: string, sql: postgres.Sql, shouldCache = true): JudgeFilters {
+  checkerFor(database: string, sql: postgres.Sql, shouldCache = true): CheckRowFilters {
     return async (questions) => {
       const questionKeys = new Set(questions.map((each) => JSON.stringify(each)));
       const nowMs = this.#clock.nowMs();
@@ -114,7 +114,7 @@ export class RowFilterChecker {
     };
   }
 
-  async #checkFilter(database: string, sql: postgres.Sql, question: FilterQuestion): Promise<CachedAnswer> {
+  async #checkFilter(database: string, sql: postgres.Sql, question: RowFilterToCheck): Promise<CachedAnswer> {
     // The name is random, so that nobody can create an object of that name beforehand.
     const name = `guacamole_trial_${randomBytes(8).toString("hex")}`;
     const session = this.#connect(database);
@@ -122,7 +122,7 @@ export class RowFilterChecker {
       const [backend] = await session.unsafe<{ pid: number }[]>("SELECT pg_backend_pid() AS pid");
       await session.unsafe(sandboxSql(name, question)).simple();
       const judging = session.unsafe<RowFilter[]>(`SELECT * FROM ${name}.judge($1)`, [question.where]);
-      const rows = await withinOr(judging, PARSE_MS_MAX, this.#clock, () => null);
+      const rows = await withDeadlineOr(judging, PARSE_MS_MAX, this.#clock, () => null);
       if (rows === null) {
         await sql.unsafe("SELECT pg_terminate_backend($1::int, $2::bigint)", [
           backend?.pid ?? null,
@@ -161,8 +161,8 @@ export class RowFilterChecker {
  * filter ends any SQL comment in it. Each block ends by raising an error, which rolls back everything that
  * was done in the block, including changes of settings.
  */
-function sandboxSql(name: string, { table, columns }: FilterQuestion): string {
-  const tableCopy = `${name}.${identifier(table)}`;
+function sandboxSql(name: string, { table, columns }: RowFilterToCheck): string {
+  const tableCopy = `${name}.${quoteSqlIdentifier(table)}`;
   const body = `
     DECLARE
       unread refcursor;
@@ -171,13 +171,13 @@ function sandboxSql(name: string, { table, columns }: FilterQuestion): string {
       FOR round IN 1..2 LOOP
         rewritten := NULL;
         BEGIN
-          OPEN unread FOR EXECUTE ${literal(`SELECT FROM ${tableCopy} WHERE false AND ARRAY[`)} || given || E'\\n] IS NULL';
+          OPEN unread FOR EXECUTE ${quoteSqlLiteral(`SELECT FROM ${tableCopy} WHERE false AND ARRAY[`)} || given || E'\\n] IS NULL';
           CLOSE unread;
           RAISE SQLSTATE 'GT000';
         EXCEPTION WHEN SQLSTATE 'GT000' THEN
         END;
         BEGIN
-          EXECUTE ${literal(`ALTER PUBLICATION ${name} ADD TABLE ${tableCopy} WHERE (`)} || given || E'\\n)';
+          EXECUTE ${quoteSqlLiteral(`ALTER PUBLICATION ${name} ADD TABLE ${tableCopy} WHERE (`)} || given || E'\\n)';
           SET LOCAL search_path = pg_catalog, pg_temp;
           SELECT pg_get_expr(prqual, prrelid), ${FILTERED_COLUMNS} INTO rewritten, filtered
             FROM pg_publication_rel JOIN pg_publication ON pg_publication.oid = prpubid WHERE pubname = '${name}';
@@ -202,6 +202,6 @@ function sandboxSql(name: string, { table, columns }: FilterQuestion): string {
     CREATE PUBLICATION ${name};
     ALTER PUBLICATION ${name} OWNER TO ${name};
     CREATE FUNCTION ${name}.judge(text, OUT written text, OUT rewritten text, OUT filtered json)
-      LANGUAGE plpgsql SECURITY DEFINER AS ${literal(body)};
+      LANGUAGE plpgsql SECURITY DEFINER AS ${quoteSqlLiteral(body)};
     ALTER FUNCTION ${name}.judge(text) OWNER TO ${name}`;
 }

@@ -15,7 +15,7 @@ import { ensureStandbySignal } from "../data-directory.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import { ScratchServer, type ScratchSettings } from "../scratch-server.ts";
 
-export interface SealedStandbyOptions {
+export interface CatchUpStandbyOptions {
   readonly binDirectory: string;
   /** The data directory. It must be a copy, because replay modifies it. */
   readonly dataDirectory: string;
@@ -36,21 +36,21 @@ export interface SealedStandbyOptions {
  * The directory from which `restore_command` takes WAL files, relative to the data directory. PostgreSQL
  * ignores unknown directories in `pg_wal`.
  */
-export const INBOX = "pg_wal/guacamole-inbox";
+export const WAL_INBOX_DIRECTORY = "pg_wal/guacamole-inbox";
 
 const INBOX_MISS_PREFIX = "not in the inbox:";
 const TIMELINE_DIGITS = 8;
 const ROUTINE_MESSAGES =
   /waiting for WAL|restartpoint|streaming WAL from|restored log file|shut ?down|shutting down/;
 
-export class SealedStandby extends ScratchServer {
-  #misses = 0;
+export class CatchUpStandby extends ScratchServer {
+  #missingSegmentRequests = 0;
   #wantedWal: string | null = null;
   #hasReachedGoal = false;
   #fatalMessage: string | null = null;
   #lastUnusualMessage = "PostgreSQL logged no reason";
 
-  constructor(options: SealedStandbyOptions) {
+  constructor(options: CatchUpStandbyOptions) {
     const { binDirectory, dataDirectory, workDirectory, parameters, signal } = options;
     for (const name of ["postmaster.pid", "recovery.signal", "promote"])
       rmSync(join(dataDirectory, name), { force: true });
@@ -83,8 +83,8 @@ export class SealedStandby extends ScratchServer {
    * How often the server has requested the same missing segment since it last made progress, or since the
    * count was reset. A standby never gives up, but keeps requesting WAL that it cannot get or use.
    */
-  get misses(): number {
-    return this.#misses;
+  get missingSegmentRequests(): number {
+    return this.#missingSegmentRequests;
   }
 
   /** Why the server has exited or is stuck, according to its log. */
@@ -98,8 +98,8 @@ export class SealedStandby extends ScratchServer {
    * Resets the count of requests for a missing segment, because until this call the server may only have been
    * waiting for its inbox to be filled.
    */
-  expectProgress(): void {
-    this.#misses = 0;
+  resetMissingSegmentRequests(): void {
+    this.#missingSegmentRequests = 0;
   }
 
   #parseLogLine(line: string): void {
@@ -111,25 +111,26 @@ export class SealedStandby extends ScratchServer {
       missedSegment.slice(TIMELINE_DIGITS) > (this.#wantedWal ?? "").slice(TIMELINE_DIGITS)
     ) {
       this.#wantedWal = missedSegment;
-      this.#misses = 0;
-    } else if (missedSegment !== undefined && missedSegment === this.#wantedWal) this.#misses += 1;
+      this.#missingSegmentRequests = 0;
+    } else if (missedSegment !== undefined && missedSegment === this.#wantedWal)
+      this.#missingSegmentRequests += 1;
     const [, level, message] = /\b(LOG|FATAL|PANIC): {2}(.*)/.exec(line) ?? [];
     if (message === undefined) return;
-    if (message.startsWith("restored log file")) this.#misses = 0;
+    if (message.startsWith("restored log file")) this.#missingSegmentRequests = 0;
     if (message.startsWith("recovery stopping before")) this.#hasReachedGoal = true;
     if (level !== "LOG") this.#fatalMessage = message;
     else if (!ROUTINE_MESSAGES.test(message)) this.#lastUnusualMessage = message;
   }
 }
 
-function settingsOf({ timeline, goal }: SealedStandbyOptions): ScratchSettings {
+function settingsOf({ timeline, goal }: CatchUpStandbyOptions): ScratchSettings {
   const target =
     goal === null
       ? ({ kind: "latest", value: "" } as const)
       : ({ kind: "lsn", value: formatLsn(goal.lsn) } as const);
   return {
     ...recoverySettings({ target, timeline: String(timeline) }),
-    restore_command: `mv ${INBOX}/%f %p 2>/dev/null || { echo '${INBOX_MISS_PREFIX} %f' >&2; false; }`,
+    restore_command: `mv ${WAL_INBOX_DIRECTORY}/%f %p 2>/dev/null || { echo '${INBOX_MISS_PREFIX} %f' >&2; false; }`,
     primary_conninfo: goal === null ? "" : renderStreamConninfo(goal.primary),
     primary_slot_name: "",
     recovery_target_action: "shutdown",

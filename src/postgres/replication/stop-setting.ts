@@ -6,7 +6,7 @@
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { DelayedStatus } from "../../cluster/replication/delayed-status.ts";
 
-export const STOP_SETTING = "guacamole.replay_stop";
+export const REPLAY_STOP_SETTING = "guacamole.replay_stop";
 
 export interface ReplayStop {
   /**
@@ -27,17 +27,17 @@ export interface ReplayStop {
  * Returns the server's arguments for stopping at an LSN. They override `recovery_target_time`, which comes
  * earlier on the command line.
  */
-export function stopArguments({ kind, untilMs, xid, lsn }: ReplayStop): readonly string[] {
+export function replayStopArguments({ kind, untilMs, xid, lsn }: ReplayStop): readonly string[] {
   return [
     "recovery_target_time=",
     `recovery_target_lsn=${formatLsn(lsn)}`,
     "recovery_target_inclusive=off",
     "recovery_target_action=pause",
-    `${STOP_SETTING}=${kind},${untilMs},${xid}`,
+    `${REPLAY_STOP_SETTING}=${kind},${untilMs},${xid}`,
   ].flatMap((setting) => ["-c", setting]);
 }
 
-/** Parses the reason for a stop. @param setting the value of `STOP_SETTING`. */
+/** Parses the reason for a stop. @param setting the value of `REPLAY_STOP_SETTING`. */
 export function parseStopSetting(
   setting: string,
 ): Pick<DelayedStatus, "untilMs" | "shortOfXid" | "lacksWal"> {

@@ -3,9 +3,9 @@
  * (`roadmap/0019-logical-replication.md`).
  */
 import type { SubscriptionStatement } from "../../cluster/replication/subscriptions.ts";
-import { POWERFUL_ROLES } from "../../cluster/roles/declared.ts";
+import { PRIVILEGED_PREDEFINED_ROLES } from "../../cluster/roles/declared.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
-import { identifier, literal } from "../quote-sql.ts";
+import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
 
 /**
  * Returns an SQL expression for the name of a subscription's role. The name is derived from the names of the
@@ -32,7 +32,7 @@ const TABLE_OWNERS = `(
   FROM pg_class, pg_database WHERE pg_class.oid IN ${SUBSCRIBED_TABLES} AND pg_database.oid = own.subdbid)`;
 
 /** An SQL expression for the `SubscriptionOwnership` of the `pg_subscription` row with the alias `own`. */
-export const OWNERSHIP = `(
+export const OWNERSHIP_EXPRESSION = `(
   SELECT json_build_object(
     'role', wanted.name,
     'owner', CASE WHEN subowner = role.oid THEN 'role'
@@ -41,7 +41,7 @@ export const OWNERSHIP = `(
     'tableOwners', ARRAY(SELECT DISTINCT pg_get_userbyid(id) FROM ${TABLE_OWNERS} AS owners WHERE id IS DISTINCT FROM role.oid ORDER BY 1),
     'powerfulOwners', ARRAY(SELECT DISTINCT pg_get_userbyid(id) FROM ${TABLE_OWNERS} AS owners, pg_roles AS power
       WHERE (power.rolsuper OR power.rolcreaterole OR power.rolreplication
-          OR power.rolname IN (${[...POWERFUL_ROLES].map(literal).join(", ")}))
+          OR power.rolname IN (${[...PRIVILEGED_PREDEFINED_ROLES].map(quoteSqlLiteral).join(", ")}))
         AND pg_has_role(owners.id, power.oid, 'MEMBER') ORDER BY 1),
     'memberOf', ARRAY(SELECT DISTINCT pg_get_userbyid(roleid) FROM pg_auth_members WHERE member = role.oid ORDER BY 1),
     'closedSchemas', ARRAY(SELECT nspname FROM pg_namespace
@@ -55,23 +55,24 @@ export const OWNERSHIP = `(
  * Returns the statements that give a subscription to its dedicated role, or back to the superuser. They must
  * run in one transaction. The worker restarts under the new owner, and continues at its replication origin.
  */
-export function ownerChange({
+export function changeSubscriptionOwnerSql({
   inside,
   subscription,
   to,
 }: Extract<SubscriptionStatement, { kind: "own-subscription" }>): readonly string[] {
-  const alter = `ALTER SUBSCRIPTION ${identifier(subscription)}`;
-  if (to === null) return [`${alter} OWNER TO ${identifier(SUPERUSER)}`, roleRemoval(subscription)];
-  const role = identifier(to.role);
+  const alter = `ALTER SUBSCRIPTION ${quoteSqlIdentifier(subscription)}`;
+  if (to === null)
+    return [`${alter} OWNER TO ${quoteSqlIdentifier(SUPERUSER)}`, dropSubscriptionRoleSql(subscription)];
+  const role = quoteSqlIdentifier(to.role);
   return [
-    `DO ${literal(`BEGIN CREATE ROLE ${role}; EXCEPTION WHEN duplicate_object THEN NULL; END`)}`,
+    `DO ${quoteSqlLiteral(`BEGIN CREATE ROLE ${role}; EXCEPTION WHEN duplicate_object THEN NULL; END`)}`,
     // A worker needs `LOGIN`. The role may set a password for itself, but cannot lift `VALID UNTIL`, so no
     // such password is valid.
     `ALTER ROLE ${role} LOGIN VALID UNTIL '1970-01-01 00:00:00+00'`,
-    `GRANT CONNECT ON DATABASE ${identifier(inside)} TO ${role}`,
-    ...to.schemas.map((schema) => `GRANT USAGE ON SCHEMA ${identifier(schema)} TO ${role}`),
-    ...to.leaves.map((other) => `REVOKE ${identifier(other)} FROM ${role}`),
-    ...to.joins.map((other) => `GRANT ${identifier(other)} TO ${role}`),
+    `GRANT CONNECT ON DATABASE ${quoteSqlIdentifier(inside)} TO ${role}`,
+    ...to.schemas.map((schema) => `GRANT USAGE ON SCHEMA ${quoteSqlIdentifier(schema)} TO ${role}`),
+    ...to.leaves.map((other) => `REVOKE ${quoteSqlIdentifier(other)} FROM ${role}`),
+    ...to.joins.map((other) => `GRANT ${quoteSqlIdentifier(other)} TO ${role}`),
     // With this option, only a superuser can alter the subscription. Otherwise its owner could point it at
     // this server's Unix socket.
     `${alter} SET (password_required = false)`,
@@ -83,9 +84,9 @@ export function ownerChange({
  * Returns the statement that drops a subscription's role, once the role does not own the subscription. If the
  * role owns anything else, or has privileges in another database, it remains, with `NOLOGIN`.
  */
-export function roleRemoval(subscription: string): string {
-  return `DO ${literal(`
-    DECLARE name text := ${roleOf(`${literal(subscription)}::text`)};
+export function dropSubscriptionRoleSql(subscription: string): string {
+  return `DO ${quoteSqlLiteral(`
+    DECLARE name text := ${roleOf(`${quoteSqlLiteral(subscription)}::text`)};
     BEGIN
       IF to_regrole(name) IS NULL THEN RETURN; END IF;
       EXECUTE format('ALTER ROLE %I NOLOGIN', name);

@@ -2,7 +2,7 @@ import postgres from "postgres";
 import { parseJson } from "../../base/nesting.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassRole } from "../../cluster/roles/break-glass.ts";
 import { openAsSuperuser, type SuperuserLoginInfo } from "../local-session.ts";
-import { identifier } from "../quote-sql.ts";
+import { quoteSqlIdentifier } from "../quote-sql.ts";
 
 export interface BreakGlassRolesOptions {
   readonly socketDirectory: string;
@@ -49,7 +49,7 @@ export class BreakGlassRoles {
   open(role: string, verifier: string, validUntilMs: number): Promise<void> {
     return this.#withSession(this.#options.home().database, async (sql) => {
       for (const statement of SESSION_SETUP) await sql.unsafe(statement);
-      const name = identifier(role);
+      const name = quoteSqlIdentifier(role);
       await sql.begin(async (transaction) => {
         const found = await transaction.unsafe("SELECT FROM pg_roles WHERE rolname = $1", [role]);
         if (found.length === 0) {
@@ -85,7 +85,7 @@ export class BreakGlassRoles {
    * was created, if there are any.
    */
   async close(role: string, onNewlyPrivileged: (names: readonly string[]) => void): Promise<void> {
-    const name = identifier(role);
+    const name = quoteSqlIdentifier(role);
     const databases = await this.#withSession(this.#options.home().database, async (sql) => {
       for (const statement of SESSION_SETUP) await sql.unsafe(statement);
       const newlyPrivileged = await readNewlyPrivilegedRoles(sql, role);

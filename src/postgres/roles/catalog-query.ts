@@ -92,16 +92,16 @@ type DatabaseRow = readonly [
 ];
 
 /** Returns a subquery that turns an ACL into a JSON list of pairs of role and privilege. */
-const privilegesIn = (acl: string) => `
+const aclAsJsonSql = (acl: string) => `
   (SELECT json_agg(json_build_array(
       CASE WHEN grantee = 0 THEN 'public' ELSE pg_get_userbyid(grantee) END, lower(privilege_type)))
     FROM aclexplode(${acl}))`;
 
-const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
+const jsonListSubquery = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
 
 /**
  * Returns the contents of the connected database in one row. The parameters are four JSON lists from an
- * `ContentsRequest`, which limit what is read: `extensions`, `schemas`, `creators` and `columnsIn`.
+ * `DatabaseContentsRequest`, which limit what is read: `extensions`, `schemas`, `creators` and `columnsIn`.
  */
 export const DATABASE_CONTENTS_QUERY = `
   SELECT
@@ -109,48 +109,48 @@ export const DATABASE_CONTENTS_QUERY = `
       FROM pg_extension JOIN pg_namespace ON pg_namespace.oid = extnamespace) AS extensions,
     (SELECT json_agg(json_build_array(name, trusted))
       FROM (SELECT name, bool_or(trusted) AS trusted FROM pg_available_extension_versions
-        WHERE name IN ${namesIn("$1")} GROUP BY name) AS each) AS available,
+        WHERE name IN ${jsonListSubquery("$1")} GROUP BY name) AS each) AS available,
     (SELECT json_agg(json_build_array(
-        nspname, pg_get_userbyid(nspowner), ${privilegesIn("coalesce(nspacl, acldefault('n', nspowner))")}))
+        nspname, pg_get_userbyid(nspowner), ${aclAsJsonSql("coalesce(nspacl, acldefault('n', nspowner))")}))
       FROM pg_namespace WHERE nspname !~ '^pg_') AS schemas,
     (SELECT json_agg(json_build_array(schema, kind, name, detail, owner, dangerous, privileges))
       FROM (
         SELECT nspname AS schema, CASE WHEN relkind = 'S' THEN 'sequences' ELSE 'tables' END AS kind,
           relname AS name, NULL::text AS detail, pg_get_userbyid(relowner) AS owner, false AS dangerous,
-          ${privilegesIn(`coalesce(relacl,
+          ${aclAsJsonSql(`coalesce(relacl,
             acldefault(CASE WHEN relkind = 'S' THEN 's'::"char" ELSE 'r'::"char" END, relowner))`)} AS privileges
         FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
-        WHERE relkind IN ('r', 'p', 'v', 'm', 'f', 'S') AND nspname IN ${namesIn("$2")}
+        WHERE relkind IN ('r', 'p', 'v', 'm', 'f', 'S') AND nspname IN ${jsonListSubquery("$2")}
         UNION ALL
         SELECT nspname, 'functions', proname, oidvectortypes(proargtypes), pg_get_userbyid(proowner),
-          prosecdef OR NOT lanpltrusted, ${privilegesIn("coalesce(proacl, acldefault('f', proowner))")}
+          prosecdef OR NOT lanpltrusted, ${aclAsJsonSql("coalesce(proacl, acldefault('f', proowner))")}
         FROM pg_proc
           JOIN pg_namespace ON pg_namespace.oid = pronamespace
           JOIN pg_language ON pg_language.oid = prolang
-        WHERE nspname IN ${namesIn("$2")}
+        WHERE nspname IN ${jsonListSubquery("$2")}
         UNION ALL
         -- Of what others bring along (rows of tables, arrays, multiranges), nothing is granted by itself.
         SELECT nspname, 'types', typname, NULL, pg_get_userbyid(typowner), false,
-          ${privilegesIn("coalesce(typacl, acldefault('T', typowner))")}
+          ${aclAsJsonSql("coalesce(typacl, acldefault('T', typowner))")}
         FROM pg_type
           JOIN pg_namespace ON pg_namespace.oid = typnamespace
           LEFT JOIN pg_class ON pg_class.oid = typrelid
-        WHERE nspname IN ${namesIn("$2")} AND typtype IN ('b', 'c', 'd', 'e', 'r')
+        WHERE nspname IN ${jsonListSubquery("$2")} AND typtype IN ('b', 'c', 'd', 'e', 'r')
           AND (relkind IS NULL OR relkind = 'c')
           AND NOT EXISTS (SELECT FROM pg_type AS element WHERE element.typarray = pg_type.oid)
         UNION ALL
         SELECT nspname, 'columns', relname, attname, pg_get_userbyid(relowner), false,
-          ${privilegesIn("attacl")}
+          ${aclAsJsonSql("attacl")}
         FROM pg_attribute
           JOIN pg_class ON pg_class.oid = attrelid
           JOIN pg_namespace ON pg_namespace.oid = relnamespace
-        WHERE nspname IN ${namesIn("$4")} AND relkind IN ('r', 'p', 'v', 'm', 'f')
+        WHERE nspname IN ${jsonListSubquery("$4")} AND relkind IN ('r', 'p', 'v', 'm', 'f')
           AND attnum > 0 AND NOT attisdropped
       ) AS each) AS objects,
     (SELECT json_agg(json_build_array(creator, schema, kind, privileges))
       FROM (
         SELECT rolname AS creator, NULL::name AS schema, kind,
-          ${privilegesIn("coalesce(defaclacl, acldefault(code, pg_authid.oid))")} AS privileges
+          ${aclAsJsonSql("coalesce(defaclacl, acldefault(code, pg_authid.oid))")} AS privileges
         FROM pg_authid
           CROSS JOIN (VALUES
             ('tables', 'r'::"char", 'r'::"char"),
@@ -159,15 +159,15 @@ export const DATABASE_CONTENTS_QUERY = `
             ('types', 'T'::"char", 'T'::"char")) AS kinds (kind, objtype, code)
           LEFT JOIN pg_default_acl
             ON defaclrole = pg_authid.oid AND defaclnamespace = 0 AND defaclobjtype = objtype
-        WHERE rolname IN ${namesIn("$3")}
+        WHERE rolname IN ${jsonListSubquery("$3")}
         UNION ALL
         SELECT rolname, nspname,
           CASE defaclobjtype WHEN 'r' THEN 'tables' WHEN 'S' THEN 'sequences' WHEN 'f' THEN 'functions' ELSE 'types' END,
-          ${privilegesIn("defaclacl")}
+          ${aclAsJsonSql("defaclacl")}
         FROM pg_default_acl
           JOIN pg_authid ON pg_authid.oid = defaclrole
           JOIN pg_namespace ON pg_namespace.oid = defaclnamespace
-        WHERE defaclobjtype IN ('r', 'S', 'f', 'T') AND rolname IN ${namesIn("$3")}
+        WHERE defaclobjtype IN ('r', 'S', 'f', 'T') AND rolname IN ${jsonListSubquery("$3")}
       ) AS each) AS defaults`;
 
 /** The row of `DATABASE_CONTENTS_QUERY`. */

@@ -10,7 +10,7 @@ import type {
 } from "../../cluster/roles/catalog.ts";
 import { PUBLIC_ROLE, ROLE_FLAGS, type RoleFlag } from "../../cluster/roles/declared.ts";
 import type { ObjectKind } from "../../cluster/roles/grants.ts";
-import { identifier, literal } from "../quote-sql.ts";
+import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
 
 const FLAG_KEYWORDS: Readonly<Record<RoleFlag, string>> = {
   login: "LOGIN",
@@ -26,25 +26,25 @@ const FLAG_KEYWORDS: Readonly<Record<RoleFlag, string>> = {
 export function renderCatalogStatement(statement: Exclude<CatalogStatement, LogicalStatement>): string {
   switch (statement.kind) {
     case "create-role":
-      return `CREATE ROLE ${identifier(statement.role)}${renderAttributes(statement.attributes)}`;
+      return `CREATE ROLE ${quoteSqlIdentifier(statement.role)}${renderAttributes(statement.attributes)}`;
     case "alter-role":
-      return `ALTER ROLE ${identifier(statement.role)}${renderAttributes(statement.attributes)}`;
+      return `ALTER ROLE ${quoteSqlIdentifier(statement.role)}${renderAttributes(statement.attributes)}`;
     case "drop-role":
-      return `DROP ROLE ${identifier(statement.role)}`;
+      return `DROP ROLE ${quoteSqlIdentifier(statement.role)}`;
     case "grant-role": {
       const option = statement.isAdmin ? " WITH ADMIN OPTION" : "";
-      return `GRANT ${identifier(statement.role)} TO ${identifier(statement.member)}${option}`;
+      return `GRANT ${quoteSqlIdentifier(statement.role)} TO ${quoteSqlIdentifier(statement.member)}${option}`;
     }
     case "revoke-role": {
       const { role, member, grantor, isAdminOnly } = statement;
       const option = isAdminOnly ? "ADMIN OPTION FOR " : "";
-      const by = grantor === null ? "" : ` GRANTED BY ${identifier(grantor)}`;
-      return `REVOKE ${option}${identifier(role)} FROM ${identifier(member)}${by}`;
+      const by = grantor === null ? "" : ` GRANTED BY ${quoteSqlIdentifier(grantor)}`;
+      return `REVOKE ${option}${quoteSqlIdentifier(role)} FROM ${quoteSqlIdentifier(member)}${by}`;
     }
     case "set-role": {
       const { role, database, name, value } = statement;
-      const where = database === null ? "" : ` IN DATABASE ${identifier(database)}`;
-      return `ALTER ROLE ${identifier(role)}${where} ${renderSetting(name, value)}`;
+      const where = database === null ? "" : ` IN DATABASE ${quoteSqlIdentifier(database)}`;
+      return `ALTER ROLE ${quoteSqlIdentifier(role)}${where} ${renderSetting(name, value)}`;
     }
     default:
       return "inside" in statement ? renderInDatabase(statement) : renderDatabase(statement);
@@ -52,22 +52,22 @@ export function renderCatalogStatement(statement: Exclude<CatalogStatement, Logi
 }
 
 function renderDatabase(statement: DatabaseStatement): string {
-  const database = identifier(statement.database);
+  const database = quoteSqlIdentifier(statement.database);
   switch (statement.kind) {
     case "create-database": {
       const { owner, template, encoding, locale } = statement;
       const clauses = [
-        ...(owner === undefined ? [] : [`OWNER ${identifier(owner)}`]),
-        ...(template === undefined ? [] : [`TEMPLATE ${identifier(template)}`]),
-        ...(encoding === undefined ? [] : [`ENCODING ${literal(encoding)}`]),
-        ...(locale === undefined ? [] : [`LOCALE ${literal(locale)}`]),
+        ...(owner === undefined ? [] : [`OWNER ${quoteSqlIdentifier(owner)}`]),
+        ...(template === undefined ? [] : [`TEMPLATE ${quoteSqlIdentifier(template)}`]),
+        ...(encoding === undefined ? [] : [`ENCODING ${quoteSqlLiteral(encoding)}`]),
+        ...(locale === undefined ? [] : [`LOCALE ${quoteSqlLiteral(locale)}`]),
       ];
       return [`CREATE DATABASE ${database}`, ...clauses].join(" ");
     }
     case "drop-database":
       return `DROP DATABASE ${database}`;
     case "own-database":
-      return `ALTER DATABASE ${database} OWNER TO ${identifier(statement.owner)}`;
+      return `ALTER DATABASE ${database} OWNER TO ${quoteSqlIdentifier(statement.owner)}`;
     case "limit-database":
       return `ALTER DATABASE ${database} CONNECTION LIMIT ${statement.connectionLimit}`;
     case "set-database":
@@ -84,29 +84,29 @@ function renderDatabase(statement: DatabaseStatement): string {
 function renderInDatabase(statement: InDatabaseStatement): string {
   switch (statement.kind) {
     case "create-schema": {
-      const owner = statement.owner === null ? "" : ` AUTHORIZATION ${identifier(statement.owner)}`;
-      return `CREATE SCHEMA ${identifier(statement.schema)}${owner}`;
+      const owner = statement.owner === null ? "" : ` AUTHORIZATION ${quoteSqlIdentifier(statement.owner)}`;
+      return `CREATE SCHEMA ${quoteSqlIdentifier(statement.schema)}${owner}`;
     }
     case "own-schema":
-      return `ALTER SCHEMA ${identifier(statement.schema)} OWNER TO ${identifier(statement.owner ?? "postgres")}`;
+      return `ALTER SCHEMA ${quoteSqlIdentifier(statement.schema)} OWNER TO ${quoteSqlIdentifier(statement.owner ?? "postgres")}`;
     case "drop-schema":
-      return `DROP SCHEMA ${identifier(statement.schema)}`;
+      return `DROP SCHEMA ${quoteSqlIdentifier(statement.schema)}`;
     case "grant-schema":
-      return `GRANT ${renderPrivileges(statement.privileges)} ON SCHEMA ${identifier(statement.schema)} TO ${renderGrantee(statement.role)}`;
+      return `GRANT ${renderPrivileges(statement.privileges)} ON SCHEMA ${quoteSqlIdentifier(statement.schema)} TO ${renderGrantee(statement.role)}`;
     case "revoke-schema":
-      return `REVOKE ${renderPrivileges(statement.privileges)} ON SCHEMA ${identifier(statement.schema)} FROM ${renderGrantee(statement.role)}`;
+      return `REVOKE ${renderPrivileges(statement.privileges)} ON SCHEMA ${quoteSqlIdentifier(statement.schema)} FROM ${renderGrantee(statement.role)}`;
     case "create-extension": {
       const { extension, schema, version } = statement;
-      const where = schema === null ? "" : ` SCHEMA ${identifier(schema)}`;
-      const versionClause = version === null ? "" : ` VERSION ${literal(version)}`;
-      return `CREATE EXTENSION ${identifier(extension)}${where}${versionClause}`;
+      const where = schema === null ? "" : ` SCHEMA ${quoteSqlIdentifier(schema)}`;
+      const versionClause = version === null ? "" : ` VERSION ${quoteSqlLiteral(version)}`;
+      return `CREATE EXTENSION ${quoteSqlIdentifier(extension)}${where}${versionClause}`;
     }
     case "update-extension":
-      return `ALTER EXTENSION ${identifier(statement.extension)} UPDATE TO ${literal(statement.version)}`;
+      return `ALTER EXTENSION ${quoteSqlIdentifier(statement.extension)} UPDATE TO ${quoteSqlLiteral(statement.version)}`;
     case "move-extension":
-      return `ALTER EXTENSION ${identifier(statement.extension)} SET SCHEMA ${identifier(statement.schema)}`;
+      return `ALTER EXTENSION ${quoteSqlIdentifier(statement.extension)} SET SCHEMA ${quoteSqlIdentifier(statement.schema)}`;
     case "drop-extension":
-      return `DROP EXTENSION ${identifier(statement.extension)}`;
+      return `DROP EXTENSION ${quoteSqlIdentifier(statement.extension)}`;
     case "grant-objects":
       return `GRANT ${renderPrivilegesOnObjects(statement)} TO ${renderGrantee(statement.role)}`;
     case "revoke-objects":
@@ -135,9 +135,9 @@ type ObjectsStatement = Extract<InDatabaseStatement, { readonly names: unknown }
  * inserted unchanged, because they come from PostgreSQL, which has quoted them where necessary.
  */
 function renderPrivilegesOnObjects({ objects, schema, names, privileges }: ObjectsStatement): string {
-  const qualify = (name: string) => `${identifier(schema)}.${identifier(name)}`;
+  const qualify = (name: string) => `${quoteSqlIdentifier(schema)}.${quoteSqlIdentifier(name)}`;
   if (objects === "columns") {
-    const columns = names.map(({ detail }) => identifier(detail ?? "")).join(", ");
+    const columns = names.map(({ detail }) => quoteSqlIdentifier(detail ?? "")).join(", ");
     const tables = [...new Set(names.map(({ name }) => qualify(name)))];
     const all = privileges.map((each) => `${renderPrivileges([each])} (${columns})`);
     return `${all.join(", ")} ON ${OBJECT_KEYWORDS[objects]} ${tables.join(", ")}`;
@@ -149,8 +149,8 @@ function renderPrivilegesOnObjects({ objects, schema, names, privileges }: Objec
 type DefaultsStatement = Extract<InDatabaseStatement, { readonly creator: string }>;
 
 function renderAlterDefaults({ creator, schema }: DefaultsStatement): string {
-  const where = schema === null ? "" : ` IN SCHEMA ${identifier(schema)}`;
-  return `ALTER DEFAULT PRIVILEGES FOR ROLE ${identifier(creator)}${where}`;
+  const where = schema === null ? "" : ` IN SCHEMA ${quoteSqlIdentifier(schema)}`;
+  return `ALTER DEFAULT PRIVILEGES FOR ROLE ${quoteSqlIdentifier(creator)}${where}`;
 }
 
 /** Renders privileges as keywords. They come from fixed lists, and the server refuses any other word. */
@@ -159,7 +159,7 @@ function renderPrivileges(privileges: readonly string[]): string {
 }
 
 function renderGrantee(role: string): string {
-  return role === PUBLIC_ROLE ? "PUBLIC" : identifier(role);
+  return role === PUBLIC_ROLE ? "PUBLIC" : quoteSqlIdentifier(role);
 }
 
 function renderAttributes(wanted: RoleAttributes): string {
@@ -169,16 +169,17 @@ function renderAttributes(wanted: RoleAttributes): string {
     return value === undefined ? [] : [value ? FLAG_KEYWORDS[flag] : `NO${FLAG_KEYWORDS[flag]}`];
   });
   if (connectionLimit !== undefined) clauses.push(`CONNECTION LIMIT ${connectionLimit}`);
-  if (validUntil !== undefined) clauses.push(`VALID UNTIL ${literal(validUntil ?? "infinity")}`);
-  if (password !== undefined) clauses.push(`PASSWORD ${password === null ? "NULL" : literal(password)}`);
+  if (validUntil !== undefined) clauses.push(`VALID UNTIL ${quoteSqlLiteral(validUntil ?? "infinity")}`);
+  if (password !== undefined)
+    clauses.push(`PASSWORD ${password === null ? "NULL" : quoteSqlLiteral(password)}`);
   return clauses.length === 0 ? "" : ` ${clauses.join(" ")}`;
 }
 
 function renderSetting(name: string, value: string | null): string {
-  const parameter = name.split(".").map(identifier).join(".");
+  const parameter = name.split(".").map(quoteSqlIdentifier).join(".");
   if (value === null) return `RESET ${parameter}`;
   const names = namesInSetting(name, value);
   // The grammar of `SET` has no empty list, so an empty list is written as one empty name.
   const values = names === null || names.length === 0 ? [value] : names;
-  return `SET ${parameter} TO ${values.map(literal).join(", ")}`;
+  return `SET ${parameter} TO ${values.map(quoteSqlLiteral).join(", ")}`;
 }

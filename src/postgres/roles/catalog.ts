@@ -2,7 +2,7 @@ import postgres from "postgres";
 import { inBatches } from "../../base/in-batches.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { OLDEST_MAJOR } from "../../cluster/members/tested-majors.ts";
-import { type LogFormat, type Message, messagesIn } from "../../cluster/monitoring/server-messages.ts";
+import { type LogFormat, type Message, parseServerLog } from "../../cluster/monitoring/server-messages.ts";
 import { parsePublisherAccess } from "../../cluster/replication/leftover-slots.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
 import type { RestorePause, SubscriptionRef } from "../../cluster/replication/paused-subscriptions.ts";
@@ -22,17 +22,20 @@ import {
   type ObservedCatalog,
   type ObservedDatabaseContents,
 } from "../../cluster/roles/catalog.ts";
-import type { ContentsRequest, DatabaseSpec } from "../../cluster/roles/declared.ts";
+import type { DatabaseContentsRequest, DatabaseSpec } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { mayStayConnected, openAsSuperuser, type SuperuserAccess } from "../local-session.ts";
 import { TERMINATE_IDLE_POOLED_QUERY } from "../pooler/login-function.ts";
 import { dropSlots } from "../replication/ask-publisher.ts";
-import { readExposedAtSource, readExposedAtSubscriber } from "../replication/exposed-tables.ts";
+import {
+  readSuperuserCodeTablesAtSource,
+  readSuperuserCodeTablesAtSubscriber,
+} from "../replication/exposed-tables.ts";
 import { readPublicationFacts } from "../replication/identity-catalog.ts";
-import { keepPaused } from "../replication/keep-paused.ts";
+import { pauseAndListSubscriptions } from "../replication/keep-paused.ts";
 import {
   executeLogicalStatement,
-  readLogical,
+  readLogicalReplication,
   readSubscriptionProgress,
   readSubscriptionStates,
   withLocalSlot,
@@ -80,7 +83,7 @@ const VERIFIER_PATTERN = /SCRAM-SHA-256\$[^\s'"]*/g;
  * Finds the background workers of extensions that are connected to a database. PostgreSQL's error counts them
  * as sessions, which people then search for in vain.
  */
-const WORKERS_QUERY = `SELECT backend_type AS name FROM pg_stat_activity WHERE datname = $1
+const EXTENSION_WORKERS_QUERY = `SELECT backend_type AS name FROM pg_stat_activity WHERE datname = $1
   AND backend_type !~ '^(client backend|autovacuum worker|parallel worker|walsender|logical replication .*)$'`;
 
 /**
@@ -103,7 +106,7 @@ const PUBLISHER_CONCURRENCY = 8;
 /** Reads and changes the catalogs of roles and databases, as the superuser over the Unix socket. */
 export class Catalog {
   readonly #options: SuperuserAccess;
-  readonly #rowFilterTests: RowFilterChecker;
+  readonly #rowFilterChecker: RowFilterChecker;
   readonly #slowStatements: SlowStatements;
   /** The short-lived sessions that `#inDatabase` has open now. */
   readonly #databaseSessions = new Set<postgres.Sql>();
@@ -112,7 +115,7 @@ export class Catalog {
 
   constructor(options: SuperuserAccess) {
     this.#options = options;
-    this.#rowFilterTests = new RowFilterChecker(
+    this.#rowFilterChecker = new RowFilterChecker(
       (database) => this.#connect(database, SESSION_SETTINGS, 1),
       options.clock,
     );
@@ -123,7 +126,7 @@ export class Catalog {
    * Returns a fingerprint that changes when any role, membership, setting or database is added, changed or
    * removed. Rejects if PostgreSQL does not answer.
    */
-  async glance(): Promise<CatalogFingerprint> {
+  async readFingerprint(): Promise<CatalogFingerprint> {
     const [row] = await this.#withPool((sql) =>
       sql.unsafe<CatalogFingerprint[]>(FINGERPRINT_QUERY, [], { prepare: true }),
     );
@@ -137,12 +140,12 @@ export class Catalog {
    *
    * @param inside for each database, the parts of its contents to read.
    */
-  async read(inside: ReadonlyMap<string, ContentsRequest> = new Map()): Promise<ObservedCatalog> {
+  async read(inside: ReadonlyMap<string, DatabaseContentsRequest> = new Map()): Promise<ObservedCatalog> {
     const [row] = await this.#withPool((sql) => sql.unsafe<CatalogRow[]>(CATALOG_QUERY));
     if (row === undefined) throw new Error("the catalog query returned no row");
     const catalog = parseCatalogRow(row);
     const databases = new Map(catalog.databases);
-    const readContents = async ([name, question]: readonly [string, ContentsRequest]) => {
+    const readContents = async ([name, question]: readonly [string, DatabaseContentsRequest]) => {
       const database = databases.get(name);
       if (database !== undefined)
         databases.set(name, { ...database, inside: await this.#readContents(name, question) });
@@ -205,7 +208,7 @@ export class Catalog {
   async publicationFacts(database: string, changes: PublicationChanges): Promise<PublicationFacts | null> {
     try {
       return await this.#inDatabase(database, SESSION_SETTINGS, (sql) =>
-        readPublicationFacts(sql, changes, this.#rowFilterTests.judgeIn(database, sql, false)),
+        readPublicationFacts(sql, changes, this.#rowFilterChecker.checkerFor(database, sql, false)),
       );
     } catch (error) {
       if (error instanceof postgres.PostgresError && error.code === "3D000") return null;
@@ -259,13 +262,13 @@ export class Catalog {
     const spec = Object.hasOwn(subscriptions, name) ? (subscriptions[name] ?? null) : null;
     try {
       const here = await this.#inDatabase(database, SESSION_SETTINGS, (sql) =>
-        readExposedAtSubscriber(sql, id),
+        readSuperuserCodeTablesAtSubscriber(sql, id),
       );
       const atSource =
         spec === null || spec.source.hosts !== undefined
           ? []
           : await this.#inDatabase(spec.source.database, SESSION_SETTINGS, (sql) =>
-              readExposedAtSource(sql, spec.publications),
+              readSuperuserCodeTablesAtSource(sql, spec.publications),
             );
       return { exposed: { here, atSource } };
     } catch (error) {
@@ -306,7 +309,7 @@ export class Catalog {
     const [row] = await this.#withPool((sql) =>
       sql.unsafe<{ tail: Buffer | null; format: LogFormat }[]>(LOG_TAIL_QUERY),
     );
-    return messagesIn(row?.tail?.toString() ?? "", row?.format ?? "stderr");
+    return parseServerLog(row?.tail?.toString() ?? "", row?.format ?? "stderr");
   }
 
   /**
@@ -315,7 +318,7 @@ export class Catalog {
    */
   keepPaused(pause: RestorePause | null): Promise<readonly SubscriptionRef[]> {
     const { database } = this.#options.home();
-    return this.#inDatabase(database, SESSION_SETTINGS, (sql) => keepPaused(sql, pause));
+    return this.#inDatabase(database, SESSION_SETTINGS, (sql) => pauseAndListSubscriptions(sql, pause));
   }
 
   /**
@@ -324,7 +327,7 @@ export class Catalog {
    */
   async #readContents(
     database: string,
-    { extensions, schemas, creators, columnsIn, logical }: ContentsRequest,
+    { extensions, schemas, creators, columnsIn, logical }: DatabaseContentsRequest,
   ): Promise<ObservedDatabaseContents | null> {
     const parameters = [extensions, schemas, creators, columnsIn].map((names) => JSON.stringify(names));
     try {
@@ -334,8 +337,8 @@ export class Catalog {
         const inside = parseDatabaseContentsRow(row);
         if (logical === undefined) return inside;
         const { home, clock } = this.#options;
-        const judge = this.#rowFilterTests.judgeIn(database, sql);
-        return { ...inside, logical: await readLogical(sql, logical, home().major, clock, judge) };
+        const judge = this.#rowFilterChecker.checkerFor(database, sql);
+        return { ...inside, logical: await readLogicalReplication(sql, logical, home().major, clock, judge) };
       });
     } catch (error) {
       if (error instanceof postgres.PostgresError) return null;
@@ -380,7 +383,7 @@ export class Catalog {
       const databaseBusy = this.#slowStatements.whyDatabaseBusy(first);
       const mode = executionModeOf(first);
       if (databaseBusy !== null || mode === "alone")
-        results.push(databaseBusy ?? (await this.#runAlone(first, recordLeftoverSlot)));
+        results.push(databaseBusy ?? (await this.#runInSeparateSession(first, recordLeftoverSlot)));
       else {
         const rest = statements.slice(results.length);
         const end = rest.findIndex(
@@ -398,7 +401,7 @@ export class Catalog {
    * Runs a statement in a separate session. `CREATE DATABASE` and `DROP DATABASE` cannot be part of a
    * transaction, a change inside a database needs a connection to it, and an extension runs a whole script.
    */
-  #runAlone(
+  #runInSeparateSession(
     statement: CatalogStatement,
     recordLeftoverSlot: RecordLeftoverSlot | undefined,
   ): Promise<CatalogFailure | null> {
@@ -421,7 +424,7 @@ export class Catalog {
       if (exclusiveDatabase !== null) await sql.unsafe(TERMINATE_IDLE_POOLED_QUERY, [exclusiveDatabase]);
       const failure = await failureOf(() => sql.unsafe(renderCatalogStatement(statement)).simple());
       if (exclusiveDatabase === null || failure?.isPassing !== true) return failure;
-      const [worker] = await sql.unsafe<{ name: string }[]>(WORKERS_QUERY, [exclusiveDatabase]);
+      const [worker] = await sql.unsafe<{ name: string }[]>(EXTENSION_WORKERS_QUERY, [exclusiveDatabase]);
       if (worker === undefined) return failure;
       const message = `The background worker '${worker.name}' is connected to ${exclusiveDatabase}, and may never disconnect: give its extension another database, or take it out of shared_preload_libraries. ${failure.message}`;
       return { ...failure, message };
@@ -473,15 +476,15 @@ export class Catalog {
     const texts = batch.flatMap((each) => (isLogicalStatement(each) ? [] : [renderCatalogStatement(each)]));
     if (texts.length > 1) {
       // PostgreSQL runs several statements in one message as one transaction.
-      const failure = await this.#attempt(texts.join(";\n"));
+      const failure = await this.#trySql(texts.join(";\n"));
       if (failure === null) return texts.map(() => null);
     }
     const results: (CatalogFailure | null)[] = [];
-    for (const text of texts) results.push(await this.#attempt(text));
+    for (const text of texts) results.push(await this.#trySql(text));
     return results;
   }
 
-  #attempt(text: string): Promise<CatalogFailure | null> {
+  #trySql(text: string): Promise<CatalogFailure | null> {
     return failureOf(() => this.#withPool((sql) => sql.unsafe(text).simple()));
   }
 

@@ -2,8 +2,8 @@
 
 import { DISCONNECT_WAIT_MS_MAX } from "../../cluster/pooler/renewal.ts";
 import type { EndedSessions } from "../../cluster/roles/calls.ts";
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
-import { literal } from "../quote-sql.ts";
+import { type SuperuserLoginInfo, type SuperuserServer, superuserQueryRunner } from "../local-session.ts";
+import { quoteSqlLiteral } from "../quote-sql.ts";
 
 const POLL_MS = 100;
 
@@ -18,8 +18,8 @@ export async function endSessionsOf(
   deadlineMs: number,
 ): Promise<EndedSessions> {
   const { clock } = server;
-  const query = queriesWithin(server, home, deadlineMs);
-  const names = roles.map(literal).join(", ");
+  const query = superuserQueryRunner(server, home, deadlineMs);
+  const names = roles.map(quoteSqlLiteral).join(", ");
   // The workers of subscriptions and extensions are left out, because they are no logins and would be started
   // again.
   const sessions = `pg_stat_activity WHERE usename IN (${names}) AND backend_type IN ('client backend', 'walsender')`;

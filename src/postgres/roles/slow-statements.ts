@@ -18,7 +18,7 @@ interface StartedStatement {
  * How long the caller waits before the statement continues in the background: `waits` for a statement about a
  * subscription or slot, which waits for others, and `works` for any other.
  */
-const FOREGROUND_MS = { waits: 1_000, works: 10_000 };
+const WAIT_BEFORE_BACKGROUND_MS = { waits: 1_000, works: 10_000 };
 const WAIT_REASONS: Readonly<Partial<Record<CatalogStatement["kind"], string>>> = {
   "create-subscription":
     "Its slot is being created, which waits for the publisher's open transactions to end.",
@@ -77,7 +77,11 @@ export class SlowStatements {
         : `PostgreSQL is still running a statement for this database (${statement.kind}). pg_stat_activity shows what its session waits for.`;
       started = { text, waitReason };
       this.#started.set(key, started);
-      await this.#start(started, work, isWaitingForOthers ? FOREGROUND_MS.waits : FOREGROUND_MS.works);
+      await this.#start(
+        started,
+        work,
+        isWaitingForOthers ? WAIT_BEFORE_BACKGROUND_MS.waits : WAIT_BEFORE_BACKGROUND_MS.works,
+      );
     }
     if (started.failure === undefined) return { isPassing: true, message: started.waitReason };
     this.#started.delete(key);

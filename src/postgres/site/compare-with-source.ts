@@ -8,7 +8,7 @@ import { closeSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import type { SourceHistory, WalComparisonResult } from "../../cluster/site/standby-cluster.ts";
 import { hasPageAt, openIfExists, segmentName, type WalSizes } from "../wal/wal-segments.ts";
 import { askInDatabase, isDeniedDatabase, type RemoteAccess } from "./remote-psql.ts";
@@ -34,7 +34,7 @@ export interface WalSample {
  * after a WAL switch the last segment may have only a single record. The newest sample comes first. A segment
  * that is missing from the directory is left out.
  */
-export function samplesOf(
+export function readLastWalSamples(
   walDirectory: string,
   history: History,
   lsn: Lsn,
@@ -97,7 +97,7 @@ export async function compareWithSource(
       ${reads.join("\n")}
     \\endif`;
   let problem: string | null = null;
-  for (const database of MEMBER_DATABASES) {
+  for (const database of REWIND_DATABASES) {
     const answer = await askInDatabase(remote, database, script);
     if (!answer.ok && !(await isDeniedDatabase(remote, database))) problem ??= answer.error.why;
     if (!answer.ok || answer.value.lines.length === 0) continue;

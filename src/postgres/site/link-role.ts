@@ -23,7 +23,7 @@ const ROLE_QUERY = `
       AND ${GRANTED_FUNCTIONS.map((signature) => `has_function_privilege(oid, '${signature}', 'execute')`).join(" AND ")} AS has_rights
   FROM pg_authid WHERE rolname = '${LINK_ROLE}'`;
 
-const OWNED_QUERY = `SELECT FROM pg_shdepend WHERE refobjid = '${LINK_ROLE}'::regrole AND deptype = 'o' LIMIT 1`;
+const OWNED_OBJECTS_QUERY = `SELECT FROM pg_shdepend WHERE refobjid = '${LINK_ROLE}'::regrole AND deptype = 'o' LIMIT 1`;
 
 /** Manages the link's role. Each method rejects if it fails. */
 export class LinkRole {
@@ -69,7 +69,7 @@ export class LinkRole {
       await sql.unsafe(TERMINATE_SESSIONS_QUERY);
       // `DROP OWNED` is only meant to revoke the role's grants, but would drop its tables too, so it is
       // skipped if the role owns anything.
-      const isOwner = (await sql.unsafe(OWNED_QUERY)).length > 0;
+      const isOwner = (await sql.unsafe(OWNED_OBJECTS_QUERY)).length > 0;
       await sql.unsafe(`${isOwner ? "" : `DROP OWNED BY ${LINK_ROLE}; `}DROP ROLE ${LINK_ROLE}`);
       return true;
     });

@@ -3,7 +3,7 @@
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, type Position, parseLsn } from "../../base/lsn.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
-import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { SITE_SLOT } from "../../cluster/site/carried-slots.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
 import { SOURCE_PROBE_MS_MAX, type SourceProbeResult } from "../../cluster/site/source-facts.ts";
@@ -20,7 +20,7 @@ import { askByReplicationProtocol, askBySql, isDeniedDatabase, type RemoteAccess
  * How long the other hosts get to answer once a primary is found. After a failover the old primary is often
  * unresponsive, and must not delay the result.
  */
-const OTHER_HOSTS_MS_MAX = 1_000;
+const OTHER_HOSTS_WAIT_MS_MAX = 1_000;
 const MAJOR_MIN = 15;
 
 /**
@@ -54,7 +54,8 @@ export async function probeSource(
   const probes = await Promise.all(
     servers.map(async (server) => {
       const each = await probeHost({ binDirectory, server, signal: cancellation.signal });
-      if (each.primary !== undefined) timers.push(setTimeout(() => cancellation.abort(), OTHER_HOSTS_MS_MAX));
+      if (each.primary !== undefined)
+        timers.push(setTimeout(() => cancellation.abort(), OTHER_HOSTS_WAIT_MS_MAX));
       return each;
     }),
   );
@@ -139,7 +140,7 @@ async function readWalFacts(
     .map(({ endLsn }, at) => ({ timeline: ancestors[at + 1]?.timeline ?? timeline, beganAt: endLsn }))
     .slice(-FINGERPRINTS_MAX - 1);
   const { slot, user } = remote.server.outside ?? {};
-  const script = `${user === LINK_ROLE ? LOGICAL_QUERY : ""}${walScript(timelineStarts, lsn, form, slot)}`;
+  const script = `${user === LINK_ROLE ? LOGICAL_SLOTS_QUERY : ""}${walFactsScript(timelineStarts, lsn, form, slot)}`;
   const answer = await askBySql(remote, script);
 
   const { lines } = answer.ok ? answer.value : answer.error;
@@ -154,7 +155,7 @@ async function readWalFacts(
   const [checkpointed, oldest = ""] = [outputValue("checkpoint"), outputValue("oldest")];
   const isWalUnreadable =
     outputValue("reads") === "f" ||
-    (!answer.ok && lines.length === 0 && (await isDeniedDatabase(remote, MEMBER_DATABASES[0])));
+    (!answer.ok && lines.length === 0 && (await isDeniedDatabase(remote, REWIND_DATABASES[0])));
   return {
     mark: fingerprints.find((each) => each.timeline === timeline)?.mark ?? null,
     ...(earlierMarks.length === 0 ? {} : { earlierMarks }),
@@ -170,7 +171,7 @@ async function readWalFacts(
  * Lists the failover slots and `SITE_SLOT`. The column `failover` exists only since PostgreSQL 17, so it is
  * read through `to_jsonb`. The names are joined by commas, which no slot name contains.
  */
-const LOGICAL_QUERY = `SELECT 'logical', string_agg(slot_name, ',' ORDER BY slot_name) FROM pg_replication_slots slot
+const LOGICAL_SLOTS_QUERY = `SELECT 'logical', string_agg(slot_name, ',' ORDER BY slot_name) FROM pg_replication_slots slot
   WHERE (slot_name = '${SITE_SLOT}' OR to_jsonb(slot)->>'failover' = 'true')
     AND NOT temporary AND wal_status IS DISTINCT FROM 'lost' AND to_jsonb(slot)->>'invalidation_reason' IS NULL;
 `;
@@ -186,7 +187,7 @@ function parseLogicalSlots(answer: string | undefined): Pick<SourcePrimary, "log
  * Builds the `psql` script for `readWalFacts`. The script checks each privilege first, because a denied call
  * would add a line to the source's log at every probe.
  */
-function walScript(
+function walFactsScript(
   timelineStarts: readonly TimelineStart[],
   lsn: Lsn,
   { segmentBytes }: WalSizes,

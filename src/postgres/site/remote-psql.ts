@@ -1,5 +1,5 @@
 /** Runs `psql` against a server outside the cluster. */
-import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { type PsqlResult, psql } from "../psql.ts";
 
@@ -22,16 +22,16 @@ export function askByReplicationProtocol(
   return psql({ ...run, session: { kind: "replication", server }, script });
 }
 
-/** Runs `ask` in the first of `MEMBER_DATABASES`, and in the second if that fails. */
+/** Runs `ask` in the first of `REWIND_DATABASES`, and in the second if that fails. */
 export async function inMemberDatabase<Answer extends { readonly ok: boolean }>(
   ask: (database: string) => Promise<Answer>,
 ): Promise<Answer> {
-  const [first, second] = MEMBER_DATABASES;
+  const [first, second] = REWIND_DATABASES;
   const answer = await ask(first);
   return answer.ok ? answer : ask(second);
 }
 
-/** Runs a `psql` script in the first of `MEMBER_DATABASES` in which it succeeds. */
+/** Runs a `psql` script in the first of `REWIND_DATABASES` in which it succeeds. */
 export function askBySql(remote: RemoteAccess, script: string): Promise<PsqlResult> {
   return inMemberDatabase((database) => askInDatabase(remote, database, script));
 }

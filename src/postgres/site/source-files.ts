@@ -11,14 +11,14 @@ import { runProgram, SHORT_PROGRAM_MS_MAX } from "../../system/program.ts";
 import { replaceKeepingOriginal } from "../adopt/base-file.ts";
 import { requireControlData } from "../control-data.ts";
 import { writeDataFile } from "../data-files.ts";
-import { SEGMENT_MB_MAX } from "../initdb.ts";
+import { WAL_SIZE_OVERRIDE_SEGMENT_MB_MAX } from "../initdb.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import type { CloneRun } from "../replication/clone.ts";
 import { askByReplicationProtocol } from "./remote-psql.ts";
 
-const BASE_FILE = "postgresql.conf";
-const AUTO_FILE = "postgresql.auto.conf";
-const ASK_MS_MAX = 30_000;
+const POSTGRESQL_CONF_FILE = "postgresql.conf";
+const AUTO_CONF_FILE = "postgresql.auto.conf";
+const QUERY_MS_MAX = 30_000;
 const HEADER_COMMENT = `# Settings of the server that this data was copied from.
 # Those of the cluster count more: 'guacamole config show'.
 `;
@@ -28,20 +28,20 @@ const HEADER_COMMENT = `# Settings of the server that this data was copied from.
  * that this host's PostgreSQL refuses, such as an unknown locale or time zone, is left out. The source's
  * files are kept beside the new ones.
  */
-export async function replaceSourceFiles(
+export async function replaceSourceConfigFiles(
   { binDirectory, workDirectory, source, program: { signal } }: CloneRun,
   log: Log,
 ): Promise<void> {
-  const baseFile = join(workDirectory, BASE_FILE);
+  const baseFile = join(workDirectory, POSTGRESQL_CONF_FILE);
   removePatroniFile(workDirectory);
-  replaceKeepingOriginal(join(workDirectory, AUTO_FILE), "");
+  replaceKeepingOriginal(join(workDirectory, AUTO_CONF_FILE), "");
   const { walSegmentBytes } = await requireControlData({ binDirectory }, workDirectory);
   const header = `${HEADER_COMMENT}${walSizesFor(walSegmentBytes / 2 ** 20)}`;
   replaceKeepingOriginal(baseFile, header);
   const remote = {
     binDirectory,
     server: source,
-    signal: AbortSignal.any([signal, AbortSignal.timeout(ASK_MS_MAX)]),
+    signal: AbortSignal.any([signal, AbortSignal.timeout(QUERY_MS_MAX)]),
   };
   // Each value is prefixed with `=`, so that an empty value still has its line in the output.
   const answer = await askByReplicationProtocol(
@@ -72,7 +72,7 @@ export async function replaceSourceFiles(
  * sizes. The values are those that `initdb` writes.
  */
 function walSizesFor(segmentMb: number): string {
-  return segmentMb > SEGMENT_MB_MAX
+  return segmentMb > WAL_SIZE_OVERRIDE_SEGMENT_MB_MAX
     ? `min_wal_size = ${5 * segmentMb}MB\nmax_wal_size = ${64 * segmentMb}MB\n`
     : "";
 }
@@ -82,7 +82,7 @@ function walSizesFor(segmentMb: number): string {
  * @returns a function that restores them after the rewind.
  */
 export function saveLocalConfigFiles(dataDirectory: string): () => void {
-  const savedFiles = [BASE_FILE, AUTO_FILE].map((name) => {
+  const savedFiles = [POSTGRESQL_CONF_FILE, AUTO_CONF_FILE].map((name) => {
     const file = join(dataDirectory, name);
     return { file, contents: existsSync(file) ? readFileSync(file) : Buffer.alloc(0) };
   });

@@ -37,6 +37,6 @@ export const CONNECTION_USAGE_QUERY = `
  * Terminates a WAL sender or an idle session, and returns one row if the process was signalled. A session
  * that has started a transaction since it was chosen is spared.
  */
-export const EVICT_QUERY = `
+export const TERMINATE_CLIENT_QUERY = `
   SELECT pg_terminate_backend(pid) FROM pg_stat_activity
   WHERE pid = $1::text::int AND (backend_type = 'walsender' OR state = 'idle')`;

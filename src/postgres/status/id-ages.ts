@@ -1,9 +1,9 @@
-import type { IdAges } from "../../cluster/status/obstacles.ts";
+import type { TransactionIdAges } from "../../cluster/status/obstacles.ts";
 import {
   GUACAMOLE_APPLICATION_NAME,
-  queriesWithin,
   type SuperuserLoginInfo,
   type SuperuserServer,
+  superuserQueryRunner,
 } from "../local-session.ts";
 
 /**
@@ -60,12 +60,12 @@ const DEADLINE_MS = 3_000;
 export async function readIdAges(
   server: SuperuserServer,
   superuserAccess: SuperuserLoginInfo,
-): Promise<IdAges> {
-  const [row] = await queriesWithin(
+): Promise<TransactionIdAges> {
+  const [row] = await superuserQueryRunner(
     server,
     superuserAccess,
     DEADLINE_MS,
-  )<IdAges>(superuserAccess.database, AGES_QUERY);
+  )<TransactionIdAges>(superuserAccess.database, AGES_QUERY);
   if (row === undefined) throw new Error("the query for the age of transaction IDs answers with no row");
   return row;
 }

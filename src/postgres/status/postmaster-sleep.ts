@@ -15,14 +15,14 @@ const REAP_WAIT_MS = 100;
  */
 const IDLE_WCHAN_PATTERN = /^0?$|select|poll/;
 
-export class PostmasterSleep {
+export class PostmasterWakeDetector {
   readonly #clock: Clock;
   #backend: { readonly pid: number; readonly parent: number } | null = null;
   /**
    * The result of `sleepIdOf` just after the last test login. Null if the postmaster was not waiting for
    * clients then.
    */
-  #sleepAfterLogin: string | null = null;
+  #sleepIdAfterLogin: string | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -39,7 +39,7 @@ export class PostmasterSleep {
         pid: backendPid,
         parent: Number(/^PPid:\s+(\d+)/m.exec(readProcFile(backendPid, "status"))?.[1] ?? 0),
       };
-    return this.#sleepAfterLogin === null || this.#sleepAfterLogin !== sleepIdOf(this.#backend.parent);
+    return this.#sleepIdAfterLogin === null || this.#sleepIdAfterLogin !== sleepIdOf(this.#backend.parent);
   }
 
   /** Records the postmaster's sleep count after a test login that has just succeeded. */
@@ -49,7 +49,7 @@ export class PostmasterSleep {
     // The count is read before `wchan`, so that a postmaster that has started to hang in between is not taken
     // for asleep.
     const sleepId = sleepIdOf(pid);
-    this.#sleepAfterLogin = IDLE_WCHAN_PATTERN.test(readProcFile(pid, "wchan")) ? sleepId : null;
+    this.#sleepIdAfterLogin = IDLE_WCHAN_PATTERN.test(readProcFile(pid, "wchan")) ? sleepId : null;
   }
 }
 

@@ -10,7 +10,7 @@ import { CONNECTION_LOST_CODES } from "../login-fallbacks.ts";
 import { IS_DROPPING_DATABASE, type ProbeRow } from "../probe-query.ts";
 import { parseProbeRow } from "../probe-row.ts";
 import { AS_PREPARED_STATEMENT, byDeadline, type ProbeSession, probeOverSession } from "../probe-session.ts";
-import { PostmasterSleep } from "./postmaster-sleep.ts";
+import { PostmasterWakeDetector } from "./postmaster-sleep.ts";
 
 /** A full probe runs at least this often, to find the changes that a quick probe does not show. */
 const FULL_PROBE_INTERVAL_MS = 30_000;
@@ -64,13 +64,13 @@ interface QuickProbeRow {
 export class QuickProber {
   signs: ChangeIndicators | null = null;
   readonly #clock: Clock;
-  readonly #postmaster: PostmasterSleep;
+  readonly #postmaster: PostmasterWakeDetector;
   /** The result of the last full probe, with the fingerprint of the quick probe just before it. */
   #lastFullProbe: { readonly row: ProbeRow; readonly mark: string; readonly atMs: number } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#postmaster = new PostmasterSleep(clock);
+    this.#postmaster = new PostmasterWakeDetector(clock);
   }
 
   /** Records that a test login has succeeded, and that its session is now closing. */

@@ -1,5 +1,5 @@
 /** Reads whether the sessions of applications start read-only (`cluster/status/read-only.ts`). */
-import { READ_ONLY } from "../../cluster/status/read-only.ts";
+import { READ_ONLY_PARAMETER } from "../../cluster/status/read-only.ts";
 
 const OVERRIDES_MAX = 50;
 
@@ -13,7 +13,7 @@ const TRUE_PATTERN = "(on|t|y|1)";
 export function withoutReadOnlySetting(
   settings: Readonly<Record<string, string>>,
 ): Readonly<Record<string, string>> {
-  return Object.fromEntries(Object.entries(settings).filter(([name]) => name !== READ_ONLY));
+  return Object.fromEntries(Object.entries(settings).filter(([name]) => name !== READ_ONLY_PARAMETER));
 }
 
 /**
@@ -24,16 +24,16 @@ export function withoutReadOnlySetting(
 export const READ_ONLY_DEFAULTS = `(
   WITH lines AS MATERIALIZED (
     SELECT setrole, setdatabase, line ~* '=${TRUE_PATTERN}' AS is_on
-    FROM pg_db_role_setting CROSS JOIN unnest(setconfig) AS line WHERE line ~* '^${READ_ONLY}='
+    FROM pg_db_role_setting CROSS JOIN unnest(setconfig) AS line WHERE line ~* '^${READ_ONLY_PARAMETER}='
   ), found AS MATERIALIZED (
     SELECT
-      CASE WHEN current_setting('${READ_ONLY}')::boolean OR EXISTS (SELECT FROM lines) THEN (
+      CASE WHEN current_setting('${READ_ONLY_PARAMETER}')::boolean OR EXISTS (SELECT FROM lines) THEN (
         SELECT CASE
           WHEN source IN ('database', 'user', 'database user') THEN (
             SELECT CASE WHEN file.setting ~* '^${TRUE_PATTERN}' THEN file.sourcefile END FROM pg_file_settings AS file
-            WHERE lower(file.name) = '${READ_ONLY}' ORDER BY seqno DESC LIMIT 1)
+            WHERE lower(file.name) = '${READ_ONLY_PARAMETER}' ORDER BY seqno DESC LIMIT 1)
           WHEN source <> 'global' AND setting = 'on' THEN coalesce(sourcefile, '')
-        END FROM pg_settings WHERE name = '${READ_ONLY}'
+        END FROM pg_settings WHERE name = '${READ_ONLY_PARAMETER}'
       ) END AS file,
       (SELECT json_agg(named) FROM (
         SELECT rolname AS role, datname AS database FROM lines

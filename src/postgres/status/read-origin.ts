@@ -1,6 +1,6 @@
 /** Reads the `initdb` options with which a server's data was created, no matter who ran `initdb`. */
 import type { DataOrigin } from "../../cluster/members/data-origin.ts";
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
+import { type SuperuserLoginInfo, type SuperuserServer, superuserQueryRunner } from "../local-session.ts";
 
 /**
  * The query reads `template0`, because users sometimes drop and recreate the other databases that `initdb`
@@ -14,12 +14,12 @@ const INITDB_OPTIONS_QUERY = `
 /**
  * Returns the encoding, the locale and the WAL segment size. Rejects if the server does not answer in time.
  */
-export async function readOrigin(
+export async function readInitdbOptions(
   server: SuperuserServer,
   superuserAccess: SuperuserLoginInfo,
   deadlineMs: number,
 ): Promise<DataOrigin> {
-  const [origin] = await queriesWithin(
+  const [origin] = await superuserQueryRunner(
     server,
     superuserAccess,
     deadlineMs,

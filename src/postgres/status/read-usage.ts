@@ -1,6 +1,6 @@
 /** Counts a server's connections and measures its databases. Neither query locks a table. */
 import type { ServerUsage } from "../../cluster/status/host-survey.ts";
-import { queriesWithin, type SuperuserLoginInfo, type SuperuserServer } from "../local-session.ts";
+import { type SuperuserLoginInfo, type SuperuserServer, superuserQueryRunner } from "../local-session.ts";
 import { CONNECTIONS_QUERY } from "./refusals.ts";
 
 const SIZE_QUERY = "SELECT sum(pg_database_size(oid))::float8 AS bytes FROM pg_database";
@@ -14,7 +14,7 @@ export async function readUsage(
   superuserAccess: SuperuserLoginInfo,
   deadlineMs: number,
 ): Promise<ServerUsage> {
-  const ask = queriesWithin(server, superuserAccess, deadlineMs, { lock_timeout: "50" });
+  const ask = superuserQueryRunner(server, superuserAccess, deadlineMs, { lock_timeout: "50" });
   const [row] = await ask<{ used: number; allowed: number }>(superuserAccess.database, CONNECTIONS_QUERY);
   if (row === undefined) throw new Error("the server has not counted its connections");
   // Millions of files take too long to measure. The size is unknown then, and the connections are still

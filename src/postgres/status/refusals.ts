@@ -12,7 +12,7 @@ import { GUACAMOLE_APPLICATION_NAME } from "../local-session.ts";
  * PostgreSQL's source files that deal only with files, not with roles. A file that may not be opened gives
  * the same SQLSTATE as a role without a privilege, so the error's source file has to distinguish them.
  */
-const FILE_ACCESS_SOURCES = /^(relmapper|relcache|md|fd|slru|dsm_impl)\.c$/;
+const FILE_ACCESS_C_SOURCE_FILES = /^(relmapper|relcache|md|fd|slru|dsm_impl)\.c$/;
 
 /**
  * Converts a login error to a refusal that concerns every session. Returns null if the error does not come
@@ -30,7 +30,7 @@ function causeOf({ code, file }: postgres.PostgresError): RefusalCause | null {
   if (errorClass === "53") return "full";
   if (code === "57P03") return "stopping";
   const isFault =
-    ["58", "XX", "F0"].includes(errorClass) || (code === "42501" && FILE_ACCESS_SOURCES.test(file));
+    ["58", "XX", "F0"].includes(errorClass) || (code === "42501" && FILE_ACCESS_C_SOURCE_FILES.test(file));
   if (!isFault) return null;
   return file === "dsm_impl.c" ? "memory" : "fault";
 }
@@ -62,7 +62,7 @@ export const CONNECTIONS_QUERY = `
  * Checks whether applications can get no connection. The sessions have to be counted, because the superuser
  * can still log in when applications are refused. Returns null if a connection is free.
  */
-export async function whyFull(sql: postgres.Sql): Promise<Refusal | null> {
+export async function whyNoConnectionIsFree(sql: postgres.Sql): Promise<Refusal | null> {
   const [row] = await sql.unsafe<{ used: number; allowed: number; reserved: number }[]>(CONNECTIONS_QUERY);
   if (row === undefined || row.used < row.allowed - row.reserved) return null;
   const why = `all of max_connections = ${row.allowed} are in use, except for the ${row.reserved} that are reserved`;

@@ -21,9 +21,9 @@ export class ReusableSession<S extends Session> {
 
   /**
    * Returns the retained session if it has the same login, is young enough, and passes the caller's test.
-   * Otherwise it opens a new session. The caller must pass the session to `keep`, or close it.
+   * Otherwise it opens a new session. The caller must pass the session to `retainForReuse`, or close it.
    */
-  async take(login: Login, open: () => Promise<S>, isAcceptable = (_: S) => true): Promise<S> {
+  async reuseOrOpen(login: Login, open: () => Promise<S>, isAcceptable = (_: S) => true): Promise<S> {
     const [retained, nowMs] = [this.#session, this.#clock.nowMs()];
     if (
       retained?.login === login &&
@@ -39,7 +39,7 @@ export class ReusableSession<S extends Session> {
     return session;
   }
 
-  keep(session: S): void {
+  retainForReuse(session: S): void {
     void this.drop();
     this.#session = session;
   }

@@ -9,7 +9,7 @@ import type { DatabaseList, DatabaseProblem } from "../../cluster/status/databas
 import { openSession } from "../local-session.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
 import { byDeadline, ignoreClosed, type ProbeTarget } from "../probe-session.ts";
-import { identifier } from "../quote-sql.ts";
+import { quoteSqlIdentifier } from "../quote-sql.ts";
 import { refusalOf } from "./refusals.ts";
 
 /**
@@ -108,7 +108,7 @@ type Finding = Omit<DatabaseProblem, "database">;
 const DATABASES_TESTED_MAX = 3;
 
 /** Checks whether each of the first few application databases refuses a login with the cause `fault`. */
-export async function areAllFaulty(
+export async function doSampledDatabasesAllFailLogin(
   address: ProbeTarget,
   databases: readonly string[],
   untilMs: number,
@@ -149,7 +149,7 @@ async function testCollation(
   sql: postgres.Sql,
   { id, schema, name, recorded }: CollationRow,
 ): Promise<readonly Finding[]> {
-  const query = `SELECT 'a' < 'b' COLLATE ${identifier(schema)}.${identifier(name)}, pg_collation_actual_version($1::oid) AS actual`;
+  const query = `SELECT 'a' < 'b' COLLATE ${quoteSqlIdentifier(schema)}.${quoteSqlIdentifier(name)}, pg_collation_actual_version($1::oid) AS actual`;
   try {
     const [row] = await sql.unsafe<{ actual: string | null }[]>(query, [id]);
     return versionMismatch(name, recorded, row?.actual ?? null);

@@ -18,7 +18,10 @@ import { RECORD_INFO_OFFSET, RESOURCE_MANAGER_OFFSET } from "./wal-records.ts";
  *
  * @param endLsn the LSN of the first record that is not replayed.
  */
-export async function admitsSessions({ pages, major, redoLsn }: WalSource, endLsn: Lsn): Promise<boolean> {
+export async function willAcceptSessionsBy(
+  { pages, major, redoLsn }: WalSource,
+  endLsn: Lsn,
+): Promise<boolean> {
   let firstNextXid: number | null = null;
   let isAccepting = true;
   await readRecordChain(pages, redoLsn, (record) => {

@@ -8,7 +8,7 @@ import { hasPageAt, parseWalSegment, type WalSizes } from "./wal-segments.ts";
  *
  * @param name the file name of a segment, or of a timeline history file.
  */
-export function compareWalFiles(onePath: string, otherPath: string, name: string, sizes: WalSizes): boolean {
+export function haveSameWal(onePath: string, otherPath: string, name: string, sizes: WalSizes): boolean {
   const segment = parseWalSegment(name, sizes.segmentBytes);
   if (segment === null) return readFileSync(onePath).equals(readFileSync(otherPath));
   const files = [openSync(onePath, "r"), openSync(otherPath, "r")] as const;

@@ -12,7 +12,7 @@ import { unlessMissingSync } from "../../disk/missing.ts";
 import { type ControlData, walSizesOf } from "../control-data.ts";
 import { requireKnownFormat } from "./wal-format.ts";
 import { segmentsIn } from "./wal-pages.ts";
-import { backupStart } from "./wal-range.ts";
+import { readBackupStartLsn } from "./wal-range.ts";
 import type { WalSegment } from "./wal-segments.ts";
 
 /** The offset of `restart_lsn` in `ReplicationSlotOnDisk`. */
@@ -40,8 +40,8 @@ export function oldSegments(
   const neededLsn = Math.min(
     beforeLsn,
     control.redoLsn,
-    backupStart(dataDirectory) ?? Infinity,
-    isSummarizing ? summarizedUntil(walDirectory) : Infinity,
+    readBackupStartLsn(dataDirectory) ?? Infinity,
+    isSummarizing ? lastWalSummaryEndLsn(walDirectory) : Infinity,
     ...slotRestartLsns(dataDirectory),
   );
   const removable = segmentsIn(walDirectory, walSizesOf(control))
@@ -74,7 +74,7 @@ function slotRestartLsns(dataDirectory: string): readonly number[] {
  * Returns the LSN at which the last WAL summary ends, or infinity if there is no summary. With
  * `summarize_wal`, the summarizer resumes at that LSN.
  */
-function summarizedUntil(walDirectory: string): number {
+function lastWalSummaryEndLsn(walDirectory: string): number {
   const names = unlessMissingSync(() => readdirSync(join(walDirectory, "summaries"))) ?? [];
   const lastEndHex = names
     .flatMap((name) => SUMMARY_FILE_NAME.exec(name)?.[1] ?? [])

@@ -10,7 +10,7 @@ import type { Lsn } from "../../base/lsn.ts";
 import type { DecodedRecord } from "./record-meaning.ts";
 
 /** Something that a transaction has done, and that is visible although the transaction has not committed. */
-export interface Effect {
+export interface UncommittedEffect {
   /**
    * What the transaction has done:
    * - `mark`: `DROP DATABASE` has marked its database as invalid.
@@ -34,7 +34,7 @@ export interface Effect {
   readonly avoidedAtMs: number | null;
 }
 
-type TrackedEffect = Pick<Effect, "kind" | "xid" | "lsn"> & { readonly next: NextTransactionEnd };
+type TrackedEffect = Pick<UncommittedEffect, "kind" | "xid" | "lsn"> & { readonly next: NextTransactionEnd };
 
 /**
  * The time of the next record that commits, aborts or prepares a transaction, or null until that record is
@@ -50,7 +50,7 @@ export function xidPrecedes(one: number, other: number): boolean {
 }
 
 /** Collects the effects of the transactions that are still open, from WAL records in their order. */
-export class OpenEffects {
+export class UncommittedEffectTracker {
   readonly #targetUs: number;
   readonly #lookaheadBytes: number;
   readonly #effectsByXid = new Map<number, TrackedEffect[]>();
@@ -66,7 +66,7 @@ export class OpenEffects {
   readonly #finishedXids = new Set<number>();
   /** The rows of `pg_database` that were recently overwritten in place, and have not been deleted. */
   readonly #overwrittenRows = new Map<string, TrackedEffect>();
-  #nextEnd: NextTransactionEnd = { atUs: null };
+  #nextTransactionEnd: NextTransactionEnd = { atUs: null };
   #lastCommitLsn = 0;
   #firstNewXid: number | null = null;
   #isComplete = false;
@@ -89,7 +89,7 @@ export class OpenEffects {
   }
 
   /** The effects of the open transactions, oldest first. */
-  get all(): readonly Effect[] {
+  get all(): readonly UncommittedEffect[] {
     return [...[...this.#effectsByXid.values()].flat(), ...this.#overwrittenRows.values()]
       .sort((one, other) => one.lsn - other.lsn)
       .map(({ next: { atUs }, ...effect }) => ({
@@ -101,8 +101,8 @@ export class OpenEffects {
 
   /** Adds a record that the recovery replays. */
   addReplayed(meaning: DecodedRecord, lsn: Lsn): void {
-    const next = this.#nextEnd;
-    this.completeEarlier(meaning, lsn);
+    const next = this.#nextTransactionEnd;
+    this.completeEarlierEffects(meaning, lsn);
     switch (meaning.kind) {
       case "commit":
       case "abort":
@@ -143,10 +143,10 @@ export class OpenEffects {
    * commit gives their time, and the deletion of a row shows that `DROP DATABASE` had overwritten the row.
    * @returns whether a further record may still complete an effect.
    */
-  completeEarlier(meaning: DecodedRecord, lsn: Lsn): boolean {
+  completeEarlierEffects(meaning: DecodedRecord, lsn: Lsn): boolean {
     if ("atUs" in meaning) {
-      this.#nextEnd.atUs = meaning.atUs;
-      this.#nextEnd = { atUs: null };
+      this.#nextTransactionEnd.atUs = meaning.atUs;
+      this.#nextTransactionEnd = { atUs: null };
     }
     for (const [row, overwrite] of this.#overwrittenRows) {
       const isDropped = meaning.kind === "delete" && meaning.row === row;

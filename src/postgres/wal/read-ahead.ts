@@ -7,7 +7,7 @@
  * as the removal of a database's files, need no commit to be visible.
  */
 import type { Lsn } from "../../base/lsn.ts";
-import { type Effect, OpenEffects } from "./open-effects.ts";
+import { type UncommittedEffect, UncommittedEffectTracker } from "./open-effects.ts";
 import { decodeRecord } from "./record-meaning.ts";
 import type { RecoveryPages } from "./recovery-pages.ts";
 import { firstRecordFrom, readRecordChain } from "./replay-end.ts";
@@ -23,7 +23,7 @@ export interface WalSource {
 /** Where a recovery will stop, and what open transactions have done by then. */
 export interface RecoveryForecast {
   /** The effects of the transactions that are open when the recovery stops, oldest first. */
-  readonly effects: readonly Effect[];
+  readonly effects: readonly UncommittedEffect[];
   /** The LSN at which the recovery stops. */
   readonly endLsn: Lsn;
   /** False if the WAL ends before the recovery target. */
@@ -46,7 +46,7 @@ export type RecoveryEnd = { readonly atUs: number } | { readonly lsn: Lsn };
  */
 const LOOKAHEAD_SEGMENTS = 2;
 /** Each attempt reads this factor more segments than the attempt before. */
-const WIDENING_FACTOR = 4;
+const READ_RANGE_GROWTH_FACTOR = 4;
 
 /**
  * Finds where a recovery stops, and the effects of the transactions that are open there. It reads only the
@@ -55,7 +55,7 @@ const WIDENING_FACTOR = 4;
  * @param reach with `last-commit`, effects before the last replayed commit may be missing. With `all`,
  * reading goes back to the start of the oldest open transaction.
  */
-export async function readAhead(
+export async function forecastRecovery(
   source: WalSource,
   end: RecoveryEnd,
   reach: "last-commit" | "all",
@@ -63,25 +63,25 @@ export async function readAhead(
   const { pages, redoLsn } = source;
   const { segmentBytes } = pages.form;
   const lastSegment =
-    "lsn" in end ? Math.floor((end.lsn - 1) / segmentBytes) : await segmentBefore(source, end.atUs);
-  for (let segmentCount = 1; ; segmentCount *= WIDENING_FACTOR) {
+    "lsn" in end ? Math.floor((end.lsn - 1) / segmentBytes) : await findSegmentBeforeTime(source, end.atUs);
+  for (let segmentCount = 1; ; segmentCount *= READ_RANGE_GROWTH_FACTOR) {
     const segmentLsn = (lastSegment + 1 - segmentCount) * segmentBytes;
     const isFromRedo = segmentLsn <= redoLsn;
     const fromLsn = isFromRedo ? redoLsn : await firstRecordFrom(pages, segmentLsn);
     if (fromLsn === null) continue;
-    const { isComplete, ...forecast } = await readFrom(source, fromLsn, end);
+    const { isComplete, ...forecast } = await forecastRecoveryFromLsn(source, fromLsn, end);
     if (isFromRedo || isComplete || reach === "last-commit") return forecast;
   }
 }
 
-async function readFrom(
+async function forecastRecoveryFromLsn(
   { pages, major }: WalSource,
   fromLsn: Lsn,
   end: RecoveryEnd,
 ): Promise<RecoveryForecast & { readonly isComplete: boolean }> {
   const [atUs, endLsn] = "lsn" in end ? [Infinity, end.lsn] : [end.atUs, Infinity];
   const lookaheadBytes = LOOKAHEAD_SEGMENTS * pages.form.segmentBytes;
-  const openEffects = new OpenEffects(atUs, lookaheadBytes);
+  const openEffects = new UncommittedEffectTracker(atUs, lookaheadBytes);
   let stopPoint: Pick<RecoveryForecast, "endLsn" | "nextCommitMs"> | undefined;
   const walEnd = await readRecordChain(pages, fromLsn, (record) => {
     const [meaning, lsn] = [decodeRecord(record, major), record.start];
@@ -90,7 +90,7 @@ async function readFrom(
       stopPoint ??= { endLsn: lsn, nextCommitMs: commitUs === null ? null : Math.floor(commitUs / 1_000) };
     if (stopPoint !== undefined)
       return (
-        (meaning === null || openEffects.completeEarlier(meaning, lsn)) &&
+        (meaning === null || openEffects.completeEarlierEffects(meaning, lsn)) &&
         lsn - stopPoint.endLsn < lookaheadBytes
       );
     if (meaning !== null) openEffects.addReplayed(meaning, lsn);
@@ -109,7 +109,7 @@ async function readFrom(
  * not after `atUs`, or else the number of the recovery's first segment. The search doubles its step until it
  * passes that time, and then bisects.
  */
-export async function segmentBefore(source: WalSource, atUs: number): Promise<number> {
+export async function findSegmentBeforeTime(source: WalSource, atUs: number): Promise<number> {
   let lowSegment = Math.floor(source.redoLsn / source.pages.form.segmentBytes);
   let highSegment = Infinity;
   for (let step = 1; lowSegment + 1 < highSegment; step *= 2) {

@@ -122,7 +122,7 @@ class RecordCursor {
   readonly #view: DataView;
   #offset = RECORD_HEADER_BYTES;
 
-  constructor({ parts }: WalRecord) {
+  constructor({ chunks: parts }: WalRecord) {
     const bytes = parts.length === 1 && parts[0] !== undefined ? parts[0] : Buffer.concat(parts);
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }

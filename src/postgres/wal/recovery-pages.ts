@@ -38,7 +38,7 @@ export class RecoveryPages {
   readonly #files: WalFiles;
   readonly #history: History;
   #segment: { readonly lsn: number; readonly file: FileHandle | null } | null = null;
-  #window: { readonly lsn: number; readonly bytes: ArrayBuffer; readonly length: number } | null = null;
+  #cachedPages: { readonly lsn: number; readonly bytes: ArrayBuffer; readonly length: number } | null = null;
 
   constructor(files: WalFiles, history: History, sizes: WalSizes) {
     this.#files = files;
@@ -54,14 +54,14 @@ export class RecoveryPages {
     const { pageBytes, segmentBytes } = this.form;
     const windowBytes = Math.min(PAGES_PER_READ * pageBytes, segmentBytes);
     const offset = lsn % windowBytes;
-    if (this.#window?.lsn !== lsn - offset) {
+    if (this.#cachedPages?.lsn !== lsn - offset) {
       const bytes = new ArrayBuffer(windowBytes);
       const file = await this.#fileContaining(lsn);
       const read = await file?.read(new Uint8Array(bytes), 0, windowBytes, (lsn - offset) % segmentBytes);
-      this.#window = { lsn: lsn - offset, bytes, length: read?.bytesRead ?? 0 };
+      this.#cachedPages = { lsn: lsn - offset, bytes, length: read?.bytesRead ?? 0 };
     }
-    if (offset + pageBytes > this.#window.length) return null;
-    const page = new DataView(this.#window.bytes, offset, pageBytes);
+    if (offset + pageBytes > this.#cachedPages.length) return null;
+    const page = new DataView(this.#cachedPages.bytes, offset, pageBytes);
     return page.getBigUint64(PAGE_ADDRESS_OFFSET, IS_LITTLE_ENDIAN) === BigInt(lsn) ? page : null;
   }
 
@@ -83,7 +83,7 @@ export class RecoveryPages {
     const startLsn = lsn - (lsn % this.form.segmentBytes);
     if (this.#segment?.lsn !== startLsn) {
       await this.close();
-      this.#segment = { lsn: startLsn, file: await this.#open(startLsn as Lsn) };
+      this.#segment = { lsn: startLsn, file: await this.#openSegment(startLsn as Lsn) };
     }
     return this.#segment.file;
   }
@@ -92,7 +92,7 @@ export class RecoveryPages {
    * Opens a segment's file. Among the timelines that began in this segment or before, the newest one that has
    * a file is chosen.
    */
-  async #open(startLsn: Lsn): Promise<FileHandle | null> {
+  async #openSegment(startLsn: Lsn): Promise<FileHandle | null> {
     const { segmentBytes } = this.form;
     const { timeline, ancestors } = this.#history;
     const candidateTimelines = [...ancestors.map((each) => each.timeline), timeline].filter(

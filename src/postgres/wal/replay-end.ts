@@ -48,7 +48,7 @@ export async function endOfReplay(pages: RecoveryPages, redoLsn: Lsn, knownLsn: 
   for (let pageLsn = knownLsn - 1 - ((knownLsn - 1) % pageBytes); pageLsn > redoLsn; pageLsn -= pageBytes) {
     const page = await pages.at(pageLsn);
     if (page === null) continue;
-    const start = afterContinuation(page, pageLsn, pages);
+    const start = lsnAfterContinuedRecord(page, pageLsn, pages);
     const end = start < Math.min(knownLsn, pageLsn + pageBytes) ? await readRecordChain(pages, start) : null;
     if (end !== null) return end;
   }
@@ -63,7 +63,7 @@ export async function firstRecordFrom(pages: RecoveryPages, fromLsn: number): Pr
   for (let pageLsn = fromLsn; ; pageLsn += pages.form.pageBytes) {
     const page = await pages.at(pageLsn);
     if (page === null) return null;
-    const start = afterContinuation(page, pageLsn, pages);
+    const start = lsnAfterContinuedRecord(page, pageLsn, pages);
     if (start < pageLsn + pages.form.pageBytes) return start as Lsn;
   }
 }
@@ -72,12 +72,12 @@ export async function firstRecordFrom(pages: RecoveryPages, fromLsn: number): Pr
  * Finds the last page before `pageLsn` on which a record begins, and returns the LSN of that page's first
  * record. Returns null if the files do not reach back so far.
  */
-export async function recordBefore(pages: RecoveryPages, pageLsn: number): Promise<Lsn | null> {
+export async function firstRecordOfEarlierPage(pages: RecoveryPages, pageLsn: number): Promise<Lsn | null> {
   const { pageBytes } = pages.form;
   for (let earlierLsn = pageLsn - pageBytes; earlierLsn >= 0; earlierLsn -= pageBytes) {
     const page = await pages.at(earlierLsn);
     if (page === null) return null;
-    const start = afterContinuation(page, earlierLsn, pages);
+    const start = lsnAfterContinuedRecord(page, earlierLsn, pages);
     if (start < earlierLsn + pageBytes) return start as Lsn;
   }
   return null;
@@ -87,7 +87,7 @@ export async function recordBefore(pages: RecoveryPages, pageLsn: number): Promi
  * Returns the LSN after a page's header and after the rest of a record from an earlier page. The LSN lies
  * beyond the page if that record fills the page.
  */
-function afterContinuation(page: DataView, pageLsn: number, { form: sizes }: RecoveryPages): number {
+function lsnAfterContinuedRecord(page: DataView, pageLsn: number, { form: sizes }: RecoveryPages): number {
   const continuedBytes =
     flagsOf(page) & XLP_FIRST_IS_CONTRECORD ? page.getUint32(CONTINUED_BYTES_OFFSET, IS_LITTLE_ENDIAN) : 0;
   const offset = pageLsn % sizes.segmentBytes;
@@ -118,7 +118,7 @@ export async function readRecordChain(
 export interface WalRecord {
   readonly header: Buffer;
   /** All bytes of the record, in one chunk for each page that it lies on. */
-  readonly parts: readonly Uint8Array[];
+  readonly chunks: readonly Uint8Array[];
   readonly start: Lsn;
   /** The LSN at which the next record may begin. PostgreSQL reports this LSN as replayed. */
   readonly end: number;
@@ -163,7 +163,7 @@ async function readRecord(
   const isSwitch = xlogKindOf(header) === XLOG_SWITCH;
   return {
     header,
-    parts,
+    chunks: parts,
     start: start as Lsn,
     end: isSwitch ? Math.ceil(at / segmentBytes) * segmentBytes : aligned(at),
   };

@@ -19,22 +19,22 @@ import { parseWalSegment, type WalSegment, type WalSizes } from "./wal-segments.
  * The prefix of a segment that was moved aside. `pg_rewind` skips files with this prefix. The file stays in
  * its directory, because renames between directories block each other.
  */
-export const ASIDE_PREFIX = "pgsql_tmp_spare.";
+export const MOVED_SPARE_PREFIX = "pgsql_tmp_spare.";
 
 /**
  * Renames the spare segments. No process may write WAL meanwhile.
  * @param spare the segments that `classifySegments` classifies as spare.
  */
-export function moveAside(walDirectory: string, spare: readonly WalSegment[]): void {
+export function moveSpareSegmentsAside(walDirectory: string, spare: readonly WalSegment[]): void {
   for (const { name } of spare)
-    renameSync(`${walDirectory}/${name}`, `${walDirectory}/${ASIDE_PREFIX}${name}`);
+    renameSync(`${walDirectory}/${name}`, `${walDirectory}/${MOVED_SPARE_PREFIX}${name}`);
 }
 
-/** Returns the original names of the files that `moveAside` has renamed, sorted. */
-export function namesAside(walDirectory: string): readonly string[] {
+/** Returns the original names of the files that `moveSpareSegmentsAside` has renamed, sorted. */
+export function movedSpareSegmentNames(walDirectory: string): readonly string[] {
   const names = unlessMissingSync(() => readdirSync(walDirectory)) ?? [];
   return names
-    .flatMap((name) => (name.startsWith(ASIDE_PREFIX) ? name.slice(ASIDE_PREFIX.length) : []))
+    .flatMap((name) => (name.startsWith(MOVED_SPARE_PREFIX) ? name.slice(MOVED_SPARE_PREFIX.length) : []))
     .sort();
 }
 
@@ -42,15 +42,18 @@ export function namesAside(walDirectory: string): readonly string[] {
  * Deletes a segment that was moved aside. A file that turns out to hold WAL is not deleted, and gets its name
  * back unless PostgreSQL has created another file of that name.
  */
-export async function removeAside(
+export async function removeMovedSpareSegment(
   walDirectory: string,
   name: string,
   sizes: WalSizes,
 ): Promise<"removed" | "kept"> {
-  const path = join(walDirectory, `${ASIDE_PREFIX}${name}`);
+  const path = join(walDirectory, `${MOVED_SPARE_PREFIX}${name}`);
   const segment = parseWalSegment(name, sizes.segmentBytes);
   if (segment === null) return "kept";
-  if (!isUnwritten(walDirectory, { ...segment, name: `${ASIDE_PREFIX}${name}` }, sizes) && existsSync(path)) {
+  if (
+    !isUnwritten(walDirectory, { ...segment, name: `${MOVED_SPARE_PREFIX}${name}` }, sizes) &&
+    existsSync(path)
+  ) {
     const originalPath = join(walDirectory, name);
     if (existsSync(originalPath)) return "kept";
     linkSync(path, originalPath);

@@ -11,7 +11,7 @@ import {
   RECORD_HEADER_BYTES,
   readRecordBytes,
   recordLengthOf,
-  type SegmentPart,
+  type SegmentSlice,
   xlogKindOf,
 } from "./wal-records.ts";
 import { openIfExists, segmentName, type WalSizes } from "./wal-segments.ts";
@@ -56,7 +56,7 @@ export const FINGERPRINT_SPAN_BYTES = 2 * RECORD_BYTES_MAX;
 
 /** Like `readTimelineFingerprint`, but reads from an open file or a part of the segment that contains `switchLsn`. */
 export function timelineFingerprintIn(
-  file: number | SegmentPart,
+  file: number | SegmentSlice,
   switchLsn: Lsn,
   sizes: WalSizes,
 ): string | null {

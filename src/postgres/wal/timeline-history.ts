@@ -43,7 +43,7 @@ export function ancestorsIn(walDirectory: string, timeline: TimelineId): readonl
 export const PLACEHOLDER_HISTORY = "# This timeline number was skipped.\n";
 
 /** Checks whether a history file only reserves a timeline number (`taken-timelines.ts`). */
-export function isPlaceholder(file: string): boolean {
+export function isPlaceholderHistory(file: string): boolean {
   const size = statSync(file, { throwIfNoEntry: false })?.size;
   return (
     size === 0 || (size === PLACEHOLDER_HISTORY.length && readFileSync(file, "utf8") === PLACEHOLDER_HISTORY)
@@ -54,11 +54,11 @@ export function isPlaceholder(file: string): boolean {
  * Returns the newest timeline that has a history file in `pg_wal`, ignoring placeholders. Returns null if
  * there is none, as on the first timeline.
  */
-export function newestHistory(dataDirectory: string): TimelineId | null {
+export function newestTimelineWithHistory(dataDirectory: string): TimelineId | null {
   const walDirectory = join(dataDirectory, "pg_wal");
   const newest = readdirSync(walDirectory)
     .filter((name) => /^[0-9A-F]{8}\.history$/.test(name))
     .sort()
-    .findLast((name) => !isPlaceholder(join(walDirectory, name)));
+    .findLast((name) => !isPlaceholderHistory(join(walDirectory, name)));
   return newest === undefined ? null : timelineOfWal(newest);
 }

@@ -31,7 +31,7 @@ import { hasPageAt, segmentName, type WalSizes } from "./wal-segments.ts";
  * Returns the LSN of the first page that should continue the record at `lsn`, and does not. Returns null if
  * no record begins at `lsn`, or if the record has all its pages.
  */
-export async function missingPageOf(pages: RecoveryPages, lsn: Lsn): Promise<Lsn | null> {
+export async function missingContinuationPageLsn(pages: RecoveryPages, lsn: Lsn): Promise<Lsn | null> {
   const { pageBytes, segmentBytes } = pages.form;
   const skipPageHeader = (at: number) =>
     at - (at % segmentBytes) + afterPageHeader(at % segmentBytes, pages.form);
@@ -70,7 +70,7 @@ export async function terminateTornRecord(
     { timeline: switchPoint.timeline, ancestors: [] },
     sizes,
   );
-  const pageLsn = await missingPageOf(pages, switchPoint.lsn);
+  const pageLsn = await missingContinuationPageLsn(pages, switchPoint.lsn);
   if (pageLsn === null) return null;
   const firstPage = await pages.at(switchPoint.lsn - (switchPoint.lsn % sizes.segmentBytes));
   if (firstPage === null || !mayWrite()) return null;

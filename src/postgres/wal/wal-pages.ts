@@ -23,13 +23,19 @@ export function newestWalPage(
   checkpointLsn: Lsn,
 ): { readonly page: WalPage; readonly file: string } | null {
   // PostgreSQL may still append to the last written page, so the page before it is taken.
-  return inNewestSegment(walDirectory, sizes, checkpointLsn, 2, ({ path, file, startLsn, written }) => {
-    const offset = (written - 2) * sizes.pageBytes;
-    return {
-      page: { lsn: (startLsn + offset) as Lsn, hash: hashOf(file, offset, sizes.pageBytes) },
-      file: path,
-    };
-  });
+  return readNewestWrittenSegment(
+    walDirectory,
+    sizes,
+    checkpointLsn,
+    2,
+    ({ path, file, startLsn, written }) => {
+      const offset = (written - 2) * sizes.pageBytes;
+      return {
+        page: { lsn: (startLsn + offset) as Lsn, hash: hashOf(file, offset, sizes.pageBytes) },
+        file: path,
+      };
+    },
+  );
 }
 
 /**
@@ -54,7 +60,7 @@ export function nextWalFiles(walDirectory: string, sizes: WalSizes, checkpointLs
  * page is written.
  */
 export function endOfWalPages(walDirectory: string, sizes: WalSizes, checkpointLsn: Lsn): Lsn | null {
-  return inNewestSegment(
+  return readNewestWrittenSegment(
     walDirectory,
     sizes,
     checkpointLsn,
@@ -67,7 +73,7 @@ export function endOfWalPages(walDirectory: string, sizes: WalSizes, checkpointL
  * Calls `read` with the newest segment that has the required number of written pages. Returns null if no
  * segment has so many.
  */
-function inNewestSegment<T>(
+function readNewestWrittenSegment<T>(
   walDirectory: string,
   sizes: WalSizes,
   checkpointLsn: Lsn,
@@ -175,7 +181,7 @@ function isPageWritten(walDirectory: string, file: number, offset: number, segme
  * Hashes the first `bytes` of the page at `lsn`, in every file that has this page. Several timelines may have
  * a page at the same LSN.
  */
-export function walPagesAt(
+export function hashWalPagesAt(
   walDirectory: string,
   lsn: Lsn,
   sizes: WalSizes,

@@ -10,7 +10,7 @@ import { hasPageAt, openIfExists, parseWalSegment, type WalSizes } from "./wal-s
  * Returns the start LSN of the oldest segment in a directory, or null if there is no segment. Earlier WAL is
  * available only from other sources.
  */
-export function oldestWal(walDirectory: string, segmentBytes: number): Lsn | null {
+export function oldestSegmentStartLsn(walDirectory: string, segmentBytes: number): Lsn | null {
   let oldest: Lsn | null = null;
   for (const name of namesIn(walDirectory)) {
     const segment = parseWalSegment(name, segmentBytes);
@@ -59,7 +59,7 @@ function isCompleteSegment(path: string, startLsn: number, sizes: WalSizes): boo
  * Reads from `backup_label` the LSN at which the recovery of a base backup, or of a rewound data directory,
  * begins. Returns null if there is no label.
  */
-export function backupStart(dataDirectory: string): Lsn | null {
+export function readBackupStartLsn(dataDirectory: string): Lsn | null {
   const path = join(dataDirectory, "backup_label");
   if (!existsSync(path)) return null;
   const match = /^START WAL LOCATION: (?<lsn>[0-9A-F]+\/[0-9A-F]+) /m.exec(readFileSync(path, "utf8"));

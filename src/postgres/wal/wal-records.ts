@@ -45,12 +45,12 @@ export function recordLengthOf(header: Buffer): number {
 }
 
 /** Some bytes of a segment, with the offset in the segment at which they begin. */
-export interface SegmentPart {
+export interface SegmentSlice {
   readonly at: number;
   readonly bytes: Buffer;
 }
 
-function readInto(target: Buffer, file: number | SegmentPart, offset: number): number {
+function readInto(target: Buffer, file: number | SegmentSlice, offset: number): number {
   if (typeof file === "number") return readSync(file, target, 0, target.length, offset);
   return file.bytes.subarray(offset - file.at).copy(target);
 }
@@ -60,7 +60,7 @@ function readInto(target: Buffer, file: number | SegmentPart, offset: number): n
  * not all in this segment.
  */
 export function readRecordBytes(
-  file: number | SegmentPart,
+  file: number | SegmentSlice,
   start: number,
   count: number,
   sizes: WalSizes,
@@ -95,7 +95,7 @@ export function endsWithSwitch(file: number, startLsn: number, sizes: WalSizes):
     // much lower LSNs.
     if (previousLsnOf(header) <= startLsn - sizes.segmentBytes) return false;
     if (xlogKindOf(header) === XLOG_SWITCH) return true;
-    offset = afterRecord(offset, recordLengthOf(header), sizes);
+    offset = offsetAfterRecord(offset, recordLengthOf(header), sizes);
   }
   return false;
 }
@@ -159,7 +159,7 @@ export function validPartOfPage(
   pageOffset: number,
   startLsn: number,
   sizes: WalSizes,
-): { readonly bytes: number; readonly isDated: boolean } {
+): { readonly bytes: number; readonly hasTimestamp: boolean } {
   const end = pageOffset + sizes.pageBytes;
   let offset = firstRecordStart(file, pageOffset, sizes);
   let isDated = false;
@@ -172,13 +172,13 @@ export function validPartOfPage(
       ((header[RECORD_INFO_OFFSET] ?? 0) & XLOG_XACT_OPMASK) === 0;
     isDated ||= offset <= end && (isCommit || CHECKPOINT_KINDS.includes(xlogKindOf(header)));
   }
-  return { bytes: Math.min(offset, end) - pageOffset, isDated };
+  return { bytes: Math.min(offset, end) - pageOffset, hasTimestamp: isDated };
 }
 
 /**
  * Returns the offset at which the next record begins, or null if the record reaches the end of the segment.
  */
-function afterRecord(start: number, length: number, sizes: WalSizes): number | null {
+function offsetAfterRecord(start: number, length: number, sizes: WalSizes): number | null {
   let offset = start;
   let remainingBytes = length;
   while (remainingBytes > 0) {

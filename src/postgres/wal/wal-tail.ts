@@ -23,7 +23,7 @@ const PADDING_BYTES = 8;
  *
  * @returns null if there are no such records.
  */
-export async function walTailAfter(
+export async function hashWalTailAfter(
   { page, file }: { readonly page: WalPage; readonly file: string },
   sizes: WalSizes,
 ): Promise<{ readonly tail: WalTail; readonly file: string } | null> {

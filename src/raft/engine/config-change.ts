@@ -88,7 +88,7 @@ export function changeConfig(state: EngineState, target: ConfigTarget): ConfigAn
  * Appends the entry that leaves a joint configuration, once that configuration is committed. An earlier
  * leader may have started the change.
  */
-export function leaveJoint(state: EngineState, leader: LeaderRole): void {
+export function leaveJointConfig(state: EngineState, leader: LeaderRole): void {
   const { config } = state.membership.latest;
   if (!isJoint(config) || leader.transfer !== null) return;
   if (state.isConfigPending || !hasCommittedOwnTerm(state)) return;

@@ -22,7 +22,7 @@ type VoteResponse = Extract<Message, { type: "pre-vote-response" | "vote-respons
  * starts a pre-vote if it may campaign (Raft §5.2).
  */
 export function tickElection(state: EngineState, ticks: number): void {
-  state.quietTicks += ticks;
+  state.ticksSinceLeaderContact += ticks;
   state.electionElapsed += ticks;
   if (state.electionElapsed >= state.electionTimeoutTicks && state.mayCampaign) startPreVote(state);
 }
@@ -31,8 +31,8 @@ export function tickElection(state: EngineState, ticks: number): void {
  * Cancels the extra time (`Timing.slackTicks`) that a follower grants an idle leader. It is called when the
  * connection to the leader breaks, because missing heartbeats then cannot be explained by an idle group.
  */
-export function cancelIdleSlack(state: EngineState): void {
-  state.quietTicks = Math.max(0, state.quietTicks);
+export function cancelIdleTimeoutExtension(state: EngineState): void {
+  state.ticksSinceLeaderContact = Math.max(0, state.ticksSinceLeaderContact);
   state.electionElapsed = Math.max(0, state.electionElapsed);
 }
 
@@ -49,7 +49,7 @@ export function handleLeaderExit(state: EngineState): void {
   const voters = votersOf(state.membership.latest.config);
   const campaignRank = voters.filter((id) => id !== state.leaderId && id < state.id).length;
   state.leaderId = null;
-  state.quietTicks = Math.max(state.quietTicks, electionTicksMin);
+  state.ticksSinceLeaderContact = Math.max(state.ticksSinceLeaderContact, electionTicksMin);
   state.electionElapsed = state.electionTimeoutTicks - Math.ceil((campaignRank + 1 / 3) * heartbeatTicks);
 }
 
@@ -78,7 +78,7 @@ export function startVote(state: EngineState, isTransfer: boolean): void {
  * does not stop a removed member whose log is up to date from disrupting the group.
  */
 export function isLeaderSticky(state: EngineState): boolean {
-  return state.role.kind === "leader" || state.quietTicks < state.timing.electionTicksMin;
+  return state.role.kind === "leader" || state.ticksSinceLeaderContact < state.timing.electionTicksMin;
 }
 
 /**

@@ -2,9 +2,9 @@ import { assert, unreachable } from "../../base/assert.ts";
 import type { LogIndex, MemberId, Term } from "../../base/ids.ts";
 import type { Random } from "../../base/random.ts";
 import type { StagedSnapshot, StoredRaft } from "../ports.ts";
-import { type ConfigAnswer, type ConfigTarget, changeConfig, leaveJoint } from "./config-change.ts";
+import { type ConfigAnswer, type ConfigTarget, changeConfig, leaveJointConfig } from "./config-change.ts";
 import {
-  cancelIdleSlack,
+  cancelIdleTimeoutExtension,
   handleLeaderExit,
   handleVoteRequest,
   handleVoteResponse,
@@ -24,13 +24,13 @@ import type { ReadId, ReadState } from "./read-state.ts";
 import { type ReadAnswer, startRead } from "./reads.ts";
 import {
   advanceCommit,
-  beatForReads,
   endSnapshot,
   handleAppend,
   handleAppendResponse,
   handleHeartbeat,
   handleHeartbeatResponse,
   replicate,
+  sendHeartbeatsForReads,
   tickLeader,
 } from "./replication.ts";
 import { handleSnapshot } from "./restore.ts";
@@ -84,7 +84,7 @@ export interface Ready {
   readonly messages: readonly Message[];
   readonly reads: readonly ReadState[];
   /**
-   * The followers that need a snapshot. The driver must call `reportSnapshot` when each transfer has finished
+   * The followers that need a snapshot. The driver must call `reportSnapshotEnded` when each transfer has finished
    * or failed.
    */
   readonly snapshotsWanted: readonly MemberId[];
@@ -234,7 +234,7 @@ export class Engine {
       // Under leader stickiness the request is ignored, and its term is not adopted either (thesis §4.2.3).
       if (message.term >= state.term && !message.isTransfer && isLeaderSticky(state)) return;
     }
-    if (message.term > state.term) this.#learnTerm(message);
+    if (message.term > state.term) this.#adoptNewerTerm(message);
     if (message.term < state.term) this.#answerStaleTerm(message);
     else this.#dispatch(message, content);
   }
@@ -276,7 +276,7 @@ export class Engine {
    * Reports that the transfer of a snapshot to a follower has finished or failed. The follower's next
    * response shows whether the snapshot was installed.
    */
-  reportSnapshot(id: MemberId): void {
+  reportSnapshotEnded(id: MemberId): void {
     this.#assertNoOutstandingBatch();
     const { role } = this.#state;
     if (role.kind === "leader") endSnapshot(this.#state, role, id);
@@ -286,15 +286,15 @@ export class Engine {
   reportUnreachable(id: MemberId): void {
     this.#assertNoOutstandingBatch();
     const { role } = this.#state;
-    if (role.kind === "leader") role.progress.get(id)?.unreachable();
-    else if (id === this.#state.leaderId) cancelIdleSlack(this.#state);
+    if (role.kind === "leader") role.progress.get(id)?.recordUnreachable();
+    else if (id === this.#state.leaderId) cancelIdleTimeoutExtension(this.#state);
   }
 
   /**
    * Reports proof that the process of the member `id` has exited. A wrong report costs at most an election,
    * and only if a quorum of the voters gets a wrong report.
    */
-  reportGone(id: MemberId): void {
+  reportProcessExited(id: MemberId): void {
     this.#assertNoOutstandingBatch();
     if (this.#state.role.kind === "follower" && id === this.#state.leaderId) handleLeaderExit(this.#state);
   }
@@ -336,7 +336,7 @@ export class Engine {
     state.outbox = [];
     state.readStates = [];
     state.snapshotsWanted = [];
-    state.staged = null;
+    state.stagedSnapshot = null;
     this.#outstandingBatch = { applied: ready.committed.at(-1)?.index ?? state.log.appliedIndex };
     if (ready.hard !== null) this.#savedHardState = ready.hard;
     return ready;
@@ -406,11 +406,11 @@ export class Engine {
     const state = this.#state;
     const { role } = state;
     if (role.kind !== "leader") return;
-    leaveJoint(state, role);
+    leaveJointConfig(state, role);
     stepDownIfRemoved(state, role);
     if (state.role !== role) return;
     replicate(state, role);
-    beatForReads(state, role);
+    sendHeartbeatsForReads(state, role);
   }
 
   #collectReady(): Ready {
@@ -420,18 +420,18 @@ export class Engine {
     const hasNewTermOrVote = saved.term !== state.term || saved.vote !== state.vote;
     return {
       urgent: state.urgentOutbox,
-      snapshot: state.staged,
+      snapshot: state.stagedSnapshot,
       entries,
       hard: this.#changedHardState(),
       committed: state.log.unapplied(state.limits.applyBytesMax),
-      mustSync: entries.length > 0 || state.staged !== null || hasNewTermOrVote,
+      mustSync: entries.length > 0 || state.stagedSnapshot !== null || hasNewTermOrVote,
       messages: state.outbox,
       reads: state.readStates,
       snapshotsWanted: state.snapshotsWanted,
     };
   }
 
-  #learnTerm(message: Message): void {
+  #adoptNewerTerm(message: Message): void {
     // A pre-vote request carries a term that no member is in yet, and a granted pre-vote repeats that term.
     // So neither changes this member's term.
     if (message.type === "pre-vote") return;
@@ -518,7 +518,7 @@ export class Engine {
     const state = this.#state;
     assert(state.role.kind !== "leader", "a term has one leader");
     if (state.role.kind !== "follower" || state.leaderId !== from) becomeFollower(state, state.term, from);
-    state.quietTicks = -state.slackTicks;
+    state.ticksSinceLeaderContact = -state.slackTicks;
     state.electionElapsed = -state.slackTicks;
   }
 

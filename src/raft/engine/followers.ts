@@ -9,7 +9,7 @@ import type { EngineState, LeaderRole } from "./state.ts";
  */
 export function isActive(state: EngineState, leader: LeaderRole, id: MemberId): boolean {
   const progress = leader.progress.get(id);
-  return progress !== undefined && progress.quietTicks < state.activeTicks;
+  return progress !== undefined && progress.ticksSinceResponse < state.followerTimeoutTicks;
 }
 
 /**
@@ -30,7 +30,7 @@ export function heartbeatIntervalTicks(state: EngineState, leader: LeaderRole): 
   const { heartbeatTicks } = state.timing;
   const idleIntervalTicks = heartbeatTicks + state.slackTicks;
   if (leader.transfer !== null || leader.reads.length > 0) return heartbeatTicks;
-  for (const { state: mode, matchIndex, quietTicks } of leader.progress.values()) {
+  for (const { state: mode, matchIndex, ticksSinceResponse: quietTicks } of leader.progress.values()) {
     const isAnswering = quietTicks <= idleIntervalTicks + heartbeatTicks;
     if (mode !== "replicate" || matchIndex < state.log.last.index || !isAnswering) return heartbeatTicks;
   }

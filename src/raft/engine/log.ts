@@ -55,7 +55,7 @@ export class RaftLog {
     this.#floor = start.floor;
     this.#last = start.last;
     this.#stable = start.last.index;
-    this.#tailFirst = next(start.last.index);
+    this.#tailFirst = indexAfter(start.last.index);
     this.#commit = start.commit;
     this.#applied = start.applied;
   }
@@ -90,12 +90,12 @@ export class RaftLog {
     if (index === this.#last.index) return this.#last.term;
     if (index === this.#floor.index) return this.#floor.term;
     if (index < this.#floor.index || index > this.#last.index) return null;
-    if (index >= this.#tailFirst) return this.#inTail(index).term;
+    if (index >= this.#tailFirst) return this.#tailEntryAt(index).term;
     return this.#reader.termAt(index);
   }
 
   /** Checks whether the log has an entry with this index and term. The floor counts as an entry. */
-  holds(id: EntryId): boolean {
+  hasEntry(id: EntryId): boolean {
     return this.termAt(id.index) === id.term;
   }
 
@@ -115,7 +115,7 @@ export class RaftLog {
    * If another member's log has `term` at `from`, the two logs cannot agree after the returned entry. So a
    * leader can skip whole terms of a diverged follower in one round trip.
    */
-  findAgreement(from: LogIndex, term: Term): EntryId {
+  findLastPossibleMatch(from: LogIndex, term: Term): EntryId {
     let index = Math.min(from, this.#last.index) as LogIndex;
     while (index > this.#floor.index) {
       const entryTerm = this.termAt(index);
@@ -151,13 +151,15 @@ export class RaftLog {
 
   /** Returns the entries that are not durable yet. */
   unstable(): readonly Entry[] {
-    return this.#stable >= this.#last.index ? [] : this.#tail.slice(next(this.#stable) - this.#tailFirst);
+    return this.#stable >= this.#last.index
+      ? []
+      : this.#tail.slice(indexAfter(this.#stable) - this.#tailFirst);
   }
 
   /** Returns the next committed entries that the state machine has not received yet. */
   unapplied(bytesMax: number): readonly Entry[] {
     if (this.#applied >= this.#commit) return [];
-    return this.slice(next(this.#applied), this.#commit - this.#applied, bytesMax);
+    return this.slice(indexAfter(this.#applied), this.#commit - this.#applied, bytesMax);
   }
 
   /**
@@ -170,7 +172,7 @@ export class RaftLog {
     const last = entries.at(-1);
     if (first === undefined || last === undefined) return;
     assert(first.index > this.#commit, "a committed entry is never overwritten");
-    assert(first.index <= next(this.#last.index), "the log has no gap");
+    assert(first.index <= indexAfter(this.#last.index), "the log has no gap");
     assert(last.index - first.index === entries.length - 1, "appended entries have no gap");
     assert(last.term >= this.#last.term || first.index <= this.#last.index, "terms never go back in the log");
     if (first.index < this.#tailFirst) {
@@ -215,12 +217,12 @@ export class RaftLog {
   compactedTo(floor: EntryId): void {
     assert(floor.index >= this.#floor.index, "the floor never sinks");
     assert(floor.index <= this.#applied, "only what is applied is compacted away");
-    assert(this.holds(floor), "the floor is an entry of this log");
+    assert(this.hasEntry(floor), "the floor is an entry of this log");
     this.#floor = floor;
-    const excess = next(floor.index) - this.#tailFirst;
+    const excess = indexAfter(floor.index) - this.#tailFirst;
     if (excess <= 0) return;
     this.#tail = this.#tail.slice(excess);
-    this.#tailFirst = next(floor.index);
+    this.#tailFirst = indexAfter(floor.index);
   }
 
   /**
@@ -232,19 +234,19 @@ export class RaftLog {
     this.#floor = { index, term };
     this.#last = this.#floor;
     this.#tail = [];
-    this.#tailFirst = next(index);
+    this.#tailFirst = indexAfter(index);
     this.#stable = index;
     this.#commit = index;
     this.#applied = index;
   }
 
-  #inTail(index: LogIndex): Entry {
+  #tailEntryAt(index: LogIndex): Entry {
     return defined(this.#tail[index - this.#tailFirst], "the tail has no gap");
   }
 }
 
 /** Returns the index after `index`. */
-export function next(index: LogIndex): LogIndex {
+export function indexAfter(index: LogIndex): LogIndex {
   return (index + 1) as LogIndex;
 }
 

@@ -1,6 +1,6 @@
 import type { LogIndex } from "../../base/ids.ts";
 import type { EngineLimits } from "./limits.ts";
-import { next } from "./log.ts";
+import { indexAfter } from "./log.ts";
 import type { Entry } from "./message.ts";
 
 /**
@@ -23,7 +23,7 @@ export class Progress {
   /**
    * The ticks since the follower last responded. The count starts at 0, so a new follower is active at first.
    */
-  quietTicks = 0;
+  ticksSinceResponse = 0;
   /** True once the follower has responded in this term. */
   isKnown = false;
   /** The latest heartbeat round of this term that the follower has answered. */
@@ -71,7 +71,7 @@ export class Progress {
     const bytes = entries.reduce((sum, { data }) => sum + data.byteLength, 0);
     this.#inflight.push({ last: last.index, bytes });
     this.#inflightBytes += bytes;
-    this.nextIndex = next(last.index);
+    this.nextIndex = indexAfter(last.index);
   }
 
   /**
@@ -81,15 +81,15 @@ export class Progress {
    * its snapshot.
    * @returns true if `matchIndex` grew.
    */
-  accepted(index: LogIndex, floor: LogIndex): boolean {
+  recordAccepted(index: LogIndex, floor: LogIndex): boolean {
     if (index < this.matchIndex) return false;
     const hasAdvanced = index > this.matchIndex;
     this.matchIndex = index;
-    this.nextIndex = Math.max(this.nextIndex, next(index)) as LogIndex;
+    this.nextIndex = Math.max(this.nextIndex, indexAfter(index)) as LogIndex;
     if (this.state === "replicate") this.#freeInflightUpTo(index);
     // The follower leaves `probe` even if `matchIndex` did not grow. Otherwise a follower that has every
     // entry would be probed for ever (etcd PR 10308).
-    else if (this.state === "probe" || index >= floor) this.#enter("replicate", next(index));
+    else if (this.state === "probe" || index >= floor) this.#enterState("replicate", indexAfter(index));
     return hasAdvanced;
   }
 
@@ -102,7 +102,7 @@ export class Progress {
   rejected(rejected: LogIndex, agreement: LogIndex): boolean {
     if (this.state === "replicate") {
       if (rejected <= this.matchIndex) return false;
-      this.#enter("probe", next(this.matchIndex));
+      this.#enterState("probe", indexAfter(this.matchIndex));
       // The follower has ignored the commit index in the appends that it rejected, so the commit index must
       // be sent again.
       this.sentCommitIndex = 0 as LogIndex;
@@ -110,7 +110,7 @@ export class Progress {
     }
     if (this.state === "snapshot" || rejected !== this.nextIndex - 1) return false;
     const candidate = Math.min(rejected, agreement + 1);
-    this.#enter("probe", Math.max(candidate, this.matchIndex + 1) as LogIndex);
+    this.#enterState("probe", Math.max(candidate, this.matchIndex + 1) as LogIndex);
     return true;
   }
 
@@ -124,12 +124,12 @@ export class Progress {
   }
 
   recordResponse(): void {
-    this.quietTicks = 0;
+    this.ticksSinceResponse = 0;
     this.isKnown = true;
   }
 
-  needSnapshot(): void {
-    this.#enter("snapshot", this.nextIndex);
+  startSnapshot(): void {
+    this.#enterState("snapshot", this.nextIndex);
   }
 
   /**
@@ -138,16 +138,16 @@ export class Progress {
    */
   endSnapshot(nextIndex: LogIndex): void {
     if (this.state !== "snapshot") return;
-    this.#enter("probe", Math.max(nextIndex, next(this.matchIndex)) as LogIndex);
+    this.#enterState("probe", Math.max(nextIndex, indexAfter(this.matchIndex)) as LogIndex);
     this.#isProbing = true;
   }
 
   /** Records that the connection to the follower broke, so that the appends in flight may be lost. */
-  unreachable(): void {
-    if (this.state === "replicate") this.#enter("probe", next(this.matchIndex));
+  recordUnreachable(): void {
+    if (this.state === "replicate") this.#enterState("probe", indexAfter(this.matchIndex));
   }
 
-  #enter(state: Progress["state"], nextIndex: LogIndex): void {
+  #enterState(state: Progress["state"], nextIndex: LogIndex): void {
     this.state = state;
     this.nextIndex = nextIndex;
     this.#isProbing = false;

@@ -14,7 +14,7 @@ import type { ClusterConfig } from "./message.ts";
  */
 export function hasQuorum(config: ClusterConfig, isCounted: (id: MemberId) => boolean): boolean {
   if (config.voters.length === 0) return false;
-  return halves(config).every((voters) => voters.filter(isCounted).length >= majorityOf(voters.length));
+  return voterSetsOf(config).every((voters) => voters.filter(isCounted).length >= majorityOf(voters.length));
 }
 
 /**
@@ -38,7 +38,7 @@ export function voteOutcome(config: ClusterConfig, votes: ReadonlyMap<MemberId, 
  */
 export function quorumIndex(config: ClusterConfig, matchOf: (id: MemberId) => LogIndex): LogIndex {
   if (config.voters.length === 0) return 0 as LogIndex;
-  const indexes = halves(config).map((voters) => majorityIndex(voters.map(matchOf)));
+  const indexes = voterSetsOf(config).map((voters) => majorityIndex(voters.map(matchOf)));
   return Math.min(...indexes) as LogIndex;
 }
 
@@ -48,7 +48,7 @@ export function votersOf(config: ClusterConfig): readonly MemberId[] {
 }
 
 /** Returns all members that receive the log, each once. */
-export function receiversOf(config: ClusterConfig): readonly MemberId[] {
+export function votersAndLearnersOf(config: ClusterConfig): readonly MemberId[] {
   return [...new Set([...config.voters, ...config.outgoing, ...config.learners])];
 }
 
@@ -58,7 +58,7 @@ export function isJoint({ outgoing }: ClusterConfig): boolean {
 }
 
 /** Returns the sets of voters that each need a majority: two for a joint configuration, and otherwise one. */
-function halves(config: ClusterConfig): readonly (readonly MemberId[])[] {
+function voterSetsOf(config: ClusterConfig): readonly (readonly MemberId[])[] {
   return isJoint(config) ? [config.voters, config.outgoing] : [config.voters];
 }
 

@@ -1,7 +1,7 @@
 import { assert, defined } from "../../base/assert.ts";
 import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { heartbeatIntervalTicks } from "./followers.ts";
-import { next, previous } from "./log.ts";
+import { indexAfter, previous } from "./log.ts";
 import type { Entry, Message } from "./message.ts";
 import type { Progress } from "./progress.ts";
 import { hasQuorum, quorumIndex, votersOf } from "./quorum.ts";
@@ -34,7 +34,7 @@ type HeartbeatResponse = Extract<Message, { type: "heartbeat-response" }>;
  * leader, so this leader must not continue.
  */
 export function tickLeader(state: EngineState, leader: LeaderRole, trueTicks: number, ticks: number): void {
-  for (const progress of leader.progress.values()) progress.quietTicks += trueTicks;
+  for (const progress of leader.progress.values()) progress.ticksSinceResponse += trueTicks;
   if (!isQuorumResponding(state, leader)) {
     becomeFollower(state, state.term, null);
     return;
@@ -49,13 +49,14 @@ export function tickLeader(state: EngineState, leader: LeaderRole, trueTicks: nu
  * (CheckQuorum, thesis §6.2).
  */
 function isQuorumResponding(state: EngineState, leader: LeaderRole): boolean {
-  const { quorumTicks = state.activeTicks } = state.timing;
-  const isResponding = (id: MemberId) => (leader.progress.get(id)?.quietTicks ?? quorumTicks) < quorumTicks;
+  const { quorumTicks = state.followerTimeoutTicks } = state.timing;
+  const isResponding = (id: MemberId) =>
+    (leader.progress.get(id)?.ticksSinceResponse ?? quorumTicks) < quorumTicks;
   return hasQuorum(state.membership.latest.config, (id) => id === state.id || isResponding(id));
 }
 
 /** Sends a round of heartbeats if waiting reads need one, and completes the reads that are confirmed. */
-export function beatForReads(state: EngineState, leader: LeaderRole): void {
+export function sendHeartbeatsForReads(state: EngineState, leader: LeaderRole): void {
   if (assignReadsToNextRound(state, leader)) sendHeartbeats(state, leader);
   // Reads are checked even if no response has arrived, because the only voter of a group confirms its own
   // reads, and the group may shrink while a read waits.
@@ -143,14 +144,14 @@ function lastSendableIndex({ log, membership }: EngineState, id: MemberId): LogI
  * follower would fail again and again.
  */
 function requestSnapshot(state: EngineState, id: MemberId, progress: Progress): void {
-  if (progress.quietTicks >= state.timing.electionTicksMin) return;
-  progress.needSnapshot();
+  if (progress.ticksSinceResponse >= state.timing.electionTicksMin) return;
+  progress.startSnapshot();
   state.snapshotsWanted.push(id);
 }
 
 /** Handles the end of a snapshot transfer, whether it succeeded or failed. The next probe finds out which. */
 export function endSnapshot(state: EngineState, leader: LeaderRole, id: MemberId): void {
-  leader.progress.get(id)?.endSnapshot(next(state.log.floor.index));
+  leader.progress.get(id)?.endSnapshot(indexAfter(state.log.floor.index));
 }
 
 /**
@@ -163,14 +164,14 @@ export function handleAppendResponse(state: EngineState, leader: LeaderRole, mes
   progress.recordResponse();
   if (message.rejection !== null) {
     const { index, term } = message.rejection;
-    progress.rejected(message.index, state.log.findAgreement(index, term).index);
+    progress.rejected(message.index, state.log.findLastPossibleMatch(index, term).index);
     return;
   }
   assert(
     message.index <= state.log.last.index,
     "a follower that matches holds nothing that its leader lacks",
   );
-  if (progress.accepted(message.index, state.log.floor.index)) advanceCommit(state, leader);
+  if (progress.recordAccepted(message.index, state.log.floor.index)) advanceCommit(state, leader);
   continueTransfer(state, leader, message.from);
 }
 
@@ -223,8 +224,8 @@ export function handleAppend(state: EngineState, message: Append): void {
     respond(log.commitIndex);
     return;
   }
-  if (!log.holds(message.previous)) {
-    const rejection = log.findAgreement(message.previous.index, message.previous.term);
+  if (!log.hasEntry(message.previous)) {
+    const rejection = log.findLastPossibleMatch(message.previous.index, message.previous.term);
     state.send(message.from, { type: "append-response", index: message.previous.index, rejection });
     return;
   }
@@ -252,10 +253,10 @@ export function handleHeartbeat(state: EngineState, message: Heartbeat): void {
  * stale, shorter message must not remove entries that were acknowledged since.
  */
 function offsetOfFirstNewEntry(state: EngineState, entries: readonly Entry[]): number {
-  const at = entries.findIndex((entry) => !state.log.holds(entry));
+  const at = entries.findIndex((entry) => !state.log.hasEntry(entry));
   if (at < 0) return entries.length;
   const { index } = defined(entries[at], "an entry that was found exists");
   assert(index > state.log.commitIndex, "a committed entry is never overwritten");
-  assert(index <= next(state.log.last.index), "an append message has no gap");
+  assert(index <= indexAfter(state.log.last.index), "an append message has no gap");
   return at;
 }

@@ -27,7 +27,7 @@ export function handleSnapshot(state: EngineState, message: SnapshotMessage, con
     respond(log.commitIndex);
     return;
   }
-  if (log.holds(meta)) {
+  if (log.hasEntry(meta)) {
     state.commitTo(meta.index);
     respond(meta.index);
     return;
@@ -35,6 +35,6 @@ export function handleSnapshot(state: EngineState, message: SnapshotMessage, con
   const staged: StagedSnapshot = { meta, content };
   log.restore(meta);
   membership.restore(meta.config);
-  state.staged = staged;
+  state.stagedSnapshot = staged;
   respond(meta.index);
 }

@@ -1,8 +1,8 @@
 import { assert } from "../../base/assert.ts";
 import type { MemberId, Term } from "../../base/ids.ts";
-import { next } from "./log.ts";
+import { indexAfter } from "./log.ts";
 import { Progress } from "./progress.ts";
-import { receiversOf } from "./quorum.ts";
+import { votersAndLearnersOf } from "./quorum.ts";
 import { failReads } from "./reads.ts";
 import type { EngineState } from "./state.ts";
 
@@ -24,7 +24,7 @@ export function becomeFollower(state: EngineState, term: Term, leaderId: MemberI
   // A leader that steps down has had no contact with another leader, so leader stickiness must not keep it
   // from voting.
   if (state.role.kind === "leader") {
-    state.quietTicks = state.timing.electionTicksMin;
+    state.ticksSinceLeaderContact = state.timing.electionTicksMin;
     failReads(state, state.role);
     state.snapshotsWanted = [];
   }
@@ -71,7 +71,7 @@ export function becomeLeader(state: EngineState): void {
   state.role = {
     kind: "leader",
     progress: new Map(),
-    termStart: next(state.log.last.index),
+    termStart: indexAfter(state.log.last.index),
     heartbeatElapsed: 0,
     round: 0,
     transfer: null,
@@ -92,11 +92,11 @@ export function becomeLeader(state: EngineState): void {
 export function syncProgress(state: EngineState): void {
   if (state.role.kind !== "leader") return;
   const { progress } = state.role;
-  const receivers = receiversOf(state.membership.latest.config).filter((id) => id !== state.id);
+  const receivers = votersAndLearnersOf(state.membership.latest.config).filter((id) => id !== state.id);
   for (const id of progress.keys()) {
     if (!receivers.includes(id)) progress.delete(id);
   }
   for (const id of receivers) {
-    if (!progress.has(id)) progress.set(id, new Progress(next(state.log.last.index)));
+    if (!progress.has(id)) progress.set(id, new Progress(indexAfter(state.log.last.index)));
   }
 }

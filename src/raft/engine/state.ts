@@ -3,7 +3,7 @@ import type { LogIndex, MemberId, Term } from "../../base/ids.ts";
 import type { Random } from "../../base/random.ts";
 import type { StagedSnapshot } from "../ports.ts";
 import type { EngineLimits } from "./limits.ts";
-import { next, type RaftLog } from "./log.ts";
+import { indexAfter, type RaftLog } from "./log.ts";
 import type { Membership } from "./membership.ts";
 import type { Entry, EntryId, EntryKind, HardState, Message } from "./message.ts";
 import type { Progress } from "./progress.ts";
@@ -27,7 +27,7 @@ export interface Timing {
   readonly electionTicksMax: number;
   /**
    * A leader steps down if no quorum has responded for this number of ticks. The correctness of reads does
-   * not depend on this limit. If absent, the limit is `activeTicks`.
+   * not depend on this limit. If absent, the limit is `followerTimeoutTicks`.
    */
   readonly quorumTicks?: number;
   /**
@@ -102,7 +102,7 @@ export class EngineState {
   readonly membership: Membership;
   readonly timing: Timing;
   readonly limits: EngineLimits;
-  readonly #promotableFrom: LogIndex;
+  readonly #campaignFromIndex: LogIndex;
   readonly #random: Random;
   term: Term;
   vote: MemberId | null;
@@ -113,7 +113,7 @@ export class EngineState {
    * because a member that has just started may have had contact right before it stopped. A leader's message
    * sets this count and `electionElapsed` to minus `slackTicks`, so both are negative while the slack lasts.
    */
-  quietTicks = 0;
+  ticksSinceLeaderContact = 0;
   /**
    * The ticks since the election timer was last reset. A leader's message, a vote that this member grants,
    * and becoming a follower or a candidate each reset the timer.
@@ -132,7 +132,7 @@ export class EngineState {
   /** The followers that need a snapshot, and that `Engine.ready` has not reported to the driver yet. */
   snapshotsWanted: MemberId[] = [];
   /** A received snapshot that is already in effect in memory, but is not on disk yet. */
-  staged: StagedSnapshot | null = null;
+  stagedSnapshot: StagedSnapshot | null = null;
 
   constructor(start: EngineStart) {
     const { timing } = start;
@@ -150,7 +150,7 @@ export class EngineState {
     this.membership = start.membership;
     this.timing = timing;
     this.limits = start.limits;
-    this.#promotableFrom = start.promotableFrom;
+    this.#campaignFromIndex = start.promotableFrom;
     this.#random = start.random;
     this.term = start.hard.term;
     this.vote = start.hard.vote;
@@ -162,7 +162,7 @@ export class EngineState {
   }
 
   /** The number of ticks without a response after which the leader stops regarding a follower as active. */
-  get activeTicks(): number {
+  get followerTimeoutTicks(): number {
     return this.timing.electionTicksMin + this.slackTicks;
   }
 
@@ -171,7 +171,7 @@ export class EngineState {
    * once the index `promotableFrom` is committed.
    */
   get mayCampaign(): boolean {
-    return this.membership.countsAsVoter(this.id) && this.log.commitIndex >= this.#promotableFrom;
+    return this.membership.countsAsVoter(this.id) && this.log.commitIndex >= this.#campaignFromIndex;
   }
 
   /** Whether the latest configuration is still uncommitted. */
@@ -215,7 +215,7 @@ export class EngineState {
   ): readonly EntryId[] {
     let index = this.log.last.index;
     const entries = items.map(({ kind, data }): Entry => {
-      index = next(index);
+      index = indexAfter(index);
       return { index, term: this.term, kind, data };
     });
     this.append(entries);

@@ -17,7 +17,7 @@ const IGNORED_VARIABLES =
 export function lostEnvironment(dataDirectory: string): readonly string[] {
   const pid = readPidFile(dataDirectory)?.pid;
   const runningEnviron = pid === undefined ? null : environmentOf(pid);
-  return differingNames(runningEnviron ?? "", serverEnvironment(process.env, dataDirectory));
+  return differingVariableNames(runningEnviron ?? "", serverEnvironment(process.env, dataDirectory));
 }
 
 /**
@@ -35,7 +35,7 @@ function environmentOf(pid: number): string | null {
  * `PATH` differs only if one of its directories is missing.
  * @param environ the contents of /proc/PID/environ.
  */
-export function differingNames(
+export function differingVariableNames(
   environ: string,
   plannedEnvironment: Readonly<Record<string, string>>,
 ): readonly string[] {

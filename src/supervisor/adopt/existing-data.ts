@@ -1,36 +1,40 @@
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
 import type { FormerStartMethods } from "../../cluster/adopt/former-starts.ts";
-import { obstaclesOf } from "../../cluster/adopt/servers.ts";
+import { primaryAdoptionObstacles } from "../../cluster/adopt/servers.ts";
 import type { MachineRequest } from "../../cluster/machine-request.ts";
-import { baseFilesOf, installBaseFiles, stageBaseFiles } from "../../postgres/adopt/base-file.ts";
+import {
+  installStagedConfigFiles,
+  renderAdoptedConfigFiles,
+  stageAdoptedConfigFiles,
+} from "../../postgres/adopt/base-file.ts";
 import { readExistingServer, writeCheckpoint } from "../../postgres/adopt/existing-server.ts";
 import { managedDirectoryId, markDataDirectory } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn } from "../../system/own-processes.ts";
 import {
-  completeDisabling,
   disableFormerStartMethods,
+  ensureFormerStartMethodsDisabled,
   findFormerStartMethods,
   recordFormerStartMethods,
 } from "../former-service/disable-start-methods.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import { readPidFile } from "../postmaster.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { adoptStandby } from "./existing-standby.ts";
-import { managerOf, serviceOf } from "./other-manager.ts";
+import { findOtherHaManager, systemdServiceOf } from "./other-manager.ts";
 import { hasPatroniFile } from "./patroni-files.ts";
 
 const PATRONI_HBA_HINT =
   ". Patroni writes that file: put the line first into postgresql.pg_hba of patroni.yml on each host, and run 'patronictl reload CLUSTER'; or, where patroni.yml has no such list, into that of 'patronictl edit-config'. Where neither has one, edit the file, and reload";
 
 /** The fast shutdown terminates the sessions, and its checkpoint may take as long as it makes progress. */
-const STOP_LIMIT = { deadlineMs: 60_000, whileAdvancing: true } as const;
+const POSTGRES_STOP_TIMEOUT = { deadlineMs: 60_000, whileAdvancing: true } as const;
 
 /** Inspects and adopts a PostgreSQL that was running in the data directory before guacamole was installed. */
 export class ExistingDataAdopter {
-  readonly #parts: Parts;
+  readonly #parts: SupervisorComponents;
 
-  constructor(parts: Parts) {
+  constructor(parts: SupervisorComponents) {
     this.#parts = parts;
   }
 
@@ -69,7 +73,11 @@ export class ExistingDataAdopter {
       throw unavailable(
         `PostgreSQL ${server.version} runs there, but the programs are PostgreSQL ${installation.major}'s; set postgres.bin-dir`,
       );
-    return { ...server, service: serviceOf(pidFile.pid), manager: managerOf(paths.dataDirectory) };
+    return {
+      ...server,
+      service: systemdServiceOf(pidFile.pid),
+      manager: findOtherHaManager(paths.dataDirectory),
+    };
   }
 
   /**
@@ -107,10 +115,10 @@ export class ExistingDataAdopter {
    * Completes the file changes of an adoption before PostgreSQL starts.
    * @throws {RequestRefused} while a former start method still works after an adoption.
    */
-  beforeStart(): Promise<void> {
+  completeAdoptionBeforeStart(): Promise<void> {
     const { paths } = this.#parts;
-    if (managedDirectoryId(paths.dataDirectory) !== null) installBaseFiles(paths);
-    return completeDisabling(this.#parts);
+    if (managedDirectoryId(paths.dataDirectory) !== null) installStagedConfigFiles(paths);
+    return ensureFormerStartMethodsDisabled(this.#parts);
   }
 
   /**
@@ -143,20 +151,20 @@ export class ExistingDataAdopter {
     }
     if (contents.kind !== "ours") {
       const server = await this.describe();
-      const obstacles = obstaclesOf(server);
+      const obstacles = primaryAdoptionObstacles(server);
       if (obstacles.length > 0) throw unavailable(obstacles.join(" "));
       await recordFormerStartMethods(paths, server.configFile);
       // The shutdown checkpoint runs while no client can write, so checkpoints beforehand shorten the
       // downtime.
       const socket = readPidFile(paths.dataDirectory)?.socket ?? null;
       if (socket !== null) await writeCheckpoint(installation.binDirectory, socket);
-      stageBaseFiles(paths, baseFilesOf(server.settings, inSpec));
+      stageAdoptedConfigFiles(paths, renderAdoptedConfigFiles(server.settings, inSpec));
       markDataDirectory(paths.dataDirectory, clusterId);
       log.info("supervisor.data.taken-over", { version: server.version, service: server.service });
     }
-    installBaseFiles(paths);
+    installStagedConfigFiles(paths);
     await disableFormerStartMethods(this.#parts);
-    if (!(await postmaster.stop("fast", STOP_LIMIT)))
+    if (!(await postmaster.stop("fast", POSTGRES_STOP_TIMEOUT)))
       throw unavailable("the PostgreSQL that was running there does not shut down");
   }
 }

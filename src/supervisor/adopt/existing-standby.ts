@@ -7,21 +7,25 @@ import {
   CLONE_INSTEAD_REMEDY,
   DATA_UNCHANGED_PHRASE,
   type EpochToFollow,
-  whyNoStandby,
+  whyDataCannotFollowPrimary,
 } from "../../cluster/adopt/existing-data.ts";
-import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { renameDurably } from "../../disk/durable-file.ts";
-import { installBaseFiles, stageBaseFiles } from "../../postgres/adopt/base-file.ts";
-import { askPrimary, type PrimaryAnswer, readStandby } from "../../postgres/adopt/existing-standby.ts";
+import { installStagedConfigFiles, stageAdoptedConfigFiles } from "../../postgres/adopt/base-file.ts";
+import {
+  askPrimaryForWalAndConfig,
+  type PrimaryAnswer,
+  readStandbyWal,
+} from "../../postgres/adopt/existing-standby.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
 import { refusePledged, withWalEpoch } from "../failover/fencing-state.ts";
 import {
   disableFormerStartMethods,
   recordFormerStartMethods,
 } from "../former-service/disable-start-methods.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
-import { managerOf } from "./other-manager.ts";
+import { findOtherHaManager } from "./other-manager.ts";
 
 /** The timeout for the standby's shutdown, whose restartpoint may take long. */
 const STOP_MS_MAX = 60_000;
@@ -38,7 +42,7 @@ const STOP_MS_MAX = 60_000;
  * @throws {RequestRefused} with the reason. Data that cannot be adopted stays as it is.
  */
 export async function adoptStandby(
-  parts: Parts,
+  parts: SupervisorComponents,
   clusterId: ClusterId,
   standby: EpochToFollow,
   configFile: string | undefined,
@@ -47,7 +51,7 @@ export async function adoptStandby(
   const { dataDirectory } = paths;
   refuseIf(refusePledged(fencing.current, standby.epoch));
   configuration.requireCertificates();
-  const manager = managerOf(dataDirectory);
+  const manager = findOtherHaManager(dataDirectory);
   if (manager !== null)
     throw new RequestRefused(
       "foreign",
@@ -65,12 +69,12 @@ export async function adoptStandby(
     // There is no `await` between this check and the marker file, so no pledge can come in between.
     refuseIf(refusePledged(fencing.current, standby.epoch));
     assert(postmaster.foreignServerPid === null, "only data on which no server works changes hands");
-    stageBaseFiles(paths, files);
+    stageAdoptedConfigFiles(paths, files);
     dropSlots(dataDirectory, standby.staleSlots ?? []);
     // The epoch is recorded first, because data that has the marker file but no epoch would be cloned.
     fencing.save(withWalEpoch(fencing.current, standby));
     markDataDirectory(dataDirectory, clusterId);
-    installBaseFiles(paths);
+    installStagedConfigFiles(paths);
     data.invalidateControl();
     data.removeDataRecord();
     log.info("supervisor.standby.taken-over", { epoch: standby.epoch });
@@ -79,7 +83,7 @@ export async function adoptStandby(
 }
 
 async function requireSameHistory(
-  { paths, installation, configuration }: Parts,
+  { paths, installation, configuration }: SupervisorComponents,
   standby: EpochToFollow,
   signal: AbortSignal,
 ): Promise<PrimaryAnswer> {
@@ -89,13 +93,13 @@ async function requireSameHistory(
       "foreign",
       `${paths.dataDirectory} ${DATA_UNCHANGED_PHRASE}: ${why}. ${CLONE_INSTEAD_REMEDY}`,
     );
-  const standbyWal = await readStandby(binDirectory, paths.dataDirectory);
+  const standbyWal = await readStandbyWal(binDirectory, paths.dataDirectory);
   if (standbyWal === null) throw permanentRefusal("its control file or its WAL cannot be read");
-  const why = whyNoStandby(standbyWal.data, standby);
+  const why = whyDataCannotFollowPrimary(standbyWal.data, standby);
   if (why !== null) throw permanentRefusal(why);
-  const [database] = MEMBER_DATABASES;
+  const [database] = REWIND_DATABASES;
   const connection = configuration.connection(standby.source, "guacamole_take_over", database);
-  const answer = await askPrimary(binDirectory, connection, standbyWal, signal);
+  const answer = await askPrimaryForWalAndConfig(binDirectory, connection, standbyWal, signal);
   if (!answer.ok) throw unavailable(`the primary could not be queried: ${answer.error}`);
   if (!answer.value.hasWal)
     throw permanentRefusal("the cluster's primary does not have its newest WAL, or has it no longer");

@@ -14,8 +14,8 @@ import { queryExistingServer } from "../../postgres/adopt/existing-server.ts";
 import { isGuarded } from "../../postgres/adopt/start-guard.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import { runProgram, SHORT_PROGRAM_MS_MAX } from "../../system/program.ts";
-import { type CertificateSummary, summariesOf } from "../identity/tls-files.ts";
-import type { Parts } from "../parts.ts";
+import { type CertificateSummary, certificateSummariesOf } from "../identity/tls-files.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import { readPidFile } from "../postmaster.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { lostEnvironment } from "./environment.ts";
@@ -52,7 +52,7 @@ const REPLICATION_QUERY = `
 /** Reads this host's facts for the plan of an adoption. The server and its data are not changed. */
 export async function readHostFacts(
   adopter: ExistingDataAdopter,
-  { paths, installation, configuration }: Parts,
+  { paths, installation, configuration }: SupervisorComponents,
   { major, directories }: DataRequirements,
 ): Promise<HostFacts> {
   const server = await adopter.tryDescribe();
@@ -133,7 +133,7 @@ function formerTls(server: ExistingServer, dataDirectory: string): FormerTls {
 
 function readCertificateSummaries(file: string): readonly CertificateSummary[] | null {
   try {
-    return summariesOf(readFileSync(file, "utf8"));
+    return certificateSummariesOf(readFileSync(file, "utf8"));
   } catch {
     // The file may have been removed since the server read it. The plan then says that its contents are not
     // known.

@@ -7,7 +7,11 @@ import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn, readProcess } from "../../system/own-processes.ts";
 import { ifAccessible } from "../former-service/foreign-files.ts";
-import { managerCommandOf, mayManage, type ProcessContext } from "../former-service/manager-command.ts";
+import {
+  managerCommandOf,
+  mayManageDataDirectory,
+  type ProcessContext,
+} from "../former-service/manager-command.ts";
 import { readPidFile } from "../postmaster.ts";
 
 /**
@@ -22,7 +26,7 @@ export function inspectExistingData(dataDirectory: string, systemIdentifier: str
   return {
     systemIdentifier,
     serves: isRunning ? role : null,
-    manager: managerOf(dataDirectory),
+    manager: findOtherHaManager(dataDirectory),
   };
 }
 
@@ -30,10 +34,10 @@ export function inspectExistingData(dataDirectory: string, systemIdentifier: str
  * Returns the running HA manager that may manage this data directory, such as `patroni (process 123)`.
  * Returns null if none is found.
  */
-export function managerOf(dataDirectory: string): string | null {
+export function findOtherHaManager(dataDirectory: string): string | null {
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     const command = managerCommandOf(readProcess(Number(pid), "cmdline")?.split("\0") ?? []);
-    if (command !== null && mayManage(command, contextOf(pid), dataDirectory))
+    if (command !== null && mayManageDataDirectory(command, contextOf(pid), dataDirectory))
       return `${command.manager} (process ${pid})`;
   }
   return null;
@@ -61,7 +65,7 @@ function contextOf(pid: string): ProcessContext {
  * Returns the systemd service in which a process runs, from its control group. Returns null if there is none,
  * or if the process has exited.
  */
-export function serviceOf(pid: number): string | null {
+export function systemdServiceOf(pid: number): string | null {
   const cgroups = ifAccessible(() => readFileSync(`/proc/${pid}/cgroup`, "utf8")) ?? "";
   return /\/([^/\n]+\.service)(?:\/|$)/m.exec(cgroups)?.[1] ?? null;
 }

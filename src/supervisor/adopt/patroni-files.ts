@@ -7,14 +7,14 @@ import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import type { PatroniDynamic, PatroniFacts, PatroniLocal } from "../../cluster/adopt/patroni/facts.ts";
 import {
   memberSlotOfPatroni,
-  readDynamic,
-  readLocal,
+  parsePatroniDynamicConfig,
+  parsePatroniLocalConfig,
   type Section,
   sectionOf,
 } from "../../cluster/adopt/patroni/read.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { directoryId, readProcess } from "../../system/own-processes.ts";
-import { textIn } from "../former-service/foreign-files.ts";
+import { readTextIfAccessible } from "../former-service/foreign-files.ts";
 import { readJson } from "../json-file.ts";
 import type { StatePaths } from "../state-directory.ts";
 
@@ -23,17 +23,17 @@ type Paths = Pick<StatePaths, "dataDirectory" | "stateDirectory">;
 /** Where Patroni's configuration is searched on a host. */
 export interface PatroniSearchPaths {
   /** The directories of systemd's unit files. */
-  readonly units: readonly string[];
+  readonly unitDirectories: readonly string[];
   /**
    * The usual locations of patroni.yml. Each is a file, or a directory with one file for each Patroni
    * instance.
    */
-  readonly usual: readonly string[];
+  readonly configLocations: readonly string[];
 }
 
 const DEFAULT_SEARCH_PATHS: PatroniSearchPaths = {
-  units: ["/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system"],
-  usual: ["/etc/patroni", "/etc/patroni.yml", "/etc/patroni.yaml", "/home/postgres/postgres.yml"],
+  unitDirectories: ["/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system"],
+  configLocations: ["/etc/patroni", "/etc/patroni.yml", "/etc/patroni.yaml", "/home/postgres/postgres.yml"],
 };
 const DYNAMIC_FILE = "patroni.dynamic.json";
 const CONFIGURATION_VARIABLE = "PATRONI_CONFIGURATION";
@@ -49,7 +49,7 @@ export function readPatroniDynamicFile(dataDirectory: string): Result<PatroniDyn
   const json = readJson(file);
   // The parser's error message is not passed on, because it may quote the file.
   return json.ok && isRecord(json.value)
-    ? ok(readDynamic(json.value))
+    ? ok(parsePatroniDynamicConfig(json.value))
     : err(`${file} is missing, or cannot be read as JSON`);
 }
 
@@ -74,7 +74,7 @@ export function readPatroni(
     slots: dynamic.ok ? dynamic.value.slots : [],
     dynamic,
     local,
-    copyFile: copyFileOf(paths),
+    copyFile: operatorsPatroniYmlOf(paths),
   };
 }
 
@@ -82,20 +82,24 @@ export function readPatroni(
  * Adds what Patroni's files show to the description of existing data: the tags for load balancers, and
  * whether Patroni has exited without being paused.
  */
-export function withPatroni(existing: ExistingData, paths: Paths): ExistingData {
+export function withPatroniFacts(existing: ExistingData, paths: Paths): ExistingData {
   const dynamic =
     existing.manager === null && hasPatroniFile(paths.dataDirectory)
       ? readPatroniDynamicFile(paths.dataDirectory)
       : null;
   const hasExitedUnpaused = dynamic?.ok === true && !dynamic.value.isPaused;
-  return { ...existing, ...balancingOfPatroni(paths), ...(hasExitedUnpaused ? { mayBeReplaced: true } : {}) };
+  return {
+    ...existing,
+    ...patroniLoadBalancerTags(paths),
+    ...(hasExitedUnpaused ? { mayBeReplaced: true } : {}),
+  };
 }
 
 /**
  * Returns Patroni's tags for load balancers. It is called at every check, so it uses the cached
  * configuration, and searches only while there is none.
  */
-function balancingOfPatroni(paths: Paths): Pick<ExistingData, "balancing"> {
+function patroniLoadBalancerTags(paths: Paths): Pick<ExistingData, "balancing"> {
   if (!hasPatroniFile(paths.dataDirectory)) return {};
   const cachedConfig = readCachedPatroniConfig(paths);
   const local = cachedConfig === null ? readPatroni(paths)?.local : ok(cachedConfig);
@@ -103,7 +107,7 @@ function balancingOfPatroni(paths: Paths): Pick<ExistingData, "balancing"> {
   return { balancing: { isExcluded: local.value.tags.isNoLoadBalance, tags: local.value.tags.custom } };
 }
 
-const copyFileOf = ({ stateDirectory }: Paths) => join(stateDirectory, "patroni.yml");
+const operatorsPatroniYmlOf = ({ stateDirectory }: Paths) => join(stateDirectory, "patroni.yml");
 const cacheFileOf = ({ stateDirectory }: Paths) => join(stateDirectory, "patroni.json");
 
 /**
@@ -136,7 +140,7 @@ function configOfRunningPatroni(dataDirectory: string): PatroniLocal | null {
     const argv = readProcess(Number(pid), "cmdline")?.split("\0") ?? [];
     const programIndex = argv.findLastIndex((arg, index) => index < argv.length - 2 && isPatroni(arg));
     if (programIndex < 0 && !argv.some(isPatroni)) continue;
-    const environment = textIn(`/proc/${pid}/environ`)?.split("\0") ?? [];
+    const environment = readTextIfAccessible(`/proc/${pid}/environ`)?.split("\0") ?? [];
     const variable = (name: string) =>
       environment.find((entry) => entry.startsWith(`${name}=`))?.slice(name.length + 1);
     const directory = workingDirectory(pid);
@@ -154,7 +158,7 @@ function configOfRunningPatroni(dataDirectory: string): PatroniLocal | null {
     const name = variable("PATRONI_NAME");
     const source =
       configPath === undefined ? `the environment of process ${pid}` : joinPath(directory, configPath);
-    return readLocal(name === undefined ? document : { ...document, name }, source);
+    return parsePatroniLocalConfig(name === undefined ? document : { ...document, name }, source);
   }
   return null;
 }
@@ -186,10 +190,12 @@ function joinPath(directory: string, path: string): string {
  * systemd's units name, and the usual locations, in that order.
  */
 function configFromFiles(paths: Paths, searchPaths: PatroniSearchPaths): Result<PatroniLocal, string> {
-  const copyFile = copyFileOf(paths);
+  const copyFile = operatorsPatroniYmlOf(paths);
   if (existsSync(copyFile)) {
     const document = loadYaml(copyFile);
-    return document === null ? err(`${copyFile} cannot be read as YAML`) : ok(readLocal(document, copyFile));
+    return document === null
+      ? err(`${copyFile} cannot be read as YAML`)
+      : ok(parsePatroniLocalConfig(document, copyFile));
   }
   const cachedConfig = readCachedPatroniConfig(paths);
   if (cachedConfig !== null) {
@@ -199,19 +205,19 @@ function configFromFiles(paths: Paths, searchPaths: PatroniSearchPaths): Result<
     return ok(
       document === null
         ? cachedConfig
-        : { ...readLocal(document, cachedConfig.source), name: cachedConfig.name },
+        : { ...parsePatroniLocalConfig(document, cachedConfig.source), name: cachedConfig.name },
     );
   }
   const unreadableFiles: string[] = [];
-  const usualFiles = searchPaths.usual.flatMap((location) => yamlFilesIn(location) ?? [location]);
-  for (const files of [configPathsInUnits(searchPaths.units), usualFiles]) {
+  const usualFiles = searchPaths.configLocations.flatMap((location) => yamlFilesIn(location) ?? [location]);
+  for (const files of [configPathsInUnits(searchPaths.unitDirectories), usualFiles]) {
     const configs = [...new Set(files)].filter(existsSync).flatMap((file) => {
       const document = loadYaml(file);
       if (document === null) unreadableFiles.push(file);
       const dataDir = document === null ? null : dataDirOf(document);
       const isForThisData =
         document !== null && dataDir !== null && isSameDirectory(joinPath("", dataDir), paths.dataDirectory);
-      return isForThisData ? [readLocal(document, file)] : [];
+      return isForThisData ? [parsePatroniLocalConfig(document, file)] : [];
     });
     const [first, ...others] = configs;
     if (first === undefined) continue;
@@ -235,7 +241,9 @@ function configPathsInUnits(directories: readonly string[]): readonly string[] {
     )
     .flatMap((path) => entryPathsIn(path) ?? [path])
     .flatMap((file) => [
-      ...(textIn(file) ?? "").matchAll(/^\s*ExecStart\s*=.*?patroni(?:\.py)?\s+"?(\/[^\s"]+)/gm),
+      ...(readTextIfAccessible(file) ?? "").matchAll(
+        /^\s*ExecStart\s*=.*?patroni(?:\.py)?\s+"?(\/[^\s"]+)/gm,
+      ),
     ])
     .flatMap(([, path]) => path ?? []);
 }
@@ -245,7 +253,7 @@ function configPathsInUnits(directories: readonly string[]): readonly string[] {
  * Returns null if a file cannot be read.
  */
 function loadYaml(path: string): Section | null {
-  const documents = (yamlFilesIn(path) ?? [path]).map((file) => parseYaml(textIn(file)));
+  const documents = (yamlFilesIn(path) ?? [path]).map((file) => parseYaml(readTextIfAccessible(file)));
   return documents.every((document) => document !== null) ? documents.reduce(merge, {}) : null;
 }
 

@@ -8,7 +8,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { RuleFile } from "../../cluster/adopt/access-facts.ts";
 import type { HostFacts } from "../../cluster/adopt/host.ts";
-import { type RuleSource, resolveRules } from "../../cluster/adopt/resolve-rules.ts";
+import { type RuleFileReader, resolveRules } from "../../cluster/adopt/resolve-rules.ts";
 import { readHistory } from "../../postgres/adopt/existing-standby.ts";
 import { type RuleFileStatus, readSlotsAndAccess } from "../../postgres/adopt/slots-and-access.ts";
 import { ownUser } from "../../system/system-user.ts";
@@ -46,7 +46,7 @@ export async function readSlotsAndRules(
 }
 
 function readRuleFile({ path, errors }: RuleFileStatus, loadedAtMs: number): RuleFile {
-  const { lines, faults, included } = resolveRules(path, HOST_FILES);
+  const { lines, faults, included } = resolveRules(path, LOCAL_RULE_FILE_READER);
   const serverFaults = errors.map(({ file, line, text }) => ({
     place: `${file ?? path}:${line}`,
     text: `PostgreSQL would not load this, and still uses the rules that it loaded earlier: ${text}`,
@@ -60,7 +60,7 @@ function readRuleFile({ path, errors }: RuleFileStatus, loadedAtMs: number): Rul
   };
 }
 
-const HOST_FILES: RuleSource = {
+const LOCAL_RULE_FILE_READER: RuleFileReader = {
   pathOf: (name, from) => resolve(dirname(from), name),
   read: (path) => tryRead(() => (existsSync(path) ? readFileSync(path, "utf8") : null)),
   list: (path) =>

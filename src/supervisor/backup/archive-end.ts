@@ -11,7 +11,7 @@ import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
-import type { Lineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
 import type { FetchFailure } from "../../postgres/backup/fetch-from-archive.ts";
 import { TIMELINES_SKIPPED_MAX } from "../../postgres/backup/taken-timelines.ts";
 import { PLACEHOLDER_HISTORY, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
@@ -69,8 +69,8 @@ export async function timelinesIn(
   archive: Archive,
   first: TimelineId,
   known: TimelineId,
-): Promise<readonly Lineage[]> {
-  const found: Lineage[] = [];
+): Promise<readonly TimelineLineage[]> {
+  const found: TimelineLineage[] = [];
   let highest = Math.max(known, first);
   for (let timeline = first; ; timeline = (timeline + 1) as TimelineId) {
     if (timeline > highest + TIMELINES_SKIPPED_MAX) return found;
@@ -88,7 +88,7 @@ export async function timelinesIn(
  */
 export async function divergedAncestors(
   archive: Archive,
-  { ancestors }: Lineage,
+  { ancestors }: TimelineLineage,
   from: TimelineId,
 ): Promise<readonly Ancestor[]> {
   const found: Ancestor[] = [];
@@ -135,7 +135,7 @@ type Probe = readonly [name: string, why: string];
  */
 export async function whyNotArchiveEnd(
   archive: Archive,
-  history: Lineage,
+  history: TimelineLineage,
   timelines: KnownTimelines,
   { highestWal, endLsn }: ReplayEnd,
 ): Promise<ArchiveEndDoubt | null> {
@@ -165,7 +165,7 @@ export async function whyNotArchiveEnd(
     ...probeDistances(archive).map((steps) =>
       steps === 1 ? lateFileProbe(nextWal) : gapProbe(nextWal, nameAt(lsnAhead(steps))),
     ),
-    ...laterHistories(timelines).map(lateFileProbe),
+    ...laterHistoryFileNames(timelines).map(lateFileProbe),
     ...[0, 1, 2].map((steps) =>
       gapProbe(historyFileName(nextTimeline), segmentName(nextTimeline, lsnAhead(steps), segmentBytes)),
     ),
@@ -179,8 +179,8 @@ export async function whyNotArchiveEnd(
   };
   const doubt =
     (await whyUnavailable(archive, lastSegment.name)) ??
-    (await whyNotAbsent(archive, probes)) ??
-    (await whyListingHasMore(archive, isUnread, replayEndClause)) ??
+    (await checkProbedFilesAbsent(archive, probes)) ??
+    (await checkNoLaterFilesListed(archive, isUnread, replayEndClause)) ??
     (await whyUnavailable(archive, lastSegment.name));
   // If a server is still archiving, any of the checks may have found a new file. So the next segment is
   // requested once more.
@@ -197,17 +197,17 @@ export async function whyNotArchiveEnd(
  * Checks that the archive has no timeline above the highest known one, after a recovery that has reached its
  * target. A timeline that was overlooked may also contain the target, and its number is already taken.
  */
-export async function whyMoreTimelines(
+export async function checkNoLaterTimelines(
   archive: Archive,
   timelines: KnownTimelines,
 ): Promise<ArchiveEndDoubt | null> {
   const assumption = `timeline ${timelines.highest} was assumed to be the newest`;
-  const probes = laterHistories(timelines).map(
+  const probes = laterHistoryFileNames(timelines).map(
     (name): Probe => [name, `${assumption}, but restore_command now returns ${name}`],
   );
   return (
-    (await whyNotAbsent(archive, probes)) ??
-    (await whyListingHasMore(archive, (name) => timelineOfWal(name) > timelines.highest, assumption))
+    (await checkProbedFilesAbsent(archive, probes)) ??
+    (await checkNoLaterFilesListed(archive, (name) => timelineOfWal(name) > timelines.highest, assumption))
   );
 }
 
@@ -216,7 +216,7 @@ export async function whyMoreTimelines(
  * archive may have been unavailable or the files unreadable during the search for timelines before the
  * replay.
  */
-function laterHistories({ highest, taken }: KnownTimelines): readonly string[] {
+function laterHistoryFileNames({ highest, taken }: KnownTimelines): readonly string[] {
   return Array.from({ length: taken - highest + TIMELINES_SKIPPED_MAX }, (_, index) =>
     historyFileName((highest + 1 + index) as TimelineId),
   );
@@ -233,7 +233,10 @@ async function whyUnavailable(archive: Archive, knownFile: string): Promise<Arch
   return { why, said: answer.said };
 }
 
-async function whyNotAbsent(archive: Archive, probes: readonly Probe[]): Promise<ArchiveEndDoubt | null> {
+async function checkProbedFilesAbsent(
+  archive: Archive,
+  probes: readonly Probe[],
+): Promise<ArchiveEndDoubt | null> {
   const absentSegmentResult = await archive.fetch(
     segmentName(NONEXISTENT_TIMELINE, 0 as Lsn, archive.segmentBytes),
   );
@@ -277,7 +280,7 @@ function describeExit({ exitCode }: FetchFailure): string {
 
 /**
  * Returns the newest segment in the archive's listing. Returns null if there is no segment or no listing, or
- * if the listing fails, which `whyListingHasMore` reports.
+ * if the listing fails, which `checkNoLaterFilesListed` reports.
  */
 export async function newestListedSegment({ list, segmentBytes }: Archive): Promise<string | null> {
   const [listed] = await Promise.allSettled([list?.()]);
@@ -290,7 +293,7 @@ export async function newestListedSegment({ list, segmentBytes }: Archive): Prom
   );
 }
 
-async function whyListingHasMore(
+async function checkNoLaterFilesListed(
   archive: Archive,
   isUnread: (name: string) => boolean,
   assumption: string,

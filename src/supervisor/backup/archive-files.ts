@@ -7,16 +7,24 @@ import { copyFile, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Log } from "../../base/log.ts";
-import { type ArchiveAnswer, type OfferResult, timelineOfWal } from "../../cluster/backup/archive.ts";
-import { directoryCommands } from "../../cluster/backup/archive-setting.ts";
+import {
+  type ArchiveAttemptResult,
+  type ArchiveComparison,
+  timelineOfWal,
+} from "../../cluster/backup/archive.ts";
+import { directoryArchiveCommands } from "../../cluster/backup/archive-setting.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { directoryOfPlainCopy } from "../../cluster/parameters/judge-commands.ts";
 import { unlessMissing } from "../../disk/missing.ts";
-import { whyNotSegment } from "../../postgres/backup/archived-wal.ts";
+import { whyFetchedSegmentIsInvalid } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
-import { compareWalFiles, isTruncatedCopyOf } from "../../postgres/wal/compare-wal.ts";
-import { isPlaceholder, newestHistory, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
+import { haveSameWal, isTruncatedCopyOf } from "../../postgres/wal/compare-wal.ts";
+import {
+  isPlaceholderHistory,
+  newestTimelineWithHistory,
+  parseTimelineHistory,
+} from "../../postgres/wal/timeline-history.ts";
 import { parseWalSegment, type WalSizes } from "../../postgres/wal/wal-segments.ts";
 import type { LocalData } from "../local-data.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
@@ -40,7 +48,7 @@ interface WalIdentity extends WalSizes {
  * The directory for the copy of a WAL file that is archived again. PostgreSQL ignores subdirectories of
  * `pg_wal`. The copy needs its original name, because backup tools take a file's name from its path.
  */
-const OFFER_DIRECTORY = "pg_wal/guacamole-offered";
+const REARCHIVE_DIRECTORY = "pg_wal/guacamole-offered";
 
 export class ArchiveFiles {
   readonly #options: ArchiveFilesOptions;
@@ -57,7 +65,7 @@ export class ArchiveFiles {
    *
    * @param path the path of the local file, relative to the data directory.
    */
-  compare(request: FetchRequest, path = `pg_wal/${request.wal}`): Promise<ArchiveAnswer | "cut-short"> {
+  compare(request: FetchRequest, path = `pg_wal/${request.wal}`): Promise<ArchiveComparison | "cut-short"> {
     const { wal } = request;
     const { dataDirectory } = this.#options.paths;
     return this.#withFetched(request, (fetched, walIdentity) => {
@@ -70,16 +78,16 @@ export class ArchiveFiles {
       // as a primary. That does no harm, since recoveries learn of that timeline from the history file of the
       // next one.
       if (
-        isPlaceholder(fetched) &&
+        isPlaceholderHistory(fetched) &&
         wal.endsWith(".history") &&
-        timelineOfWal(wal) < (newestHistory(dataDirectory) ?? 0)
+        timelineOfWal(wal) < (newestTimelineWithHistory(dataDirectory) ?? 0)
       )
         return "same";
       // The sizes must match, because a recovery refuses a short file even if only the zeros after a WAL
       // switch are missing.
       if (
         statSync(localFile).size === statSync(fetched).size &&
-        compareWalFiles(localFile, fetched, wal, walIdentity)
+        haveSameWal(localFile, fetched, wal, walIdentity)
       )
         return "same";
       return isTruncatedCopyOf(fetched, localFile) ? "cut-short" : "other";
@@ -94,7 +102,7 @@ export class ArchiveFiles {
     return this.#withFetched(request, (fetched, walIdentity) =>
       fetched === null
         ? "the command fails, or returns no file"
-        : whyNotWal(fetched, request.wal, ancestors, walIdentity),
+        : whyWalFileIsInvalid(fetched, request.wal, ancestors, walIdentity),
     );
   }
 
@@ -106,7 +114,7 @@ export class ArchiveFiles {
    * the call.
    * @param prepare is called before `archive_command`, if that command is run.
    */
-  async offer(request: OfferRequest, path: string, prepare = () => {}): Promise<OfferResult> {
+  async offer(request: OfferRequest, path: string, prepare = () => {}): Promise<ArchiveAttemptResult> {
     const { wal } = request;
     const { paths, log } = this.#options;
     const before = await this.compare(request, path);
@@ -115,7 +123,7 @@ export class ArchiveFiles {
     // text names the archive directory, so `guacamole wal archive` can be used to replace the torn file.
     const directory = before === "cut-short" ? directoryOfPlainCopy(request.archiveCommand) : null;
     const archiveCommand =
-      directory === null ? request.archiveCommand : directoryCommands(directory).archive_command;
+      directory === null ? request.archiveCommand : directoryArchiveCommands(directory).archive_command;
     prepare();
     const { dataDirectory, postgresLogFile: logFile } = paths;
     const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal, path, logFile });
@@ -131,27 +139,28 @@ export class ArchiveFiles {
    * Like `offer`, for a file in `pg_wal` that PostgreSQL considers archived, or that PostgreSQL's archiver
    * cannot archive. A copy of the file is archived.
    */
-  async offerAgain(request: SupervisorRequest<"offer-wal">): Promise<OfferResult> {
+  async rearchiveCopy(request: SupervisorRequest<"offer-wal">): Promise<ArchiveAttemptResult> {
     const { wal, ancestors } = request;
     const { dataDirectory } = this.#options.paths;
-    const path = `${OFFER_DIRECTORY}/${wal}`;
+    const path = `${REARCHIVE_DIRECTORY}/${wal}`;
     const [localFile, copy] = [join(dataDirectory, "pg_wal", wal), join(dataDirectory, path)];
     if (!existsSync(localFile)) return "not-here";
     if (this.#isOffering) throw unavailable("another file is being archived");
     this.#isOffering = true;
     try {
       if (!(await this.#isArchiveReachable(request))) return "away";
-      await rm(join(dataDirectory, OFFER_DIRECTORY), { recursive: true, force: true });
-      await mkdir(join(dataDirectory, OFFER_DIRECTORY), { mode: 0o700 });
+      await rm(join(dataDirectory, REARCHIVE_DIRECTORY), { recursive: true, force: true });
+      await mkdir(join(dataDirectory, REARCHIVE_DIRECTORY), { mode: 0o700 });
       // A checkpoint may recycle the file at any moment, by renaming and later overwriting it. So the copy is
       // valid only if the file still has its name after the copying.
       await unlessMissing(copyFile(localFile, copy));
-      if (!existsSync(localFile) || !existsSync(copy) || isPlaceholder(copy)) return "not-here";
+      if (!existsSync(localFile) || !existsSync(copy) || isPlaceholderHistory(copy)) return "not-here";
       const isComplete =
-        wal.endsWith(".partial") || whyNotWal(copy, wal, ancestors, await this.#readWalIdentity()) === null;
+        wal.endsWith(".partial") ||
+        whyWalFileIsInvalid(copy, wal, ancestors, await this.#readWalIdentity()) === null;
       return isComplete ? await this.offer(request, path) : "not-here";
     } finally {
-      await rm(join(dataDirectory, OFFER_DIRECTORY), { recursive: true, force: true }).finally(() => {
+      await rm(join(dataDirectory, REARCHIVE_DIRECTORY), { recursive: true, force: true }).finally(() => {
         this.#isOffering = false;
       });
     }
@@ -201,15 +210,17 @@ export class ArchiveFiles {
  * Returns why the file is not the complete WAL file of that name on the history with these ancestors, or null
  * if it is.
  */
-function whyNotWal(
+function whyWalFileIsInvalid(
   file: string,
   wal: string,
   ancestors: readonly Ancestor[],
   walIdentity: WalIdentity,
 ): string | null {
   const segment = parseWalSegment(wal, walIdentity.segmentBytes);
-  if (segment !== null) return whyNotSegment(file, segment, walIdentity.systemIdentifier, null, walIdentity);
-  if (isPlaceholder(file) && ancestors.some(({ timeline }) => timeline === timelineOfWal(wal))) return null;
+  if (segment !== null)
+    return whyFetchedSegmentIsInvalid(file, segment, walIdentity.systemIdentifier, null, walIdentity);
+  if (isPlaceholderHistory(file) && ancestors.some(({ timeline }) => timeline === timelineOfWal(wal)))
+    return null;
   const parents = ancestors.filter(({ timeline }) => timeline < timelineOfWal(wal));
   const isSame = isSameJson(parseTimelineHistory(readFileSync(file, "utf8")), parents);
   return isSame ? null : "it is not the history file of this cluster's timeline";

@@ -4,9 +4,9 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import type { Backup, BackupProgress, DamagedEntry } from "../../cluster/backup/backup.ts";
 import type { BackupType } from "../../cluster/backup/backup-tool.ts";
-import type { SealedState } from "../../cluster/backup/state-keys.ts";
+import type { EncryptedClusterState } from "../../cluster/backup/state-keys.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
-import type { Programs } from "../programs.ts";
+import type { SelectedInstallation } from "../programs.ts";
 import type { StatePaths } from "../state-directory.ts";
 
 export interface BackupDriver {
@@ -44,12 +44,12 @@ export interface BackupJob {
   readonly unsound?: readonly string[] | undefined;
   readonly operationId: string | undefined;
   /** The encrypted cluster state, which is stored in the data directory while the tool runs. */
-  readonly state?: SealedState | undefined;
+  readonly state?: EncryptedClusterState | undefined;
   readonly server: Pick<ManagedSettings, "socketDirectory" | "port">;
   /** Returns whether the postmaster that was running when the backup was requested is still running. */
   readonly isSameServer: () => boolean;
   readonly paths: StatePaths;
-  readonly installation: Programs;
+  readonly installation: SelectedInstallation;
   readonly signal: AbortSignal;
   /** Called with the backup's name when the preliminary checks have passed and copying starts. */
   readonly onStarted: (name: string) => void;

@@ -7,7 +7,7 @@ import { access, constants, lstat, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { renderBytes } from "../../base/byte-size.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { bytesIn } from "../../disk/disk-space.ts";
+import { usedBytesIn } from "../../disk/disk-space.ts";
 import { tablespacesOf } from "../../postgres/tablespaces.ts";
 
 const MEGABYTE = 2 ** 20;
@@ -52,8 +52,8 @@ export async function mayShareDisk(
 /** Returns the size of what a base backup copies: the data directory and its tablespaces, without the WAL. */
 export async function bytesToCopy(dataDirectory: string): Promise<number> {
   const wal = join(dataDirectory, "pg_wal");
-  let bytes = (await lstat(wal)).isSymbolicLink() ? 0 : -(await bytesIn(wal));
-  for (const path of [dataDirectory, ...tablespacesOf(dataDirectory)]) bytes += await bytesIn(path);
+  let bytes = (await lstat(wal)).isSymbolicLink() ? 0 : -(await usedBytesIn(wal));
+  for (const path of [dataDirectory, ...tablespacesOf(dataDirectory)]) bytes += await usedBytesIn(path);
   return Math.max(0, bytes);
 }
 

@@ -51,7 +51,7 @@ export class BackupRun {
     this.#lastProgressAtMs = this.#startedAtMs;
     const toolResult = this.#runTool(driver, ready);
     this.idle = Promise.allSettled([toolResult, this.#awaitResult(driver, toolResult)]);
-    void this.#watch();
+    void this.#abortOnStallOrLowSpace();
   }
 
   get name(): string {
@@ -138,7 +138,7 @@ export class BackupRun {
     return withStateFile(paths.dataDirectory, state, () => driver.create(job));
   }
 
-  async #watch(): Promise<void> {
+  async #abortOnStallOrLowSpace(): Promise<void> {
     const { clock, log, isSameServer } = this.#options;
     // The disk may hang, so at most one free space check is pending at a time.
     let isCheckPending = false;

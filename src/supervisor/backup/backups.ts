@@ -2,9 +2,9 @@
 
 import { messageOf } from "../../base/message-of.ts";
 import type { Backup, BackupReport, DamagedEntry } from "../../cluster/backup/backup.ts";
-import { type BackupTool, toolIn } from "../../cluster/backup/backup-tool.ts";
+import { type BackupTool, backupToolInRequest } from "../../cluster/backup/backup-tool.ts";
 import type { HostJob } from "../host-jobs.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { notRunning, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -30,7 +30,7 @@ export function listBackups(tool: BackupTool, paths: StatePaths): Promise<readon
 
 /** Takes backups one at a time, in the background. No other work of the supervisor waits for a backup. */
 export class Backups {
-  readonly #parts: Parts;
+  readonly #parts: SupervisorComponents;
   /**
    * The job's record holds the last backup once it is complete, because the supervisor may be replaced before
    * the leader has asked for the result.
@@ -40,16 +40,16 @@ export class Backups {
   #listing: Promise<Pick<BackupReport, "backups" | "running" | "damaged">> | null = null;
   #leftoverRemoval: Promise<void> = Promise.resolve();
 
-  constructor(parts: Parts) {
+  constructor(parts: SupervisorComponents) {
     this.#parts = parts;
-    this.#job = parts.jobs.add("backup", () => this.#recover());
+    this.#job = parts.jobs.add("backup", () => this.#removeUnfinishedBackup());
   }
 
   /**
    * Removes a backup that an earlier supervisor left unfinished. The storage may hang, so only the next
    * backup waits for the removal.
    */
-  #recover(): void {
+  #removeUnfinishedBackup(): void {
     const { paths, log } = this.#parts;
     this.#leftoverRemoval = removeLastIfUnfinished(paths, log);
     try {
@@ -112,7 +112,7 @@ export class Backups {
    * @throws {RequestRefused} if the backup cannot start.
    */
   async begin({ member, operationId, ...request }: SupervisorRequest<"make-backup">): Promise<void> {
-    const tool = toolIn(request);
+    const tool = backupToolInRequest(request);
     const driver = driverOf(tool);
     const { paths, installation, configuration, postmaster, jobs, clock, log } = this.#parts;
     const isRepeated = operationId !== undefined && this.#lastStarted?.operationId === operationId;

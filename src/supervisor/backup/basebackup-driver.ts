@@ -23,15 +23,18 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { Backup, DamagedEntry } from "../../cluster/backup/backup.ts";
 import type { PgBasebackup } from "../../cluster/backup/backup-tool.ts";
 import { stateKeysAmong } from "../../cluster/backup/state-keys.ts";
-import { bytesIn } from "../../disk/disk-space.ts";
+import { usedBytesIn } from "../../disk/disk-space.ts";
 import { syncPath, writeDurably } from "../../disk/durable-file.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { readBackupEnd } from "../../postgres/backup/backup-manifest.ts";
-import { locationsOf, whyNotMappable } from "../../postgres/backup/backup-tablespaces.ts";
+import {
+  tablespaceLocationsOf,
+  whyTablespacesCannotBeCopied,
+} from "../../postgres/backup/backup-tablespaces.ts";
 import { takeBasebackup } from "../../postgres/backup/make-backup.ts";
 import { readJson } from "../json-file.ts";
-import { jobProgram } from "../process/leftover-program.ts";
+import { jobProgramOptions } from "../process/leftover-program.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { bytesToCopy, mayShareDisk, requireWritable, whyNoFreeSpace } from "./backup-free-space.ts";
@@ -64,8 +67,8 @@ export async function removeLastIfUnfinished(paths: StatePaths, log: Log, path?:
 
 async function createBackup({ directory, walDirectory }: PgBasebackup, job: BackupJob): Promise<string> {
   const { member, startedAtMs, paths, installation, clock, log } = job;
-  const tablespaces = locationsOf(paths.dataDirectory);
-  const obstacle = whyNotMappable(tablespaces);
+  const tablespaces = tablespaceLocationsOf(paths.dataDirectory);
+  const obstacle = whyTablespacesCannotBeCopied(tablespaces);
   if (obstacle !== null) throw new Error(obstacle);
   await requireWritable(directory);
   await requireMounted(paths.backupMountFile, directory);
@@ -90,11 +93,11 @@ async function createBackup({ directory, walDirectory }: PgBasebackup, job: Back
       port: job.server.port,
       tablespaces,
       target,
-      program: jobProgram(paths.backupProgramFile, job.signal, log),
+      program: jobProgramOptions(paths.backupProgramFile, job.signal, log),
       onProgress: job.onProgress,
     });
     if (!result.ok) throw new Error(result.error);
-    const bytes = await bytesIn(target);
+    const bytes = await usedBytesIn(target);
     const systemIdentifier = await systemIdentifierOf(target);
     const system = systemIdentifier === null ? {} : { systemIdentifier };
     const backup: Backup = {

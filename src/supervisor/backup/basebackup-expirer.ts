@@ -63,7 +63,7 @@ export function basebackupExpirer(
         await rm(join(directory, name), { recursive: true, force: true });
       }
     },
-    hasOldWal: async (cut) => (await wal?.hasOld(cut)) ?? false,
-    removeOldWal: async (cut) => wal?.removeOld(cut, signal),
+    hasOldWal: async (cut) => (await wal?.hasOldWal(cut)) ?? false,
+    removeOldWal: async (cut) => wal?.removeOldWal(cut, signal),
   };
 }

@@ -6,7 +6,7 @@ import { unlessMissing } from "../../disk/missing.ts";
 import {
   createArchiveMarker,
   foreignSegmentIn,
-  INCOMING,
+  INCOMING_DIRECTORY,
   lacksArchiveMarker,
   removeArchiveMarker,
 } from "../../postgres/backup/directory-archive.ts";
@@ -28,7 +28,7 @@ export async function checkArchiveDirectory(
   dataDirectory: string,
 ): Promise<{ readonly archiveProblem: string | null; readonly isEmpty?: boolean }> {
   if (unmarks === true) removeArchiveMarker(directory, trial);
-  const archiveProblem = await whyNoArchiveIn(directory, dataDirectory);
+  const archiveProblem = await whyCannotArchiveInto(directory, dataDirectory);
   if (archiveProblem !== null) return { archiveProblem };
   const foreign = foreignSegmentIn(directory, system ?? null);
   if (foreign !== null)
@@ -42,13 +42,13 @@ export async function checkArchiveDirectory(
 /**
  * Returns why this host's PostgreSQL could not archive into the directory, or null if no obstacle is known.
  */
-export async function whyNoArchiveIn(directory: string, dataDirectory: string): Promise<string | null> {
+export async function whyCannotArchiveInto(directory: string, dataDirectory: string): Promise<string | null> {
   try {
     if (!(await stat(directory)).isDirectory()) return `${directory} is not a directory`;
     await access(directory, READ_WRITE_EXECUTE);
     // Every archived file passes through this subdirectory, and people create it by hand, possibly with the
     // wrong permissions.
-    await unlessMissing(access(join(directory, INCOMING), READ_WRITE_EXECUTE));
+    await unlessMissing(access(join(directory, INCOMING_DIRECTORY), READ_WRITE_EXECUTE));
   } catch (error) {
     return `PostgreSQL's system user cannot write to ${directory} (${messageOf(error)}). Make that directory, or mount its disk`;
   }

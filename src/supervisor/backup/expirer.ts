@@ -1,7 +1,7 @@
 /** The interface through which the supervisor removes expired backups and WAL with one backup tool. */
 import type { Log } from "../../base/log.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
-import type { BackupStore, WalCut } from "../../cluster/backup/expiry.ts";
+import type { BackupStore, WalRemovalBoundary } from "../../cluster/backup/expiry.ts";
 import type { StatePaths } from "../state-directory.ts";
 
 export interface ExpirerOptions {
@@ -21,6 +21,6 @@ export interface Expirer {
   describe(listed: readonly Backup[]): Promise<BackupStore>;
   /** Removes the given backups, and any files that an interrupted removal has left. */
   removeBackups(backups: readonly Backup[]): Promise<void>;
-  hasOldWal(cut: WalCut): Promise<boolean>;
-  removeOldWal(cut: WalCut): Promise<void>;
+  hasOldWal(cut: WalRemovalBoundary): Promise<boolean>;
+  removeOldWal(cut: WalRemovalBoundary): Promise<void>;
 }

@@ -9,13 +9,13 @@ import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import type {
   BackupStore,
   RemovalStep,
-  StepResult,
+  RemovalStepResult,
   StorageReport,
-  WalCut,
+  WalRemovalBoundary,
 } from "../../cluster/backup/expiry.ts";
 import { readControlData } from "../../postgres/control-data.ts";
 import type { HostJob } from "../host-jobs.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { unavailable } from "../socket/refused.ts";
 import { listBackups } from "./backups.ts";
@@ -29,13 +29,13 @@ import { pgbackrestExpirer } from "./pgbackrest-expirer.ts";
  */
 const ANSWER_WAIT_MS_MAX = 10_000;
 
-export class Expiring {
-  readonly #parts: Parts;
+export class ExpiryRunner {
+  readonly #parts: SupervisorComponents;
   readonly #job: HostJob<never>;
   #listing: Promise<BackupStore> | null = null;
-  #walCheck: { readonly cut: WalCut; readonly hasOldWal: Promise<boolean> } | null = null;
+  #walCheck: { readonly cut: WalRemovalBoundary; readonly hasOldWal: Promise<boolean> } | null = null;
 
-  constructor(parts: Parts) {
+  constructor(parts: SupervisorComponents) {
     this.#parts = parts;
     this.#job = parts.jobs.add("expiry");
   }
@@ -71,7 +71,11 @@ export class Expiring {
    * running.
    * @throws {RequestRefused} with the reason if the step fails.
    */
-  async runStep({ tool, systemIdentifier, step }: SupervisorRequest<"remove-old">): Promise<StepResult> {
+  async runStep({
+    tool,
+    systemIdentifier,
+    step,
+  }: SupervisorRequest<"remove-old">): Promise<RemovalStepResult> {
     if (step.kind === "look-at-wal")
       return { hasOldWal: await refuseOnError(this.#hasOldWal(tool, systemIdentifier, step.cut)) };
     if (this.#job.isRunning || this.#conflictingWork(tool) !== null) return { isPutOff: true };
@@ -97,7 +101,7 @@ export class Expiring {
    * Checks for WAL before the cut. The checks run one after the other, because the storage may hang. A
    * repeated request for the same cut shares the pending check.
    */
-  #hasOldWal(tool: BackupTool, systemIdentifier: string, cut: WalCut): Promise<boolean> {
+  #hasOldWal(tool: BackupTool, systemIdentifier: string, cut: WalRemovalBoundary): Promise<boolean> {
     if (this.#walCheck !== null && isSameJson(this.#walCheck.cut, cut)) return this.#walCheck.hasOldWal;
     const hasOldWal: Promise<boolean> = Promise.allSettled([this.#walCheck?.hasOldWal])
       .then(() => this.#expirer(tool, systemIdentifier).hasOldWal(cut))
@@ -113,7 +117,7 @@ export class Expiring {
     systemIdentifier: string,
     step: RemovalStep,
     signal: AbortSignal,
-  ): Promise<StepResult> {
+  ): Promise<RemovalStepResult> {
     const expirer = this.#expirer(tool, systemIdentifier, signal);
     if (step.kind !== "remove-backups") {
       await expirer.removeOldWal(step.cut);

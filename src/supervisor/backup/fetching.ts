@@ -12,16 +12,20 @@ import { existsSync, mkdirSync, readdirSync, renameSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { MachineRequest } from "../../cluster/machine-request.ts";
-import { bytesIn, freeBytesIn } from "../../disk/disk-space.ts";
+import { freeBytesIn, usedBytesIn } from "../../disk/disk-space.ts";
 import { syncDirectory, syncPath } from "../../disk/durable-file.ts";
 import { setArchiveStatusFile } from "../../postgres/backup/archive-status.ts";
-import { hasAllRecordsOf, segmentsBetween, whyNotSegment } from "../../postgres/backup/archived-wal.ts";
+import {
+  hasAllRecordsOf,
+  segmentsBetween,
+  whyFetchedSegmentIsInvalid,
+} from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { parseWalSegment, type WalSegment, type WalSizes } from "../../postgres/wal/wal-segments.ts";
-import type { JobProgram } from "../../system/program.ts";
+import type { JobProgramOptions } from "../../system/program.ts";
 import { refusePledged } from "../failover/fencing-state.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 
 export type FetchRequest = Extract<MachineRequest, { kind: "fetch-wal" }>;
@@ -33,12 +37,12 @@ const PROGRESS_PHASE = "fetching WAL from the archive";
  */
 const STAGING_DIRECTORY = "guacamole-fetched";
 
-export class Fetching {
-  readonly #parts: Parts;
+export class StandbyWalFetcher {
+  readonly #parts: SupervisorComponents;
   readonly #walDirectory: string;
   readonly #stagingDirectory: string;
 
-  constructor(parts: Parts) {
+  constructor(parts: SupervisorComponents) {
     this.#parts = parts;
     this.#walDirectory = join(parts.paths.dataDirectory, "pg_wal");
     this.#stagingDirectory = join(this.#walDirectory, STAGING_DIRECTORY);
@@ -50,13 +54,13 @@ export class Fetching {
    * @throws {RequestRefused} `pledged` if a pledge or a stop interrupts the work.
    */
   async fetch(request: FetchRequest): Promise<void> {
-    const { fencing, data, task, endStandby, log } = this.#parts;
+    const { fencing, data, task, stopStandby: endStandby, log } = this.#parts;
     refuseIf(refusePledged(fencing.current, request.epoch));
-    data.requireOurs("complete");
+    data.requireManagedData("complete");
     const control = await data.readControl();
     if (control === null) throw unavailable("the control file cannot be read");
     const segments = segmentsBetween(request, request.fromLsn, request.toLsn, control.walSegmentBytes);
-    const fetch = async ({ signal }: JobProgram) => {
+    const fetch = async ({ signal }: JobProgramOptions) => {
       task.begin("start", PROGRESS_PHASE);
       const totalBytes = segments.length * control.walSegmentBytes;
       await this.#requireWorthFetching(totalBytes);
@@ -97,7 +101,7 @@ export class Fetching {
     const why =
       (await freeBytesIn(this.#walDirectory)) < 2 * bytes
         ? "there is not enough free space for the WAL"
-        : bytes > (await bytesIn(this.#parts.paths.dataDirectory))
+        : bytes > (await usedBytesIn(this.#parts.paths.dataDirectory))
           ? "the missing WAL is larger than the data, so a clone copies less"
           : null;
     if (why !== null) throw new RequestRefused("program-failed", `not fetched from the archive: ${why}`);
@@ -126,7 +130,7 @@ export class Fetching {
     const localFile = this.#localSegmentAt(startLsn, form.segmentBytes);
     const why =
       isFetched && existsSync(file)
-        ? whyNotSegment(file, segment, control.systemIdentifier, localFile, form)
+        ? whyFetchedSegmentIsInvalid(file, segment, control.systemIdentifier, localFile, form)
         : "restore_command does not return it";
     if (why !== null) throw new RequestRefused("program-failed", `${wal}: ${why}`);
     await syncPath(file);

@@ -10,7 +10,7 @@ import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import {
-  type InheritedFile,
+  type InheritedWalFile,
   laterWal,
   type RecordedArchive,
   timelineOfWal,
@@ -19,12 +19,12 @@ import {
 import { writeAtomically, writeDurably } from "../../disk/durable-file.ts";
 import {
   type ArchivedHistory,
-  doubtedAmong,
-  firstAfterGap,
+  firstSegmentAfterArchiveGap,
   lastWalOnHistory,
   readArchiveStatusFiles,
   setArchiveStatusFile,
   syncArchiveStatusFiles,
+  unarchivedAfterAbandonedTimeline,
   unarchivedAmong,
 } from "../../postgres/backup/archive-status.ts";
 import { fillPlaceholder } from "../../postgres/backup/taken-timelines.ts";
@@ -162,7 +162,10 @@ export class InheritedWal {
       for (const name of files) setArchiveStatusFile(this.#walDirectory, name, null);
       if (files.length > 0) log.info("supervisor.wal.inherited", { files: files.length, first: files[0] });
       const after = lastWal ?? history.lastWal;
-      const fromWal = firstAfterGap(readdirSync(this.#walDirectory), { ...history, lastWal: after });
+      const fromWal = firstSegmentAfterArchiveGap(readdirSync(this.#walDirectory), {
+        ...history,
+        lastWal: after,
+      });
       if (fromWal === null) return;
       this.recordArchive({ lastWal: history.lastWal, fromWal });
       log.error("supervisor.wal.lost-to-archive", { after, before: fromWal });
@@ -175,7 +178,7 @@ export class InheritedWal {
    * On a primary, lists the files of earlier timelines that are not known to be in the archive, sorted by
    * name.
    */
-  async list(): Promise<readonly InheritedFile[]> {
+  async list(): Promise<readonly InheritedWalFile[]> {
     const history = await this.#history();
     if (history === null) return [];
     const statuses = readArchiveStatusFiles(this.#walDirectory);
@@ -189,7 +192,7 @@ export class InheritedWal {
     // be archived, only a `.ready` status is evidence that the archive lacks a history file.
     const isAnyKnownArchived = lastWalOnHistory(history) !== null;
     const doubtedFiles = new Set(
-      doubtedAmong(names, history).filter(
+      unarchivedAfterAbandonedTimeline(names, history).filter(
         (name) => isAnyKnownArchived || !name.endsWith(".history") || statuses.get(name) === "ready",
       ),
     );

@@ -27,11 +27,11 @@ import {
   stanzasInInfo,
   startTimeOfLabel,
   TYPE_OPTION,
-  whyNoBackups,
+  whyHostCannotBackUp,
 } from "../../postgres/backup/pgbackrest.ts";
 import { tablespaceLinksOf } from "../../postgres/tablespaces.ts";
 import { runProgram, serverEnvironment } from "../../system/program.ts";
-import { jobProgram } from "../process/leftover-program.ts";
+import { jobProgramOptions } from "../process/leftover-program.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { requireWritable } from "./backup-free-space.ts";
 
@@ -92,7 +92,7 @@ export async function whyPgbackrestCannotBackUp(
   tool: PgBackRest,
   dataDirectory: string,
 ): Promise<string | null> {
-  return whyNoBackups(tool, await runPgbackrest(repositoryHostCommand(tool), dataDirectory));
+  return whyHostCannotBackUp(tool, await runPgbackrest(repositoryHostCommand(tool), dataDirectory));
 }
 
 /** Returns the state of the stanza in each repository. @throws {Error} if pgBackRest fails. */
@@ -105,7 +105,11 @@ export async function describeStanza(tool: PgBackRest, dataDirectory: string) {
  * file, so this also works on a standby.
  * @throws {Error} with pgBackRest's message.
  */
-export async function changeStanza(tool: PgBackRest, step: StanzaStep, dataDirectory: string): Promise<void> {
+export async function createOrUpgradeStanza(
+  tool: PgBackRest,
+  step: StanzaStep,
+  dataDirectory: string,
+): Promise<void> {
   const options = [`--pg1-path=${dataDirectory}`, "--no-online", ...logOptions("off")];
   await runPgbackrest(
     pgbackrestCommand({ ...tool, repository: null }, ...options, step),
@@ -223,7 +227,7 @@ async function createBackup(configuredTool: PgBackRest, job: BackupJob): Promise
   const result = await runProgram({
     command: backupCommand(tool, { ...job, type }),
     environment: serverEnvironment(process.env, paths.dataDirectory),
-    ...jobProgram(paths.backupProgramFile, job.signal, log),
+    ...jobProgramOptions(paths.backupProgramFile, job.signal, log),
     onOutputLine: (line) => {
       // The repository also holds the WAL archive, so the backup must not fill its disk.
       const directory = localRepositoryIn(line, repository);

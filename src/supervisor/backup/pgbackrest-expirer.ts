@@ -3,12 +3,12 @@
  * pgBackRest's configuration file.
  */
 
-import { positionInName } from "../../base/wal-names.ts";
+import { segmentPositionDigitsOf } from "../../base/wal-names.ts";
 import type { PgBackRest } from "../../cluster/backup/backup-tool.ts";
-import type { WalCut } from "../../cluster/backup/expiry.ts";
+import type { WalRemovalBoundary } from "../../cluster/backup/expiry.ts";
 import { archiveInInfo, logOptions, pgbackrestCommand } from "../../postgres/backup/pgbackrest.ts";
 import { runProgram, serverEnvironment } from "../../system/program.ts";
-import { jobProgram } from "../process/leftover-program.ts";
+import { jobProgramOptions } from "../process/leftover-program.ts";
 import type { Expirer, ExpirerOptions } from "./expirer.ts";
 import { infoOutput } from "./pgbackrest-driver.ts";
 
@@ -39,7 +39,7 @@ export function pgbackrestExpirer(
         "expire",
       ),
       environment: serverEnvironment(process.env, paths.dataDirectory),
-      ...jobProgram(paths.backupProgramFile, signal, log),
+      ...jobProgramOptions(paths.backupProgramFile, signal, log),
     });
     if (!result.ok) throw new Error(result.error.message);
   };
@@ -49,12 +49,12 @@ export function pgbackrestExpirer(
    */
   const hasRemovableWal = (
     { firstWal, firstNeededWal }: Awaited<ReturnType<typeof readArchiveInfo>>,
-    { before }: WalCut,
+    { before }: WalRemovalBoundary,
   ) =>
     firstWal !== null &&
     firstNeededWal !== null &&
     firstWal < firstNeededWal &&
-    positionInName(firstNeededWal) <= positionInName(before);
+    segmentPositionDigitsOf(firstNeededWal) <= segmentPositionDigitsOf(before);
   return {
     describe: async (backups) => ({ tool: "pgbackrest", backups, removesWal: true, hasLeftovers: false }),
     async removeBackups(backups) {

@@ -5,20 +5,20 @@ import { dirname, join, resolve } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { RestoreRequest } from "../../cluster/backup/restore.ts";
-import { bytesIn, firstSpaceShortage, type SpaceNeed } from "../../disk/disk-space.ts";
+import { firstSpaceShortage, type SpaceNeed, usedBytesIn } from "../../disk/disk-space.ts";
 import { hasMatchingManifest } from "../../postgres/backup/backup-manifest.ts";
 import { TABLESPACES_DIRECTORY } from "../../postgres/backup/backup-tablespaces.ts";
-import { withPath } from "../../postgres/backup/shell-path.ts";
+import { substitutePathPlaceholder } from "../../postgres/backup/shell-path.ts";
 import { verifyFiles } from "../../postgres/backup/verify-files.ts";
 import { type ControlData, requireControlData } from "../../postgres/control-data.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { createDataDirectory } from "../../postgres/data-files.ts";
-import { cleanAutoConf } from "../../postgres/parameters/auto-conf.ts";
+import { removeFromAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { isWithin } from "../../postgres/tablespaces.ts";
 import { runProgram, serverEnvironment } from "../../system/program.ts";
 import type { LocalData } from "../local-data.ts";
-import { jobProgram, killLeftoverProgram } from "../process/leftover-program.ts";
-import type { Programs } from "../programs.ts";
+import { jobProgramOptions, killLeftoverProgram } from "../process/leftover-program.ts";
+import type { SelectedInstallation } from "../programs.ts";
 import { unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { DESCRIPTION_SUFFIX, recordedBackupBytes } from "./basebackup-driver.ts";
@@ -31,7 +31,7 @@ import {
 
 export interface CopyOptions {
   readonly paths: StatePaths;
-  readonly installation: Programs;
+  readonly installation: SelectedInstallation;
   readonly data: Pick<LocalData, "contents" | "readControl" | "recordOverwritten">;
   readonly log: Log;
   /**
@@ -113,10 +113,10 @@ async function requireFreeSpace(
   tablespaces: readonly BackupTablespace[],
 ): Promise<void> {
   const needs: SpaceNeed[] = [];
-  let remainingBytes = ((await recordedBackupBytes(backup)) ?? (await bytesIn(backup))) + 256 * MEGABYTE;
+  let remainingBytes = ((await recordedBackupBytes(backup)) ?? (await usedBytesIn(backup))) + 256 * MEGABYTE;
   for (const { contents, home } of tablespaces)
     for (const directory of contents) {
-      const bytes = await bytesIn(directory);
+      const bytes = await usedBytesIn(directory);
       needs.push({ place: home, bytes });
       if (isWithin(directory, join(backup, TABLESPACES_DIRECTORY))) remainingBytes -= bytes;
     }
@@ -152,7 +152,7 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
       command,
       environment: serverEnvironment(process.env, dataDirectory),
       isBackground,
-      ...jobProgram(restoreProgramFile, signal, log),
+      ...jobProgramOptions(restoreProgramFile, signal, log),
     });
   const transfer = async (copyCommand: readonly string[], from: readonly string[], into: string) => {
     const done = from.length === 0 ? null : await run(...copyCommand, "--", ...from, into);
@@ -180,12 +180,12 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
     );
     return transferTablespaces(["cp", "-a"], tablespaces);
   }
-  const commandResult = await run("/bin/sh", "-c", withPath(value, restoreDirectory));
+  const commandResult = await run("/bin/sh", "-c", substitutePathPlaceholder(value, restoreDirectory));
   if (!commandResult.ok)
     throw new CommandFailed("the command that fetches the backup failed", commandResult.error.message);
   const major = majorOfData(restoreDirectory);
   if (major === null) throw new Error("the command did not produce a base backup");
-  cleanAutoConf(restoreDirectory, TOOL_RECOVERY_SETTINGS);
+  removeFromAutoConf(restoreDirectory, TOOL_RECOVERY_SETTINGS);
   await transferTablespaces(
     ["mv"],
     tablespacesIn(

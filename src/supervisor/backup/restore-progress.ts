@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import type { Clock } from "../../base/clock.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
-import { bytesIn } from "../../disk/disk-space.ts";
+import { usedBytesIn } from "../../disk/disk-space.ts";
 import { readTail } from "../../disk/read-part.ts";
 import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
 import { describeRecoveryProgress } from "../../postgres/backup/recovery-log.ts";
@@ -84,10 +84,10 @@ export class RestoreProgress {
       `${restoreDirectory}.tablespaces`,
       ...tablespaces.filter((each) => originalLocationOf(each) !== each),
     ];
-    const sizes = await Promise.all(directories.filter((each) => existsSync(each)).map(bytesIn));
+    const sizes = await Promise.all(directories.filter((each) => existsSync(each)).map(usedBytesIn));
     const copiedMegabytes = megabytes(sizes.reduce((sum, bytes) => sum + bytes, 0));
     if (this.#source === null) return `${copiedMegabytes} MB copied`;
-    this.#totalBytes ??= await bytesIn(this.#source);
+    this.#totalBytes ??= await usedBytesIn(this.#source);
     return `${copiedMegabytes} of ${megabytes(this.#totalBytes)} MB copied`;
   }
 

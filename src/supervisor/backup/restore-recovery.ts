@@ -12,7 +12,7 @@ import { historyFileName } from "../../cluster/backup/archive.ts";
 import type { RestoreExpectation } from "../../cluster/backup/restore.ts";
 import { whyIncompleteRecovery, whyWrongRecovery } from "../../cluster/backup/restore-result.ts";
 import { linkMappedTablespaces } from "../../postgres/backup/backup-tablespaces.ts";
-import { cutLinks } from "../../postgres/backup/cut-links.ts";
+import { isolateCopyFromSymlinks } from "../../postgres/backup/cut-links.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import {
   type BackupRecovery,
@@ -25,7 +25,7 @@ import {
   describeRecoveryEnd,
   describeRecoveryFailure,
   recoveryResultIn,
-  wrongSizeIn,
+  wrongSegmentSizeIn,
 } from "../../postgres/backup/recovery-log.ts";
 import {
   fillTimelineGaps,
@@ -36,11 +36,15 @@ import { describeUnusable } from "../../postgres/backup/unusable-objects.ts";
 import { type ControlData, readCheckpointTime, requireControlData } from "../../postgres/control-data.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { valueInAutoConf } from "../../postgres/parameters/auto-conf.ts";
-import { isPlaceholder, newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
+import {
+  isPlaceholderHistory,
+  newestTimelineWithHistory,
+  readAncestors,
+} from "../../postgres/wal/timeline-history.ts";
 import { segmentName } from "../../postgres/wal/wal-segments.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { CommandFailed, type CopyOptions, requireSameCluster } from "./restore-copy.ts";
-import { findRestoreStop, whyHalfDropped } from "./restore-stop.ts";
+import { findStopBeforeUncommittedDrop, whyHalfDropped } from "./restore-stop.ts";
 import { removeStateFiles } from "./state-file.ts";
 
 /** How a backup is recovered, and what result is expected. */
@@ -92,7 +96,7 @@ export async function recoverCopy(
     );
   removeStateFiles(restoreDirectory);
   linkMappedTablespaces(restoreDirectory);
-  await cutLinks(restoreDirectory, dataDirectory);
+  await isolateCopyFromSymlinks(restoreDirectory, dataDirectory);
   const backup = await requireControlData({ binDirectory }, restoreDirectory);
   const memberControl = isBesideData ? await data.readControl() : null;
   requireSameCluster(backup, options.systemIdentifier ?? memberControl?.systemIdentifier);
@@ -116,7 +120,7 @@ export async function recoverCopy(
   };
   const stop =
     options.target?.kind === "time" && options.atMs !== undefined
-      ? await findRestoreStop(archive, options.target.value, options.atMs)
+      ? await findStopBeforeUncommittedDrop(archive, options.target.value, options.atMs)
       : null;
   const { isRecovered, log, unusable } = await recoverBackup({
     binDirectory,
@@ -143,7 +147,7 @@ export async function recoverCopy(
   const advice = isBesideData
     ? "Choose an earlier target, or a later backup"
     : `To continue, move everything out of the directory of each such tablespace on this host, create the file ${consentFile}, and run the command again. The member's former data is unusable after that`;
-  const [logged, truncatedFileProblem] = [recoveryResultIn(log), wrongSizeIn(log)?.why];
+  const [logged, truncatedFileProblem] = [recoveryResultIn(log), wrongSegmentSizeIn(log)?.why];
   if (truncatedFileProblem !== undefined && options.acceptsShorter !== true)
     throw fail(
       `${truncatedFileProblem}. Put a complete copy of it there${options.target === null ? "" : ", or add --accept-shorter to replay what it has"}`,
@@ -158,7 +162,7 @@ export async function recoverCopy(
     backupTimeline: backup.timeline,
     backupAtMs,
     ancestors: isRecovered
-      ? readAncestors(restoreDirectory, newestHistory(restoreDirectory) ?? backup.timeline)
+      ? readAncestors(restoreDirectory, newestTimelineWithHistory(restoreDirectory) ?? backup.timeline)
       : [],
   };
   const reached = [describeRecoveryEnd(log), ...unusable.map(describeUnusable)].join("; ");
@@ -214,7 +218,7 @@ async function fillGapsFromArchive(
     try {
       const isFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path, signal });
       if (signal.aborted) throw new Error("it was cancelled");
-      return isFetched && existsSync(file) && !isPlaceholder(file);
+      return isFetched && existsSync(file) && !isPlaceholderHistory(file);
     } finally {
       rmSync(file, { force: true });
     }

@@ -6,9 +6,9 @@
  * remove files before they commit, so that recovery could replay the removal without the commit.
  */
 import type { Lsn } from "../../base/lsn.ts";
-import { type ArchiveSourceOptions, withArchive } from "../../postgres/backup/archive-source.ts";
+import { type ArchiveSourceOptions, withArchiveWalSource } from "../../postgres/backup/archive-source.ts";
 import { describeUnusable, type UnusableObject } from "../../postgres/backup/unusable-objects.ts";
-import { type RecoveryEnd, readAhead } from "../../postgres/wal/read-ahead.ts";
+import { forecastRecovery, type RecoveryEnd } from "../../postgres/wal/read-ahead.ts";
 import { UnknownWalFormat } from "../../postgres/wal/wal-format.ts";
 
 export interface RestoreStop {
@@ -30,7 +30,7 @@ export interface RestoreStop {
  * @returns null if PostgreSQL can stop by the time, if the WAL ends before the target, or if the WAL cannot
  * be read. `whyHalfDropped` checks the result afterwards.
  */
-export async function findRestoreStop(
+export async function findStopBeforeUncommittedDrop(
   archive: ArchiveSourceOptions,
   time: string,
   atMs: number,
@@ -87,8 +87,10 @@ function readAheadIfKnownFormat(
   end: RecoveryEnd,
   reach: "last-commit" | "all",
 ) {
-  return withArchive(archive, (source) => readAhead(source, end, reach)).catch((error: unknown) => {
-    if (error instanceof UnknownWalFormat) return error;
-    throw error;
-  });
+  return withArchiveWalSource(archive, (source) => forecastRecovery(source, end, reach)).catch(
+    (error: unknown) => {
+      if (error instanceof UnknownWalFormat) return error;
+      throw error;
+    },
+  );
 }

@@ -12,10 +12,10 @@ import { isAbsolute, join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { syncDirectory, writeDurably } from "../../disk/durable-file.ts";
 import {
-  locationsOf,
   preBackupLocations,
   recordedLocations,
   TABLESPACE_MAP,
+  tablespaceLocationsOf,
 } from "../../postgres/backup/backup-tablespaces.ts";
 import { createDataDirectory } from "../../postgres/data-files.ts";
 import {
@@ -71,9 +71,9 @@ export function tablespacesIn(
   if (lstatSync(links).isSymbolicLink())
     throw new Error("pg_tblspc is a link in the backup, so recovery would write outside its copy");
   const [locations, recorded, currentLocations] = [
-    locationsOf(backup),
+    tablespaceLocationsOf(backup),
     recordedLocations(backup),
-    locationsOf(paths.dataDirectory),
+    tablespaceLocationsOf(paths.dataDirectory),
   ];
   const usedTablespaces = new Set(dataDirectoriesInUse(paths).flatMap(tablespacesOf));
   const advice =
@@ -167,7 +167,7 @@ function tablespaceDirectoriesOfCopy(
 ): readonly (readonly [oid: string, place: string])[] {
   const recorded = readRecordedDirectories(paths.restorePlacesFile, log);
   const usedTablespaces = new Set(dataDirectoriesInUse(paths).flatMap(tablespacesOf));
-  return [...locationsOf(paths.restoreDirectory)].filter(
+  return [...tablespaceLocationsOf(paths.restoreDirectory)].filter(
     ([, copyDirectory]) =>
       recorded.includes(copyDirectory) &&
       existsSync(copyDirectory) &&

@@ -24,9 +24,13 @@ import { formatDuration } from "../../base/duration.ts";
 import type { Log, LogFields } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
-import { quoted } from "../../cluster/backup/archive-setting.ts";
+import { quoteForWalCommand } from "../../cluster/backup/archive-setting.ts";
 import type { RestoreTestReport, RestoreTestRequest } from "../../cluster/backup/restore-test.ts";
-import type { CopyRequest, SearchOrCopyReport, SearchRequest } from "../../cluster/backup/search-or-copy.ts";
+import type {
+  SearchOrCopyReport,
+  TemporaryCopyRequest,
+  WalSearchRequest,
+} from "../../cluster/backup/search-or-copy.ts";
 import { diskShortageOf } from "../../cluster/status/disk-space.ts";
 import type { QueriedServer } from "../../postgres/backup/ask-catalog.ts";
 import { BackupFault } from "../../postgres/backup/backup-fault.ts";
@@ -37,8 +41,8 @@ import { readControlData, requireControlData } from "../../postgres/control-data
 import { inspectDataDirectory } from "../../postgres/data-directory.ts";
 import { isWithin } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
-import { directoryId, restoreTestPostgresIn, signalOwn } from "../../system/own-processes.ts";
-import { Programs } from "../programs.ts";
+import { directoryId, restoreTestPostgresIn, signalOwnProcess } from "../../system/own-processes.ts";
+import { SelectedInstallation } from "../programs.ts";
 import { pathsForCopy, type StatePaths } from "../state-directory.ts";
 import { CommandFailed, type CopyOptions, copyBackup, removeCopy, verifyCopy } from "./restore-copy.ts";
 import { RestoreProgress } from "./restore-progress.ts";
@@ -69,8 +73,8 @@ const TEMPORARY_COPY_SETTINGS = {
  */
 export type WorkRequest = Partial<{
   rehearsal: RestoreTestRequest;
-  copy: CopyRequest;
-  search: SearchRequest;
+  copy: TemporaryCopyRequest;
+  search: WalSearchRequest;
 }>;
 
 /** The input of the child process. `socket` is the socket of the member's PostgreSQL. */
@@ -108,7 +112,7 @@ const CHECK_INTERVAL_MS = 250;
 /**
  * The free space that is needed beyond the backup's size, because replay writes WAL files and tables grow.
  */
-const MARGIN_BYTES = 128 * 2 ** 20;
+const FREE_SPACE_MARGIN_BYTES = 128 * 2 ** 20;
 const NO_PROGRESS_MS_MAX = 3_600_000;
 /**
  * How long to wait for a server to exit after SIGQUIT. A postmaster kills its children five seconds after an
@@ -180,7 +184,7 @@ function copyOptionsOf({ paths, installation, directory: configuredDirectory }: 
   return {
     directory,
     data,
-    installation: new Programs(installation),
+    installation: new SelectedInstallation(installation),
     paths: pathsForCopy(paths, join(directory, "data"), paths.rehearsalWorkDirectory),
   };
 }
@@ -199,10 +203,10 @@ async function stopAndRemoveCopy(context: JobContext): Promise<void> {
     const id = directoryId(paths.restoreDirectory);
     const remainingProcesses = () => (id === null ? [] : restoreTestPostgresIn(id));
     // SIGQUIT is tried first, because a server that is killed with SIGKILL leaves its shared memory behind.
-    for (const postgresProcess of remainingProcesses()) signalOwn(postgresProcess, "SIGQUIT");
+    for (const postgresProcess of remainingProcesses()) signalOwnProcess(postgresProcess, "SIGQUIT");
     const untilMs = clock.nowMs() + QUIT_MS_MAX;
     while (remainingProcesses().length > 0 && clock.nowMs() < untilMs) await clock.sleep(CHECK_INTERVAL_MS);
-    for (const postgresProcess of remainingProcesses()) signalOwn(postgresProcess, "SIGKILL");
+    for (const postgresProcess of remainingProcesses()) signalOwnProcess(postgresProcess, "SIGKILL");
     await removeCopy(context);
     await rm(directory, { recursive: true, force: true });
   });
@@ -219,7 +223,7 @@ async function runRequest(
     throw new Error(`the rehearsal-dir ${parent} does not exist. Is its disk mounted?`);
   if (isWithin(parent, paths.dataDirectory))
     throw new Error(`the rehearsal-dir ${parent} is inside the data directory, so backups would copy it`);
-  requireFreeSpace(parent, search ? 0 : ((rehearsal?.backup ?? copy)?.bytes ?? 0) + MARGIN_BYTES);
+  requireFreeSpace(parent, search ? 0 : ((rehearsal?.backup ?? copy)?.bytes ?? 0) + FREE_SPACE_MARGIN_BYTES);
   mkdirSync(paths.stateDirectory, { recursive: true, mode: 0o700 });
   for (const name of readdirSync(paths.stateDirectory))
     rmSync(join(paths.stateDirectory, name), { force: true });
@@ -311,7 +315,11 @@ function requireFreeSpace(path: string, bytes: number): void {
  * @returns a message on how the copy ended.
  * @throws {Error} with the reason.
  */
-async function openCopy(run: RestoreTestRun, live: QueriedServer, request: CopyRequest): Promise<string> {
+async function openCopy(
+  run: RestoreTestRun,
+  live: QueriedServer,
+  request: TemporaryCopyRequest,
+): Promise<string> {
   const { paths, clock, signal, onProgress } = run;
   const options = withSeparateTablespaces(run);
   const logFile = join(paths.stateDirectory, "copy.log");
@@ -325,7 +333,7 @@ async function openCopy(run: RestoreTestRun, live: QueriedServer, request: CopyR
   if (request.skipsVerify !== true) await verifyCopy(options, request.source, signal);
   onProgress("recovering");
   // WAL that is not archived yet is taken from the member's `pg_wal`.
-  const copyFromMemberWal = `cp ${quoted(join(paths.dataDirectory, "pg_wal"))}/%f %p 2>/dev/null`;
+  const copyFromMemberWal = `cp ${quoteForWalCommand(join(paths.dataDirectory, "pg_wal"))}/%f %p 2>/dev/null`;
   const restoreCommand = `(${NO_SPOOL_PREFIX}${request.restoreCommand}\n) || ${copyFromMemberWal}`;
   const { reached, missing } = await recoverCopy(options, { ...request, restoreCommand }, signal);
   // Access does not depend on the passwords and roles in the old data. The permissions of the socket are the

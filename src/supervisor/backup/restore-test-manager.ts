@@ -17,7 +17,11 @@ import { type HostJob, INTERRUPTED } from "../host-jobs.ts";
 import { JOBS } from "../job-kinds.ts";
 import { unavailable } from "../socket/refused.ts";
 import type { WorkRequest, WorkResult } from "./restore-test-job.ts";
-import { type RestoreTestParts, removeInChildProcess, runInChildProcess } from "./restore-test-process.ts";
+import {
+  type RestoreTestDependencies,
+  removeInChildProcess,
+  runInChildProcess,
+} from "./restore-test-process.ts";
 
 /**
  * `directory` is the setting `[backup] rehearsal-dir`. Members may share it, so each member uses a
@@ -31,24 +35,24 @@ export interface RestoreTestLocation {
 /** The job's record on disk. `directory` is absent once the directory has been removed. */
 type JobRecord = SearchOrCopyReport & Partial<RestoreTestReport> & { readonly directory?: string };
 
-const CLOSED = { phase: "succeeded", message: "it was closed" } as const;
+const CLOSED_RESULT = { phase: "succeeded", message: "it was closed" } as const;
 
 export class RestoreTestManager<Report extends SearchOrCopyReport = SearchOrCopyReport> {
-  readonly #parts: RestoreTestParts;
+  readonly #dependencies: RestoreTestDependencies;
   readonly #job: HostJob<JobRecord>;
 
-  constructor(parts: RestoreTestParts, kind: "rehearsal" | "copy") {
+  constructor(parts: RestoreTestDependencies, kind: "rehearsal" | "copy") {
     const { stateDirectory, dataDirectory } = parts.paths;
     const jobPaths = {
       rehearsalProgramFile: join(stateDirectory, JOBS[kind].programFile),
       rehearsalWorkDirectory: join(stateDirectory, kind),
       rehearsalDirectory: `${dataDirectory}.guacamole-${kind}`,
     };
-    this.#parts = { ...parts, paths: { ...parts.paths, ...jobPaths } };
-    this.#job = parts.jobs.add(kind, () => this.#recover());
+    this.#dependencies = { ...parts, paths: { ...parts.paths, ...jobPaths } };
+    this.#job = parts.jobs.add(kind, () => this.#cleanUpInterruptedRun());
   }
 
-  #recover(): void {
+  #cleanUpInterruptedRun(): void {
     const record = this.#job.stored;
     if (record?.directory === undefined) return;
     const { directory } = record;
@@ -80,7 +84,7 @@ export class RestoreTestManager<Report extends SearchOrCopyReport = SearchOrCopy
     const system = (request.rehearsal ?? request.copy)?.systemIdentifier ?? "";
     // The suffix `.copy` cannot collide with another member's directory, because member names contain no dot.
     const name = restoreTestDirectoryName(system, `${location?.member}${request.rehearsal ? "" : ".copy"}`);
-    const directory = location ? join(location.directory, name) : this.#parts.paths.rehearsalDirectory;
+    const directory = location ? join(location.directory, name) : this.#dependencies.paths.rehearsalDirectory;
     const [phase, what] = request.search ? ["searching", "search"] : ["copying", "copy"];
     const record = { ...about, phase, message: `starting the ${what}`, directory } as JobRecord;
     const leftoverDirectory = this.#job.stored?.directory;
@@ -89,7 +93,7 @@ export class RestoreTestManager<Report extends SearchOrCopyReport = SearchOrCopy
       const ending = await this.#runInChild({ directory, request }, leftoverDirectory, signal).catch(
         (error: unknown): WorkResult => ({ phase: "failed", message: messageOf(error) }),
       );
-      await this.#finish(record, directory, signal.reason?.cause === CLOSED ? CLOSED : ending);
+      await this.#finish(record, directory, signal.reason?.cause === CLOSED_RESULT ? CLOSED_RESULT : ending);
     });
   }
 
@@ -98,18 +102,18 @@ export class RestoreTestManager<Report extends SearchOrCopyReport = SearchOrCopy
    * @throws {RequestRefused} if the directory cannot be removed.
    */
   async close(): Promise<void> {
-    this.#job.abort(new Error(CLOSED.message, { cause: CLOSED }));
+    this.#job.abort(new Error(CLOSED_RESULT.message, { cause: CLOSED_RESULT }));
     await this.#job.ended();
     const record = this.#job.stored;
     if (record?.phase !== "failed") return;
-    const directory = record.directory ?? this.#parts.paths.rehearsalDirectory;
-    await this.#job.run(record.operationId, () => this.#finish(record, directory, CLOSED));
+    const directory = record.directory ?? this.#dependencies.paths.rehearsalDirectory;
+    await this.#job.run(record.operationId, () => this.#finish(record, directory, CLOSED_RESULT));
     if (this.#job.stored?.phase === "failed") throw unavailable(this.#job.stored.message);
   }
 
   /**
    * Runs the work in a child process.
-   * @param leftoverDirectory the directory of the previous run, if it may still exist. `#recover` misses it
+   * @param leftoverDirectory the directory of the previous run, if it may still exist. `#cleanUpInterruptedRun` misses it
    * if its disk was mounted late.
    */
   async #runInChild(
@@ -121,14 +125,17 @@ export class RestoreTestManager<Report extends SearchOrCopyReport = SearchOrCopy
     // one's work.
     this.#job.terminateLeftoverProgram();
     if (leftoverDirectory !== undefined && leftoverDirectory !== order.directory) {
-      const problem = await removeInChildProcess(this.#parts, leftoverDirectory);
+      const problem = await removeInChildProcess(this.#dependencies, leftoverDirectory);
       // A broken former `rehearsal-dir` is no reason to fail this run.
       if (problem !== null)
-        this.#parts.log.warn("supervisor.rehearsal.not-removed", { directory: leftoverDirectory, problem });
+        this.#dependencies.log.warn("supervisor.rehearsal.not-removed", {
+          directory: leftoverDirectory,
+          problem,
+        });
       this.#job.terminateLeftoverProgram();
     }
     let hasEnded = false;
-    return runInChildProcess(this.#parts, order, signal, (progress) => {
+    return runInChildProcess(this.#dependencies, order, signal, (progress) => {
       if (!hasEnded && this.#job.stored !== null) this.#job.stored = { ...this.#job.stored, ...progress };
     }).finally(() => {
       hasEnded = true;
@@ -136,10 +143,10 @@ export class RestoreTestManager<Report extends SearchOrCopyReport = SearchOrCopy
   }
 
   async #finish(record: JobRecord, directory: string, ending: WorkResult): Promise<void> {
-    const [{ log }, { kind }] = [this.#parts, this.#job];
+    const [{ log }, { kind }] = [this.#dependencies, this.#job];
     const { phase, message, fault, isProven, directory: _directory, ...about } = record;
     this.#job.stored = { ...about, phase: "removing", message: "removing the copy" };
-    const problem = await removeInChildProcess(this.#parts, directory);
+    const problem = await removeInChildProcess(this.#dependencies, directory);
     const notRemovedMessage = `${ending.message}. Its copy cannot be removed (${problem}): remove ${directory}`;
     const removalFailure =
       problem === null ? {} : ({ phase: "failed", message: notRemovedMessage, directory } as const);

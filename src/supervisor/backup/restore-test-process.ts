@@ -8,11 +8,11 @@ import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { type StartedProcess, signalProcess, startedProcessOf } from "../../system/own-processes.ts";
 import { runProgram } from "../../system/program.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import { recordProgram } from "../process/leftover-program.ts";
 import type { JobUpdate, Progress, RestoreTestJob, WorkResult } from "./restore-test-job.ts";
 
-export interface RestoreTestParts extends Parts {
+export interface RestoreTestDependencies extends SupervisorComponents {
   /**
    * The command line of the child process. It calls `runRestoreTestJob` of the same build as this supervisor.
    */
@@ -37,7 +37,7 @@ const REMOVAL_SILENT_MS_MAX = 20_000;
  * be killed, its programs may still be running.
  */
 export async function runInChildProcess(
-  parts: RestoreTestParts,
+  parts: RestoreTestDependencies,
   job: Pick<RestoreTestJob, "directory" | "request">,
   signal: AbortSignal,
   onProgress: (progress: Progress) => void,
@@ -61,7 +61,7 @@ export async function runInChildProcess(
  * @returns why the directory still exists, or null if it was removed.
  */
 export async function removeInChildProcess(
-  parts: RestoreTestParts,
+  parts: RestoreTestDependencies,
   directory: string,
 ): Promise<string | null> {
   const child = startChild(parts, { directory, request: null }, () => undefined);
@@ -73,7 +73,14 @@ export async function removeInChildProcess(
 }
 
 function startChild(
-  { paths, installation, postmaster, clock, log, rehearsalCommand: restoreTestCommand }: RestoreTestParts,
+  {
+    paths,
+    installation,
+    postmaster,
+    clock,
+    log,
+    rehearsalCommand: restoreTestCommand,
+  }: RestoreTestDependencies,
   order: Pick<RestoreTestJob, "directory" | "request">,
   onProgress: (progress: Progress) => void,
 ) {

@@ -7,11 +7,11 @@ import { readdir, rm } from "node:fs/promises";
 import { dirname, extname, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { bytesIn, freeBytesIn } from "../../disk/disk-space.ts";
+import { freeBytesIn, usedBytesIn } from "../../disk/disk-space.ts";
 import { syncPath } from "../../disk/durable-file.ts";
-import { askProgram, runProgram } from "../../system/program.ts";
-import type { Parts } from "../parts.ts";
-import { jobProgram } from "../process/leftover-program.ts";
+import { runProgram, runShortProgram } from "../../system/program.ts";
+import type { SupervisorComponents } from "../parts.ts";
+import { jobProgramOptions } from "../process/leftover-program.ts";
 import { separateWalOf } from "../replication/separate-wal.ts";
 
 const MEGABYTE = 2 ** 20;
@@ -22,7 +22,7 @@ const MEGABYTE = 2 ** 20;
  * reason why the WAL stays inside the copy, which does not fail the restore.
  */
 export async function moveWalToWalDisk(
-  parts: Parts,
+  parts: SupervisorComponents,
   signal: AbortSignal,
 ): Promise<Result<string | null, string>> {
   const { dataDirectory, restoreDirectory, restoreProgramFile } = parts.paths;
@@ -37,12 +37,12 @@ export async function moveWalToWalDisk(
   try {
     // The old WAL stays on that disk until `restore forget`, and the new primary's WAL grows to its usual
     // size next to it.
-    const neededBytes = (await bytesIn(walInCopy)) + (await usualWalBytes(parts));
+    const neededBytes = (await usedBytesIn(walInCopy)) + (await usualWalBytes(parts));
     if ((await freeBytesIn(dirname(walOnWalDisk))) < neededBytes)
       throw new Error(`${dirname(walOnWalDisk)} has less than ${Math.ceil(neededBytes / MEGABYTE)} MB free`);
     const copied = await runProgram({
       command: ["cp", "-a", "--", walInCopy, walOnWalDisk],
-      ...jobProgram(restoreProgramFile, signal, parts.log),
+      ...jobProgramOptions(restoreProgramFile, signal, parts.log),
     });
     if (!copied.ok) throw new Error(copied.error.message);
     for (const name of [...(await readdir(walOnWalDisk, { recursive: true })), ".", ".."])
@@ -62,13 +62,13 @@ export async function moveWalToWalDisk(
  * Returns the current size of the member's WAL, or the size that its settings let PostgreSQL retain,
  * whichever is larger.
  */
-async function usualWalBytes({ paths, installation, configuration }: Parts): Promise<number> {
+async function usualWalBytes({ paths, installation, configuration }: SupervisorComponents): Promise<number> {
   let megabytes = 0;
   // `wal_keep_size` is ignored while it is raised for other members, because that value does not apply to the
   // restored data.
   const isWalKeepSizeRaised = (statSync(paths.keptWalFile, { throwIfNoEntry: false })?.size ?? 0) > 0;
   for (const name of isWalKeepSizeRaised ? ["max_wal_size"] : ["wal_keep_size", "max_wal_size"]) {
-    const result = await askProgram([
+    const result = await runShortProgram([
       join(installation.binDirectory, "postgres"),
       ...configuration.commandLine(),
       "-C",
@@ -77,7 +77,7 @@ async function usualWalBytes({ paths, installation, configuration }: Parts): Pro
     if (!result.ok) throw new Error(result.error.message);
     megabytes += Number(result.value.stdout);
   }
-  return Math.max(megabytes * MEGABYTE, await bytesIn(join(paths.dataDirectory, "pg_wal")));
+  return Math.max(megabytes * MEGABYTE, await usedBytesIn(join(paths.dataDirectory, "pg_wal")));
 }
 
 /**

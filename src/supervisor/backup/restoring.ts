@@ -29,18 +29,18 @@ import { RESTORE_COMMAND_PARAMETER } from "../../cluster/parameters/parameter-ru
 import { renameDurably } from "../../disk/durable-file.ts";
 import { withWorkingPg1Path } from "../../postgres/backup/pgbackrest.ts";
 import {
-  completeHistories,
   removeTimelinePlaceholders,
   reserveTimelines,
+  writeEarlierHistoryFiles,
 } from "../../postgres/backup/taken-timelines.ts";
 import { requireControlData } from "../../postgres/control-data.ts";
 import { ensureStandbySignal, hasRecoverySignal, markDataDirectory } from "../../postgres/data-directory.ts";
-import { readDataTrace } from "../../postgres/failover/data-trace.ts";
+import { readDataDirectoryState } from "../../postgres/failover/data-trace.ts";
 import { setInAutoConf, valueInAutoConf } from "../../postgres/parameters/auto-conf.ts";
-import { newestHistory } from "../../postgres/wal/timeline-history.ts";
+import { newestTimelineWithHistory } from "../../postgres/wal/timeline-history.ts";
 import { CANCELLED, type HostJob } from "../host-jobs.ts";
 import type { UnexpectedData } from "../local-data.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import { killServersIn } from "../process/leftover-program.ts";
 import { removeData } from "../replication/clone-space.ts";
 import { isWritable } from "../replication/separate-wal.ts";
@@ -54,7 +54,7 @@ import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
 import { moveWalToWalDisk, siblingWalDirectoryOf } from "./restore-wal.ts";
 import { StandaloneRestore } from "./standalone-restore.ts";
 
-export interface RestoringParts extends Parts {
+export interface RestoreDependencies extends SupervisorComponents {
   /** Records a pledge to accept no more WAL of this epoch. */
   readonly pledge: (epoch: Epoch) => Promise<void>;
 }
@@ -69,7 +69,7 @@ type RestoreRecord = Omit<RestoreReport, "keptIn" | "copyIn" | "progress"> & {
   readonly walDirectory?: string;
 };
 
-type Adoption = Extract<RestoreQuestion, { kind: "adopt-restored" }>;
+type AdoptRestoredRequest = Extract<RestoreQuestion, { kind: "adopt-restored" }>;
 
 /** Data in the data directory that is not what the member had, with the reason for that finding. */
 type UnrecognizedData = Omit<UnexpectedData, "isFading">;
@@ -94,8 +94,8 @@ function recordOfFoundData({
 }
 
 /** Recovers data of an earlier time, and retains the data that it replaces. */
-export class Restoring {
-  readonly #parts: RestoringParts;
+export class RestoreManager {
+  readonly #dependencies: RestoreDependencies;
   readonly #paths: StatePaths;
   readonly #job: HostJob<RestoreRecord>;
   #progress: RestoreProgress | null = null;
@@ -104,10 +104,10 @@ export class Restoring {
    * True while `begin`, `adopt` or `forget` is running. They take time, and each needs exclusive access to
    * the copy.
    */
-  #isChanging = false;
+  #isExclusiveChangeRunning = false;
 
-  constructor(parts: RestoringParts) {
-    this.#parts = parts;
+  constructor(parts: RestoreDependencies) {
+    this.#dependencies = parts;
     this.#paths = parts.paths;
     this.#job = parts.jobs.add("restore", () => this.#recoverInterrupted());
   }
@@ -120,8 +120,8 @@ export class Restoring {
   #recoverInterrupted(): void {
     const record = this.#record;
     if (record?.phase === "moving") {
-      const problem = this.#swapIn(record);
-      if (problem !== null) this.#parts.log.warn("supervisor.restore.failed", { problem });
+      const problem = this.#swapInRecoveredData(record);
+      if (problem !== null) this.#dependencies.log.warn("supervisor.restore.failed", { problem });
     }
     if (record?.phase !== "copying" && record?.phase !== "recovering") return;
     const { restoreDirectory } = this.#paths;
@@ -140,7 +140,7 @@ export class Restoring {
     if (report?.foundBy === undefined || report.phase === "adopted") return null;
     // If the data directory has data again, the record of found data that was moved away for recovery does
     // not describe that data.
-    if (report.phase !== "in-place" && this.#parts.data.contents().kind === "ours") return null;
+    if (report.phase !== "in-place" && this.#dependencies.data.contents().kind === "ours") return null;
     const { foundBy, phase, reached, problem } = report;
     return { foundBy, phase, reached, problem };
   }
@@ -154,13 +154,13 @@ export class Restoring {
   recoverFoundData(): void {
     // An interrupted swap is completed first, so that no server starts on data whose WAL directory has not
     // been swapped yet.
-    if (this.#record?.phase === "moving") this.#swapIn(this.#record);
-    const { data } = this.#parts;
+    if (this.#record?.phase === "moving") this.#swapInRecoveredData(this.#record);
+    const { data } = this.#dependencies;
     const { other } = data;
     const hasWal = existsSync(join(this.#paths.dataDirectory, "pg_wal"));
     if (!data.isRunning && data.contents().kind === "ours" && hasWal) {
       removeTimelinePlaceholders(this.#paths.dataDirectory, this.#newestTimeline());
-      if (other === null) completeHistories(this.#paths.dataDirectory);
+      if (other === null) writeEarlierHistoryFiles(this.#paths.dataDirectory);
     }
     if (other?.found.isToRecover !== true) return;
     const obstacle = this.#whyNotMovable();
@@ -193,7 +193,7 @@ export class Restoring {
     if (existsSync(restoreDirectory))
       return `not recovered: ${restoreDirectory} exists, which 'guacamole restore forget NAME' removes`;
     try {
-      this.#parts.data.requireRenamable();
+      this.#dependencies.data.requireRenamable();
       return null;
     } catch (error) {
       return messageOf(error);
@@ -202,12 +202,12 @@ export class Restoring {
 
   /** Whether the data directory has restored or found data that the cluster has not adopted yet. */
   get isUnadopted(): boolean {
-    if (this.#parts.data.other !== null) return true;
+    if (this.#dependencies.data.other !== null) return true;
     const { phase, position = null } = this.#record ?? {};
     if (phase !== "in-place" || position === null) return false;
     // Restored data has a fencing entry with epoch zero. A clone, or following the primary of an epoch,
     // replaces that entry.
-    const { timelines } = this.#parts.fencing.current;
+    const { timelines } = this.#dependencies.fencing.current;
     return timelines.some(({ timeline, epoch }) => timeline === position.timeline && epoch === EPOCH_ZERO);
   }
 
@@ -215,7 +215,7 @@ export class Restoring {
    * Whether the data directory holds a backup exactly as its recovery left it: the data has received no WAL
    * and started no timeline since.
    */
-  get isRecovered(): boolean {
+  get isUnchangedSinceRecovery(): boolean {
     const { phase, reached, position } = this.#record ?? {};
     // The phase `adopted` is included, because a promotion request may arrive twice and the first one ends
     // the phase `in-place`.
@@ -240,7 +240,7 @@ export class Restoring {
   }
 
   get report(): RestoreReport | null {
-    const { other } = this.#parts.data;
+    const { other } = this.#dependencies.data;
     if (other === null) return this.#reportOfRecord();
     return {
       ...recordOfFoundData(other),
@@ -275,12 +275,12 @@ export class Restoring {
   async begin(request: RestoreRequest): Promise<RestoreReport | null> {
     const { operationId } = request;
     if (!this.#job.admit(operationId, this.#record?.operationId === operationId)) return this.describe();
-    await this.#parts.jobs.preemptFor("restore");
+    await this.#dependencies.jobs.preemptFor("restore");
     await this.#exclusively(() => this.#startRestore(request));
     return this.describe();
   }
 
-  async adopt(request: Adoption): Promise<RestoreReport | null> {
+  async adopt(request: AdoptRestoredRequest): Promise<RestoreReport | null> {
     await this.#exclusively(() => this.#replaceData(request));
     if (this.#record !== null && request.takenTimeline !== undefined)
       this.#job.save({ ...this.#record, takenTimeline: request.takenTimeline });
@@ -288,17 +288,17 @@ export class Restoring {
   }
 
   async forget(): Promise<RestoreReport | null> {
-    await this.#exclusively(() => this.#forget());
+    await this.#exclusively(() => this.#removeLeftovers());
     return this.describe();
   }
 
   async #exclusively(change: () => Promise<void>): Promise<void> {
-    if (this.#isChanging) throw unavailable("another restore request is running on this host");
-    this.#isChanging = true;
+    if (this.#isExclusiveChangeRunning) throw unavailable("another restore request is running on this host");
+    this.#isExclusiveChangeRunning = true;
     try {
       await change();
     } finally {
-      this.#isChanging = false;
+      this.#isExclusiveChangeRunning = false;
     }
   }
 
@@ -325,7 +325,8 @@ export class Restoring {
   async #startRestore(request: RestoreRequest): Promise<void> {
     const { phase, foundBy } = this.#reportOfRecord() ?? {};
     const isFound =
-      (foundBy !== undefined && phase !== "adopted") || this.#parts.data.other?.found.isToRecover === true;
+      (foundBy !== undefined && phase !== "adopted") ||
+      this.#dependencies.data.other?.found.isToRecover === true;
     if (phase === "copying" || phase === "recovering" || phase === "in-place" || isFound)
       throw unavailable("a restore is under way on this host: see 'guacamole restore status'");
     if (existsSync(this.#paths.beforeRestoreDirectory))
@@ -339,8 +340,8 @@ export class Restoring {
         "not-empty",
         `the WAL from before the last restore is still in ${oldWal}: move or remove it`,
       );
-    this.#parts.data.requireRenamable();
-    await requireRestorable(this.#parts, request);
+    this.#dependencies.data.requireRenamable();
+    await requireRestorable(this.#dependencies, request);
     const { target, source, history, operationId, loneBackup: backup } = request;
     // The operation may have been cancelled during the checks.
     if (!this.#job.admit(operationId, false)) return;
@@ -356,14 +357,14 @@ export class Restoring {
       ...(backup === undefined ? {} : { lone: { backup } }),
     };
     this.#job.save(record);
-    const lone = backup === undefined ? null : new StandaloneRestore(this.#parts, request);
+    const lone = backup === undefined ? null : new StandaloneRestore(this.#dependencies, request);
     this.#standalone = lone;
     this.#startJob(record, async (signal) => {
-      this.#parts.log.info("supervisor.restore.started", { target: `${target.kind} ${target.value}` });
+      this.#dependencies.log.info("supervisor.restore.started", { target: `${target.kind} ${target.value}` });
       await this.#removeCopy();
-      await copyBackup(this.#parts, request.source, signal);
+      await copyBackup(this.#dependencies, request.source, signal);
       this.#progress?.recordCopied();
-      if (request.skipsVerify !== true) await verifyCopy(this.#parts, request.source, signal);
+      if (request.skipsVerify !== true) await verifyCopy(this.#dependencies, request.source, signal);
       if (lone === null || backup === undefined) return this.#recover(record, request, signal);
       // The job now waits for the member's plan, which may never come. So a new supervisor must not wait for
       // this job.
@@ -381,7 +382,7 @@ export class Restoring {
   #recoverFound(record: RestoreRecord): void {
     const { restoreDirectory } = this.#paths;
     const clusterCommand =
-      this.#parts.configuration.effective?.parameters?.[RESTORE_COMMAND_PARAMETER] ?? null;
+      this.#dependencies.configuration.effective?.parameters?.[RESTORE_COMMAND_PARAMETER] ?? null;
     this.#startJob(record, async (signal) => {
       if (!hasRecoverySignal(restoreDirectory)) return this.#finishRecovery(record, signal);
       const backupCommand = valueInAutoConf(restoreDirectory, "restore_command");
@@ -396,7 +397,7 @@ export class Restoring {
   }
 
   #startJob(record: RestoreRecord, work: (signal: AbortSignal) => Promise<void>): void {
-    const { clock, log } = this.#parts;
+    const { clock, log } = this.#dependencies;
     this.#progress = new RestoreProgress(this.#paths, clock, record.backup ?? null);
     this.#job.start(record.operationId, ({ signal }) =>
       work(signal)
@@ -415,7 +416,7 @@ export class Restoring {
   }
 
   async #removeCopy(): Promise<void> {
-    await removeCopy(this.#parts);
+    await removeCopy(this.#dependencies);
     const wal = siblingWalDirectoryOf(this.#paths.dataDirectory, this.#paths.restoreDirectory);
     if (wal !== null) await rm(wal, { recursive: true, force: true });
   }
@@ -424,14 +425,15 @@ export class Restoring {
    * Pledges for the epoch and swaps the member's data with the recovered data, because the cluster is about
    * to adopt that data. Found data that is already in the data directory needs no swap.
    */
-  async #replaceData(request: Adoption): Promise<void> {
+  async #replaceData(request: AdoptRestoredRequest): Promise<void> {
     const { epoch, isGivenUp, takenTimeline = 0 as TimelineId } = request;
-    const { data, fencing } = this.#parts;
+    const { data, fencing } = this.#dependencies;
     this.recoverFoundData();
     // The request may have waited for a clone, which has replaced the data that the request's `doubt` is
     // about.
     const isSameData = request.dataId === fencing.current.dataId;
-    const other = data.other ?? (await this.#doubtedData(isSameData ? request.doubt : undefined));
+    const other =
+      data.other ?? (await this.#unrecognizedDataByEvidence(isSameData ? request.doubt : undefined));
     const hasCopy = ["copying", "recovering", "ready"].includes(this.#record?.phase ?? "");
     if (other !== null && hasCopy && isGivenUp !== true)
       throw unavailable(
@@ -443,7 +445,7 @@ export class Restoring {
       );
     if (other !== null && !hasCopy) this.#acceptFoundData(other);
     const record = this.#record;
-    if (!hasCopy && this.isUnadopted) return this.#parts.pledge(epoch);
+    if (!hasCopy && this.isUnadopted) return this.#dependencies.pledge(epoch);
     if (record?.phase === "failed" && record.foundBy !== undefined) {
       const { output, ...recordWithoutOutput } = record;
       this.#recoverFound({ ...recordWithoutOutput, problem: null });
@@ -463,18 +465,18 @@ export class Restoring {
       this.#job.save({ ...record, phase: "failed", problem });
       throw unavailable(problem);
     }
-    this.#parts.data.requireRenamable();
+    this.#dependencies.data.requireRenamable();
     const { walDirectory } = record;
     if (walDirectory !== undefined && !isWritable(dirname(walDirectory)))
       throw unavailable(`the WAL cannot be swapped, because ${dirname(walDirectory)} is not writable`);
-    // `endStandby` refuses to stop a primary, so only a standby's data is ever replaced.
-    await this.#parts.endStandby();
-    await this.#parts.pledge(epoch);
-    this.#parts.data.requireStopped();
+    // `stopStandby` refuses to stop a primary, so only a standby's data is ever replaced.
+    await this.#dependencies.stopStandby();
+    await this.#dependencies.pledge(epoch);
+    this.#dependencies.data.requireStopped();
     // The backup still has the marker file of the member from which it was taken.
     if (request.clusterId !== undefined) markDataDirectory(this.#paths.restoreDirectory, request.clusterId);
     this.#job.save({ ...record, phase: "moving" });
-    const problem = this.#swapIn(record);
+    const problem = this.#swapInRecoveredData(record);
     if (problem !== null) throw unavailable(problem);
   }
 
@@ -482,19 +484,19 @@ export class Restoring {
    * Returns the data in the data directory as found data, if the supervisor has not noticed itself that it
    * differs from what the member had. The evidence is the cluster's `doubt`, or a missing fencing record.
    */
-  async #doubtedData(doubt: string | undefined): Promise<UnrecognizedData | null> {
-    const { fencing, data, installation } = this.#parts;
+  async #unrecognizedDataByEvidence(doubt: string | undefined): Promise<UnrecognizedData | null> {
+    const { fencing, data, installation } = this.#dependencies;
     // Members of release 0.3.0 send no `doubt`.
     const why =
       doubt ?? (fencing.current.newestEpoch === EPOCH_ZERO ? "its fencing record is missing" : null);
     const contents = data.contents();
     if (why === null || this.isUnadopted || contents.kind !== "ours") return null;
-    const read = await readDataTrace(installation.binDirectory, this.#paths.dataDirectory);
+    const read = await readDataDirectoryState(installation.binDirectory, this.#paths.dataDirectory);
     return read === null ? null : { why, found: read.found, clusterId: contents.clusterId };
   }
 
   /** Removes what remains of a restore: the member's previous data, and recovered data that was not used. */
-  async #forget(): Promise<void> {
+  async #removeLeftovers(): Promise<void> {
     const { restoreDirectory, beforeRestoreDirectory, dataDirectory } = this.#paths;
     const isUnadopted = this.isUnadopted || this.#record?.phase === "moving";
     if (isUnadopted && !existsSync(restoreDirectory) && !this.#isRequestedRestore)
@@ -537,17 +539,17 @@ export class Restoring {
   }
 
   #newestTimeline(): TimelineId {
-    return newestHistory(this.#paths.dataDirectory) ?? (1 as TimelineId);
+    return newestTimelineWithHistory(this.#paths.dataDirectory) ?? (1 as TimelineId);
   }
 
   async #recover(record: RestoreRecord, how: RecoveryOptions, signal: AbortSignal): Promise<void> {
     this.#enterRecoveryPhase(record);
-    const { reached, missing } = await recoverCopy(this.#parts, how, signal);
+    const { reached, missing } = await recoverCopy(this.#dependencies, how, signal);
     return this.#finishRecovery({ ...record, reached, ...(missing === null ? {} : { missing }) }, signal);
   }
 
   #enterRecoveryPhase(record: RestoreRecord): void {
-    const { data, installation, configuration } = this.#parts;
+    const { data, installation, configuration } = this.#dependencies;
     this.#job.save({ ...record, phase: "recovering" });
     if (data.contents().kind !== "absent") return;
     // Recovery reads the member's configuration. On a host without data, that was written for a guessed major
@@ -557,13 +559,14 @@ export class Restoring {
   }
 
   async #finishRecovery(record: RestoreRecord, signal: AbortSignal): Promise<void> {
-    const { installation, log } = this.#parts;
+    const { installation, log } = this.#dependencies;
     const { restoreDirectory } = this.#paths;
-    removeDroppedTablespaces(this.#parts);
+    removeDroppedTablespaces(this.#dependencies);
     const control = await requireControlData(installation.ofBackup(restoreDirectory), restoreDirectory);
     const { timeline, checkpointLsn: lsn } = control;
     // Found data cannot be copied again, so the only copy of its WAL is not moved.
-    const moved = record.foundBy === undefined ? await moveWalToWalDisk(this.#parts, signal) : ok(null);
+    const moved =
+      record.foundBy === undefined ? await moveWalToWalDisk(this.#dependencies, signal) : ok(null);
     const walFields = moved.ok
       ? { ...(moved.value === null ? {} : { walDirectory: moved.value }) }
       : { reached: `${record.reached}; its WAL stays in the data directory (${moved.error})` };
@@ -576,11 +579,12 @@ export class Restoring {
    * stopped.
    * @returns why the previous data is still in the data directory, or null if the swap succeeded.
    */
-  #swapIn(record: RestoreRecord): string | null {
+  #swapInRecoveredData(record: RestoreRecord): string | null {
     const { position } = record;
     assert(position !== null, "only data whose end is known takes the place of other data");
     const { dataDirectory, restoreDirectory: incoming, beforeRestoreDirectory: keepOldAt } = this.#paths;
-    const beforeOldLeaves = () => markDataDirectory(incoming, this.#parts.data.requireOurs("replace"));
+    const beforeOldLeaves = () =>
+      markDataDirectory(incoming, this.#dependencies.data.requireManagedData("replace"));
     try {
       if (existsSync(incoming)) ensureStandbySignal(incoming);
       swapData({
@@ -603,7 +607,7 @@ export class Restoring {
     }
     this.#recordAsRestored(position);
     this.#job.save({ ...record, phase: "in-place" });
-    this.#parts.log.warn("supervisor.restore.in-place", { before: keepOldAt });
+    this.#dependencies.log.warn("supervisor.restore.in-place", { before: keepOldAt });
     return null;
   }
 
@@ -612,7 +616,7 @@ export class Restoring {
    * newest data, until an operator adopts it.
    */
   #recordAsRestored({ timeline }: Position): void {
-    const { data, fencing, installation } = this.#parts;
+    const { data, fencing, installation } = this.#dependencies;
     installation.follow(this.#paths.dataDirectory);
     fencing.save({ ...fencing.current, timelines: [{ timeline, epoch: EPOCH_ZERO }] });
     data.invalidateControl();

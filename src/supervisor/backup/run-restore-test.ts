@@ -20,10 +20,15 @@ import {
   isUnreplayable,
   pgbackrestEvidence,
 } from "../../postgres/backup/backup-fault.ts";
-import { checkContents, checkFiles, checkPages, type Finding } from "../../postgres/backup/check-copy.ts";
+import {
+  type CheckOutcome,
+  checkContents,
+  checkFiles,
+  checkPages,
+} from "../../postgres/backup/check-copy.ts";
 import { type FetchFailure, runRestoreCommand } from "../../postgres/backup/fetch-from-archive.ts";
 import { recoveryLogOf, withAbsolutePath } from "../../postgres/backup/recover-backup.ts";
-import { LATER_TABLESPACE } from "../../postgres/backup/recovery-log.ts";
+import { TABLESPACE_AFTER_BACKUP_MESSAGE } from "../../postgres/backup/recovery-log.ts";
 import { walFaultIn } from "../../postgres/backup/wal-fault.ts";
 import { type ControlData, requireControlData } from "../../postgres/control-data.ts";
 import { isNotFound, NONEXISTENT_TIMELINE } from "./archive-end.ts";
@@ -78,7 +83,7 @@ export async function runRestoreTest(run: RestoreTestRun, request: RestoreTestRe
     onProgress: (text: string) => onProgress("checking", text),
   };
   onProgress("recovering");
-  const reachedAt = await recover(options, request, control);
+  const reachedAt = await recoverToRestorePoint(options, request, control);
   removeDroppedTablespaces(options);
   onProgress("checking", "checking the recovered data");
   const findings = [filesFinding, await checkPages(copy), ...(await checkContents(copy, request.checks))];
@@ -121,7 +126,7 @@ export function withSeparateSpool(source: RestoreTestRequest["source"]): Restore
   return source.kind === "command" ? { ...source, value: `${SEPARATE_SPOOL_PREFIX}${source.value}` } : source;
 }
 
-function summaryOf(findings: readonly Finding[]): string {
+function summaryOf(findings: readonly CheckOutcome[]): string {
   const passed = findings.flatMap((each) => ("passed" in each ? [each.passed] : []));
   const skipped = findings.flatMap((each) => ("skipped" in each ? [each.skipped] : []));
   const skippedClause = skipped.length === 0 ? "" : `. Not checked: ${skipped.join(", ")}`;
@@ -184,7 +189,7 @@ async function incompleteFiles(copy: string): Promise<readonly string[]> {
 }
 
 /** Recovers the copy to the restore point. @returns the time of the restore point. */
-async function recover(
+async function recoverToRestorePoint(
   run: RestoreTestRun,
   request: RestoreTestRequest,
   control: ControlData,
@@ -223,7 +228,7 @@ async function failureOfRecovery(
           `recovery failed: ${why}. A restore from this backup would fail too, so ${NEW_BACKUP_REMEDY}`,
         )
       : new Error(
-          `recovery failed: ${why}. ${why.startsWith(LATER_TABLESPACE) ? `For later times, ${NEW_BACKUP_REMEDY}` : BACKUP_NOT_AT_FAULT}`,
+          `recovery failed: ${why}. ${why.startsWith(TABLESPACE_AFTER_BACKUP_MESSAGE) ? `For later times, ${NEW_BACKUP_REMEDY}` : BACKUP_NOT_AT_FAULT}`,
         );
   const { file } = fault;
   const lastWal = segmentName(point.timeline, (point.lsn - 1) as Lsn, segmentBytes);
@@ -235,7 +240,7 @@ async function failureOfRecovery(
   )
     return new Error(`restore_command has failed for ${file}. ${logHint}. ${BACKUP_NOT_AT_FAULT}`);
   const problem = fault.isReturned
-    ? `the archive's file ${file} is damaged (${fault.words})`
+    ? `the archive's file ${file} is damaged (${fault.errorMessage})`
     : `restore_command does not return ${file}: it is missing in the archive or damaged`;
   return new BackupFault(
     "wal",

@@ -4,13 +4,18 @@ import { join } from "node:path";
 import { renderBytes } from "../../base/byte-size.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { parseWalSegment } from "../../base/wal-names.ts";
-import type { FoundChange, SearchRequest } from "../../cluster/backup/search-or-copy.ts";
+import type { FoundChange, WalSearchRequest } from "../../cluster/backup/search-or-copy.ts";
 import { databasesOf, type QueriedServer, rowsOf } from "../../postgres/backup/ask-catalog.ts";
 import { dumpSegments, fetchSegment, type WalDumpOptions } from "../../postgres/backup/dump-segments.ts";
-import { changesOf, mayMatter, type Relation, relationsQuery } from "../../postgres/backup/judge-commit.ts";
+import {
+  destructiveChangesOf,
+  mayHaveDestructiveChanges,
+  type Relation,
+  relationsQuery,
+} from "../../postgres/backup/judge-commit.ts";
 import { type Commit, CommitReader } from "../../postgres/backup/read-commits.ts";
 import { requireControlData, walSizesOf } from "../../postgres/control-data.ts";
-import { segmentBefore } from "../../postgres/wal/read-ahead.ts";
+import { findSegmentBeforeTime } from "../../postgres/wal/read-ahead.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
 import type { RestoreTestRun } from "./run-restore-test.ts";
 
@@ -27,7 +32,7 @@ const timeOf = (atMs: number) => new Date(atMs).toISOString();
  * and tables.
  * @throws {Error} with the reason.
  */
-export async function searchWal(run: RestoreTestRun, live: QueriedServer, request: SearchRequest) {
+export async function searchWal(run: RestoreTestRun, live: QueriedServer, request: WalSearchRequest) {
   const { sinceMs, untilMs, minRows } = request;
   const { dataDirectory } = run.paths;
   const [{ lsn: endLsn } = { lsn: 0 }] = await rowsOf<{ lsn: number }>(live, WAL_END_QUERY);
@@ -44,7 +49,7 @@ export async function searchWal(run: RestoreTestRun, live: QueriedServer, reques
     if (commit === null) return;
     [commitsRead.first, commitsRead.lastMs] = [commitsRead.first ?? commit, commit.atMs];
     if (commit.atMs < sinceMs || commit.atMs > untilMs) return;
-    if (mayMatter(commit, minRows)) candidates.push(commit);
+    if (mayHaveDestructiveChanges(commit, minRows)) candidates.push(commit);
     // Transaction ids wrap around, so their difference is compared in 32 bits.
     if (((commit.xid - commitsRead.first.xid) | 0) < 0 && commitsRead.first.atMs < sinceMs)
       addWarning(
@@ -99,7 +104,7 @@ function describeChanges(
   minRows: number,
 ): FoundChange[] {
   const catalog = new Map(catalogRows.flatMap((each) => [each.oid, each.file].map((id) => [id, each])));
-  return changesOf(commit, catalog, minRows).map(({ relations, ...change }) => ({
+  return destructiveChangesOf(commit, catalog, minRows).map(({ relations, ...change }) => ({
     ...{ at: timeOf(commit.atMs), ...change, database, toLsn: commit.toLsn },
     tables: relations.flatMap((id) => catalog.get(id)?.name ?? []).slice(0, NAMES_MAX),
     relations: relations.length > RELATIONS_MAX ? [] : relations,
@@ -113,7 +118,7 @@ function describeChanges(
  */
 async function findFirstSegment(
   wal: WalDumpOptions,
-  { oldestWal, sinceMs }: SearchRequest,
+  { oldestWal, sinceMs }: WalSearchRequest,
   major: number,
 ): Promise<number> {
   const { segmentBytes } = wal.form;
@@ -123,5 +128,5 @@ async function findFirstSegment(
     ...names.flatMap((name) => parseWalSegment(name, segmentBytes)?.startLsn ?? []),
   ) as Lsn;
   await using pages = new RecoveryPages((name) => fetchSegment(wal, name), wal.history, wal.form);
-  return (await segmentBefore({ pages, major, redoLsn }, sinceMs * 1_000)) * segmentBytes;
+  return (await findSegmentBeforeTime({ pages, major, redoLsn }, sinceMs * 1_000)) * segmentBytes;
 }

@@ -15,7 +15,7 @@ import type {
   StandaloneRecoveryPlan,
   StandaloneRecoveryResult,
 } from "../../cluster/backup/restore.ts";
-import type { Lineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { runRestoreCommand } from "../../postgres/backup/fetch-from-archive.ts";
 import { archiveInInfo, withWorkingPg1Path } from "../../postgres/backup/pgbackrest.ts";
@@ -24,14 +24,14 @@ import { commandOutputIn, recoveryResultIn } from "../../postgres/backup/recover
 import { archivedWalIn } from "../../postgres/backup/wal-directory.ts";
 import { type ControlData, requireControlData } from "../../postgres/control-data.ts";
 import { quoteSetting } from "../../postgres/parameters/render-config.ts";
-import { newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
+import { newestTimelineWithHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { unavailable } from "../socket/refused.ts";
 import {
   type Archive,
+  checkNoLaterTimelines,
   divergedAncestors,
   newestListedSegment,
   timelinesIn,
-  whyMoreTimelines,
   whyNotArchiveEnd,
 } from "./archive-end.ts";
 import { infoOutput } from "./pgbackrest-driver.ts";
@@ -139,14 +139,17 @@ async function recoverToEnd(
       ? new CommandFailed(`${error.message}${otherTimelineHints}`, error.output)
       : error;
   });
-  const end = readAncestors(restoreDirectory, newestHistory(restoreDirectory) ?? backup.timeline).at(-1);
+  const end = readAncestors(
+    restoreDirectory,
+    newestTimelineWithHistory(restoreDirectory) ?? backup.timeline,
+  ).at(-1);
   const endLsn = end?.endLsn ?? LSN_ZERO;
   const isTargetReached = request.target.kind !== "latest" && recovered.missing === null;
   const log = readFileSync(recoveryLogOf(stateDirectory), "utf8");
   const replayed = { highestWal: recoveryResultIn(log).highestWal, endLsn };
   const knownTimelines = { highest, taken: takenTimeline };
   const doubt = await (isTargetReached
-    ? whyMoreTimelines(archive, knownTimelines)
+    ? checkNoLaterTimelines(archive, knownTimelines)
     : whyNotArchiveEnd(archive, history, knownTimelines, replayed));
   const newWal = [doubt?.lateWal, await newestListedSegment(archive)].find(
     (wal): wal is string => wal != null && (archive.list === null || wal > (newestBeforeRecovery ?? wal)),
@@ -183,10 +186,10 @@ async function recoverToEnd(
  * @throws {Error} if the archive lacks that timeline, or the backup is not on its history.
  */
 function chooseHistory(
-  timelines: readonly Lineage[],
+  timelines: readonly TimelineLineage[],
   requestedTimeline: TimelineId,
   backup: ControlData,
-): Lineage {
+): TimelineLineage {
   const position = { timeline: backup.checkpointTimeline, lsn: backup.checkpointLsn };
   const candidates = timelines.filter((each) => isOnHistory(position, each));
   const history = candidates.find(({ timeline }) => timeline === requestedTimeline);

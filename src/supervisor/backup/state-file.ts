@@ -6,14 +6,14 @@
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
+import { type EncryptedClusterState, keyIdsOfFile, stateFileName } from "../../cluster/backup/state-keys.ts";
 import {
   formatLocationLine,
-  locationsOf,
   PRE_BACKUP_LOCATIONS_FILE,
+  tablespaceLocationsOf,
 } from "../../postgres/backup/backup-tablespaces.ts";
 import { touchDataFile } from "../../postgres/data-files.ts";
-import { SEALED_CHARACTERS_MAX } from "../socket/line-framing.ts";
+import { ENCRYPTED_STATE_CHARACTERS_MAX } from "../socket/line-framing.ts";
 
 /**
  * Runs `backUp` while the state files are in the data directory. Stale files from a crash, a clone or a
@@ -21,12 +21,12 @@ import { SEALED_CHARACTERS_MAX } from "../socket/line-framing.ts";
  */
 export async function withStateFile<T>(
   dataDirectory: string,
-  state: SealedState | undefined,
+  state: EncryptedClusterState | undefined,
   backUp: () => Promise<T>,
 ): Promise<T> {
   removeStateFiles(dataDirectory);
   try {
-    const locationLines = [...locationsOf(dataDirectory)].map(([oid, location]) =>
+    const locationLines = [...tablespaceLocationsOf(dataDirectory)].map(([oid, location]) =>
       formatLocationLine(oid, location),
     );
     if (locationLines.length > 0)
@@ -56,7 +56,7 @@ export async function readStateFile(backup: string): Promise<string> {
   const name = (await readdir(backup)).find((each) => keyIdsOfFile(each) !== null);
   if (name === undefined) throw new Error("the backup has no cluster state");
   const file = join(backup, name);
-  if (statSync(file).size > SEALED_CHARACTERS_MAX)
+  if (statSync(file).size > ENCRYPTED_STATE_CHARACTERS_MAX)
     throw new Error(`${file} is too large for a cluster state`);
   return readFile(file, "utf8");
 }

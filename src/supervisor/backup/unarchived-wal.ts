@@ -10,7 +10,7 @@ import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { ArchiveAnswer, UnarchivedWal as Unarchived } from "../../cluster/backup/archive.ts";
+import type { ArchiveComparison, UnarchivedWal as Unarchived } from "../../cluster/backup/archive.ts";
 import { syncDirectory, writeDurably } from "../../disk/durable-file.ts";
 import { readArchiveStatusFiles, setArchiveStatusFile } from "../../postgres/backup/archive-status.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
@@ -90,7 +90,7 @@ export class UnarchivedWal {
    * @returns what the archive has under that name afterwards.
    * @throws {RequestRefused} if the archive does not return the file, which must then stay retained.
    */
-  async archive(request: SupervisorRequest<"archive-wal">): Promise<ArchiveAnswer> {
+  async archive(request: SupervisorRequest<"archive-wal">): Promise<ArchiveComparison> {
     const { paths, archive } = this.#options;
     const { wal } = request;
     const walDirectory = join(paths.dataDirectory, "pg_wal");

@@ -18,13 +18,17 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { findDataMismatch, type RecordedData, type WalTail } from "../../cluster/failover/recorded-data.ts";
 import { syncPath } from "../../disk/durable-file.ts";
-import { stampOf } from "../../disk/file-stamp.ts";
+import { statFingerprintOf } from "../../disk/file-stamp.ts";
 import { DATA_MARKER_FILE } from "../../postgres/data-conventions.ts";
 import { majorOfData, markDataDirectory } from "../../postgres/data-directory.ts";
-import { checkpointKey, readDataTrace, type TraceReading } from "../../postgres/failover/data-trace.ts";
+import {
+  checkpointKey,
+  type DataDirectoryReading,
+  readDataDirectoryState,
+} from "../../postgres/failover/data-trace.ts";
 import { createResetSentinel, hasResetSentinel } from "../../postgres/failover/reset-sentinel.ts";
 import type { Installation } from "../../postgres/versions.ts";
-import { walTailAfter } from "../../postgres/wal/wal-tail.ts";
+import { hashWalTailAfter } from "../../postgres/wal/wal-tail.ts";
 import type { LocalData } from "../local-data.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { FencingStore } from "./fencing-state.ts";
@@ -62,7 +66,7 @@ export interface DataWatchOptions {
  */
 const RECORD_INTERVAL_MS = 5_000;
 /** The shorter interval for data that has no id yet, because the Raft log records nothing about such data. */
-const WITHOUT_ID_INTERVAL_MS = 500;
+const UNIDENTIFIED_DATA_INTERVAL_MS = 500;
 
 /** Identifies a version of the control file by its inode and its modification time. */
 interface ControlFileVersion {
@@ -89,7 +93,7 @@ export class DataWatch {
    * from before the data was read.
    */
   #lastRecord: {
-    readonly read: TraceReading;
+    readonly read: DataDirectoryReading;
     readonly tail: WalTail | undefined;
     readonly signs: string;
   } | null = null;
@@ -150,7 +154,8 @@ export class DataWatch {
       return;
     }
     const isSameFile = file.inode === this.#checkedControlFile.inode;
-    const intervalMs = fencing.current.dataId === undefined ? WITHOUT_ID_INTERVAL_MS : RECORD_INTERVAL_MS;
+    const intervalMs =
+      fencing.current.dataId === undefined ? UNIDENTIFIED_DATA_INTERVAL_MS : RECORD_INTERVAL_MS;
     const isDue = clock.nowMs() - this.#readAtMs >= intervalMs;
     const isUnchanged =
       isSameFile &&
@@ -225,9 +230,12 @@ export class DataWatch {
    * Reads the data's trace. Returns null if it cannot be read, or if the data was replaced, is being changed,
    * or was found to need a clone meanwhile.
    */
-  async #readTrace({ inode }: ControlFileVersion, record: RecordedData | null): Promise<TraceReading | null> {
+  async #readTrace(
+    { inode }: ControlFileVersion,
+    record: RecordedData | null,
+  ): Promise<DataDirectoryReading | null> {
     const { paths, installation, isChanging, data } = this.#options;
-    const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, record);
+    const read = await readDataDirectoryState(installation.binDirectory, paths.dataDirectory, record);
     return isChanging() || data.isDistrusted || this.#controlFile()?.inode !== inode ? null : read;
   }
 
@@ -248,7 +256,7 @@ export class DataWatch {
     const { fencing, paths, isChanging, isFollowing, clock } = this.#options;
     const { walEpoch } = fencing.current;
     const last = this.#lastRecord;
-    const signs = this.#changeKey(last?.read.growing ?? []);
+    const signs = this.#changeKey(last?.read.walPathsToWatch ?? []);
     const read = signs === last?.signs ? last.read : await this.#readTrace(this.#checkedControlFile, null);
     if (read === null) return;
     // Everything that is recorded must survive a power failure. Otherwise the data would afterwards seem to
@@ -272,9 +280,12 @@ export class DataWatch {
    * Syncs the newest complete WAL page and the records after it.
    * @returns the tail, which describes those records.
    */
-  async #syncWal({ newest, form }: TraceReading): Promise<WalTail | undefined> {
+  async #syncWal({
+    newestWalPage: newest,
+    walSizes: form,
+  }: DataDirectoryReading): Promise<WalTail | undefined> {
     if (newest === null) return undefined;
-    const after = await walTailAfter(newest, form);
+    const after = await hashWalTailAfter(newest, form);
     for (const file of new Set([newest.file, after?.file ?? newest.file])) await syncPath(file);
     return after?.tail;
   }
@@ -285,12 +296,15 @@ export class DataWatch {
   #changeKey(walFiles: readonly string[]): string {
     const { paths, fencing, data, isFollowing, remainsStandby } = this.#options;
     const { dataDirectory } = paths;
-    const files = stampOf([dataDirectory, join(dataDirectory, DATA_MARKER_FILE), ...walFiles]);
+    const files = statFingerprintOf([dataDirectory, join(dataDirectory, DATA_MARKER_FILE), ...walFiles]);
     const memoryState = [fencing.current, data.noted === null, isFollowing(), remainsStandby()];
     return `${checkpointKey(dataDirectory)} ${files} ${JSON.stringify(memoryState)}`;
   }
 
-  #record({ found, newest, isMinimal }: TraceReading, tail: WalTail | undefined): void {
+  #record(
+    { found, newestWalPage: newest, isMinimal }: DataDirectoryReading,
+    tail: WalTail | undefined,
+  ): void {
     const { data, fencing, paths, remainsStandby } = this.#options;
     const { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary, server, marker } = found;
     const { walEpoch } = fencing.current;

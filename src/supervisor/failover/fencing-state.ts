@@ -14,7 +14,7 @@ import { parseJson } from "../../base/nesting.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { receivesWal } from "../../cluster/managed-settings.ts";
 import type { FencingState } from "../../cluster/observation.ts";
-import { reserveSpace, writeReserved } from "../../disk/durable-file.ts";
+import { reserveSpace, writeIntoReservedSpace } from "../../disk/durable-file.ts";
 import type { SupervisorErrorCode, SupervisorRequest } from "../socket/protocol.ts";
 
 /** The reason why the fencing state forbids a request. */
@@ -78,7 +78,11 @@ export function withSettings(
  * settings, which a power failure may bring back, are of a pledged epoch, because they then let no WAL in. A
  * promotion syncs the settings' directory first, so a primary never gets the previous settings back.
  */
-export function maySyncLater(state: FencingState, previousEpoch: Epoch | undefined, epoch: Epoch): boolean {
+export function mayUseSettingsBeforeFsync(
+  state: FencingState,
+  previousEpoch: Epoch | undefined,
+  epoch: Epoch,
+): boolean {
   return previousEpoch !== undefined && previousEpoch <= state.pledgedEpoch && epoch > state.pledgedEpoch;
 }
 
@@ -105,7 +109,7 @@ export function withWalEpoch(
  */
 export function withNewData(state: FencingState, dataId: string, recordedId?: string): FencingState {
   const ids = [...(state.formerDataIds ?? []), state.dataId, recordedId].filter((id) => id !== undefined);
-  const formerDataIds = [...new Set(ids.reverse())].slice(0, FORMER_IDS_MAX).reverse();
+  const formerDataIds = [...new Set(ids.reverse())].slice(0, FORMER_DATA_IDS_MAX).reverse();
   return { ...state, dataId, ...(formerDataIds.length === 0 ? {} : { formerDataIds }) };
 }
 
@@ -113,7 +117,7 @@ export function withNewData(state: FencingState, dataId: string, recordedId?: st
  * How many ids of replaced data directories are retained. The Raft log records a new directory as soon as its
  * server streams, so only a few clones can happen in between.
  */
-const FORMER_IDS_MAX = 4;
+const FORMER_DATA_IDS_MAX = 4;
 
 function laterEpoch(a: Epoch, b: Epoch): Epoch {
   return a > b ? a : b;
@@ -143,7 +147,7 @@ export class FencingStore {
   /** Stores the state durably. When this method returns, the pledges survive any crash. */
   save(state: FencingState): void {
     if (JSON.stringify(state) === JSON.stringify(this.#state)) return;
-    writeReserved(this.#file, `${JSON.stringify(state)}\n`, 0o600);
+    writeIntoReservedSpace(this.#file, `${JSON.stringify(state)}\n`, 0o600);
     this.#state = state;
     this.#reserveSpace();
   }

@@ -60,7 +60,7 @@ const TICK_MS = 20;
  * The fraction at the start of a lease during which no ticks (checks of the expiry) are needed. The next
  * extension normally comes sooner, and an unresponsive member is tolerated for longer.
  */
-const SUSPENDED_SHARE = 1 / 6;
+const TICKLESS_LEASE_FRACTION = 1 / 6;
 
 /**
  * Stops PostgreSQL before its lease expires, even if the member hangs. The expiry is checked against the
@@ -151,7 +151,7 @@ export class LeaseManager {
     this.#reportLease();
     this.#tickSuspension = {
       fromMs: hostTime.nowMs(),
-      untilMs: lease.untilMs - lease.durationMs * (1 - SUSPENDED_SHARE),
+      untilMs: lease.untilMs - lease.durationMs * (1 - TICKLESS_LEASE_FRACTION),
     };
     this.#isTicking = true;
     // The first tick comes at once, because the watchdog device is fed only while much of the lease remains.
@@ -212,7 +212,7 @@ export class LeaseManager {
     // A server that is shutting down and cannot commit any more needs no forced stop, which would only cost
     // it its last checkpoint. That happens when all hosts shut down together, and the Raft majority is lost
     // first.
-    if (postmaster.commitsNoMore) this.endAsPrimary();
+    if (postmaster.hasStoppedCommitting) this.endAsPrimary();
     const nowMs = hostTime.nowMs();
     const { fromMs, untilMs } = this.#tickSuspension;
     const suspendedMs = Math.max(0, Math.min(nowMs, untilMs) - Math.max(fromMs, this.#tickedAtMs));

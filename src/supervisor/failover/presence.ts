@@ -24,7 +24,7 @@ const GAPS_MAX = 8;
  * Returns the presence after a start of the supervisor, with a gap since the server was last seen. Returns
  * null if no presence is known.
  */
-export function withGap(previous: VolumePresence | null, wallMs: number): VolumePresence | null {
+export function withAbsenceRecorded(previous: VolumePresence | null, wallMs: number): VolumePresence | null {
   if (previous === null || wallMs <= previous.seenAtMs) return previous;
   const earlierGaps = previous.gaps.filter(([fromMs]) => fromMs < previous.seenAtMs);
   return { ...previous, gaps: [...earlierGaps, [previous.seenAtMs, wallMs] as const].slice(-GAPS_MAX) };
@@ -54,7 +54,7 @@ export class PresenceStore {
     const read = readJson(file);
     const stored = read.ok ? (read.value as Partial<VolumePresence> | null) : null;
     const isComplete = typeof stored?.seenAtMs === "number" && Array.isArray(stored.gaps);
-    this.#presence = withGap(isComplete ? (stored as VolumePresence) : null, wallMs);
+    this.#presence = withAbsenceRecorded(isComplete ? (stored as VolumePresence) : null, wallMs);
   }
 
   /**

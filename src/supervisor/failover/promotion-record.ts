@@ -35,7 +35,7 @@ export class PromotionRecord {
   }
 
   /** Records the postmaster. It must be called before the server is asked to promote. */
-  set(postmaster: RunningPostmaster): void {
+  recordAskedToPromote(postmaster: RunningPostmaster): void {
     const identity = identityOf(postmaster);
     if (identity !== this.#askedIdentity) this.#write(identity);
   }

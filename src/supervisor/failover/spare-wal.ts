@@ -7,14 +7,18 @@ import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { messageOf } from "../../base/message-of.ts";
-import { type ControlData, latestCheckpoint, walSizesOf } from "../../postgres/control-data.ts";
-import { moveAside, namesAside, removeAside } from "../../postgres/wal/spare-segments.ts";
+import { type ControlData, readCheckpointLsn, walSizesOf } from "../../postgres/control-data.ts";
+import {
+  movedSpareSegmentNames,
+  moveSpareSegmentsAside,
+  removeMovedSpareSegment,
+} from "../../postgres/wal/spare-segments.ts";
 import { requireKnownFormat } from "../../postgres/wal/wal-format.ts";
 import { classifySegments, isUnwritten } from "../../postgres/wal/wal-pages.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 
 export interface SpareWalOptions
-  extends Pick<Parts, "paths" | "data" | "task" | "postmaster" | "clock" | "log"> {
+  extends Pick<SupervisorComponents, "paths" | "data" | "task" | "postmaster" | "clock" | "log"> {
   /**
    * Returns true if a standby runs that has no source of WAL in its settings, and was not asked to promote.
    */
@@ -86,7 +90,7 @@ export class SpareWal {
       );
       if (spare.length === 0) return;
       for (const { name } of begun.slice(-1)) requireKnownFormat(join(this.#walDirectory, name));
-      moveAside(this.#walDirectory, spare);
+      moveSpareSegmentsAside(this.#walDirectory, spare);
     });
   }
 
@@ -94,7 +98,7 @@ export class SpareWal {
    * Deletes, in the background, all files that were moved aside. That includes files that an earlier
    * supervisor left behind, or that came back with their data directory or their disk.
    */
-  removeAside(): void {
+  deleteMovedSegments(): void {
     this.#removing = this.#removing.then(() => this.#logFailureOf(() => this.#remove()));
   }
 
@@ -109,7 +113,7 @@ export class SpareWal {
     const control = isStandbyWithoutSource() ? await data.readControl() : null;
     if (control === null) return;
     const sort = () =>
-      classifySegments(this.#walDirectory, walSizesOf(control), latestCheckpoint(paths.dataDirectory));
+      classifySegments(this.#walDirectory, walSizesOf(control), readCheckpointLsn(paths.dataDirectory));
     const { begun, spare: spareAtFirst } = sort();
     // Most clusters have no spare WAL, and then the process table need not be read.
     const [firstSpare] = spareAtFirst;
@@ -132,19 +136,19 @@ export class SpareWal {
     try {
       while (files < spare.length && postmaster.running?.pid === pid && isStandbyWithoutSource()) {
         const batch = spare.slice(files, files + FILES_PER_BATCH);
-        moveAside(this.#walDirectory, batch);
+        moveSpareSegmentsAside(this.#walDirectory, batch);
         files += batch.length;
         await nextTurn();
       }
     } finally {
-      this.removeAside();
+      this.deleteMovedSegments();
     }
     log.info("supervisor.wal.spare-put-aside", { files, ms: Math.round(clock.nowMs() - startMs) });
   }
 
   async #remove(): Promise<void> {
     const { data, task, clock, log } = this.#options;
-    const names = namesAside(this.#walDirectory);
+    const names = movedSpareSegmentNames(this.#walDirectory);
     const control = names.length === 0 ? null : await data.readControl();
     if (control === null) return;
     const form = walSizesOf(control);
@@ -159,7 +163,7 @@ export class SpareWal {
       // The deletion waits while the data is being replaced. `pg_rewind` removes these files too, and fails
       // if one of them disappears meanwhile.
       while (task.isReplacingData) await clock.sleep(REMOVAL_DELAY_MS, this.#closing.signal);
-      if ((await removeAside(this.#walDirectory, name, form)) === "kept") kept.push(name);
+      if ((await removeMovedSpareSegment(this.#walDirectory, name, form)) === "kept") kept.push(name);
       await pause((PAUSE_MS_PER_MB * form.segmentBytes) / 2 ** 20);
     }
     if (kept.length > 0) log.error("supervisor.wal.spare-was-written", { kept });

@@ -10,12 +10,12 @@ import type { Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
 import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
-import { stampOf } from "../../disk/file-stamp.ts";
-import { latestRedo, walSizesOf } from "../../postgres/control-data.ts";
+import { statFingerprintOf } from "../../disk/file-stamp.ts";
+import { readRedoPosition, walSizesOf } from "../../postgres/control-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { ancestorsIn } from "../../postgres/wal/timeline-history.ts";
 import { hasPageAt, openIfExists, segmentName, type WalSizes } from "../../postgres/wal/wal-segments.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorReport } from "../socket/protocol.ts";
 
 /**
@@ -28,7 +28,7 @@ const LIST_INTERVAL_MS = 500;
 interface Listing {
   readonly pid: number;
   readonly atMs: number;
-  readonly stamp: string;
+  readonly changeKey: string;
   /**
    * The segments from the one with the redo point onwards, which PostgreSQL neither removes nor renames. The
    * map leads from each name to the identity of its file.
@@ -47,12 +47,12 @@ interface Listing {
  * has changed.
  */
 export class VanishedWalWatch {
-  readonly #parts: Parts;
+  readonly #components: SupervisorComponents;
   readonly #walDirectory: string;
   #last: Listing | null = null;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(parts: SupervisorComponents) {
+    this.#components = parts;
     this.#walDirectory = join(parts.paths.dataDirectory, "pg_wal");
   }
 
@@ -65,31 +65,31 @@ export class VanishedWalWatch {
       const vanishedWal = await this.#findVanished();
       return vanishedWal === null ? {} : { vanishedWal };
     } catch (error) {
-      this.#parts.log.warn("supervisor.wal.not-watched", { why: messageOf(error) });
+      this.#components.log.warn("supervisor.wal.not-watched", { why: messageOf(error) });
       return {};
     }
   }
 
   async #findVanished(): Promise<VanishedWal | null> {
-    const { postmaster, paths, data, clock, log } = this.#parts;
+    const { postmaster, paths, data, clock, log } = this.#components;
     const pid = postmaster.running?.pid;
     const control = pid === undefined || isStandby(paths.dataDirectory) ? null : await data.readControl();
     if (pid === undefined || control === null) return null;
     const last = this.#last?.pid === pid ? this.#last : null;
     const wasIntact = last !== null && last.vanished === null;
     if (wasIntact && clock.nowMs() - last.atMs < LIST_INTERVAL_MS) return null;
-    const stamp = stampOf([this.#walDirectory, join(paths.dataDirectory, "global", "pg_control")]);
-    if (last?.stamp === stamp) return last.vanished;
-    this.#last = { pid, atMs: clock.nowMs(), stamp, ...this.#list(last, walSizesOf(control)) };
+    const stamp = statFingerprintOf([this.#walDirectory, join(paths.dataDirectory, "global", "pg_control")]);
+    if (last?.changeKey === stamp) return last.vanished;
+    this.#last = { pid, atMs: clock.nowMs(), changeKey: stamp, ...this.#list(last, walSizesOf(control)) };
     const { vanished } = this.#last;
     if (vanished !== null && vanished !== last?.vanished) log.warn("supervisor.wal.vanished", { vanished });
     return vanished;
   }
 
   #list(last: Listing | null, form: WalSizes): Pick<Listing, "segments" | "vanishedAt" | "vanished"> {
-    const { paths, data } = this.#parts;
+    const { paths, data } = this.#components;
     const inconclusive = { segments: last?.segments ?? new Map(), vanishedAt: null, vanished: null };
-    const redo = latestRedo(paths.dataDirectory);
+    const redo = readRedoPosition(paths.dataDirectory);
     // After a promotion the redo point stays on the old timeline until the first checkpoint, while PostgreSQL
     // removes files of that timeline. So nothing can be concluded until then.
     if ((data.history(redo.timeline).ancestorsOf ?? 0) > redo.timeline) return inconclusive;
@@ -104,7 +104,7 @@ export class VanishedWalWatch {
       [...(last?.segments ?? [])].some(([name, file]) => name >= redoName && segments.get(name) !== file);
     // A checkpoint that finished during the listing removes the files before its own redo point, so this
     // listing proves nothing.
-    if (latestRedo(paths.dataDirectory).lsn !== redo.lsn) return inconclusive;
+    if (readRedoPosition(paths.dataDirectory).lsn !== redo.lsn) return inconclusive;
     if (isAnyGone) return { segments, vanishedAt: redoName, vanished: "segments" };
     const lacksHistory = this.#lacksHistory(redo.timeline, new Set(names));
     return { segments, vanishedAt: null, vanished: lacksHistory ? "history" : null };

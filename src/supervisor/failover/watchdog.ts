@@ -32,7 +32,7 @@ export interface WatchdogOptions {
  */
 const RETRY_INTERVAL_MS = 1_000;
 /** The share of a lease that may pass between two renewals without the device missing a feeding. */
-const RENEWAL_SHARE = 1 / 4;
+const RENEWAL_GAP_LEASE_FRACTION = 1 / 4;
 
 /**
  * Has the watchdog device reset the host if PostgreSQL cannot be stopped before its lease expires. That
@@ -46,7 +46,7 @@ export class Watchdog {
   #device: WatchdogDevice | null = null;
   #timeoutMs = 0;
   #leaseMs = 0;
-  #triedAtMs = Number.NEGATIVE_INFINITY;
+  #armAttemptedAtMs = Number.NEGATIVE_INFINITY;
   #wasWarned = false;
   #isOff = false;
 
@@ -65,13 +65,13 @@ export class Watchdog {
     if (mode === "off") return true;
     if (this.#isOff) return mode !== "required";
     if (this.#device !== null && this.#leaseMs === leaseMs) return true;
-    if (nowMs() - this.#triedAtMs < RETRY_INTERVAL_MS) return mode !== "required";
-    this.#triedAtMs = nowMs();
+    if (nowMs() - this.#armAttemptedAtMs < RETRY_INTERVAL_MS) return mode !== "required";
+    this.#armAttemptedAtMs = nowMs();
     let device = this.#device;
     this.#device = null;
     try {
       device ??= open();
-      this.#timeoutMs = device.setTimeout(timeoutSeconds(leaseMs)) * 1_000;
+      this.#timeoutMs = device.setTimeout(watchdogTimeoutSecondsOf(leaseMs)) * 1_000;
       if (this.#timeoutMs >= leaseMs)
         throw new Error(
           `its minimum timeout is ${renderDuration(this.#timeoutMs)}, and a lease lasts ${renderDuration(leaseMs)}`,
@@ -139,6 +139,6 @@ export class Watchdog {
  * varies between its full length and what remains just before the next renewal. With a timeout above that
  * minimum, the device would not be fed although everything works.
  */
-export function timeoutSeconds(leaseMs: number): number {
-  return Math.max(1, Math.floor((leaseMs * (1 - RENEWAL_SHARE)) / 1_000));
+export function watchdogTimeoutSecondsOf(leaseMs: number): number {
+  return Math.max(1, Math.floor((leaseMs * (1 - RENEWAL_GAP_LEASE_FRACTION)) / 1_000));
 }

@@ -15,7 +15,7 @@ import { guardLineOf } from "../../postgres/adopt/start-guard.ts";
 import { managedDirectoryId } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn, readProcess } from "../../system/own-processes.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { ifAccessible, isSameFile, pathsIn, readSettings, textIn } from "./foreign-files.ts";
+import { ifAccessible, isSameFile, pathsIn, readSettings, readTextIfAccessible } from "./foreign-files.ts";
 
 /**
  * Debian's configuration root, which has a directory for each major version, and in it one for each cluster.
@@ -34,7 +34,7 @@ const NOT_IN_USE_HEADER = [
  *
  * @param knownFiles files that are known to have been this directory's configuration.
  */
-export function findConfigurations(
+export function findExternalConfigurations(
   paths: StatePaths,
   knownFiles: readonly string[],
   debianRoot = DEBIAN_ROOT,
@@ -101,7 +101,7 @@ function filesInUse(dataDirectory: string): readonly string[] {
  * `postmaster.opts`, where each argument is in double quotes, or from the `PGDATA` of a running server.
  */
 function lastUsedConfigFiles(dataDirectory: string): readonly string[] {
-  const options = textIn(join(dataDirectory, "postmaster.opts")) ?? "";
+  const options = readTextIfAccessible(join(dataDirectory, "postmaster.opts")) ?? "";
   const file = [...options.matchAll(/"(?:--|-c)?config[-_]file=(\/[^"]*)"/g)].at(-1)?.[1];
   const directory = /"-D(?:" ")?(\/[^"]*)"/.exec(options)?.[1] ?? runningPgData(dataDirectory);
   if (file !== undefined) return [resolve(file)];
@@ -113,19 +113,19 @@ function lastUsedConfigFiles(dataDirectory: string): readonly string[] {
 
 function runningPgData(dataDirectory: string): string | undefined {
   const directory = directoryId(dataDirectory);
-  const pid = Number.parseInt(textIn(join(dataDirectory, "postmaster.pid")) ?? "", 10);
+  const pid = Number.parseInt(readTextIfAccessible(join(dataDirectory, "postmaster.pid")) ?? "", 10);
   if (directory === null || !(pid > 0) || postgresIn(directory, pid) === null) return undefined;
   return /(?:^|\0)PGDATA=(\/[^\0]*)/.exec(readProcess(pid, "environ") ?? "")?.[1];
 }
 
 /** Checks whether the file contains this exact line. Returns false if the file cannot be read. */
 export function hasLine(file: string, line: string): boolean {
-  return textIn(file)?.split("\n").includes(line) === true;
+  return readTextIfAccessible(file)?.split("\n").includes(line) === true;
 }
 
 function startConfIn(directory: string): StartConf {
   const file = join(directory, "start.conf");
-  const configuredMode = /^\s*(auto|manual|disabled)\b/m.exec(textIn(file) ?? "")?.[1];
+  const configuredMode = /^\s*(auto|manual|disabled)\b/m.exec(readTextIfAccessible(file) ?? "")?.[1];
   return {
     file,
     mode: configuredMode === "manual" || configuredMode === "disabled" ? configuredMode : "auto",
@@ -161,7 +161,7 @@ export function disableConfiguration(paths: StatePaths, configuration: FormerCon
   if (shouldDisableStartConf)
     replaceFile(start.file, `${startConfComment(start.mode)}\n${startConfWithMode(start.file, "disabled")}`);
   if (isGuarded || !isWritable) return shouldDisableStartConf;
-  const text = unguardedText(paths, file).replace(/\n$/, "");
+  const text = textWithoutStartGuard(paths, file).replace(/\n$/, "");
   replaceFile(file, `${NOT_IN_USE_HEADER}${text}\n${asByteString(guardLineOf(paths))}\n`);
   return true;
 }
@@ -170,7 +170,7 @@ export function disableConfiguration(paths: StatePaths, configuration: FormerCon
  * Returns the text that the file had before `disableConfiguration` changed it, with one character for each
  * byte.
  */
-export function unguardedText(paths: StatePaths, file: string): string {
+export function textWithoutStartGuard(paths: StatePaths, file: string): string {
   return readFileSync(file, "latin1")
     .replace(NOT_IN_USE_HEADER, "")
     .replace(`${asByteString(guardLineOf(paths))}\n`, "");
@@ -183,7 +183,8 @@ export function unguardedText(paths: StatePaths, file: string): string {
  */
 export function enableStartConf({ file, mode }: StartConf): "auto" | "manual" {
   if (mode !== "disabled") return mode;
-  const formerMode = FORMER_MODE_COMMENT.exec(textIn(file) ?? "")?.[1] === "auto" ? "auto" : "manual";
+  const formerMode =
+    FORMER_MODE_COMMENT.exec(readTextIfAccessible(file) ?? "")?.[1] === "auto" ? "auto" : "manual";
   replaceFile(file, startConfWithMode(file, formerMode));
   return formerMode;
 }

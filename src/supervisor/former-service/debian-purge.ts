@@ -14,9 +14,14 @@
 import { existsSync, lstatSync, realpathSync, rmSync } from "node:fs";
 import { readdir, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { asRoot, guardCommand, type HostHazard, shellQuotePath } from "../../cluster/adopt/former-starts.ts";
+import {
+  formatRootRemedy,
+  guardCommand,
+  type HostHazard,
+  shellQuotePath,
+} from "../../cluster/adopt/former-starts.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
-import { guardLineOf, isGuarded, writeFormerGuard } from "../../postgres/adopt/start-guard.ts";
+import { guardLineOf, isGuarded, writeOutsideConfigGuard } from "../../postgres/adopt/start-guard.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { isWithin, tablespacesOf, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -25,11 +30,11 @@ import {
   debianClusterOf,
   debianConfigFiles,
   disableConfiguration,
-  findConfigurations,
+  findExternalConfigurations,
   hasLine,
   mayReplace,
 } from "./configurations.ts";
-import { ifAccessible, isSameFile, readSettings, textIn } from "./foreign-files.ts";
+import { ifAccessible, isSameFile, readSettings, readTextIfAccessible } from "./foreign-files.ts";
 
 export interface DebianDirectories {
   readonly configurations: string;
@@ -46,15 +51,15 @@ const SHARED_DIRECTORIES_REMEDY =
  * writable. PostgreSQL may be running, and is not affected.
  */
 export function protectFromDebianPurge(paths: StatePaths, debian = DEBIAN_DIRECTORIES): void {
-  const configurationsOfData = findConfigurations(paths, [], debian.configurations);
+  const configurationsOfData = findExternalConfigurations(paths, [], debian.configurations);
   for (const file of debianConfigFiles(debian.configurations)) {
     const [configuration, wouldBeDropped] = [
       configurationsOfData.find((each) => each.file === file),
       wouldDropDeleteData(paths, file),
     ];
-    if (wouldBeDropped && hasOtherData(paths, file)) continue;
+    if (wouldBeDropped && hasSeparateDataDirectory(paths, file)) continue;
     if (configuration !== undefined || wouldBeDropped) {
-      writeFormerGuard(paths, isGuarded(paths));
+      writeOutsideConfigGuard(paths, isGuarded(paths));
       const hasGuard = hasLine(file, guardLineOf(paths));
       const toDisable = configuration ?? {
         file,
@@ -68,7 +73,7 @@ export function protectFromDebianPurge(paths: StatePaths, debian = DEBIAN_DIRECT
         !isGuardInvisibleToDebian(paths) && hasGuard && wouldDropDeleteData(paths, file);
       disableConfiguration(paths, isGuardOverridden ? { ...toDisable, isGuarded: false } : toDisable);
     }
-    if (wouldBlindPurgeDeleteData(paths, file, debian) && !isUsedByServer(paths, file) && mayReplace(file))
+    if (wouldFallbackPurgeDeleteData(paths, file, debian) && !isUsedByServer(paths, file) && mayReplace(file))
       writeDurably(pgdataOf(file), `${DECOY_TEXT}\n`, 0o644);
   }
 }
@@ -81,7 +86,7 @@ export function debianPurgeRisks(paths: StatePaths, debian = DEBIAN_DIRECTORIES)
   return debianConfigFiles(debian.configurations).flatMap((file) => {
     const [wouldBeDropped, wouldBePurged] = [
       wouldDropDeleteData(paths, file),
-      wouldBlindPurgeDeleteData(paths, file, debian),
+      wouldFallbackPurgeDeleteData(paths, file, debian),
     ];
     if (!wouldBeDropped && !wouldBePurged) return [];
     const { version, name } = debianClusterOf(file);
@@ -90,8 +95,10 @@ export function debianPurgeRisks(paths: StatePaths, debian = DEBIAN_DIRECTORIES)
       return [
         { what, remedy: `This server uses ${file}, too: remove the link or the include that joins them.` },
       ];
-    const hideRemedy = asRoot(`mv ${shellQuotePath(file)} ${shellQuotePath(`${file}.before-guacamole`)}`);
-    if (wouldBeDropped && hasOtherData(paths, file))
+    const hideRemedy = formatRootRemedy(
+      `mv ${shellQuotePath(file)} ${shellQuotePath(`${file}.before-guacamole`)}`,
+    );
+    if (wouldBeDropped && hasSeparateDataDirectory(paths, file))
       return [{ what, remedy: `${SHARED_DIRECTORIES_REMEDY} ${hideRemedy}` }];
     if (wouldBeDropped && isGuardInvisibleToDebian(paths)) return [{ what, remedy: hideRemedy }];
     const pgdata = shellQuotePath(pgdataOf(file));
@@ -99,7 +106,7 @@ export function debianPurgeRisks(paths: StatePaths, debian = DEBIAN_DIRECTORIES)
       ...(wouldBeDropped ? [guardCommand(file, guardLineOf(paths))] : []),
       ...(wouldBePurged ? [`rm -f ${pgdata} && echo ${shellQuotePath(DECOY_TEXT)} > ${pgdata}`] : []),
     ];
-    return [{ what, remedy: asRoot(commands.join(" && ")) }];
+    return [{ what, remedy: formatRootRemedy(commands.join(" && ")) }];
   });
 }
 
@@ -107,7 +114,7 @@ export function debianPurgeRisks(paths: StatePaths, debian = DEBIAN_DIRECTORIES)
  * Returns a fingerprint that changes when a Debian cluster is created or removed, when one of its files is
  * written, or when the links in the data directory change. No file's contents are read.
  */
-export async function debianFilesStamp(
+export async function debianFilesFingerprint(
   { dataDirectory }: StatePaths,
   { configurations } = DEBIAN_DIRECTORIES,
 ): Promise<string> {
@@ -125,7 +132,7 @@ export async function debianFilesStamp(
 
 /** Removes the decoy file, when the data is handed back to Debian. */
 export function removePurgeDecoy(file: string): void {
-  if (textIn(pgdataOf(file)) === `${DECOY_TEXT}\n`) rmSync(pgdataOf(file));
+  if (readTextIfAccessible(pgdataOf(file)) === `${DECOY_TEXT}\n`) rmSync(pgdataOf(file));
 }
 
 /** Returns the data directory of a Debian cluster, as Debian's tools determine it. */
@@ -143,14 +150,16 @@ function debianDataDirectoryOf(paths: StatePaths, file: string): string {
  * deletes the WAL and the tablespaces to which the Debian cluster's data directory links.
  */
 function wouldDropDeleteData(paths: StatePaths, file: string): boolean {
-  return storageDirectoriesOf(debianDataDirectoryOf(paths, file)).some((path) => holdsData(paths, path));
+  return storageDirectoriesOf(debianDataDirectoryOf(paths, file)).some((path) =>
+    containsClusterData(paths, path),
+  );
 }
 
 /**
  * Checks whether the Debian cluster has a data directory of its own. Such a cluster may be in use, so none of
  * its files is changed.
  */
-function hasOtherData(paths: StatePaths, file: string): boolean {
+function hasSeparateDataDirectory(paths: StatePaths, file: string): boolean {
   const directory = debianDataDirectoryOf(paths, file);
   return !isSameFile(directory, paths.dataDirectory) && existsSync(join(directory, "PG_VERSION"));
 }
@@ -159,7 +168,7 @@ function hasOtherData(paths: StatePaths, file: string): boolean {
  * Checks whether the directory is or contains the data directory, the WAL or a tablespace of guacamole's
  * server.
  */
-function holdsData({ dataDirectory }: StatePaths, directory: string): boolean {
+function containsClusterData({ dataDirectory }: StatePaths, directory: string): boolean {
   return storageDirectoriesOf(dataDirectory).some(
     (path) => isSameFile(path, directory) || isWithin(path, directory),
   );
@@ -187,9 +196,9 @@ function isGuardInvisibleToDebian({ stateDirectory }: StatePaths): boolean {
  * Checks whether a purge that reads no configuration, because `postgresql-common` is gone, would delete any
  * of guacamole's data.
  */
-function wouldBlindPurgeDeleteData(paths: StatePaths, file: string, { data }: DebianDirectories): boolean {
+function wouldFallbackPurgeDeleteData(paths: StatePaths, file: string, { data }: DebianDirectories): boolean {
   const { version, name } = debianClusterOf(file);
-  return holdsData(paths, existsSync(pgdataOf(file)) ? pgdataOf(file) : join(data, version, name));
+  return containsClusterData(paths, existsSync(pgdataOf(file)) ? pgdataOf(file) : join(data, version, name));
 }
 
 /**

@@ -16,20 +16,20 @@ import {
   describeHazard,
   type FormerStartMethods,
   type HostHazard,
-  hazardsForRoot,
+  hazardsNeedingAdministrator,
   remainingStartHazards,
 } from "../../cluster/adopt/former-starts.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { guardLineOf, isGuarded, writeGuard } from "../../postgres/adopt/start-guard.ts";
 import { managedDirectoryId } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn } from "../../system/own-processes.ts";
-import { managerOf, serviceOf } from "../adopt/other-manager.ts";
+import { findOtherHaManager, systemdServiceOf } from "../adopt/other-manager.ts";
 import { readJson } from "../json-file.ts";
 import { readPidFile } from "../postmaster.ts";
 import { parentOf } from "../process/process-table.ts";
 import { unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { disableConfiguration, findConfigurations } from "./configurations.ts";
+import { disableConfiguration, findExternalConfigurations } from "./configurations.ts";
 import { protectFromDebianPurge } from "./debian-purge.ts";
 import { formerUnitsIn, showServices, type UnitCriteria } from "./units.ts";
 
@@ -64,7 +64,7 @@ export async function findFormerStartMethods(
   const { dataDirectory } = paths;
   const record = readRecord(paths);
   const knownFiles = [...(record?.configFiles ?? []), ...(configFile === undefined ? [] : [configFile])];
-  const configurations = findConfigurations(paths, knownFiles);
+  const configurations = findExternalConfigurations(paths, knownFiles);
   const serviceProperties = await showServices();
   const configFiles = configurations.map(({ file }) => file);
   const criteria = {
@@ -77,7 +77,7 @@ export async function findFormerStartMethods(
     configurations,
     units: serviceProperties.ok ? formerUnitsIn(serviceProperties.value, criteria) : [],
     whyNoUnits: serviceProperties.ok ? null : serviceProperties.error,
-    manager: managerOf(dataDirectory),
+    manager: findOtherHaManager(dataDirectory),
     guardLine: guardLineOf(paths),
   };
 }
@@ -86,7 +86,7 @@ function formerServer(dataDirectory: string): UnitCriteria["server"] {
   const directory = managedDirectoryId(dataDirectory) === null ? directoryId(dataDirectory) : null;
   const pid = directory === null ? undefined : readPidFile(dataDirectory)?.pid;
   if (directory === null || pid === undefined || postgresIn(directory, pid) === null) return null;
-  const unit = serviceOf(pid);
+  const unit = systemdServiceOf(pid);
   // The unit's main process may be the postmaster's parent, such as a script that started the server and
   // waits for it.
   return unit === null ? null : { unit, pids: [pid, parentOf(pid) ?? pid] };
@@ -98,7 +98,7 @@ function formerServer(dataDirectory: string): UnitCriteria["server"] {
  */
 export async function recordFormerStartMethods(paths: StatePaths, configFile?: string): Promise<void> {
   const startMethods = await findFormerStartMethods(paths, configFile);
-  requireNoneEnabled(hazardsForRoot(startMethods));
+  requireNoStartMethodEnabled(hazardsNeedingAdministrator(startMethods));
   writeRecord(paths, startMethods, false);
 }
 
@@ -128,7 +128,7 @@ export async function disableFormerStartMethods({
   // wait for it.
   const methodsAfter =
     changedConfigurations.length === 0 ? methodsBefore : await findFormerStartMethods(paths);
-  requireNoneEnabled(remainingStartHazards(methodsAfter, true));
+  requireNoStartMethodEnabled(remainingStartHazards(methodsAfter, true));
   log.info("supervisor.former-ways.closed", {
     files: methodsAfter.configurations.map(({ file }) => file).join(", "),
   });
@@ -141,7 +141,7 @@ export async function disableFormerStartMethods({
  *
  * @throws {RequestRefused} while a former start method is enabled.
  */
-export async function completeDisabling(options: DisablingOptions): Promise<void> {
+export async function ensureFormerStartMethodsDisabled(options: DisablingOptions): Promise<void> {
   const { paths, clock } = options;
   // A host without a record had no data at the adoption. It has work to do only if it has never started
   // PostgreSQL, and its clone has brought the start guard of an adopted server.
@@ -161,7 +161,7 @@ export async function completeDisabling(options: DisablingOptions): Promise<void
   writeRecord(paths, startMethods, true);
 }
 
-function requireNoneEnabled(startMethods: readonly HostHazard[]): void {
+function requireNoStartMethodEnabled(startMethods: readonly HostHazard[]): void {
   if (startMethods.length > 0) throw unavailable(startMethods.map(describeHazard).join("; "));
 }
 

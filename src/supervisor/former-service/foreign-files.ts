@@ -24,7 +24,7 @@ export function ifAccessible<T>(read: () => T): T | null {
  * Returns the text of a file. Returns null if the file cannot be read, is no regular file, or is too large
  * for a configuration.
  */
-export function textIn(file: string): string | null {
+export function readTextIfAccessible(file: string): string | null {
   return ifAccessible(() => {
     const stat = statSync(file);
     return stat.isFile() && stat.size < FILE_BYTES_MAX ? readFileSync(file, "utf8") : null;
@@ -57,7 +57,8 @@ export interface ParsedSettings {
  * @param skippedDirectory a directory whose files are skipped.
  */
 export function readSettings(file: string, skippedDirectory?: string, depth = 0): ParsedSettings | null {
-  const text = depth > INCLUDE_DEPTH_MAX || dirname(file) === skippedDirectory ? null : textIn(file);
+  const text =
+    depth > INCLUDE_DEPTH_MAX || dirname(file) === skippedDirectory ? null : readTextIfAccessible(file);
   if (text === null) return null;
   const settings = new Map<string, string>();
   const files = [realpathSync(file)];

@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { MANAGERS, type Manager } from "../../cluster/adopt/former-starts.ts";
+import { OTHER_HA_MANAGERS, type OtherHaManager } from "../../cluster/adopt/former-starts.ts";
 import { patroniDataDirOf } from "../adopt/patroni-files.ts";
 import { isSameFile, readSettings } from "./foreign-files.ts";
 
@@ -23,7 +23,7 @@ export interface ProcessContext {
 }
 
 export interface ManagerCommand {
-  readonly manager: Manager;
+  readonly manager: OtherHaManager;
   readonly args: readonly string[];
 }
 
@@ -33,7 +33,7 @@ export function managerCommandOf([program = "", ...rest]: readonly string[]): Ma
     ? afterPythonOptions(rest)
     : [program, ...rest];
   const path = script.replace(/[./]__main__(\.py)?$|\.py$/, "");
-  const manager = MANAGERS.find((name) => name === basename(path));
+  const manager = OTHER_HA_MANAGERS.find((name) => name === basename(path));
   return manager === undefined ? null : { manager, args };
 }
 
@@ -57,7 +57,11 @@ function afterPythonOptions([first, ...rest]: readonly string[]): readonly strin
  * Checks whether the manager may be managing this data directory, since several managers may run on one host.
  * Returns true if the manager's data directory cannot be determined.
  */
-export function mayManage(command: ManagerCommand, context: ProcessContext, dataDirectory: string): boolean {
+export function mayManageDataDirectory(
+  command: ManagerCommand,
+  context: ProcessContext,
+  dataDirectory: string,
+): boolean {
   const configuredDirectory = DATA_DIRECTORY_FINDERS[command.manager](command.args, context);
   if (configuredDirectory === false) return false;
   const resolvedPath = configuredDirectory === null ? null : resolveProcessPath(configuredDirectory, context);
@@ -71,7 +75,7 @@ export function mayManage(command: ManagerCommand, context: ProcessContext, data
 type ConfiguredDirectory = string | null | false;
 
 const DATA_DIRECTORY_FINDERS: Readonly<
-  Record<Manager, (args: readonly string[], context: ProcessContext) => ConfiguredDirectory>
+  Record<OtherHaManager, (args: readonly string[], context: ProcessContext) => ConfiguredDirectory>
 > = {
   patroni: findPatroniDataDirectory,
   pg_autoctl: (args, { environment }) =>

@@ -1,15 +1,15 @@
 import type { Log } from "../../base/log.ts";
 import type { HostHazard } from "../../cluster/adopt/former-starts.ts";
 import {
-  dropStartOptions,
-  guardStampOf,
+  clearPostmasterOpts,
+  guardChangeKeyOf,
   isDataGuarded,
   isGuarded,
   writeGuard,
 } from "../../postgres/adopt/start-guard.ts";
 import { hasRecoverySignal, managedDirectoryId } from "../../postgres/data-directory.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { debianFilesStamp, debianPurgeRisks, protectFromDebianPurge } from "./debian-purge.ts";
+import { debianFilesFingerprint, debianPurgeRisks, protectFromDebianPurge } from "./debian-purge.ts";
 
 /**
  * Debian's files are checked once in this many checks of the guard. While the host is idle, checks are rare,
@@ -30,12 +30,12 @@ export class StartGuardManager {
   #isActive = false;
   #isAdopted = false;
   #isChecking = false;
-  #isDroppingOptions = false;
-  #previousStamp = "";
-  #verifiedStamp = "";
+  #isCleaningPostmasterOpts = false;
+  #previousFingerprint = "";
+  #verifiedFingerprint = "";
   #lastLoggedError = "";
   #checkCount = 0;
-  #debianFilesStamp = "";
+  #debianFilesFingerprint = "";
   #debianPurgeRisk: HostHazard | undefined;
 
   /**
@@ -79,15 +79,15 @@ export class StartGuardManager {
     this.#isChecking = true;
     try {
       // This covers a server that an earlier supervisor has started, or that was slow to listen.
-      await this.dropOptions();
+      await this.cleanPostmasterOpts();
       if (this.#checkCount++ % CHECKS_PER_DEBIAN_CHECK === 0 || isHostIdle) await this.#checkDebianFiles();
       const { dataDirectory } = this.#paths;
-      const stamp = await guardStampOf(this.#paths);
+      const stamp = await guardChangeKeyOf(this.#paths);
       // The files must be unchanged since the previous check. A program that is still writing
       // `postgresql.conf` would lose the rest of its output if the file were replaced now.
-      const isStable = stamp === this.#previousStamp;
-      this.#previousStamp = stamp;
-      if (!isStable || stamp === this.#verifiedStamp) return;
+      const isStable = stamp === this.#previousFingerprint;
+      this.#previousFingerprint = stamp;
+      if (!isStable || stamp === this.#verifiedFingerprint) return;
       if (!(await isDataGuarded(this.#paths))) {
         if (!isSupervisorIdle()) return;
         // Data that is not the cluster's, or that awaits recovery from an archive, gets the guard only when
@@ -98,7 +98,7 @@ export class StartGuardManager {
           this.#log.warn("supervisor.guard.rewritten", { dataDirectory, why });
         }
       }
-      this.#verifiedStamp = stamp;
+      this.#verifiedFingerprint = stamp;
       this.#onEdit();
       this.#lastLoggedError = "";
     } catch (error) {
@@ -112,21 +112,21 @@ export class StartGuardManager {
    * Removes guacamole's options from `postmaster.opts`, so that `pg_ctl restart` cannot use them to override
    * the guard. The promise never rejects, so callers need not await it.
    */
-  async dropOptions(): Promise<void> {
-    if (this.#isDroppingOptions) return;
-    this.#isDroppingOptions = true;
+  async cleanPostmasterOpts(): Promise<void> {
+    if (this.#isCleaningPostmasterOpts) return;
+    this.#isCleaningPostmasterOpts = true;
     try {
-      await dropStartOptions(this.#paths);
+      await clearPostmasterOpts(this.#paths);
     } catch (error) {
       this.#logError(error);
     } finally {
-      this.#isDroppingOptions = false;
+      this.#isCleaningPostmasterOpts = false;
     }
   }
 
   async #checkDebianFiles(): Promise<void> {
-    const stamp = await debianFilesStamp(this.#paths);
-    const hasChanged = stamp !== this.#debianFilesStamp;
+    const stamp = await debianFilesFingerprint(this.#paths);
+    const hasChanged = stamp !== this.#debianFilesFingerprint;
     // A known risk is checked again even if Debian's files are unchanged, because it may have been fixed in
     // the other cluster's data directory.
     if (
@@ -136,7 +136,7 @@ export class StartGuardManager {
       return;
     try {
       if (hasChanged) protectFromDebianPurge(this.#paths);
-      this.#debianFilesStamp = stamp;
+      this.#debianFilesFingerprint = stamp;
     } finally {
       [this.#debianPurgeRisk] = debianPurgeRisks(this.#paths);
     }

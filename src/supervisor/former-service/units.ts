@@ -9,10 +9,10 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { FormerUnit } from "../../cluster/adopt/former-starts.ts";
 import { runProgram } from "../../system/program.ts";
 import { debianClusterOf } from "./configurations.ts";
-import { isSameFile, textIn } from "./foreign-files.ts";
+import { isSameFile, readTextIfAccessible } from "./foreign-files.ts";
 import {
   managerCommandOf,
-  mayManage,
+  mayManageDataDirectory,
   optionIn,
   type ProcessContext,
   resolveProcessPath,
@@ -121,7 +121,7 @@ function programOfUnit(
   for (const file of valuesOf("EnvironmentFiles").map((each) =>
     each.replace(/ \(ignore_errors=\w+\)$/, ""),
   )) {
-    const text = textIn(file);
+    const text = readTextIfAccessible(file);
     if (text === null && existsSync(file)) isEnvironmentComplete = false;
     for (const line of text?.split("\n") ?? []) applyAssignments(environment, wordsOf(line));
   }
@@ -134,7 +134,7 @@ function programOfUnit(
   };
   for (const command of commandsOf(valuesOf("ExecStart"), environment)) {
     const managerCommand = managerCommandOf(command);
-    if (managerCommand !== null && mayManage(managerCommand, context, criteria.dataDirectory))
+    if (managerCommand !== null && mayManageDataDirectory(managerCommand, context, criteria.dataDirectory))
       return managerCommand.manager;
     if (startsServer(command, context, criteria))
       return name.startsWith("postgresql@") && isPgCtlCluster(command) ? "debian" : "postgres";
@@ -164,7 +164,7 @@ function* commandsOf(
     }
     for (const command of commandsIn(line)) {
       yield command;
-      const script = command[0]?.startsWith("/") === true ? textIn(command[0]) : null;
+      const script = command[0]?.startsWith("/") === true ? readTextIfAccessible(command[0]) : null;
       if (script !== null && /^#!.*sh\b/.test(script)) yield* commandsIn(script);
     }
   }
@@ -176,7 +176,7 @@ function* commandsOf(
  */
 function debianRepmgrdCommand(): readonly string[] {
   const defaults = new Map<string, string>();
-  for (const line of textIn("/etc/default/repmgrd")?.split("\n") ?? [])
+  for (const line of readTextIfAccessible("/etc/default/repmgrd")?.split("\n") ?? [])
     applyAssignments(defaults, wordsOf(line));
   return /^y/i.test(defaults.get("REPMGRD_ENABLED") ?? "")
     ? ["repmgrd", "-f", defaults.get("REPMGRD_CONF") ?? ""]

@@ -95,7 +95,7 @@ export class AccessRules {
   async applyIfAccepted(wanted: AccessLines | null): Promise<void> {
     const { inForce, problem } = this.#stored;
     if (problem === null && JSON.stringify(inForce) === JSON.stringify(wanted)) return;
-    const isKnownValid = wanted === null || this.#wasAccepted(wanted);
+    const isKnownValid = wanted === null || this.#wereAllLinesAccepted(wanted);
     const why = isKnownValid ? null : whyNotApplied(await this.test(wanted), inForce);
     const askedRevision = wanted?.revision ?? null;
     this.#store({
@@ -114,7 +114,7 @@ export class AccessRules {
    */
   async recheck(): Promise<void> {
     const { inForce } = this.#stored;
-    if (inForce === null || this.#wasAccepted(inForce)) return;
+    if (inForce === null || this.#wereAllLinesAccepted(inForce)) return;
     const result = await this.test(inForce);
     // If the test cannot run, the rules stay. They were accepted earlier, so they are most likely still
     // valid.
@@ -162,7 +162,7 @@ export class AccessRules {
    * Checks whether this PostgreSQL version has accepted every line before. Lines are independent, so a line
    * that was accepted in one file is valid in any other.
    */
-  #wasAccepted(lines: AccessLines): boolean {
+  #wereAllLinesAccepted(lines: AccessLines): boolean {
     const { version, proven } = this.#stored;
     return (
       version === this.#options.installation.version && hashesOf(lines).every((hash) => proven.includes(hash))

@@ -6,7 +6,7 @@ import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { type CustomTls, type CustomTlsInUse, NO_CUSTOM_TLS } from "../../cluster/identity/custom-tls.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { certificatePathOf } from "../../postgres/certificate-path.ts";
-import type { MemberFiles } from "../../postgres/conninfo.ts";
+import type { CredentialFiles } from "../../postgres/conninfo.ts";
 import { readJsonOrWarn } from "../json-file.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -57,7 +57,7 @@ export class TlsFiles {
     return this.#stored === null ? NO_CUSTOM_TLS : describeCustomTls(this.#stored);
   }
 
-  get memberFiles(): MemberFiles {
+  get memberFiles(): CredentialFiles {
     return memberFilesOf(this.#paths, this.#stored !== null);
   }
 
@@ -160,7 +160,7 @@ export class TlsFiles {
 }
 
 /** Returns the files with which this host connects to other members. */
-export function memberFilesOf(paths: StatePaths, hasCustomTls: boolean): MemberFiles {
+export function memberFilesOf(paths: StatePaths, hasCustomTls: boolean): CredentialFiles {
   return {
     caFile: hasCustomTls ? paths.memberCaFile : paths.caFile,
     certificateFile: hasCustomTls ? paths.memberCertificateFile : paths.certificateFile,
@@ -188,7 +188,7 @@ export interface CertificateSummary {
  * Returns a summary of each certificate in a PEM text.
  * @throws if the text has no certificate, or has one that cannot be read.
  */
-export function summariesOf(text: string): readonly CertificateSummary[] {
+export function certificateSummariesOf(text: string): readonly CertificateSummary[] {
   return pemsOf(text).map((pem) => {
     const { raw, issuer = "", validTo } = new X509Certificate(pem);
     const sha256 = createHash("sha256").update(raw).digest("hex");
@@ -203,12 +203,12 @@ function pemsOf(text: string): readonly string[] {
 }
 
 function describeServerCertificate(chain: string): CustomTlsInUse["shown"] {
-  const [leaf] = summariesOf(chain);
+  const [leaf] = certificateSummariesOf(chain);
   return leaf === undefined ? null : { ...leaf, path: certificatePathOf(pemsOf(chain)) };
 }
 
 function describeCustomTls({ shown, clients }: TlsFileContents): CustomTlsInUse {
-  const authorities = clients === null ? [] : summariesOf(clients.caPem);
+  const authorities = clients === null ? [] : certificateSummariesOf(clients.caPem);
   return {
     shown: shown === null ? null : describeServerCertificate(shown.certificatePem),
     clientAuthorities: authorities.map(({ sha256, endsAtMs }) => ({ sha256, endsAtMs })),

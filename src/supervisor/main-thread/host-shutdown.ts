@@ -13,7 +13,7 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { withinOr } from "../../base/within.ts";
+import { withDeadlineOr } from "../../base/within.ts";
 import {
   type HostShutdownProgress,
   type HostShutdownStep,
@@ -24,7 +24,7 @@ import {
 import { signalProcess } from "../../system/own-processes.ts";
 import type { MessageKind } from "../socket/messages.ts";
 import {
-  IMMEDIATE_DEADLINE_MS,
+  IMMEDIATE_SHUTDOWN_DEADLINE_MS,
   type SupervisorReport,
   type SupervisorRequest,
   type SupervisorResponse,
@@ -59,14 +59,14 @@ const NOTIFY_INTERVAL_MS = 1_000;
  * The time after which the other members know of this shutdown. By then their poolers send no more readers to
  * this host, and it is known which other hosts shut down too.
  */
-const PROPAGATION_MS = 2_000;
+const SHUTDOWN_NOTICE_PROPAGATION_MS = 2_000;
 const MEMBER_TIMEOUT_MS = 5_000;
 /**
  * A transaction that has run for longer than this is waited for, while all other sessions continue to work.
  */
 const SHORT_TRANSACTION_MS_MAX = 1_000;
 /** How long new sessions are refused while the last transactions finish. */
-const LAST_TRANSACTIONS_MS_MAX = 5_000;
+const FINAL_DRAIN_MS_MAX = 5_000;
 const QUERY_FAILURES_MAX = 3;
 const REQUEST_TIMEOUT_MS = 3_000;
 /**
@@ -195,7 +195,12 @@ export class HostShutdown {
 
   async #run(): Promise<void> {
     const { ask, clock } = this.#options;
-    const withdrawn = await withinOr(ask({ kind: "withdraw-pooler" }), REQUEST_TIMEOUT_MS, clock, () => null);
+    const withdrawn = await withDeadlineOr(
+      ask({ kind: "withdraw-pooler" }),
+      REQUEST_TIMEOUT_MS,
+      clock,
+      () => null,
+    );
     const lacksPooler = withdrawn?.ok === true && "isRunning" in withdrawn && !withdrawn.isRunning;
     void this.#watchTransactions();
     await this.#awaitMember();
@@ -218,7 +223,7 @@ export class HostShutdown {
   async #waitUntilDone(awaited: () => string | null): Promise<void> {
     for (let what = awaited(); what !== null; what = awaited()) {
       if (!this.#mayWait) return this.#addNote(`There is no time left to wait for ${what}.`);
-      if (this.#elapsedMs >= PROPAGATION_MS) this.#addNote(`Waiting for ${what}.`);
+      if (this.#elapsedMs >= SHUTDOWN_NOTICE_PROPAGATION_MS) this.#addNote(`Waiting for ${what}.`);
       await this.#options.clock.sleep(POLL_MS);
     }
   }
@@ -241,7 +246,7 @@ export class HostShutdown {
     );
     if (this.#isCancelled) return;
     const withinMs = Math.min(
-      Math.max(drainMs - this.#elapsedMs, LAST_TRANSACTIONS_MS_MAX),
+      Math.max(drainMs - this.#elapsedMs, FINAL_DRAIN_MS_MAX),
       stopMs - this.#elapsedMs,
     );
     let isDrained = false;
@@ -273,10 +278,11 @@ export class HostShutdown {
         break;
       }
       try {
-        const ages = await transactions.ages();
+        const ages = await transactions.queryAgesMs();
         this.#areCommitsStuck = transactions.isStuck;
         [this.#hasNoLongTransactions, failures] = [
-          this.#elapsedMs >= PROPAGATION_MS && ages.every((ms) => ms < SHORT_TRANSACTION_MS_MAX),
+          this.#elapsedMs >= SHUTDOWN_NOTICE_PROPAGATION_MS &&
+            ages.every((ms) => ms < SHORT_TRANSACTION_MS_MAX),
           0,
         ];
       } catch (error) {
@@ -290,7 +296,7 @@ export class HostShutdown {
   /**
    * Terminates the client sessions without interrupting their transactions. A smart shutdown makes PostgreSQL
    * refuse new sessions, and each existing session is then terminated between two transactions. Transactions
-   * that were already older than `LAST_TRANSACTIONS_MS_MAX` at the start are not waited for.
+   * that were already older than `FINAL_DRAIN_MS_MAX` at the start are not waited for.
    */
   async #terminateSessions(supervisorReport: SupervisorReport | null): Promise<void> {
     const { clock, guard } = this.#options;
@@ -300,16 +306,16 @@ export class HostShutdown {
     try {
       // This query opens the monitoring session, which must be connected before the signal makes PostgreSQL
       // refuse new sessions.
-      await transactions.ages().catch(() => transactions.ages());
+      await transactions.queryAgesMs().catch(() => transactions.queryAgesMs());
       signalProcess(server, "SIGTERM");
       const beganAtMs = clock.nowMs();
       for (
         let waitedMs = 0;
-        waitedMs < LAST_TRANSACTIONS_MS_MAX && this.#mayWait;
+        waitedMs < FINAL_DRAIN_MS_MAX && this.#mayWait;
         waitedMs = clock.nowMs() - beganAtMs
       ) {
         const sessions = await transactions.terminateIdleSessions();
-        const tooOld = (await transactions.ages()).filter((ms) => ms - waitedMs > LAST_TRANSACTIONS_MS_MAX);
+        const tooOld = (await transactions.queryAgesMs()).filter((ms) => ms - waitedMs > FINAL_DRAIN_MS_MAX);
         // Idle sessions are included in the count, because a session that is idle now could start its next
         // transaction before the stop.
         if (transactions.isStuck || tooOld.length >= sessions) break;
@@ -327,7 +333,7 @@ export class HostShutdown {
     const [reportBeforeStop, wasRunning] = [await this.#readSupervisorReport(), guard.server !== null];
     if (reportBeforeStop?.hasStandbySignal === false) this.#primaryStopStartedAtMs = clock.nowMs();
     await this.#terminateSessions(reportBeforeStop);
-    const remainingMs = this.#withinMs - this.#elapsedMs - IMMEDIATE_DEADLINE_MS;
+    const remainingMs = this.#withinMs - this.#elapsedMs - IMMEDIATE_SHUTDOWN_DEADLINE_MS;
     const deadlineMs = Math.round(
       Math.min(NO_PROGRESS_TIMEOUT_MS.most, Math.max(NO_PROGRESS_TIMEOUT_MS.least, remainingMs)),
     );
@@ -347,7 +353,7 @@ export class HostShutdown {
    * time.
    */
   async #readSupervisorReport(): Promise<SupervisorReport | null> {
-    const answer = await withinOr(
+    const answer = await withDeadlineOr(
       this.#options.ask({ kind: "look" }),
       REQUEST_TIMEOUT_MS,
       this.#options.clock,

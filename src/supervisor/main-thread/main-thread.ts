@@ -61,7 +61,7 @@ const DISK_STALLED_AFTER_MS = 1_000;
  * How long a health check waits for fresh facts from the disk thread. A load balancer gives a health check
  * half a second.
  */
-const FACTS_TIMEOUT_MS = 200;
+const DISK_FACTS_TIMEOUT_MS = 200;
 /**
  * The maximum number of requests that may wait for the disk thread. Further requests are refused, except for
  * `stop` and `look`.
@@ -99,7 +99,7 @@ const HANDLERS: {
   },
   "list-shared-ports": ({ health }) => ({ sharedPorts: health.sharedPorts }),
   "share-health": (mainThread, { place, calmMs }, connectionId) => {
-    mainThread.health.share(place, connectionId, calmMs);
+    mainThread.health.reopenSharedPorts(place, connectionId, calmMs);
     mainThread.setIdleInterval(calmMs ?? 0);
     return { sharedPorts: mainThread.health.sharedPorts, hearsLooks: true };
   },
@@ -130,12 +130,12 @@ export class MainThread {
    * is then dropped, because the member counts every exit that it receives.
    */
   #hasReportedExit = false;
-  #facts: DiskFacts | null = null;
+  #diskFacts: DiskFacts | null = null;
   /**
    * The pending request for facts from the disk thread. The promise resolves when the facts arrive, or after
-   * `FACTS_TIMEOUT_MS`. It stays set until the facts arrive, so that requests do not pile up.
+   * `DISK_FACTS_TIMEOUT_MS`. It stays set until the facts arrive, so that requests do not pile up.
    */
-  #factsRequest: Promise<void> | null = null;
+  #diskFactsRequest: Promise<void> | null = null;
 
   constructor(options: MainThreadOptions) {
     const { clock } = options;
@@ -221,7 +221,7 @@ export class MainThread {
   }
 
   /** Makes the supervisor refuse all further requests except `look` and `stop`. */
-  refuseWork(): void {
+  refuseFurtherRequests(): void {
     this.#isExiting = true;
   }
 
@@ -315,7 +315,7 @@ export class MainThread {
       const response = await this.link.call("request", { request, connectionId, disks: this.#diskStatus });
       if (response?.ok !== true) return response;
       const { hasStandbySignal = true, promises } = response.look;
-      if (!("isUnchanged" in response)) this.#facts = { ...this.#facts, hasStandbySignal, promises };
+      if (!("isUnchanged" in response)) this.#diskFacts = { ...this.#diskFacts, hasStandbySignal, promises };
       return { ...response, look: { ...response.look, disks: this.#diskStatus } };
     } catch (error) {
       return { ok: false, code: "unavailable", message: messageOf(error) };
@@ -329,7 +329,7 @@ export class MainThread {
     connectionId: number | null,
   ): Promise<SupervisorResponse | null> {
     this.health.recordObservationRequest(connectionId);
-    this.#disks?.offer();
+    this.#disks?.startTestsIfDue();
     this.orphanCheck.runIfDue();
     const immediateRefusal = this.#stalledDiskRefusal();
     if (immediateRefusal !== null) return immediateRefusal;
@@ -366,10 +366,10 @@ export class MainThread {
     server: string | null,
     wantsExisting: boolean,
   ): Promise<Omit<SupervisorFacts, "silentMs">> {
-    this.#factsRequest ??= this.#askForFacts(wantsExisting);
-    await this.#factsRequest;
-    if (this.#facts === null) throw new Error("the disk thread has told nothing yet");
-    const { existingServes, ...facts } = this.#facts;
+    this.#diskFactsRequest ??= this.#askForFacts(wantsExisting);
+    await this.#diskFactsRequest;
+    if (this.#diskFacts === null) throw new Error("the disk thread has told nothing yet");
+    const { existingServes, ...facts } = this.#diskFacts;
     const postmaster = this.#guard.server?.pid;
     const epoch = this.#guard.validLease?.epoch;
     return {
@@ -392,12 +392,12 @@ export class MainThread {
     const received = this.link
       .call("facts", { wantsExisting })
       .then((facts) => {
-        this.#facts = facts;
+        this.#diskFacts = facts;
       })
       .finally(() => {
-        this.#factsRequest = null;
+        this.#diskFactsRequest = null;
       });
-    await Promise.race([received, this.#options.clock.sleep(FACTS_TIMEOUT_MS)]);
+    await Promise.race([received, this.#options.clock.sleep(DISK_FACTS_TIMEOUT_MS)]);
   }
 
   #handleUpdate(update: DiskThreadUpdate): void {
@@ -405,7 +405,7 @@ export class MainThread {
     else if (update.kind === "server") {
       this.#guard.watch(update.server);
       this.#disks?.recordServerChange(update.server !== null);
-    } else if (update.kind === "lease") this.#guard.enforce(update.lease);
+    } else if (update.kind === "lease") this.#guard.enforceLease(update.lease);
     else if (update.kind === "stop-advances") this.#guard.recordStopProgress();
     else this.#options.onReplaced(update.kind);
   }

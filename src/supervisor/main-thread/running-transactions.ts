@@ -7,7 +7,7 @@ import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import type { ListenSettings } from "../../cluster/managed-settings.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { PoolerSession, type Row } from "../../postgres/pooler/pooler-session.ts";
-import { superuserSession } from "../../postgres/session-settings.ts";
+import { superuserSessionSettings } from "../../postgres/session-settings.ts";
 
 const QUERY_TIMEOUT_MS = 3_000;
 /**
@@ -62,7 +62,7 @@ export class RunningTransactions {
    * because the transactions cannot finish then.
    * @throws {Error} if the query fails.
    */
-  async ages(): Promise<readonly number[]> {
+  async queryAgesMs(): Promise<readonly number[]> {
     const rows = await this.#query(TRANSACTIONS_QUERY);
     const nowMs = this.#clock.nowMs();
     const commits = rows.filter((row) => row["wait_event"] === "SyncRep");
@@ -95,7 +95,7 @@ export class RunningTransactions {
         socketPath: `${socketDirectory}/.s.PGSQL.${port}`,
         user: "postgres",
         database: DATABASES[this.#failures % DATABASES.length] ?? "",
-        settings: superuserSession(null),
+        settings: superuserSessionSettings(null),
       },
       this.#clock,
     );

@@ -14,7 +14,7 @@ import { HostAlarm } from "../process/host-alarm.ts";
 import type { HostTime } from "../process/host-time.ts";
 import { onProcessExit } from "../process/process-exit.ts";
 import { isSameProcess, killProcess, processState, processTitle } from "../process/process-table.ts";
-import { IMMEDIATE_DEADLINE_MS, type SupervisorRequest } from "../socket/protocol.ts";
+import { IMMEDIATE_SHUTDOWN_DEADLINE_MS, type SupervisorRequest } from "../socket/protocol.ts";
 
 export interface ServerGuardOptions {
   readonly clock: Clock;
@@ -29,7 +29,7 @@ export interface ServerGuardOptions {
 }
 
 /** How long the disk thread has to report an exit or to carry out a stop, before the main thread steps in. */
-const GRACE_MS = 250;
+const DISK_THREAD_GRACE_MS = 250;
 /**
  * The interval at which an expired lease is checked again, because a server may still be started under that
  * lease.
@@ -92,12 +92,15 @@ export class ServerGuard {
     clearTimeout(this.#exitTimer);
     this.#server = server;
     const scheduleExitReport = (): void => {
-      this.#exitTimer = setTimeout(() => this.#options.onUnreportedExit() || scheduleExitReport(), GRACE_MS);
+      this.#exitTimer = setTimeout(
+        () => this.#options.onUnreportedExit() || scheduleExitReport(),
+        DISK_THREAD_GRACE_MS,
+      );
     };
     this.#unwatch = server && onProcessExit(server, scheduleExitReport);
   }
 
-  enforce(lease: Lease | null): void {
+  enforceLease(lease: Lease | null): void {
     this.#lease = lease;
     this.#checkLease();
   }
@@ -112,15 +115,21 @@ export class ServerGuard {
 
   /**
    * Stops the current server with signals, unless the disk thread answers the same `stop` request within
-   * `GRACE_MS`.
+   * `DISK_THREAD_GRACE_MS`.
    */
   async backUp(request: SupervisorRequest<"stop">, isAnswered: () => boolean): Promise<void> {
     const { mode, deadlineMs, whileAdvancing, cleanWithinMs } = request;
     const server = this.#server;
-    await this.#options.clock.sleep(GRACE_MS);
+    await this.#options.clock.sleep(DISK_THREAD_GRACE_MS);
     if (server === null || isAnswered()) return;
     if (mode === "fast")
-      await this.#stopServer(server, deadlineMs, IMMEDIATE_DEADLINE_MS, whileAdvancing, cleanWithinMs);
+      await this.#stopServer(
+        server,
+        deadlineMs,
+        IMMEDIATE_SHUTDOWN_DEADLINE_MS,
+        whileAdvancing,
+        cleanWithinMs,
+      );
     else await this.#stopServer(server, null, deadlineMs);
   }
 
@@ -154,7 +163,7 @@ export class ServerGuard {
     if (fastMs !== null) {
       signalProcess(server, "SIGINT");
       await clock.sleep(Math.max(fastMs, cleanWithinMs));
-      const remainingMs = () => this.#lastProgressAtMs + fastMs + GRACE_MS - clock.nowMs();
+      const remainingMs = () => this.#lastProgressAtMs + fastMs + DISK_THREAD_GRACE_MS - clock.nowMs();
       while (whileAdvancing && remainingMs() > 0) await clock.sleep(remainingMs());
     }
     signalProcess(server, "SIGQUIT");

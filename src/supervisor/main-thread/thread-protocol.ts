@@ -6,7 +6,7 @@ import type { LogFields } from "../../base/log.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
 import type { StartedProcess } from "../../system/own-processes.ts";
 import type { Lease } from "../failover/lease.ts";
-import type { StartedWith } from "../process/started-with.ts";
+import type { SupervisorStartSettings } from "../process/started-with.ts";
 import type { SupervisorEvent, SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { SupervisorFacts } from "../status/view-without-member.ts";
@@ -22,7 +22,7 @@ export interface SupervisorSettings {
    * supervisor then stops PostgreSQL cleanly before it exits, and reaps orphaned processes.
    */
   readonly isContainer: boolean;
-  readonly startedWith: StartedWith;
+  readonly startedWith: SupervisorStartSettings;
   /** The version and commit of this binary. */
   readonly release: string;
   /** The command that starts the process in which a restore test runs. */

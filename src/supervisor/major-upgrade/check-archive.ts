@@ -7,7 +7,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { chmod, mkdir, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { directoryInCommand, withoutMajor } from "../../cluster/backup/archive-setting.ts";
+import { directoryInCommand, withoutMajorSubdirectory } from "../../cluster/backup/archive-setting.ts";
 import { PGBACKREST_ONLY_PATTERN } from "../../cluster/major-upgrade/former-archives.ts";
 import type { UpgradeFacts } from "../../cluster/major-upgrade/major-upgrade.ts";
 import {
@@ -52,7 +52,7 @@ export async function checkArchive(
           `guacamole.toml does not name pgBackRest under [backup], so no WAL of PostgreSQL ${to} is archived until you run 'pgbackrest stanza-upgrade'`,
         ];
   const directory = directoryInCommand(restoreCommand);
-  if (directory !== null) await createMajorArchive(directory);
+  if (directory !== null) await createArchiveForMajorVersion(directory);
   for (const wal of [FIRST_HISTORY_FILE, lastArchived])
     if (wal !== null && (await isInArchive(job, restoreCommand, wal)))
       throw new Error(`the new archive has ${wal} already. Give an empty archive`);
@@ -72,10 +72,10 @@ export async function checkArchive(
  * Creates the archive directory for the WAL of another major version.
  * @throws {Error} if the directory already contains WAL, or if its disk may not be mounted.
  */
-export async function createMajorArchive(directory: string): Promise<void> {
+export async function createArchiveForMajorVersion(directory: string): Promise<void> {
   // Every host runs this code, so no host may initialize an empty directory that could be the mount point of
   // an unmounted disk.
-  if (directory === withoutMajor(directory)) requireArchive(directory);
+  if (directory === withoutMajorSubdirectory(directory)) requireArchive(directory);
   else await createArchiveSubdirectory(directory);
   const existingSegment = foreignSegmentIn(directory, null);
   if (existingSegment !== null)

@@ -3,7 +3,10 @@
 import { existsSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { renderBytes } from "../../base/byte-size.ts";
-import { KEEPS_REPLICATION_FROM, userCodeWarningOf } from "../../cluster/major-upgrade/major-upgrade.ts";
+import {
+  KEEPS_REPLICATION_FROM_MAJOR,
+  userCodeWarningOf,
+} from "../../cluster/major-upgrade/major-upgrade.ts";
 import { firstSpaceShortage } from "../../disk/disk-space.ts";
 import { requireControlData } from "../../postgres/control-data.ts";
 import { requireMovable } from "../../postgres/major-upgrade/carried-over-entries.ts";
@@ -20,7 +23,7 @@ import { requireArchiveCaughtUp } from "./archive-remaining-wal.ts";
 import { checkArchive } from "./check-archive.ts";
 import { testRelink } from "./trial-steps.ts";
 import {
-  requireLinksOutside,
+  requireTablespacesAndWalOutside,
   type StepResult,
   serverOf,
   type UpgradeJob,
@@ -29,9 +32,9 @@ import {
 import {
   removeNewData,
   separateWalDirectoryOf,
-  standInPathsOf,
+  trialDataPathsOf,
   upgradePathsOf,
-  upgradeWalOf,
+  upgradeWalDirectoryOf,
 } from "./upgrade-paths.ts";
 
 const SPARE_BYTES = 200 * 2 ** 20;
@@ -45,7 +48,7 @@ export async function checkHost(job: UpgradeJob): Promise<StepResult> {
   const run = upgradeRunOf(job);
   const server = serverOf(job);
   data.requireRenamable();
-  requireLinksOutside(paths.dataDirectory);
+  requireTablespacesAndWalOutside(paths.dataDirectory);
   requireMovable(paths.dataDirectory);
   requireUnusedPaths(job);
   const { facts, isPrimary, extensions, catalogBytes, lastArchived, locks, ownSubscriptions, authors } =
@@ -57,7 +60,7 @@ export async function checkHost(job: UpgradeJob): Promise<StepResult> {
     run,
     server,
     await requireControlData(installation, paths.dataDirectory),
-    wal && upgradeWalOf(wal),
+    wal && upgradeWalDirectoryOf(wal),
   );
   const newControl = await requireControlData(run.made.programs, run.made.dataDirectory);
   await testRelink(job, newControl);
@@ -67,7 +70,8 @@ export async function checkHost(job: UpgradeJob): Promise<StepResult> {
   const schemaNotes = isPrimary ? await testSchemaOf(job) : [];
   if (request.isUpgrader !== true) await removeNewData(paths, null);
   const subscriptionsNote = `the subscriptions ${ownSubscriptions.join(", ")} replicate from this same server, and stop with it. Stop writes to their source databases first: if a change is not yet replicated, the upgrade is undone`;
-  const areSubscriptionsAtRisk = ownSubscriptions.length > 0 && installation.major >= KEEPS_REPLICATION_FROM;
+  const areSubscriptionsAtRisk =
+    ownSubscriptions.length > 0 && installation.major >= KEEPS_REPLICATION_FROM_MAJOR;
   const locksNote = `max_locks_per_transaction stays at ${locks}, which has room for half as many locks from PostgreSQL 19 on. If it was chosen for an earlier major version, double it`;
   const losesLocks = isPrimary && locks !== null && installation.major < 19 && request.to >= 19;
   return {
@@ -89,7 +93,7 @@ export async function checkHost(job: UpgradeJob): Promise<StepResult> {
  */
 function testSchemaOf(job: UpgradeJob): Promise<readonly string[]> {
   const { paths, request, clock } = job;
-  const run = upgradeRunOf(job, [paths.dataDirectory, upgradePathsOf(standInPathsOf(paths)).newDirectory]);
+  const run = upgradeRunOf(job, [paths.dataDirectory, upgradePathsOf(trialDataPathsOf(paths)).newDirectory]);
   return testSchema({ run, server: serverOf(job), mayRunCode: request.isUpgrader === true, clock });
 }
 

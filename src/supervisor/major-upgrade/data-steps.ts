@@ -22,7 +22,7 @@ import {
   type UpgradeJob,
   upgradeRunOf,
 } from "./upgrade-job.ts";
-import { separateWalDirectoryOf, upgradePathsOf, upgradeWalOf } from "./upgrade-paths.ts";
+import { separateWalDirectoryOf, upgradePathsOf, upgradeWalDirectoryOf } from "./upgrade-paths.ts";
 
 /**
  * The step `upgrade`, on the primary's host. It archives the last WAL, runs `pg_upgrade`, and writes the
@@ -76,7 +76,7 @@ export async function relinkStandby(job: UpgradeJob, read: RelinkOptions["read"]
   const { linked, fetched } = await relink({
     oldDirectory: paths.dataDirectory,
     newDirectory,
-    walDirectory: wal && upgradeWalOf(wal),
+    walDirectory: wal && upgradeWalDirectoryOf(wal),
     bundleHash: made.bundleHash,
     read,
     signal,

@@ -30,7 +30,7 @@ import type { DataDirectory, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { checkHost } from "./check-step.ts";
 import { relinkStandby, upgradePrimary } from "./data-steps.ts";
-import { PieceExchange } from "./piece-exchange.ts";
+import { FilePieceReceiver } from "./piece-exchange.ts";
 import { runTrialUpgrade } from "./trial-steps.ts";
 import { type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
 import {
@@ -45,10 +45,10 @@ import {
 } from "./upgrade-paths.ts";
 
 /** From this major version on, `pg_upgrade` preserves most planner statistics. */
-const KEEPS_STATISTICS_FROM = 18;
+const KEEPS_STATISTICS_FROM_MAJOR = 18;
 const JOBS_MAX = 4;
 
-export interface HostUpgradeParts extends Omit<UpgradeJob, "request" | "signal" | "program"> {
+export interface HostUpgradeDependencies extends Omit<UpgradeJob, "request" | "signal" | "program"> {
   /** Called when a step has finished or failed. */
   readonly onStepFinished: () => void;
 }
@@ -77,14 +77,14 @@ interface UpgradeRecord {
 const PIECE_BYTES = 512 * 1024;
 
 export class HostUpgrade {
-  readonly #parts: HostUpgradeParts;
+  readonly #dependencies: HostUpgradeDependencies;
   readonly #upgradePaths: UpgradePaths;
-  readonly #pieces = new PieceExchange();
+  readonly #pieces = new FilePieceReceiver();
   readonly #job: HostJob<UpgradeRecord>;
   #dataBeforeUpgrade: DataDirectory | null = null;
 
-  constructor(parts: HostUpgradeParts) {
-    this.#parts = parts;
+  constructor(parts: HostUpgradeDependencies) {
+    this.#dependencies = parts;
     this.#upgradePaths = upgradePathsOf(parts.paths);
     this.#job = parts.jobs.add("upgrade", () => this.#recover());
   }
@@ -107,7 +107,7 @@ export class HostUpgrade {
     if (record?.report.state !== "working") return;
     // A killed process holds its files for a moment, and must not be mistaken for this member's server.
     while (killServersIn(this.#serverDirectoriesOf(record.report))) Bun.sleepSync(1);
-    if (record.report.step === "upgrade") setControlFileAside(this.#parts.paths.dataDirectory, false);
+    if (record.report.step === "upgrade") setControlFileAside(this.#dependencies.paths.dataDirectory, false);
     // An interrupted `complete` step is forgotten, so that the statistics are gathered again.
     if (record.report.step === "complete") this.#job.save(null);
     else
@@ -128,7 +128,7 @@ export class HostUpgrade {
    */
   async begin(request: SupervisorRequest<"begin-upgrade-step">): Promise<void> {
     const { operationId, epoch, step, to } = request;
-    const { data, fencing, postmaster } = this.#parts;
+    const { data, fencing, postmaster } = this.#dependencies;
     const inspected = await data.inspect();
     const { report } = this;
     if (!this.#job.admit(operationId, report?.operationId === operationId && report.step === step)) return;
@@ -146,12 +146,15 @@ export class HostUpgrade {
       postmaster.isUsedByPgUpgrade = true;
     }
     this.#job.start(operationId, ({ signal }) =>
-      this.#carryOut({ ...this.#parts, request, signal, program: this.#job.program(signal) }, workingReport),
+      this.#runAndRecordStep(
+        { ...this.#dependencies, request, signal, program: this.#job.program(signal) },
+        workingReport,
+      ),
     );
   }
 
-  async #carryOut(job: UpgradeJob, workingReport: UpgradeReport): Promise<void> {
-    const { log, clock, paths, postmaster, data, onStepFinished } = this.#parts;
+  async #runAndRecordStep(job: UpgradeJob, workingReport: UpgradeReport): Promise<void> {
+    const { log, clock, paths, postmaster, data, onStepFinished } = this.#dependencies;
     const { step } = workingReport;
     log.info("supervisor.upgrade.begun", { step, to: job.request.to });
     let result: UpgradeReport;
@@ -193,7 +196,7 @@ export class HostUpgrade {
       case "relink":
         return relinkStandby(job, (path) => this.#pieces.read(path, job.signal));
       case "complete":
-        return complete(job);
+        return gatherPlannerStatistics(job);
       default:
         return unreachable(step);
     }
@@ -201,7 +204,7 @@ export class HostUpgrade {
 
   /** Returns the data directories in which this step starts servers. */
   #serverDirectoriesOf({ step }: UpgradeReport): readonly string[] {
-    const memberDirectories = step === "upgrade" ? [this.#parts.paths.dataDirectory] : [];
+    const memberDirectories = step === "upgrade" ? [this.#dependencies.paths.dataDirectory] : [];
     const { newDirectory, rehearsalDirectory: standInDirectory } = this.#upgradePaths;
     const standInNames = unlessMissingSync(() => readdirSync(standInDirectory)) ?? [];
     return [...memberDirectories, newDirectory, ...standInNames.map((name) => join(standInDirectory, name))];
@@ -214,7 +217,7 @@ export class HostUpgrade {
   takePiece({ operationId, piece }: SupervisorRequest<"take-piece">): Promise<PiecePosition | null> {
     const isWorking = () => this.report?.operationId === operationId && this.report.state === "working";
     if (piece !== undefined && isWorking()) this.#pieces.deliver(piece);
-    return this.#pieces.nextRequested(isWorking, this.#parts.clock);
+    return this.#pieces.nextRequested(isWorking, this.#dependencies.clock);
   }
 
   /** Reads a piece of the upgraded data on the primary's host. @returns the piece in base64. */
@@ -235,10 +238,10 @@ export class HostUpgrade {
    * data, the call waits for the removal, because a server is waiting to start. Otherwise the removal runs in
    * the background.
    */
-  async discard({ operationId, isRollback }: SupervisorRequest<"discard-upgrade">): Promise<void> {
+  async discardNewData({ operationId, isRollback }: SupervisorRequest<"discard-upgrade">): Promise<void> {
     const record = this.#job.stored;
     if (record?.report.operationId !== operationId || record.switching !== undefined) return;
-    const { paths } = this.#parts;
+    const { paths } = this.#dependencies;
     this.#job.abort(CANCELLED);
     if (locksData(record.report)) {
       await this.#job.ended();
@@ -258,8 +261,8 @@ export class HostUpgrade {
    * Switches to the new data, which has become the cluster's data. The request names the first epoch of the
    * new data.
    */
-  async switch({ operationId, epoch }: SupervisorRequest<"switch-upgrade">): Promise<void> {
-    const { data, paths, log } = this.#parts;
+  async switchToNewData({ operationId, epoch }: SupervisorRequest<"switch-upgrade">): Promise<void> {
+    const { data, paths, log } = this.#dependencies;
     const record = this.#job.stored;
     if (record?.report.operationId !== operationId) return;
     let { switching } = record;
@@ -273,7 +276,7 @@ export class HostUpgrade {
       if (!isNewDataIntact) {
         const why = `${newDirectory} is gone, or a server was started on the old data, whose files it shares`;
         log.error("supervisor.upgrade.given-up", { why });
-        await this.discard({ kind: "discard-upgrade", operationId });
+        await this.discardNewData({ kind: "discard-upgrade", operationId });
         throw unavailable(why);
       }
       requireMovable(paths.dataDirectory);
@@ -283,7 +286,7 @@ export class HostUpgrade {
       const oldData = data.contents();
       const marker =
         oldData.kind === "foreign" && oldData.isOfOtherMajor ? readMarker(paths.dataDirectory) : null;
-      markDataDirectory(newDirectory, marker?.clusterId ?? data.requireOurs("replace"));
+      markDataDirectory(newDirectory, marker?.clusterId ?? data.requireManagedData("replace"));
       switching = {
         epoch,
         dataId: UPGRADED_DATA_ID_PREFIX + randomUUID(),
@@ -296,7 +299,7 @@ export class HostUpgrade {
 
   /** Replaces the old data with the new data. After a crash, the replacement continues where it stopped. */
   #swapDirectories({ epoch, dataId, walDirectory }: NonNullable<UpgradeRecord["switching"]>): void {
-    const { paths, data, fencing, installation, inherited, log } = this.#parts;
+    const { paths, data, fencing, installation, inherited, log } = this.#dependencies;
     const { dataDirectory } = paths;
     const { bundleFile } = this.#upgradePaths;
     const beforeOldLeaves = () => {
@@ -321,7 +324,7 @@ export class HostUpgrade {
 
   #controlHash(): string {
     return Bun.SHA256.hash(
-      readFileSync(join(this.#parts.paths.dataDirectory, "global", "pg_control")),
+      readFileSync(join(this.#dependencies.paths.dataDirectory, "global", "pg_control")),
       "hex",
     );
   }
@@ -333,7 +336,7 @@ export class HostUpgrade {
  * Gathers planner statistics after an upgrade. pgBackRest's stanza is upgraded by `StanzaLoop` instead, which
  * also runs in a standby cluster.
  */
-async function complete(job: UpgradeJob): Promise<StepResult> {
+async function gatherPlannerStatistics(job: UpgradeJob): Promise<StepResult> {
   if (job.request.isRollback === true) return { notes: [] };
   const problem = await analyze(job);
   if (problem !== null) throw new Error(problem);
@@ -347,7 +350,7 @@ async function analyze(job: UpgradeJob): Promise<string | null> {
     join(server.binDirectory, "vacuumdb"),
     ...[`--host=${server.socketDirectory}`, `--port=${server.port}`, "--username=postgres"],
     ...["--all", "--analyze-in-stages", `--jobs=${Math.min(JOBS_MAX, availableParallelism())}`],
-    ...(job.installation.major >= KEEPS_STATISTICS_FROM ? ["--missing-stats-only"] : []),
+    ...(job.installation.major >= KEEPS_STATISTICS_FROM_MAJOR ? ["--missing-stats-only"] : []),
   ];
   const result = await runProgram({ command, environment: superuserEnvironmentOf(server), ...job.program });
   if (!result.ok)

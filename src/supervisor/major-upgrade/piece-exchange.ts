@@ -8,7 +8,7 @@ const POLL_MS = 2;
  * Receives the primary's files on a standby. The standby's supervisor cannot reach other hosts, so its member
  * fetches the files from the primary, and delivers them piece by piece.
  */
-export class PieceExchange {
+export class FilePieceReceiver {
   #pendingRequest: { readonly place: PiecePosition; readonly delivery: PromiseWithResolvers<Buffer> } | null =
     null;
 

@@ -13,7 +13,7 @@ import { type ControlData, requireControlData } from "../../postgres/control-dat
 import { ensureStandbySignal, majorOfData, removeStandbySignal } from "../../postgres/data-directory.ts";
 import { buildManifest, type Manifest, writeBundle } from "../../postgres/major-upgrade/bundle.ts";
 import { initdbLike, querySingleUser, type UpgradeRun } from "../../postgres/major-upgrade/pg-upgrade.ts";
-import { modesOf } from "../../postgres/major-upgrade/relation-files.ts";
+import { permissionModesOf } from "../../postgres/major-upgrade/relation-files.ts";
 import { relink } from "../../postgres/major-upgrade/relink.ts";
 import { superuserEnvironmentOf } from "../../postgres/major-upgrade/survey-server.ts";
 import { failureMessagesOf } from "../../postgres/parameters/validate-config.ts";
@@ -30,15 +30,15 @@ import { type StepResult, serverOf, type UpgradeJob, upgradeRunOf } from "./upgr
 import {
   removeLinkedData,
   removeNewData,
-  removeStandIn,
-  STAND_IN_TABLESPACE_DIRECTORY,
+  removeTrialData,
   separateWalDirectoryOf,
   setTablespaceLinksReadOnly,
-  standInPathsOf,
-  standInWalOf,
   swapInNewData,
+  TRIAL_TABLESPACE_DIRECTORY,
+  trialDataPathsOf,
+  trialWalDirectoryOf,
   upgradePathsOf,
-  upgradeWalOf,
+  upgradeWalDirectoryOf,
 } from "./upgrade-paths.ts";
 
 /**
@@ -49,19 +49,19 @@ import {
 export async function testRelink(job: UpgradeJob, control: ControlData): Promise<void> {
   const { paths, signal } = job;
   const { newDirectory, bundleFile } = upgradePathsOf(paths);
-  const standIn = standInPathsOf(paths);
+  const standIn = trialDataPathsOf(paths);
   try {
     const { manifest, synced } = await buildManifest(paths.dataDirectory, newDirectory, control, 0n);
     await synced;
-    const { links, directories: tablespaceDirectories } = await samplesOf(paths.dataDirectory);
+    const { links, directories: tablespaceDirectories } = await sampleLinksOf(paths.dataDirectory);
     const directories = [...manifest.directories, ...tablespaceDirectories];
     const bundleHash = await writeBundle(bundleFile, newDirectory, { ...manifest, directories, links });
     const wal = separateWalDirectoryOf(paths);
-    const walDirectory = wal && join(standInWalOf(wal), "wal");
+    const walDirectory = wal && join(trialWalDirectoryOf(wal), "wal");
     await relink({
       oldDirectory: paths.dataDirectory,
       newDirectory: upgradePathsOf(standIn).newDirectory,
-      walDirectory: walDirectory && upgradeWalOf(walDirectory),
+      walDirectory: walDirectory && upgradeWalDirectoryOf(walDirectory),
       bundleHash,
       read: () => piecesOf(bundleFile),
       signal,
@@ -73,20 +73,20 @@ export async function testRelink(job: UpgradeJob, control: ControlData): Promise
       : "";
     throw new Error(`a test of linking the standbys' files failed: ${messageOf(cause)}${hint}`, { cause });
   }
-  await removeStandIn(paths);
+  await removeTrialData(paths);
 }
 
 /**
  * Returns a directory in each tablespace, and a link for one sample file of each database in each tablespace.
  * The link's new name is on the same disk on which the upgrade would link the file.
  */
-async function samplesOf(dataDirectory: string): Promise<Pick<Manifest, "directories" | "links">> {
+async function sampleLinksOf(dataDirectory: string): Promise<Pick<Manifest, "directories" | "links">> {
   const major = majorOfData(dataDirectory);
   const tablespaceDirectories = tablespaceLinksOf(dataDirectory).flatMap((link) => {
     const tablespaceLink = join("pg_tblspc", basename(link));
     return versionDirectoriesOf(link, major).map((each) => ({
       old: join(tablespaceLink, basename(each)),
-      made: join(tablespaceLink, STAND_IN_TABLESPACE_DIRECTORY),
+      made: join(tablespaceLink, TRIAL_TABLESPACE_DIRECTORY),
     }));
   });
   const links: Manifest["links"][number][] = [];
@@ -117,14 +117,14 @@ async function* piecesOf(file: string): AsyncGenerator<Buffer> {
  */
 export async function runTrialUpgrade(job: UpgradeJob): Promise<StepResult> {
   const { paths, installation, request, clock, signal } = job;
-  const standIn = standInPathsOf(paths);
+  const standIn = trialDataPathsOf(paths);
   const { dataDirectory: copy } = standIn;
   const { newDirectory, bundleFile } = upgradePathsOf(standIn);
   const run = upgradeRunOf(job, [copy, newDirectory]);
   await copyServer(job, copy);
   await recoverCopy(run);
-  const walDirectory = await moveWalOut(job, copy);
-  const newWal = walDirectory && upgradeWalOf(walDirectory);
+  const walDirectory = await moveCopyWalToWalDisk(job, copy);
+  const newWal = walDirectory && upgradeWalDirectoryOf(walDirectory);
   await initdbLike(run, serverOf(job), await requireControlData(installation, copy), newWal);
   const { made, notes, manifest } = await upgradeAndBundle(job, run);
   await removeLinkedData(copy, request.to, [newDirectory, newWal]);
@@ -153,7 +153,7 @@ async function copyServer(job: UpgradeJob, copy: string): Promise<void> {
   if (whyNoFreeSpace !== null) throw new Error(whyNoFreeSpace);
   await mkdir(dirname(copy), { mode: 0o700 });
   const mappings = tablespaceLinksOf(dataDirectory).map((link) =>
-    tablespaceMappingOption(readlinkSync(link), join(realpathSync(link), STAND_IN_TABLESPACE_DIRECTORY)),
+    tablespaceMappingOption(readlinkSync(link), join(realpathSync(link), TRIAL_TABLESPACE_DIRECTORY)),
   );
   const copied = await runProgram({
     command: [
@@ -193,11 +193,11 @@ async function recoverCopy(run: UpgradeRun): Promise<void> {
  * @returns what `separateWalDirectoryOf` would return for the copy. That is a directory inside the copy's WAL
  * directory, if the member's WAL directory cannot be renamed.
  */
-async function moveWalOut({ paths }: UpgradeJob, copy: string): Promise<string | null> {
+async function moveCopyWalToWalDisk({ paths }: UpgradeJob, copy: string): Promise<string | null> {
   const wal = separateWalDirectoryOf(paths);
   if (wal === null) return null;
-  const [link, target] = [join(copy, "pg_wal"), join(standInWalOf(wal), "wal")];
-  await mkdir(target, { recursive: true, mode: modesOf(copy).directory });
+  const [link, target] = [join(copy, "pg_wal"), join(trialWalDirectoryOf(wal), "wal")];
+  await mkdir(target, { recursive: true, mode: permissionModesOf(copy).directory });
   await cp(link, target, { recursive: true });
   await rm(link, { recursive: true });
   await symlink(target, link);

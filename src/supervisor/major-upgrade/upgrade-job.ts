@@ -6,12 +6,12 @@ import { type ControlData, requireControlData } from "../../postgres/control-dat
 import { requireMovable } from "../../postgres/major-upgrade/carried-over-entries.ts";
 import type { UpgradeRun } from "../../postgres/major-upgrade/pg-upgrade.ts";
 import type { LocalServer } from "../../postgres/major-upgrade/survey-server.ts";
-import { remedyInImage } from "../../postgres/stock-image.ts";
+import { containerInstallAdvice } from "../../postgres/stock-image.ts";
 import { isWithin, tablespacesOf } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
-import type { JobProgram } from "../../system/program.ts";
+import type { JobProgramOptions } from "../../system/program.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { upgradePathsOf } from "./upgrade-paths.ts";
 
@@ -19,11 +19,11 @@ import { upgradePathsOf } from "./upgrade-paths.ts";
  * The request and the supervisor's components with which each step of an upgrade works. A step that fails
  * throws an error with a message for the operator.
  */
-export interface UpgradeJob extends Parts {
+export interface UpgradeJob extends SupervisorComponents {
   readonly request: SupervisorRequest<"begin-upgrade-step">;
   readonly inherited: InheritedWal;
   readonly signal: AbortSignal;
-  readonly program: JobProgram;
+  readonly program: JobProgramOptions;
 }
 
 export type StepResult = Pick<UpgradeReport, "facts" | "made" | "notes">;
@@ -32,7 +32,7 @@ export type StepResult = Pick<UpgradeReport, "facts" | "made" | "notes">;
 export function newInstallationOf({ installation, request: { to } }: UpgradeJob): Installation {
   const found = installation.ofMajor(to);
   if (found.ok) return found.value;
-  const imageRemedy = remedyInImage(to);
+  const imageRemedy = containerInstallAdvice(to);
   if (imageRemedy !== null) throw new Error(`PostgreSQL ${to} is not installed: ${imageRemedy}`);
   throw new Error(
     `PostgreSQL ${to} is not installed. It is looked for in /usr/lib/postgresql, /usr/pgsql-*, beside postgres.bin-dir and in guacamole's PATH`,
@@ -80,7 +80,7 @@ export function serverOf({
  * Checks that no tablespace and no separate WAL directory is inside the data directory. The old data
  * directory is finally renamed and removed, together with anything that the new data would have inside it.
  */
-export function requireLinksOutside(dataDirectory: string): void {
+export function requireTablespacesAndWalOutside(dataDirectory: string): void {
   const wal = join(dataDirectory, "pg_wal");
   const directories = [
     ...tablespacesOf(dataDirectory),
@@ -106,7 +106,7 @@ export async function requireShutDownAtCheckpoint({
   data.requireStopped();
   data.requireTrusted("it is not upgraded");
   data.refuseUnexpectedData("it is not upgraded");
-  requireLinksOutside(paths.dataDirectory);
+  requireTablespacesAndWalOutside(paths.dataDirectory);
   requireMovable(paths.dataDirectory);
   const control = await requireControlData(installation, paths.dataDirectory);
   const { state, checkpointLsn } = control;

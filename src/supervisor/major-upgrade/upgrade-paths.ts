@@ -40,16 +40,16 @@ export function upgradePathsOf({ dataDirectory, stateDirectory }: StatePaths): U
  * Returns the member's paths, with the data directory replaced by the stand-in that the checks' tests and a
  * trial upgrade work on.
  */
-export function standInPathsOf(paths: StatePaths): StatePaths {
+export function trialDataPathsOf(paths: StatePaths): StatePaths {
   const dataDirectory = join(upgradePathsOf(paths).rehearsalDirectory, "old");
   return { ...paths, dataDirectory, asideDirectory: `${dataDirectory}.aside` };
 }
 
 /** The name of the stand-in data's directory in each of the member's tablespaces. */
-export const STAND_IN_TABLESPACE_DIRECTORY = "guacamole-upgrade-rehearsal";
+export const TRIAL_TABLESPACE_DIRECTORY = "guacamole-upgrade-rehearsal";
 
 /** Returns the directory that holds the WAL directories of the stand-in data. */
-export function standInWalOf(walDirectory: string): string {
+export function trialWalDirectoryOf(walDirectory: string): string {
   return `${walDirectory}.upgrade-rehearsal`;
 }
 
@@ -81,7 +81,7 @@ export function separateWalDirectoryOf({ dataDirectory }: StatePaths): string | 
 }
 
 /** Returns the directory in which the new data keeps its WAL until it replaces `walDirectory`. */
-export function upgradeWalOf(walDirectory: string): string {
+export function upgradeWalDirectoryOf(walDirectory: string): string {
   return `${walDirectory}.upgrade`;
 }
 
@@ -127,10 +127,10 @@ export function setTablespaceLinksReadOnly(dataDirectory: string, isReadOnly: bo
  */
 export async function removeNewData(paths: StatePaths, linkedMajor: number | null): Promise<void> {
   await removeLinkedData(paths.dataDirectory, linkedMajor, [
-    pathBesideWal(paths, upgradeWalOf),
+    pathBesideWal(paths, upgradeWalDirectoryOf),
     upgradePathsOf(paths).newDirectory,
   ]);
-  await removeStandIn(paths);
+  await removeTrialData(paths);
   removeConfigurations(paths.stateDirectory);
 }
 
@@ -151,17 +151,15 @@ export async function removeLinkedData(
 }
 
 /** Removes all files of the checks' tests or of a trial upgrade, on every disk. */
-export async function removeStandIn(paths: StatePaths): Promise<void> {
+export async function removeTrialData(paths: StatePaths): Promise<void> {
   const { rehearsalDirectory: standInDirectory, bundleFile } = upgradePathsOf(paths);
-  const { dataDirectory: copy } = standInPathsOf(paths);
+  const { dataDirectory: copy } = trialDataPathsOf(paths);
   setTablespaceLinksReadOnly(copy, false);
   await removeAll([
-    ...tablespacesOf(paths.dataDirectory).map((tablespace) =>
-      join(tablespace, STAND_IN_TABLESPACE_DIRECTORY),
-    ),
+    ...tablespacesOf(paths.dataDirectory).map((tablespace) => join(tablespace, TRIAL_TABLESPACE_DIRECTORY)),
     // The copy may also have a directory in a tablespace that the member's server has dropped since.
-    ...tablespacesOf(copy).filter((tablespace) => basename(tablespace) === STAND_IN_TABLESPACE_DIRECTORY),
-    pathBesideWal(paths, standInWalOf),
+    ...tablespacesOf(copy).filter((tablespace) => basename(tablespace) === TRIAL_TABLESPACE_DIRECTORY),
+    pathBesideWal(paths, trialWalDirectoryOf),
     standInDirectory,
     bundleFile,
   ]);

@@ -14,7 +14,7 @@ import { writeDurably } from "../../disk/durable-file.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { readFlatConfig } from "../../postgres/parameters/flat-config.ts";
 import { failureMessagesOf } from "../../postgres/parameters/validate-config.ts";
-import { askProgram } from "../../system/program.ts";
+import { runShortProgram } from "../../system/program.ts";
 import type { StatePaths } from "../state-directory.ts";
 
 export interface BaseFileOptions {
@@ -114,7 +114,7 @@ export class BaseFile {
     const settings = [`config_file=${file}`, `data_directory=${paths.stateDirectory}`, "lc_messages=C"];
     const options = [...settings, "log_min_messages=warning"].flatMap((setting) => ["-c", setting]);
     const program = join(binDirectory(), "postgres");
-    const run = await askProgram([program, "-D", paths.stateDirectory, ...options, "-C", "port"]);
+    const run = await runShortProgram([program, "-D", paths.stateDirectory, ...options, "-C", "port"]);
     if (run.ok) return null;
     if (!run.error.stderr.includes("contains errors")) throw new Error(run.error.message);
     return failureMessagesOf(run.error.stderr);

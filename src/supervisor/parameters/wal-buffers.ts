@@ -6,8 +6,8 @@
  */
 import { readFileSync } from "node:fs";
 import { writeDurably } from "../../disk/durable-file.ts";
-import { askProgram } from "../../system/program.ts";
-import type { Parts } from "../parts.ts";
+import { runShortProgram } from "../../system/program.ts";
+import type { SupervisorComponents } from "../parts.ts";
 
 const BLOCK_BYTES = 8 * 1024;
 const BLOCKS_MAX = (16 * 1024 * 1024) / BLOCK_BYTES;
@@ -26,10 +26,13 @@ export function renderWalBuffers(sharedBlocks: number, segmentBytes: number): st
  * with the previous value.
  * @param command the command line that is about to start PostgreSQL.
  */
-export async function sizeWalBuffers({ data, paths, log }: Parts, command: readonly string[]): Promise<void> {
+export async function sizeWalBuffers(
+  { data, paths, log }: SupervisorComponents,
+  command: readonly string[],
+): Promise<void> {
   try {
     const control = await data.readControl();
-    const showRun = await askProgram([...command, "-C", "shared_buffers"]);
+    const showRun = await runShortProgram([...command, "-C", "shared_buffers"]);
     // If PostgreSQL's files cannot be read, the start itself reports the error.
     if (control === null || !showRun.ok) return;
     const text = renderWalBuffers(Number(showRun.value.stdout), control.walSegmentBytes);

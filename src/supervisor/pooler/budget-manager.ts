@@ -194,8 +194,9 @@ export class BudgetManager {
       servers >= readerPoolSize &&
       servers < budgetSize;
     const doReadersNeedReserve = usedPools.filter(isAtStandby).some(needsReservePool);
-    if (share.admitsSessions || (doReadersNeedReserve && share.waiting === 0)) await console.admitSessions();
-    if (await console.passCancels()) this.#grownAtMs = nowMs;
+    if (share.admitsSessions || (doReadersNeedReserve && share.waiting === 0))
+      await console.growSessionPools();
+    if (await console.makeRoomForCancelRequests()) this.#grownAtMs = nowMs;
     if (nowMs - this.#grownAtMs < FAST_CHECKS_MS) return CHECK_INTERVAL_MS.growing;
     if (share.reason !== "roomy" || doReadersNeedReserve) return CHECK_INTERVAL_MS.tight;
     const isNearSize = ({ isSession, busy, held }: OwnPool) =>

@@ -3,7 +3,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
-import type { Census } from "../../cluster/pooler/census.ts";
+import type { ConnectionCensus } from "../../cluster/pooler/census.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { CENSUS_SIGNATURE } from "../../postgres/pooler/census-function.ts";
 import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
@@ -13,7 +13,7 @@ const QUERY_DEADLINE_MS = 3_000;
 const RETRY_MS = 1_000;
 
 export interface ConnectionCount {
-  readonly census: Census;
+  readonly census: ConnectionCensus;
   /** The number of connections that this host's pools had at the time of the count, by role. */
   readonly own: ReadonlyMap<string, number>;
 }
@@ -56,7 +56,7 @@ export class ConnectionCounter {
       this.#hasCensusFunction ||= (await this.#selectValue(`to_regprocedure('${CENSUS_SIGNATURE}')`)) !== "";
       // The JSON is not validated, because only guacamole's own function produces it.
       this.last = this.#hasCensusFunction
-        ? { own, census: parseJson(await this.#selectValue(CENSUS_SIGNATURE)) as Census }
+        ? { own, census: parseJson(await this.#selectValue(CENSUS_SIGNATURE)) as ConnectionCensus }
         : null;
       if (this.#hasCensusFunction) this.#changeKey = changeKey;
       else this.#retryAtMs = this.#clock.nowMs() + RETRY_MS;

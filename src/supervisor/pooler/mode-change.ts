@@ -7,7 +7,7 @@
  *   client stays connected.
  */
 import { isSameJson } from "../../base/json-hash.ts";
-import { modeOf, ownModesOf, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
+import { modeOf, type PoolerSpec, roleModeOverridesOf } from "../../cluster/pooler/pooler-spec.ts";
 import type { PoolerConsole } from "./pooler-console.ts";
 
 type DisconnectClients = (ids: readonly string[], why: string) => Promise<void>;
@@ -70,7 +70,7 @@ export class ModeChange {
 }
 
 function modesOf(spec: PoolerSpec): unknown {
-  return [spec.mode, ownModesOf(spec)];
+  return [spec.mode, roleModeOverridesOf(spec)];
 }
 
 function hasSameModes(loaded: PoolerSpec | undefined, wanted: PoolerSpec): boolean {

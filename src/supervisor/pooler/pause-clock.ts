@@ -18,7 +18,7 @@ const PAUSES_REMEMBERED_MAX = 16;
 const OWN_PAUSE_MS = 1_000;
 const HEARTBEAT_INTERVAL_MS = 1_000;
 
-export class PauseClock {
+export class PauseDeadlines {
   readonly #clock: Clock;
   /** The deadline of each recent pause, by the pause's id, oldest first. */
   readonly #deadlinesMs = new Map<string, number>();

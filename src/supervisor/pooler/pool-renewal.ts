@@ -10,11 +10,11 @@ import {
   changedLogins,
   DISCONNECT_WAIT_MS_MAX,
   type DisconnectResult,
-  findUnused,
+  findUnusedNames,
   hasClients,
   hasServers,
   type IdleCounters,
-  isAmong,
+  includesLogin,
   type Login,
   namesWithoutClients,
 } from "../../cluster/pooler/renewal.ts";
@@ -114,7 +114,7 @@ export class PoolRenewal {
     const deserted = namesWithoutClients(pools, this.#namesWithServers);
     const uses = deserted.length === 0 ? [] : [...(await console.assignmentCounts())];
     const desertedUses = new Map(uses.filter(([name]) => deserted.includes(name)));
-    const { rests, unused } = findUnused(this.#idleNames, desertedUses, clock.nowMs());
+    const { rests, unused } = findUnusedNames(this.#idleNames, desertedUses, clock.nowMs());
     this.#idleNames = rests;
     // Names without clients have no server login in progress, so they can be renewed at once. A name that the
     // console does not accept can only be renewed together with all others, which may have logins in
@@ -209,15 +209,15 @@ export class PoolRenewal {
     const { changed, refused } = parseFacts(rows);
     const logins =
       changed === null ? [] : changedLogins(observed.known?.facts ?? changed.facts, changed.facts);
-    for (const pool of pools) if (isAmong(logins, loginOf(pool))) this.#dueNames.add(pool.database);
+    for (const pool of pools) if (includesLogin(logins, loginOf(pool))) this.#dueNames.add(pool.database);
     observed.known = changed ?? observed.known;
     if (this.isDue) wake();
     if (clock.nowMs() - observed.refused.atMs < CONNECT_GRACE_MS) return;
-    const stillRefused = refused.filter((login) => isAmong(observed.refused.logins, login));
+    const stillRefused = refused.filter((login) => includesLogin(observed.refused.logins, login));
     observed.refused = { logins: refused, atMs: clock.nowMs() };
     if (stillRefused.length === 0) return;
     const ids = await console.clientsWhere((role, database) =>
-      isAmong(stillRefused, loginOf({ role, database })),
+      includesLogin(stillRefused, loginOf({ role, database })),
     );
     await disconnectClients(ids, "their role may not connect to the database");
   }

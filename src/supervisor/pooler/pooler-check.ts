@@ -12,14 +12,14 @@ import type { ListeningView, PoolerFailure } from "../../cluster/pooler/listenin
 import type { PooledDatabase, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import type { Login } from "../../cluster/pooler/renewal.ts";
-import { LIBPQ_REFUSAL, lacksConnection } from "../../cluster/status/connection-shortage.ts";
-import { CUT_OFF_PARAMETER, READ_ONLY } from "../../cluster/status/read-only.ts";
+import { isServerUnavailableMessage, LIBPQ_REFUSAL } from "../../cluster/status/connection-shortage.ts";
+import { CUT_OFF_PARAMETER, READ_ONLY_PARAMETER } from "../../cluster/status/read-only.ts";
 import { groupQuery, parseGroups } from "../../postgres/pooler/group-query.ts";
 import {
   isUnusableHash,
   LOGIN_FUNCTION,
-  STANDING_FUNCTION,
-  STANDING_SIGNATURE,
+  REFUSAL_FUNCTION,
+  REFUSAL_FUNCTION_SIGNATURE,
 } from "../../postgres/pooler/login-function.ts";
 import { PoolerSession, type Row } from "../../postgres/pooler/pooler-session.ts";
 import { INTERNAL_NAMES } from "../../postgres/pooler/render-pooler.ts";
@@ -41,7 +41,7 @@ const NEXT_CHECK_MARGIN_MS = QUERY_DEADLINE_MS + 1_000;
 
 const isOnSql = (name: string) => `(pg_catalog.current_setting('${name}', true) IS NOT DISTINCT FROM 'on')`;
 const isFencedSql = ({ marksFence }: Pick<PoolerSettings, "marksFence">) =>
-  isOnSql(marksFence ? CUT_OFF_PARAMETER : READ_ONLY);
+  isOnSql(marksFence ? CUT_OFF_PARAMETER : READ_ONLY_PARAMETER);
 
 /**
  * SQL for the pairs of role and database (`Login`) that are read-only by default. This session's own value is
@@ -51,20 +51,20 @@ const isFencedSql = ({ marksFence }: Pick<PoolerSettings, "marksFence">) =>
 const READ_ONLY_LOGINS = `SELECT json_agg(login) FROM (
   SELECT coalesce(pg_get_userbyid(nullif(setrole, 0)), '') AS role, coalesce(datname, '') AS database
     FROM pg_db_role_setting LEFT JOIN pg_database ON oid = setdatabase, unnest(setconfig) AS setting
-    WHERE setting ~* '^${READ_ONLY}=(on|[ty1])'
+    WHERE setting ~* '^${READ_ONLY_PARAMETER}=(on|[ty1])'
   UNION ALL SELECT '', '' FROM pg_settings
-    WHERE ${isOnSql(READ_ONLY)} AND name = '${READ_ONLY}' AND source = 'configuration file') AS login`;
+    WHERE ${isOnSql(READ_ONLY_PARAMETER)} AND name = '${READ_ONLY_PARAMETER}' AND source = 'configuration file') AS login`;
 
 /**
  * The check's query, which calls the login function so that it fails if clients' logins would. The `RESET` is
  * needed because PgBouncer may have restored an earlier read-only default for this session, which would hide
  * the server's.
  */
-const checkQuery = (fenceSql: string) => `RESET ${READ_ONLY};
+const checkQuery = (fenceSql: string) => `RESET ${READ_ONLY_PARAMETER};
   SELECT datname, oid, datallowconn, pg_catalog.pg_is_in_recovery() AS standby, ${fenceSql} AS fence,
     CASE WHEN row_number() OVER (ORDER BY datname) = 1 THEN (${READ_ONLY_LOGINS}) END AS read_only,
     (SELECT pg_catalog.obj_description('public'::pg_catalog.regnamespace, 'pg_namespace')) AS rules,
-    to_regprocedure('${STANDING_SIGNATURE}') IS NOT NULL AS has_standing,
+    to_regprocedure('${REFUSAL_FUNCTION_SIGNATURE}') IS NOT NULL AS has_standing,
     (SELECT count(*) FROM pg_catalog.pg_stat_get_backend_idset()) AS processes
   FROM pg_catalog.pg_database
   WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
@@ -107,13 +107,13 @@ export class PoolerCheck {
   #lastGoodState: "starting" | "serving" | "read-only" = "starting";
   #failure: (PoolerFailure & { readonly why: string }) | null = null;
   /** Increases when a failure of the running check would be outdated, so that such a failure is ignored. */
-  #round = 0;
+  #checkGeneration = 0;
   #isRunning = false;
   #isProbingReaders = false;
   #isDiagnosing = false;
   /** The first characters of each message with which a server has reported that it has no free connection. */
   readonly #serverFullPrefixes = new Set<string>();
-  #hasStandingFunction = false;
+  #hasRefusalFunction = false;
   #hasPassed = false;
 
   constructor(socketPath: string, clock: Clock) {
@@ -154,7 +154,7 @@ export class PoolerCheck {
    * because earlier failures mean nothing for the time after that.
    */
   reset(): void {
-    this.#round += 1;
+    this.#checkGeneration += 1;
     this.#hasPassed = false;
     if (this.verdict.state === "failing") this.#lastGoodState = "starting";
     this.#failure = null;
@@ -172,7 +172,7 @@ export class PoolerCheck {
   async run(settings: Partial<PoolerSettings>): Promise<readonly PooledDatabase[] | null> {
     const { isReadOnly, patienceMs = 0 } = settings;
     if (this.#isRunning) return null;
-    const [round, startedAtMs] = [this.#round, this.#clock.nowMs()];
+    const [round, startedAtMs] = [this.#checkGeneration, this.#clock.nowMs()];
     this.#isRunning = true;
     try {
       const rows = await this.#session.query(checkQuery(isFencedSql(settings)), QUERY_DEADLINE_MS);
@@ -188,7 +188,7 @@ export class PoolerCheck {
       this.#hasPassed = true;
       this.#lastGoodState = isReadOnly ? "read-only" : "serving";
       this.#failure = null;
-      this.#hasStandingFunction = rows[0]?.["has_standing"] === "t";
+      this.#hasRefusalFunction = rows[0]?.["has_standing"] === "t";
       this.processCount = rows[0]?.["processes"] ?? "";
       return rows.map(({ datname: name = "", oid, datallowconn }) => ({
         name,
@@ -206,7 +206,7 @@ export class PoolerCheck {
       const kind = [...this.#serverFullPrefixes].some((prefix) => why.includes(prefix))
         ? "crowded"
         : failureKindOf(why);
-      if (round === this.#round)
+      if (round === this.#checkGeneration)
         this.#failure = { why, sinceMs: this.#failure?.sinceMs ?? startedAtMs, borneMs, kind };
       return null;
     } finally {
@@ -226,7 +226,7 @@ export class PoolerCheck {
     this.#isDiagnosing = true;
     const run = { ...login, deadlineMs: QUERY_DEADLINE_MS };
     const result = await psql({ ...run, script: "" });
-    if (!result.ok && lacksConnection(result.error.why) && (await isAccepting(run)))
+    if (!result.ok && isServerUnavailableMessage(result.error.why) && (await isAccepting(run)))
       this.#serverFullPrefixes.add(
         LIBPQ_REFUSAL.exec(result.error.stderr)?.[1]?.slice(0, MESSAGE_PREFIX_CHARS) ?? result.error.why,
       );
@@ -274,7 +274,7 @@ export class PoolerCheck {
     const rows = await this.#session.query(
       `SELECT secret, oid, standing.* FROM unnest('{${hex}}'::text[]) WITH ORDINALITY AS asked (hex, at)
         CROSS JOIN ${LOGIN_FUNCTION}(${name}, '') AS answer
-        CROSS JOIN ${this.#hasStandingFunction ? `${STANDING_FUNCTION}(${name})` : "(SELECT)"} AS standing
+        CROSS JOIN ${this.#hasRefusalFunction ? `${REFUSAL_FUNCTION}(${name})` : "(SELECT)"} AS standing
         LEFT JOIN pg_catalog.pg_roles ON rolname = answer.login ORDER BY at`,
       QUERY_DEADLINE_MS,
     );

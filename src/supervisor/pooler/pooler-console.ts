@@ -16,7 +16,7 @@ import {
 } from "../../postgres/pooler/pool-limits.ts";
 import { PoolerSession, type PoolerSessionTarget, type Row } from "../../postgres/pooler/pooler-session.ts";
 import { INTERNAL_NAMES } from "../../postgres/pooler/render-pooler.ts";
-import { identifier } from "../../postgres/quote-sql.ts";
+import { quoteSqlIdentifier } from "../../postgres/quote-sql.ts";
 import type { PooledClient } from "./access-watch.ts";
 
 const COMMAND_DEADLINE_MS = 2_000;
@@ -65,7 +65,7 @@ export class PoolerConsole {
   /** The settings that PgBouncer is believed to have, because they were sent with `SET`. */
   readonly #sentLimits = new Map<string, string>();
   #isFinishingLogins = false;
-  /** The rows of `SHOW POOLS` that `poolLoads` has last read. `passCancels` consumes them. */
+  /** The rows of `SHOW POOLS` that `poolLoads` has last read. `makeRoomForCancelRequests` consumes them. */
   #lastPoolRows: readonly Row[] = [];
   #lastAnswer: Promise<unknown> = Promise.resolve();
 
@@ -127,7 +127,7 @@ export class PoolerConsole {
    * Opens the reserve pool and closes it again. Between the two commands PgBouncer starts one server login
    * for each session pool with waiting clients.
    */
-  async admitSessions(): Promise<void> {
+  async growSessionPools(): Promise<void> {
     if (!this.#isFinishingLogins)
       await Promise.all([this.#set(RESERVE_POOL_OPEN), this.#set(RESERVE_POOL_CLOSED)]);
   }
@@ -138,7 +138,7 @@ export class PoolerConsole {
    *
    * @returns whether the size had to be raised.
    */
-  async passCancels(): Promise<boolean> {
+  async makeRoomForCancelRequests(): Promise<boolean> {
     const { default_pool_size: size } = this.#limits;
     if (this.#isFinishingLogins || size === undefined) return false;
     const neededSizes = this.#lastPoolRows
@@ -381,7 +381,7 @@ function longestWaitOf(pool: Row): number {
  * of 63 bytes, quotes included, or if the name was not UTF-8.
  */
 export function quoteForConsole(name: string): string | null {
-  const quotedName = /^[0-9a-z_]+$/.test(name) ? name : identifier(name);
+  const quotedName = /^[0-9a-z_]+$/.test(name) ? name : quoteSqlIdentifier(name);
   return Buffer.byteLength(quotedName) <= 63 && !name.includes("\ufffd") ? quotedName : null;
 }
 

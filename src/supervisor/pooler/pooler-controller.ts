@@ -21,9 +21,9 @@ import {
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { modeOf } from "../../cluster/pooler/pooler-spec.ts";
-import { isAmong } from "../../cluster/pooler/renewal.ts";
-import { READ_ONLY } from "../../cluster/status/read-only.ts";
-import { INTERNAL_NAMES, type PooledName, readersOf } from "../../postgres/pooler/render-pooler.ts";
+import { includesLogin } from "../../cluster/pooler/renewal.ts";
+import { READ_ONLY_PARAMETER } from "../../cluster/status/read-only.ts";
+import { type DatabaseEntry, INTERNAL_NAMES, readersOf } from "../../postgres/pooler/render-pooler.ts";
 import { type StartedProcess, signalProcess } from "../../system/own-processes.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { AccessWatch } from "./access-watch.ts";
@@ -32,7 +32,7 @@ import { CrashWatch } from "./crash-watch.ts";
 import { FailedLogins } from "./failed-logins.ts";
 import { canBeLookedUp, LoginWatch } from "./login-watch.ts";
 import { ModeChange } from "./mode-change.ts";
-import type { PauseClock } from "./pause-clock.ts";
+import type { PauseDeadlines } from "./pause-clock.ts";
 import { PoolRenewal } from "./pool-renewal.ts";
 import { PoolerCheck } from "./pooler-check.ts";
 import {
@@ -52,7 +52,7 @@ export interface PoolerControllerOptions {
   readonly logFile: string;
   /** Returns the requested settings, or null if the member has sent none to this supervisor yet. */
   readonly settings: () => PoolerSettings | null;
-  readonly pause: PauseClock;
+  readonly pause: PauseDeadlines;
   readonly files: PoolerFiles;
   readonly counts: { pauses: number; expiredPauses: number };
   readonly onPrimaryLost: () => void;
@@ -74,7 +74,7 @@ const UNANSWERED_MAX = 4;
  * time to connect to the new primary. Until it has, its connections that hang on the old primary keep it from
  * refusing queries.
  */
-const STRANDED_GRACE_MS = 500;
+const FORMER_SERVER_GRACE_MS = 500;
 /** The precision of the times on PgBouncer's console, which shows whole seconds. */
 const CONSOLE_PRECISION_MS = 1_000;
 
@@ -94,7 +94,7 @@ export class PoolerController {
    * When the clients that still hang on a former server are to be disconnected, or null if no such cleanup is
    * pending.
    */
-  strandedCleanupAtMs: number | null = null;
+  formerServerCleanupAtMs: number | null = null;
   readonly #options: PoolerControllerOptions;
   readonly #console: PoolerConsole;
   readonly #crashWatch: CrashWatch;
@@ -104,7 +104,7 @@ export class PoolerController {
   readonly #failedLogins: FailedLogins;
   #unansweredCount = 0;
   /** The database names that PgBouncer has loaded. */
-  #loadedNames: readonly PooledName[] | null = null;
+  #loadedNames: readonly DatabaseEntry[] | null = null;
   /** The fingerprint of the files that PgBouncer has loaded. */
   #loadedFingerprint: string | undefined;
   /**
@@ -159,8 +159,8 @@ export class PoolerController {
         this.#crashWatch.open();
         this.#inBackground(this.#runCheck());
         if (this.check.hasFailed) this.#inBackground(this.check.probeReaders());
-        await this.#disconnectStranded();
-        await this.#undoReadOnly();
+        await this.#disconnectFormerServerClients();
+        await this.#clearStaleReadOnlyDefault();
       }
       await this.readPools();
       this.budget.follow(this.pools);
@@ -302,7 +302,8 @@ export class PoolerController {
     }
     await this.#setPaused(false);
     this.check.reset();
-    if (this.strandedCleanupAtMs !== null) this.strandedCleanupAtMs = clock.nowMs() + STRANDED_GRACE_MS;
+    if (this.formerServerCleanupAtMs !== null)
+      this.formerServerCleanupAtMs = clock.nowMs() + FORMER_SERVER_GRACE_MS;
   }
 
   /**
@@ -381,7 +382,7 @@ export class PoolerController {
     }
     const { primary, standby } = this.loadedSettings ?? {};
     if (primary?.member !== settings.primary.member || standby?.member !== settings.standby.member)
-      this.strandedCleanupAtMs = clock.nowMs() + STRANDED_GRACE_MS;
+      this.formerServerCleanupAtMs = clock.nowMs() + FORMER_SERVER_GRACE_MS;
     // This site has become a standby cluster. Writers would get errors for as long as they stay connected,
     // but they find the other site when they reconnect.
     if (
@@ -495,12 +496,12 @@ export class PoolerController {
    * answers, and its connections would fill the pools for minutes. Readers may finish on a former standby
    * that still accepts connections.
    */
-  async #disconnectStranded(): Promise<void> {
+  async #disconnectFormerServerClients(): Promise<void> {
     const { clock, files } = this.#options;
     if (
       this.loadedSettings === null ||
-      this.strandedCleanupAtMs === null ||
-      clock.nowMs() < this.strandedCleanupAtMs
+      this.formerServerCleanupAtMs === null ||
+      clock.nowMs() < this.formerServerCleanupAtMs
     )
       return;
     const [isPrimary, isStandby] = [
@@ -524,7 +525,7 @@ export class PoolerController {
     };
     for (const server of new Set(onFormerStandbys.map((assigned) => assigned.server)))
       this.#inBackground(disconnectIfDead(server));
-    this.strandedCleanupAtMs = null;
+    this.formerServerCleanupAtMs = null;
   }
 
   /**
@@ -532,17 +533,17 @@ export class PoolerController {
    * the current settings to new clients. A setting that PgBouncer tracks for a connected client can only be
    * cleared by disconnecting that client.
    */
-  async #undoReadOnly(): Promise<void> {
+  async #clearStaleReadOnlyDefault(): Promise<void> {
     const { clock, wake, files } = this.#options;
     const { endedWindows } = this.check.readOnly;
     if (endedWindows.length === 0) return;
     const [spec, readers] = [this.loadedSettings?.spec, readersOf(files.names)];
-    const pools = (await this.#console.pools()).filter((pool) => isAmong(endedWindows, pool));
+    const pools = (await this.#console.pools()).filter((pool) => includesLogin(endedWindows, pool));
     await this.#finishLogins();
     await this.#console.reconnect(
-      isAmong(endedWindows, ALL_LOGINS) ? undefined : pools.map(({ database }) => database),
+      includesLogin(endedWindows, ALL_LOGINS) ? undefined : pools.map(({ database }) => database),
     );
-    if (await this.#console.tracksPerClient(READ_ONLY)) {
+    if (await this.#console.tracksPerClient(READ_ONLY_PARAMETER)) {
       const ids = await this.#console.clientsWhere((role, database, _, agoMs) => {
         // A pooled session keeps its server connection, so it can have got the read-only default only when it
         // connected. Other clients can have got it with any request.
@@ -551,7 +552,9 @@ export class PoolerController {
         const exposedWindows = endedWindows.filter(
           ({ sinceMs }) => !(exposedAtMs + CONSOLE_PRECISION_MS < sinceMs),
         );
-        return role !== POOLER_ROLE && !readers.has(database) && isAmong(exposedWindows, { role, database });
+        return (
+          role !== POOLER_ROLE && !readers.has(database) && includesLogin(exposedWindows, { role, database })
+        );
       });
       await this.#disconnectClients(ids, "PgBouncer would keep them read-only");
     }

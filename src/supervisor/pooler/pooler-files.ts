@@ -7,15 +7,15 @@ import { constants } from "node:fs";
 import { mkdir, open, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { isSameJson } from "../../base/json-hash.ts";
-import { accessWithMembers, type GroupMembers } from "../../cluster/pooler/group-members.ts";
+import { expandGroupsInAccess, type GroupMembers } from "../../cluster/pooler/group-members.ts";
 import type { PooledDatabase, PoolerHost, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import {
-  type PooledName,
+  type DatabaseEntry,
+  databaseEntriesOf,
   type PoolerPaths,
-  pooledNames,
   renderPooler,
 } from "../../postgres/pooler/render-pooler.ts";
-import { rolesWithLines } from "../../postgres/pooler/render-pooler-users.ts";
+import { rolesInUsersSection } from "../../postgres/pooler/render-pooler-users.ts";
 import { readJson } from "../json-file.ts";
 
 const RECORD_FILE = "note.json";
@@ -29,7 +29,7 @@ export interface PoolerStartOptions extends Pick<PoolerHost, "program" | "listen
 /** The state that is stored in `note.json` for the next supervisor. */
 interface PoolerRecord {
   readonly start: PoolerStartOptions | null;
-  readonly names: readonly PooledName[];
+  readonly names: readonly DatabaseEntry[];
   /**
    * The members of the groups that rules name. Absent or null if no rule names a group, or if the members
    * have not been read yet.
@@ -76,7 +76,7 @@ export class PoolerFiles {
    * The database names that have a line in `[databases]`. They are stored for the next supervisor, because
    * PgBouncer disconnects the clients of a name that is removed.
    */
-  get names(): readonly PooledName[] {
+  get names(): readonly DatabaseEntry[] {
     return this.#record.names;
   }
 
@@ -88,7 +88,7 @@ export class PoolerFiles {
    */
   recordDatabases(databases: readonly PooledDatabase[]): boolean {
     const previousByName = new Map(this.#record.names.map(({ name, database }) => [name, database]));
-    const names = pooledNames(databases).filter(({ name, database }) => {
+    const names = databaseEntriesOf(databases).filter(({ name, database }) => {
       const previous = previousByName.get(name) ?? database;
       // Only a reader's name needs the same oid. The primary drops or renames a database only if it has no
       // sessions, so no writer is still connected to the old one.
@@ -141,11 +141,11 @@ export class PoolerFiles {
   async write(settings: PoolerSettings): Promise<string> {
     if (this.#lastWritten?.settings === settings && this.#lastWritten.note === this.#record)
       return this.#lastWritten.mark;
-    const roles = [...new Set([...(this.#record.roles ?? []), ...rolesWithLines(settings)])];
+    const roles = [...new Set([...(this.#record.roles ?? []), ...rolesInUsersSection(settings)])];
     if (roles.length > 0) this.#record = { ...this.#record, roles };
     const record = this.#record;
     const peers = { ownId: record.peerId ?? 0, others: settings.peers?.others ?? [] };
-    const access = accessWithMembers(settings.access, this.groups);
+    const access = expandGroupsInAccess(settings.access, this.groups);
     const effectiveSettings = record.start?.isClosed === true ? withClosedPort(settings) : settings;
     const rendered = {
       ...effectiveSettings,

@@ -28,7 +28,7 @@ import { loginEnvironment } from "../../postgres/pooler/render-pooler.ts";
 import { signalProcess } from "../../system/own-processes.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { PauseClock } from "./pause-clock.ts";
+import { PauseDeadlines } from "./pause-clock.ts";
 import type { PoolRenewal } from "./pool-renewal.ts";
 import { type PoolerLogin, probeServer } from "./pooler-check.ts";
 import { PoolerConsole, poolerSocketOf } from "./pooler-console.ts";
@@ -61,7 +61,7 @@ export class PoolerManager {
   readonly #options: PoolerManagerOptions;
   readonly #files: PoolerFiles;
   readonly #process: PoolerProcess;
-  readonly #pause: PauseClock;
+  readonly #pause: PauseDeadlines;
   readonly #port: PoolerPort;
   readonly #counts = { pauses: 0, expiredPauses: 0, crashes: 0 };
   #settings: PoolerSettings | null = null;
@@ -100,7 +100,7 @@ export class PoolerManager {
       clock,
       onCrash: (lastErrors) => this.#onCrash(lastErrors),
     });
-    this.#pause = new PauseClock(clock);
+    this.#pause = new PauseDeadlines(clock);
     this.#process.adopt();
     this.#port = new PoolerPort(
       this.#process.running !== null && this.#files.start?.isClosed === true,
@@ -310,7 +310,7 @@ export class PoolerManager {
     } while (this.#isIterationPending && !this.#isSuspended);
     this.#runningLoop = null;
     if (this.#isSuspended || (this.#settings === null && this.#process.running === null)) return;
-    const dueTimesMs = [this.#failedStarts.retryAtMs, this.#controller?.strandedCleanupAtMs ?? 0];
+    const dueTimesMs = [this.#failedStarts.retryAtMs, this.#controller?.formerServerCleanupAtMs ?? 0];
     const delays = [...dueTimesMs.map((atMs) => atMs - clock.nowMs()), this.#pause.remainingMs];
     // The extra millisecond allows for a timer that fires a little early.
     this.#timer = setTimeout(

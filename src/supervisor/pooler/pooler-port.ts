@@ -8,15 +8,15 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import {
-  type ClosedFor,
   decideListening,
-  type Listening,
+  type ListeningDecision,
   type OtherPoolers,
+  type PortClosedReason,
   WHY_CLOSED,
 } from "../../cluster/pooler/listening.ts";
 import type { PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { areRulesStale } from "../../cluster/pooler/published-rules.ts";
-import { withholdsReaders } from "../../postgres/pooler/render-pooler.ts";
+import { omitsReaderNames } from "../../postgres/pooler/render-pooler.ts";
 import type { PoolerCheck } from "./pooler-check.ts";
 
 export interface PortFacts {
@@ -32,12 +32,12 @@ export interface PortFacts {
 export class PoolerPort {
   readonly #clock: Clock;
   readonly #log: Log;
-  #decision: Listening;
+  #decision: ListeningDecision;
   /**
    * The revision of the rules that the primary has last shown. It is retained across restarts of PgBouncer,
    * because the next process may reach no primary.
    */
-  #shownRules = "";
+  #publishedRules = "";
   #rulesStaleSinceMs: number | null = null;
   #othersFailedAtMs = Number.NEGATIVE_INFINITY;
   #otherPoolers: OtherPoolers | null = null;
@@ -56,7 +56,7 @@ export class PoolerPort {
   }
 
   /** Why the port is to be closed, or null if PgBouncer is to listen. */
-  get closedFor(): ClosedFor | null {
+  get closedFor(): PortClosedReason | null {
     return this.#decision.listens ? null : this.#decision.reason;
   }
 
@@ -72,10 +72,10 @@ export class PoolerPort {
    * Decides anew whether the pooler listens.
    * @returns the decision if it differs from the previous one, or else null.
    */
-  decide({ settings, check, isPaused, others, hasReaders }: PortFacts): Listening | null {
+  decide({ settings, check, isPaused, others, hasReaders }: PortFacts): ListeningDecision | null {
     const nowMs = this.#clock.nowMs();
-    this.#shownRules = check.shownRules ?? this.#shownRules;
-    this.#rulesStaleSinceMs = areRulesStale(this.#shownRules, settings, others === null)
+    this.#publishedRules = check.shownRules ?? this.#publishedRules;
+    this.#rulesStaleSinceMs = areRulesStale(this.#publishedRules, settings, others === null)
       ? (this.#rulesStaleSinceMs ?? nowMs)
       : null;
     // The grace period also restarts when another pooler is first reported as serving. After a network
@@ -86,7 +86,7 @@ export class PoolerPort {
     this.#hasHadReaders ||= hasReaders;
     this.#servedReadersAtMs = check.servedReadersAtMs ?? this.#servedReadersAtMs;
     const mayHaveReaders =
-      (this.#hasHadReaders || settings.othersHaveNoReaders !== true) && !withholdsReaders(settings);
+      (this.#hasHadReaders || settings.othersHaveNoReaders !== true) && !omitsReaderNames(settings);
     const previous = this.#decision;
     const decision = decideListening({
       closedFor: this.closedFor,
@@ -96,7 +96,7 @@ export class PoolerPort {
       check: check.outcome,
       others: others ?? (settings.hasLaterPooler === true ? "unheard" : "unheard-before"),
       othersFailedAtMs: this.#othersFailedAtMs,
-      staleSinceMs: this.#rulesStaleSinceMs,
+      rulesStaleSinceMs: this.#rulesStaleSinceMs,
       patienceMs: settings.patienceMs ?? 0,
       nowMs,
     });

@@ -9,7 +9,7 @@ import type { PoolerHost } from "../../cluster/pooler/pooler.ts";
 import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
 import {
   directoryId,
-  processIn,
+  processWorkingIn,
   readProcess,
   type StartedProcess,
   signalProcess,
@@ -129,7 +129,7 @@ export function findPooler(path: string): StartedProcess | null {
   if (directory === null) return null;
   const found = readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
-    .map((name) => processIn(directory, Number(name)))
+    .map((name) => processWorkingIn(directory, Number(name)))
     .find((each) => each !== null && readProcess(each.pid, "cmdline")?.endsWith(`\0./${INI_FILE}\0`));
   return found ?? null;
 }

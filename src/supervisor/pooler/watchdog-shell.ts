@@ -11,7 +11,7 @@ import { isSameProcess } from "../process/process-table.ts";
  * digit: the number of seconds within which the next one is due. Field 22 of `/proc/PID/stat` is the start
  * time, which is compared so that no later process with the same id gets the signals (invariant A6).
  */
-const SCRIPT = `pid=$1 started=$2 signals=$3 within=5
+const WATCHDOG_SCRIPT = `pid=$1 started=$2 signals=$3 within=5
 while within=$(timeout $within head -c 1) && [ -n "$within" ]; do :; done
 read -r stat < /proc/$pid/stat && set -- \${stat##*) } && [ "\${20}" = "$started" ] && for each in $signals; do kill -$each $pid; done`;
 
@@ -30,7 +30,7 @@ export class WatchdogShell {
     const command = [
       "/bin/sh",
       "-c",
-      SCRIPT,
+      WATCHDOG_SCRIPT,
       `guacamole-${undoes}`,
       `${pid}`,
       `${startTicks}`,

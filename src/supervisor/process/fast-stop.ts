@@ -18,11 +18,11 @@ import {
   postgresChildrenOf,
   postgresIn,
   readProcess,
-  signalOwn,
+  signalOwnProcess,
 } from "../../system/own-processes.ts";
 import { clientSocketOf, keepConnectionsOf, openFilesOf } from "./client-socket.ts";
 import { processTitle } from "./process-table.ts";
-import { bytesMovedBy, type ProgressWatch, procCounterOf, WORKER_TITLES } from "./progress-watch.ts";
+import { bytesReadAndWrittenBy, type ProgressWatch, procCounterOf, WORKER_TITLES } from "./progress-watch.ts";
 
 const WAL_SEGMENT = /\/[0-9A-F]{24}$/;
 const PAGE_BYTES = 8_192;
@@ -30,7 +30,7 @@ const PAGE_BYTES = 8_192;
  * An allowance for the catalog pages that logical decoding reads besides WAL. A WAL sender that only waits
  * for its consumer's confirmation reads this amount within some hundredths of a second.
  */
-const CATALOG_BYTES_MAX = 64 * 1024 * 1024;
+const DECODING_CATALOG_READ_BYTES_MAX = 64 * 1024 * 1024;
 /**
  * How long a logical consumer's connection stays open when its WAL sender is terminated, so that the consumer
  * can read what was sent. A shutdown that waits for the consumer gives it less time.
@@ -57,7 +57,7 @@ export interface StopLimit {
    * Only with `awaitsSessions`: returns whether a forced stop would empty unlogged tables. If so, even a
    * session that makes no progress extends the time limit.
    */
-  readonly hasRowsAtStake?: (() => boolean) | undefined;
+  readonly wouldLoseUnloggedRows?: (() => boolean) | undefined;
   /**
    * Only with `whileAdvancing`, for the shutdown of a host: the time that PostgreSQL gets to write its
    * shutdown checkpoint, even without progress.
@@ -80,7 +80,7 @@ export interface FastStopOptions extends StopLimit {
 }
 
 /** How long a standby may take to confirm the last byte of WAL, once the shutdown checkpoint is written. */
-const SENDERS_GRACE_MS = 400;
+const STANDBY_CONFIRM_GRACE_MS = 400;
 /** How long a WAL sender with a full socket may make no progress before it is terminated. */
 const SENDER_STUCK_MS = 1_000;
 /**
@@ -111,7 +111,7 @@ interface TitledProcess extends OwnProcess {
 export class FastStop {
   readonly #options: FastStopOptions;
   readonly #startedAtMs: number;
-  #untilMs: number;
+  #giveUpAtMs: number;
   #checkpointWrittenAtMs: number | null = null;
   /**
    * The process ids of the sessions that the first check found, and that have not exited. Later processes are
@@ -123,7 +123,7 @@ export class FastStop {
   /** The process ids of the members' WAL senders that the last check left running. */
   #memberSenderPids: readonly number[];
   #hasStandbyConfirmed = false;
-  #hasSentAll = false;
+  #hasSentAllWal = false;
   #hasStoppedCommitting = false;
   /**
    * The process ids of the consumers' WAL senders that `#terminateAllConsumers` has terminated. Null while
@@ -143,22 +143,22 @@ export class FastStop {
     );
     this.#options = options;
     this.#startedAtMs = nowMs;
-    this.#untilMs = nowMs + options.deadlineMs;
+    this.#giveUpAtMs = nowMs + options.deadlineMs;
   }
 
   /** The time at which the fast shutdown is given up, unless it makes progress before then. */
   get untilMs(): number {
     const { cleanWithinMs = 0 } = this.#options;
     return this.isCheckpointWritten
-      ? this.#untilMs
-      : Math.max(this.#untilMs, this.#startedAtMs + cleanWithinMs);
+      ? this.#giveUpAtMs
+      : Math.max(this.#giveUpAtMs, this.#startedAtMs + cleanWithinMs);
   }
 
   /**
    * True once every process that could commit has exited, and the postmaster starts no new one. It is
    * determined only for the shutdown of a host.
    */
-  get commitsNoMore(): boolean {
+  get hasStoppedCommitting(): boolean {
     return this.#hasStoppedCommitting;
   }
 
@@ -167,7 +167,7 @@ export class FastStop {
    * determined only with `whileAdvancing`.
    */
   get hasSentAll(): boolean {
-    return this.#hasSentAll;
+    return this.#hasSentAllWal;
   }
 
   get isCheckpointWritten(): boolean {
@@ -185,17 +185,17 @@ export class FastStop {
     if (this.isCheckpointWritten) this.#checkMemberSendersExited();
     if (this.isCheckpointWritten || !hasShutDown()) return;
     this.#checkpointWrittenAtMs = nowMs;
-    if (cleanWithinMs !== undefined) this.#untilMs = nowMs + deadlineMs;
+    if (cleanWithinMs !== undefined) this.#giveUpAtMs = nowMs + deadlineMs;
     for (const pid of this.#memberSenderPids) {
       const sender = postmaster === null ? null : postgresIn(postmaster.directory, pid);
       if (sender !== null && isSenderOfRole({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE))
-        signalOwn(sender, "SIGUSR2");
+        signalOwnProcess(sender, "SIGUSR2");
     }
   }
 
   #checkMemberSendersExited(): void {
     const { postmaster, whileAdvancing, onSentAll } = this.#options;
-    if (this.#hasSentAll || whileAdvancing !== true || postmaster === null) return;
+    if (this.#hasSentAllWal || whileAdvancing !== true || postmaster === null) return;
     const isSender = (pid: number) => isSenderOfRole({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE);
     // The kernel's list of children may miss a process while others exit, so the known WAL senders are
     // checked as well.
@@ -204,7 +204,7 @@ export class FastStop {
       postgresChildrenOf(postmaster).some(({ pid }) => isSender(pid))
     )
       return;
-    this.#hasSentAll = true;
+    this.#hasSentAllWal = true;
     onSentAll?.();
   }
 
@@ -218,7 +218,7 @@ export class FastStop {
       headway: progressWatch,
       whileAdvancing,
       awaitsSessions,
-      hasRowsAtStake,
+      wouldLoseUnloggedRows: hasRowsAtStake,
       deadlineMs,
     } = this.#options;
     this.pollCheckpoint(nowMs);
@@ -230,7 +230,7 @@ export class FastStop {
     const isSending = this.#terminateStuckSenders(senders, nowMs);
     const awaitsConsumers =
       this.#options.awaitsConsumers === true || this.#options.cleanWithinMs !== undefined;
-    if (!this.isCheckpointWritten && !awaitsConsumers) this.#terminateServedConsumers(senders);
+    if (!this.isCheckpointWritten && !awaitsConsumers) this.#terminateCaughtUpConsumers(senders);
     if (whileAdvancing !== true || progressWatch === null) return false;
     this.#hasStoppedCommitting ||=
       this.#options.cleanWithinMs !== undefined && hasStoppedCommitting(children);
@@ -250,17 +250,20 @@ export class FastStop {
     // While sessions remain, the checkpointer's work is not the shutdown's progress: it may be busy with a
     // timed checkpoint for minutes.
     if (sessions.length === 0 && !this.isCheckpointWritten) progressWatch.sampleWorker("checkpoint", nowMs);
-    const before = this.#untilMs;
-    this.#untilMs = Math.max(before, (progressWatch.advancedAtMs ?? Number.NEGATIVE_INFINITY) + deadlineMs);
-    if (nowMs >= this.#untilMs && sessions.length === 0 && this.#terminateAllConsumers(senders))
-      this.#untilMs = nowMs + CHECKPOINT_START_GRACE_MS;
-    return this.#untilMs > before;
+    const before = this.#giveUpAtMs;
+    this.#giveUpAtMs = Math.max(
+      before,
+      (progressWatch.advancedAtMs ?? Number.NEGATIVE_INFINITY) + deadlineMs,
+    );
+    if (nowMs >= this.#giveUpAtMs && sessions.length === 0 && this.#terminateAllConsumers(senders))
+      this.#giveUpAtMs = nowMs + CHECKPOINT_START_GRACE_MS;
+    return this.#giveUpAtMs > before;
   }
 
   /**
    * Terminates the WAL senders that hold the shutdown up. A fast shutdown finishes only when each standby has
    * confirmed all WAL. A frozen standby never does, and would delay the shutdown by `wal_sender_timeout`. So
-   * a sender that still runs `SENDERS_GRACE_MS` after the shutdown checkpoint is terminated. A sender with a
+   * a sender that still runs `STANDBY_CONFIRM_GRACE_MS` after the shutdown checkpoint is terminated. A sender with a
    * full socket also holds up the checkpoint itself, and is terminated once no data leaves the socket.
    *
    * @returns true if the grace period is over and no standby has the checkpoint yet, but one is still
@@ -269,20 +272,21 @@ export class FastStop {
   #terminateStuckSenders(senders: readonly TitledProcess[], nowMs: number): boolean {
     const hasExited = (pid: number) => !senders.some((each) => each.pid === pid);
     this.#hasStandbyConfirmed ||= this.isCheckpointWritten && this.#memberSenderPids.some(hasExited);
-    const isGraceOver = nowMs - (this.#checkpointWrittenAtMs ?? Number.POSITIVE_INFINITY) >= SENDERS_GRACE_MS;
+    const isGraceOver =
+      nowMs - (this.#checkpointWrittenAtMs ?? Number.POSITIVE_INFINITY) >= STANDBY_CONFIRM_GRACE_MS;
     const isStandbyAwaited = this.#options.whileAdvancing === true && !this.#hasStandbyConfirmed;
     const runningMemberSenders = senders.filter((sender) => {
       const { unsentBytes = 0, unresponsiveMs = 0 } = clientSocketOf(sender.pid) ?? {};
       const isFull = unsentBytes >= FULL_SOCKET_BYTES_MIN;
       const noProgressMs = Math.max(unresponsiveMs, this.#noProgressMsOf(sender.pid, unsentBytes, nowMs));
       const isOfMember = isSenderOfRole(sender, REPLICATION_ROLE);
-      const isNeeded = isStandbyAwaited && isOfMember && noProgressMs < SENDERS_GRACE_MS;
+      const isNeeded = isStandbyAwaited && isOfMember && noProgressMs < STANDBY_CONFIRM_GRACE_MS;
       // No data leaves a logical consumer's socket while the consumer works through its own buffer. So a full
       // socket does not terminate its sender, which has time until `#terminateAllConsumers`.
       const mayBeReading = this.#options.whileAdvancing === true && isConsumerSender(sender);
       const shouldTerminate =
         (isGraceOver && !isNeeded) || (isFull && !mayBeReading && noProgressMs >= SENDER_STUCK_MS);
-      if (shouldTerminate) signalOwn(sender, "SIGTERM");
+      if (shouldTerminate) signalOwnProcess(sender, "SIGTERM");
       return isOfMember && !shouldTerminate;
     });
     this.#memberSenderPids = runningMemberSenders.map(({ pid }) => pid);
@@ -294,18 +298,18 @@ export class FastStop {
    * shutdown checkpoint only when each consumer has confirmed its last change, and many consumers confirm
    * only every few seconds.
    */
-  #terminateServedConsumers(senders: readonly TitledProcess[]): void {
+  #terminateCaughtUpConsumers(senders: readonly TitledProcess[]): void {
     for (const sender of senders.filter(isConsumerSender)) {
       const watch = this.#consumerWatches.get(sender.pid) ?? new ConsumerWatch(sender.pid);
       this.#consumerWatches.set(sender.pid, watch);
-      if (watch.prepareTermination()) signalOwn(sender, "SIGTERM");
+      if (watch.prepareTermination()) signalOwnProcess(sender, "SIGTERM");
     }
   }
 
   /** Returns how long a WAL sender has read no WAL, while no data has left its socket. */
   #noProgressMsOf(pid: number, unsentBytes: number, nowMs: number): number {
     // Each signal that wakes the sender causes a small read, so the count of bytes is rounded down.
-    const fingerprint = `${unsentBytes} ${Math.floor(bytesMovedBy(pid) / FULL_SOCKET_BYTES_MIN)}`;
+    const fingerprint = `${unsentBytes} ${Math.floor(bytesReadAndWrittenBy(pid) / FULL_SOCKET_BYTES_MIN)}`;
     if (this.#senderProgress.get(pid)?.fingerprint !== fingerprint)
       this.#senderProgress.set(pid, { fingerprint, sinceMs: nowMs });
     return nowMs - (this.#senderProgress.get(pid)?.sinceMs ?? nowMs);
@@ -321,7 +325,7 @@ export class FastStop {
     if (this.#terminatedConsumerPids !== null || this.isCheckpointWritten) return false;
     const consumerSenders = senders.filter(isConsumerSender);
     this.#terminatedConsumerPids = new Set(consumerSenders.map(({ pid }) => pid));
-    for (const sender of consumerSenders) signalOwn(sender, "SIGTERM");
+    for (const sender of consumerSenders) signalOwnProcess(sender, "SIGTERM");
     return consumerSenders.length > 0;
   }
 }
@@ -367,7 +371,7 @@ function isSession(title: string): boolean {
 class ConsumerWatch {
   readonly #pid: number;
   #baseline: ReadCounters | null = null;
-  #hasSentAll = false;
+  #hasSentAllWal = false;
 
   constructor(pid: number) {
     this.#pid = pid;
@@ -381,16 +385,16 @@ class ConsumerWatch {
    * @returns true at most once, when the sender may be terminated.
    */
   prepareTermination(): boolean {
-    if (this.#hasSentAll) return false;
-    this.#hasSentAll = this.#isRereading();
-    return this.#hasSentAll && keepConnectionsOf(this.#pid, CONSUMER_READ_GRACE_MS);
+    if (this.#hasSentAllWal) return false;
+    this.#hasSentAllWal = this.#isRereadingLastSegment();
+    return this.#hasSentAllWal && keepConnectionsOf(this.#pid, CONSUMER_READ_GRACE_MS);
   }
 
   /**
    * Checks whether the sender has read far more than its open WAL segment holds, and has read it in whole
    * pages. Changes that were spilled to disk are read in other sizes.
    */
-  #isRereading(): boolean {
+  #isRereadingLastSegment(): boolean {
     const io = readProcess(this.#pid, "io") ?? "";
     const segment = this.#findOpenSegment();
     if (segment === undefined) return false;
@@ -400,7 +404,7 @@ class ConsumerWatch {
     const isInPages = Math.abs(bytes - calls * PAGE_BYTES) <= bytes / 100;
     this.#baseline = isInPages ? baseline : now;
     const segmentBytes = statSync(segment, { throwIfNoEntry: false })?.size ?? Number.POSITIVE_INFINITY;
-    return isInPages && bytes > segmentBytes + CATALOG_BYTES_MAX;
+    return isInPages && bytes > segmentBytes + DECODING_CATALOG_READ_BYTES_MAX;
   }
 
   /**

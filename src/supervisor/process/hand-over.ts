@@ -2,7 +2,7 @@ import type { Clock } from "../../base/clock.ts";
 import { MESSAGES } from "../socket/messages.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
 import type { StateLock } from "../state-directory.ts";
-import { whyBusy } from "./replace-supervisor.ts";
+import { whySupervisorIsBusy } from "./replace-supervisor.ts";
 
 /**
  * How long the next supervisor may take to acquire the released lock, before this supervisor takes the lock
@@ -63,7 +63,7 @@ export class SupervisorHandover {
     const why =
       this.#runningRequestCount > 0
         ? "it is replaced once its current requests are done"
-        : whyBusy(response.look);
+        : whySupervisorIsBusy(response.look);
     if (why !== null) return unavailableResponse(why);
     this.#isGranted = true;
     return response;
@@ -81,7 +81,7 @@ export class SupervisorHandover {
    *
    * @param onPoll is called at each poll of the lock.
    */
-  async standByUntilNeeded(onPoll: () => void): Promise<void> {
+  async releaseLockUntilReplacementFails(onPoll: () => void): Promise<void> {
     const untilMs = this.#clock.nowMs() + TAKE_LOCK_MS_MAX;
     let wasTaken = false;
     this.#lock.release();

@@ -18,7 +18,7 @@ const BOOT_ID_FILE = "/proc/sys/kernel/random/boot_id";
  * Each boot's time starts at a multiple of this spacing, which is 99 days. With 2^18 possible starting
  * points, every time is still a safe integer.
  */
-const BOOT_SPACING_MS = 2 ** 33;
+const BOOT_OFFSET_SPACING_MS = 2 ** 33;
 const BOOT_OFFSET_COUNT = 2 ** 18;
 
 /**
@@ -35,5 +35,5 @@ export function hostTime(): HostTime {
 /** Returns the value at which a boot's time starts, which is derived from a hash of the boot's id. */
 export function bootOffsetMs(bootId: string): number {
   const offsetIndex = createHash("sha256").update(bootId).digest().readUInt32BE(0) % BOOT_OFFSET_COUNT;
-  return offsetIndex * BOOT_SPACING_MS;
+  return offsetIndex * BOOT_OFFSET_SPACING_MS;
 }

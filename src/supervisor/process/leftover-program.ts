@@ -11,20 +11,20 @@ import { writeAtomically } from "../../disk/durable-file.ts";
 import {
   allPostgresIn,
   directoryId,
-  hasGroupIn,
+  isProcessGroupWorkingIn,
   killGroup,
   type StartedProcess,
-  signalOwn,
+  signalOwnProcess,
   startedProcessOf,
 } from "../../system/own-processes.ts";
-import type { JobProgram } from "../../system/program.ts";
+import type { JobProgramOptions } from "../../system/program.ts";
 import { readJsonOrWarn } from "../json-file.ts";
 
 /**
  * Returns the options for running a job's program. The program works in the directory of `file`, and its
  * process is recorded in that file.
  */
-export function jobProgram(file: string, signal: AbortSignal, log: Log): JobProgram {
+export function jobProgramOptions(file: string, signal: AbortSignal, log: Log): JobProgramOptions {
   return { directory: dirname(file), signal, onStarted: (pid) => recordProgram(file, pid, log) };
 }
 
@@ -49,7 +49,7 @@ export function recordedProgramOf(file: string, log: Log): StartedProcess | null
     readJsonOrWarn<Partial<StartedProcess>>(file, log, "no program of ours runs") ?? {};
   const directory = directoryId(dirname(file));
   if (directory === null || typeof pid !== "number" || typeof startTicks !== "number") return null;
-  return hasGroupIn(directory, pid) ? { pid, startTicks } : null;
+  return isProcessGroupWorkingIn(directory, pid) ? { pid, startTicks } : null;
 }
 
 /**
@@ -70,6 +70,6 @@ export function killLeftoverProgram(file: string, log: Log): void {
 export function killServersIn(directories: readonly string[]): boolean {
   const ids = directories.flatMap((each) => directoryId(each) ?? []);
   const servers = ids.flatMap((id) => allPostgresIn(id));
-  for (const server of servers) signalOwn(server, "SIGKILL");
+  for (const server of servers) signalOwnProcess(server, "SIGKILL");
   return servers.length > 0;
 }

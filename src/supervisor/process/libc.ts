@@ -420,7 +420,12 @@ const POSIX_FADV_RANDOM = 1;
  *
  * @throws {Error} if the file system cannot map the file, or the kernel does not report what it has cached.
  */
-export function areCached(file: number, offset: number, blockCount: number, blockBytes: number): boolean[] {
+export function areBlocksCached(
+  file: number,
+  offset: number,
+  blockCount: number,
+  blockBytes: number,
+): boolean[] {
   const [bytes, pageBytes] = [blockCount * blockBytes, libc.symbols.getpagesize()];
   const pages = new Uint8Array(Math.ceil(bytes / pageBytes));
   const address = libc.symbols.mmap(0, bytes, PROT_NONE, MAP_SHARED, file, offset);

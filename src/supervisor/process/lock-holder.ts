@@ -25,8 +25,8 @@ export function findLockHolder(paths: Pick<StatePaths, "lockFile" | "supervisorL
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     const startTicks = processStartTicks(Number(pid));
     const isVisible = () => uid === 0 || statSync(`/proc/${pid}`).uid === uid;
-    if (startTicks === null || !falseOnError(() => isVisible() && hasLocked(pid, lockFile))) continue;
-    return { pid: Number(pid), startTicks, isOfMember: isWritingInto(pid, paths.supervisorLogFile) };
+    if (startTicks === null || !falseOnError(() => isVisible() && holdsLockOn(pid, lockFile))) continue;
+    return { pid: Number(pid), startTicks, isOfMember: isStdoutLogFile(pid, paths.supervisorLogFile) };
   }
   return null;
 }
@@ -36,7 +36,7 @@ export function findLockHolder(paths: Pick<StatePaths, "lockFile" | "supervisorL
  * is another file in another container. The path is compared first, because the process's other files may be
  * on a disk that hangs.
  */
-function hasLocked(pid: string, lockFile: string): boolean {
+function holdsLockOn(pid: string, lockFile: string): boolean {
   return readdirSync(`/proc/${pid}/fd`).some((file) =>
     falseOnError(
       () =>
@@ -57,7 +57,7 @@ function isSameFile(one: string, other: string): boolean {
  * output of each supervisor that it starts (`spawn.ts`). It renames the file when it is large, so only the
  * start of the path is compared.
  */
-function isWritingInto(pid: string, logFile: string): boolean {
+function isStdoutLogFile(pid: string, logFile: string): boolean {
   return (
     existsSync(logFile) &&
     falseOnError(() => readlinkSync(`/proc/${pid}/fd/1`).startsWith(realpathSync(logFile)))

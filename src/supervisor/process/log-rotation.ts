@@ -67,12 +67,12 @@ async function copyAndTruncate(path: string): Promise<void> {
   // The previous copy is removed first, to free the disk space that the new copy needs.
   rmSync(copy, { force: true });
   await copyFile(path, copy);
-  appendRest(path, copy);
+  appendNewLogOutput(path, copy);
   truncateSync(path, 0);
 }
 
 /** Appends to the copy whatever was written to the log while it was being copied. */
-function appendRest(path: string, copy: string): void {
+function appendNewLogOutput(path: string, copy: string): void {
   const file = openSync(path, "r");
   try {
     const chunk = Buffer.alloc(CHUNK_BYTES);

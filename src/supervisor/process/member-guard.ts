@@ -20,7 +20,7 @@ export interface MemberGuardOptions {
  * The environment variable that marks a member that a supervisor has started. Such a member yields to one
  * that a service manager or a person starts.
  */
-export const STAND_IN_VARIABLE = "GUACAMOLE_STAND_IN";
+export const STARTED_BY_SUPERVISOR_VARIABLE = "GUACAMOLE_STAND_IN";
 
 /** How a member process was started, as read from `/proc`. Its replacement is started in the same way. */
 export interface StartedMember extends StartedProcess {
@@ -130,7 +130,7 @@ export class MemberGuard {
     if (isSameProcess(pid, startTicks)) {
       // The member's processor time is sampled at every call, also at an extension of the lease, so that the
       // idle period that follows is measured from this moment.
-      const attributableMs = this.#attributableMsOf(pid, noContactMs);
+      const attributableMs = this.#silenceBlamedOnMemberMs(pid, noContactMs);
       // If the supervisor itself was paused, it has not read the member's requests yet, so the member's
       // silence is counted from zero again.
       const silentMs = passedMs - idleMs > SUPERVISOR_PAUSE_MS_MAX ? 0 : this.#silentMs + attributableMs;
@@ -159,7 +159,7 @@ export class MemberGuard {
    * Returns the part of `passedMs` for which the member is to blame, because it slept, was stopped, or ran on
    * a processor. Time spent waiting for a processor or a disk is left out.
    */
-  #attributableMsOf(pid: number, passedMs: number): number {
+  #silenceBlamedOnMemberMs(pid: number, passedMs: number): number {
     const thread = (this.#options.mainThreadOf ?? mainThreadOf)(pid);
     const previousCpuTimeMs = this.#cpuTimeMs;
     this.#cpuTimeMs = thread?.usedMs ?? null;

@@ -6,14 +6,14 @@ import { statSync } from "node:fs";
  */
 const RELEASE_WITHOUT_SHARED_PORTS = "0.2.0";
 /** How long the executable may take to print its version. A member that is stopping waits for the answer. */
-const VERSION_MS_MAX = 10_000;
+const VERSION_QUERY_MS_MAX = 10_000;
 
 /**
  * Finds out whether the member process that starts next can share its ports with the supervisor. For a
  * downgrade, the executable may have been replaced by release 0.2.0, whose member exits at once if the
  * supervisor still listens on its ports.
  */
-export class NextRelease {
+export class PortSharingCheck {
   /**
    * The identity of the executable that was checked last. At first this is the file that this process runs
    * from, the only one that is known to share ports. That file's path may already name another file.
@@ -56,7 +56,7 @@ function fileIdOf(program: string): string | null {
  */
 async function versionOutputOf(program: string): Promise<string | null> {
   try {
-    const signal = AbortSignal.timeout(VERSION_MS_MAX);
+    const signal = AbortSignal.timeout(VERSION_QUERY_MS_MAX);
     const { env } = process;
     const run = Bun.spawn([program, "--version"], { env, stderr: "ignore", signal, killSignal: "SIGKILL" });
     const output = await run.stdout.text();

@@ -37,7 +37,7 @@ export interface ProcessSample {
  * The rate of reading and writing that is progress by itself, 1 MB a second. A process that polls for WAL
  * reads a few pages each time, which must not be taken for progress.
  */
-const BYTES_PER_MS_MIN = 1_000;
+const PROGRESS_BYTES_PER_MS_MIN = 1_000;
 /**
  * The longest time for which a process is believed to work although none of its counters changes. One call
  * may sync a file of 1 GB, or sort all buffers. The limit catches a process that spins, and a hanging disk
@@ -67,7 +67,7 @@ export function hasAdvanced(
   areDisksResponding: boolean,
 ): boolean {
   if (unchangedMs >= UNCHANGED_COUNTERS_MS_MAX) return false;
-  if (now.bytes - before.bytes >= BYTES_PER_MS_MIN * (now.atMs - before.atMs)) return true;
+  if (now.bytes - before.bytes >= PROGRESS_BYTES_PER_MS_MIN * (now.atMs - before.atMs)) return true;
   const hasWaitedAnew = now.waits !== before.waits;
   if (now.state === "S") return false;
   if (now.state === "R") return before.state === "R" ? !hasWaitedAnew : before.state === "D";
@@ -154,7 +154,12 @@ function sampleOf(pid: number, atMs: number): ProcessSample | null {
   const status = readProcess(pid, "status");
   const state = /^State:\s*(\S)/m.exec(status ?? "")?.[1];
   if (status === null || state === undefined) return null;
-  return { atMs, state, bytes: bytesMovedBy(pid), waits: procCounterOf(status, "voluntary_ctxt_switches") };
+  return {
+    atMs,
+    state,
+    bytes: bytesReadAndWrittenBy(pid),
+    waits: procCounterOf(status, "voluntary_ctxt_switches"),
+  };
 }
 
 /**
@@ -162,7 +167,7 @@ function sampleOf(pid: number, atMs: number): ProcessSample | null {
  * not count them. It reads the counters of the main thread, because those of the process include its
  * children, such as a `restore_command` that fetches the same file again and again.
  */
-export function bytesMovedBy(pid: number): number {
+export function bytesReadAndWrittenBy(pid: number): number {
   const io = readProcess(pid, `task/${pid}/io`) ?? "";
   return procCounterOf(io, "rchar") + procCounterOf(io, "wchar");
 }

@@ -26,7 +26,7 @@ import { recordedProgramOf } from "./leftover-program.ts";
 import { hasProcessEnded, openProcess } from "./libc.ts";
 import { findLockHolder, type LockHolder } from "./lock-holder.ts";
 import { isSameProcess, killProcess } from "./process-table.ts";
-import type { StartedWith } from "./started-with.ts";
+import type { SupervisorStartSettings } from "./started-with.ts";
 
 export interface ReplacementOptions {
   readonly paths: StatePaths;
@@ -35,7 +35,7 @@ export interface ReplacementOptions {
   readonly lock: StateLock;
   /** Version and commit of this binary. */
   readonly release: string;
-  readonly startedWith: StartedWith;
+  readonly startedWith: SupervisorStartSettings;
   readonly hostTime: HostTime;
   readonly clock: Clock;
   readonly log: Log;
@@ -63,7 +63,7 @@ const EXIT_MS_MAX = 500;
  * Returns why the supervisor that sent this report cannot be replaced now, or null if it can. Work that a
  * replacement interrupts would have to start again.
  */
-export function whyBusy({
+export function whySupervisorIsBusy({
   work,
   postmaster,
   hasStandbySignal,
@@ -161,7 +161,7 @@ async function awaitReplaceable(
     // finished is known only to the old supervisor until the leader has asked for its result.
     if (unreportedJob !== null)
       throw new Error(`the supervisor is replaced after this work: ${unreportedJob}`);
-    const why = whyBusy(response.look) ?? whyLeaseIsShort(options);
+    const why = whySupervisorIsBusy(response.look) ?? whyLeaseIsShort(options);
     if (why === null) return response.look;
     if (clock.nowMs() > untilMs) throw new Error(why);
     await clock.sleep(REPORT_POLL_MS);

@@ -11,11 +11,11 @@ import { IO_THREAD_POOL_ENV } from "../../disk/io-threads.ts";
 import { createOwnedDirectory, openOwned } from "../../disk/owned-file.ts";
 import {
   type Environment,
+  filterEnvironment,
   isLibpqVariable,
   runBlocking,
   SHORT_PROGRAM_MS_MAX,
   startDaemon,
-  variablesOf,
 } from "../../system/program.ts";
 import { type SystemUser, systemUser, withSetpriv } from "../../system/system-user.ts";
 import { connectSupervisor } from "../socket/client.ts";
@@ -162,7 +162,7 @@ async function answeringPidOf(socketPath: string, clock: Clock): Promise<number 
  * Returns the environment for a supervisor: the given one without the withheld variables and without libpq's.
  */
 export function supervisorEnvironment(environment: Environment): Record<string, string> {
-  return variablesOf(environment, (name) => !WITHHELD_VARIABLES.test(name) && !isLibpqVariable(name));
+  return filterEnvironment(environment, (name) => !WITHHELD_VARIABLES.test(name) && !isLibpqVariable(name));
 }
 
 /**

@@ -3,7 +3,12 @@
  * children, so a few hundred such connections lock a standby out although WAL senders are free.
  * `pg_stat_activity` does not show these connections.
  */
-import { type OwnProcess, postgresChildrenOf, readProcess, signalOwn } from "../../system/own-processes.ts";
+import {
+  type OwnProcess,
+  postgresChildrenOf,
+  readProcess,
+  signalOwnProcess,
+} from "../../system/own-processes.ts";
 import { hostUptimeMs } from "./libc.ts";
 import { processTitle, TICK_MS } from "./process-table.ts";
 
@@ -31,7 +36,7 @@ export function terminateStalledLogins(postmaster: OwnProcess): number {
   for (const child of postgresChildrenOf(postmaster)) {
     // Each process is signalled right after it is checked, because its login may finish at any moment.
     if (child.startTicks * TICK_MS > stalledBeforeMs || !isLoggingIn(child.pid)) continue;
-    signalOwn(child, "SIGTERM");
+    signalOwnProcess(child, "SIGTERM");
     terminatedCount += 1;
   }
   return terminatedCount;

@@ -1,6 +1,6 @@
 import { closeSync, openSync } from "node:fs";
 import { startDaemon } from "../../system/program.ts";
-import { STAND_IN_VARIABLE, type StartedMember } from "./member-guard.ts";
+import { STARTED_BY_SUPERVISOR_VARIABLE, type StartedMember } from "./member-guard.ts";
 
 /**
  * Starts a new member process in the same way as the previous one was started. The new process keeps running
@@ -8,7 +8,11 @@ import { STAND_IN_VARIABLE, type StartedMember } from "./member-guard.ts";
  */
 export function startMember({ command, environment, directory, outputFile }: StartedMember): void {
   const output = openOutput(outputFile) ?? "inherit";
-  startDaemon(command, { output, directory, environment: { ...environment, [STAND_IN_VARIABLE]: "1" } });
+  startDaemon(command, {
+    output,
+    directory,
+    environment: { ...environment, [STARTED_BY_SUPERVISOR_VARIABLE]: "1" },
+  });
   if (typeof output === "number") closeSync(output);
 }
 

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import type { Environment } from "../../system/program.ts";
 import type { WatchdogMode } from "../failover/watchdog.ts";
 
-export interface StartedWith {
+export interface SupervisorStartSettings {
   /**
    * The directory of PostgreSQL's programs as it was given at the start, or null if none was given. After a
    * major upgrade the supervisor uses other programs.
@@ -22,7 +22,7 @@ export interface StartedWith {
 }
 
 /** The settings with which the member would start its supervisor. */
-export interface DesiredStartSettings extends StartedWith {
+export interface DesiredStartSettings extends SupervisorStartSettings {
   /**
    * True if the member's configuration names the directory of PostgreSQL's programs. False if the member has
    * found the programs by itself.
@@ -50,7 +50,9 @@ export function environmentId(environment: Environment): string {
 }
 
 /** Returns null if the watchdog is off, so that the device of an unused watchdog is not compared. */
-export function watchdogInUse(watchdog: NonNullable<StartedWith["watchdog"]>): StartedWith["watchdog"] {
+export function watchdogInUse(
+  watchdog: NonNullable<SupervisorStartSettings["watchdog"]>,
+): SupervisorStartSettings["watchdog"] {
   return watchdog.mode === "off" ? null : watchdog;
 }
 
@@ -62,7 +64,7 @@ export function watchdogInUse(watchdog: NonNullable<StartedWith["watchdog"]>): S
  * @param binDirectory the directory of the programs that the supervisor uses now.
  */
 export function differingSettingsOf(
-  current: StartedWith,
+  current: SupervisorStartSettings,
   binDirectory: string,
   desired: DesiredStartSettings,
 ): string[] {

@@ -11,10 +11,10 @@ import type { Clock } from "../../base/clock.ts";
 import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { BACKUP_PHASE_PREFIX, type BackupToClone } from "../../cluster/replication/backup-clone.ts";
-import { bytesIn } from "../../disk/disk-space.ts";
+import { usedBytesIn } from "../../disk/disk-space.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
-import { locationsOf } from "../../postgres/backup/backup-tablespaces.ts";
-import { cutLinks } from "../../postgres/backup/cut-links.ts";
+import { tablespaceLocationsOf } from "../../postgres/backup/backup-tablespaces.ts";
+import { isolateCopyFromSymlinks } from "../../postgres/backup/cut-links.ts";
 import { verifyFiles } from "../../postgres/backup/verify-files.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
 import { requireControlData } from "../../postgres/control-data.ts";
@@ -35,7 +35,7 @@ import {
 } from "../backup/restore-copy.ts";
 import { removeDroppedTablespaces } from "../backup/restore-tablespaces.ts";
 import { killLeftoverProgram, killServersIn } from "../process/leftover-program.ts";
-import { Programs } from "../programs.ts";
+import { SelectedInstallation } from "../programs.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { pathsForCopy, type StatePaths } from "../state-directory.ts";
 import { catchUp } from "./catch-up.ts";
@@ -125,12 +125,12 @@ export class BackupCopies {
     const onProgress: BackupCopyRun["onProgress"] = (phase, progress) => {
       if (!signal.aborted) run.onProgress(`${BACKUP_PHASE_PREFIX}${backup.name}: ${phase}`, progress);
     };
-    const options = { ...this.#options, paths, installation: new Programs(run.programs) };
+    const options = { ...this.#options, paths, installation: new SelectedInstallation(run.programs) };
     const building = removeBackupCopy(this.#options).then(() => buildCopy(options, { ...run, onProgress }));
     try {
       await Promise.race([building, aborted]);
       signal.throwIfAborted();
-      const tablespacePaths = [...locationsOf(copy).values()];
+      const tablespacePaths = [...tablespaceLocationsOf(copy).values()];
       if (tablespacePaths.length > 0)
         writeDurably(paths.clonePlacesFile, `${JSON.stringify(tablespacePaths)}\n`);
       await rm(paths.cloneWorkDirectory, { recursive: true, force: true });
@@ -179,7 +179,7 @@ export class BackupCopies {
 /**
  * Creates an empty directory under the name for replaced data, for a clone that replaces nothing. If `member
  * reinit` could not identify the data to replace, only replaced data beside a copy shows that the copy is new
- * (`isToBeReplaced`). Without this empty directory, another clone would follow, from the primary.
+ * (`isDataToBeReplaced`). Without this empty directory, another clone would follow, from the primary.
  */
 export function createEmptyReplacedData(paths: StatePaths, clusterId: ClusterId): void {
   const { restoreDirectory: emptyDirectory } = backupCopyPaths(paths);
@@ -218,15 +218,15 @@ async function buildCopy(options: CopyOptions, run: BackupCopyRun): Promise<void
   const copyOptions = { ...options, homeFor: (oid: string) => tablespaceLocations.get(oid) ?? workDirectory };
   await requireRestorable(copyOptions, backup);
   if (backup.source.kind === "directory") requireTablespaces(backup.source.value);
-  const sizes = () => [copy, ...tablespacesOf(copy)].map(bytesIn);
+  const sizes = () => [copy, ...tablespacesOf(copy)].map(usedBytesIn);
   await withMeasuredProgress(run, "copying", sizes, copyBackup(copyOptions, backup.source, signal));
   requireTablespaces(copy);
   // Only a backup in a directory needs verifying, because pgBackRest compares checksums while it restores.
-  if (backup.source.kind === "directory") await verify(copy, run);
+  if (backup.source.kind === "directory") await verifyAgainstManifest(copy, run);
   const control = await requireControlData(programs, copy);
   requireSameCluster(control, backup.systemIdentifier);
   await rm(join(copy, "pg_wal"), { recursive: true, force: true });
-  await cutLinks(copy, dataDirectory);
+  await isolateCopyFromSymlinks(copy, dataDirectory);
   await createWalDirectory(copy, run);
   await catchUp({ ...run, binDirectory, dataDirectory: copy, workDirectory, control });
   signal.throwIfAborted();
@@ -270,7 +270,7 @@ async function bytesReadBy(pid: number): Promise<number> {
  * Verifies the copy against the backup's manifest. Verifying the copy instead of the backup also detects
  * damage from the transfer. The WAL is not verified, because it comes from the archive.
  */
-async function verify(copy: string, run: BackupCopyRun): Promise<void> {
+async function verifyAgainstManifest(copy: string, run: BackupCopyRun): Promise<void> {
   const { programs, signal, onProgress } = run;
   const canReportProgress = programs.major >= 16;
   const pids: number[] = [];

@@ -3,7 +3,7 @@
  * from the primary.
  *
  * The names of the WAL files follow from the primary's timeline history. Each file is checked, and only a few
- * at a time are put into the inbox of a `SealedStandby`. So that server never replays diverged WAL, and a
+ * at a time are put into the inbox of a `CatchUpStandby`. So that server never replays diverged WAL, and a
  * week of WAL needs no more disk space than an hour. The copy is complete when it has replayed WAL streamed
  * from the primary, because that stream can only continue the primary's history.
  */
@@ -14,7 +14,7 @@ import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
 import type { BackupToClone } from "../../cluster/replication/backup-clone.ts";
-import { segmentsBetween, whyNotSegment } from "../../postgres/backup/archived-wal.ts";
+import { segmentsBetween, whyFetchedSegmentIsInvalid } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { withAbsolutePath } from "../../postgres/backup/recover-backup.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
@@ -23,13 +23,13 @@ import { writeDataFile } from "../../postgres/data-files.ts";
 import { fetchTimelineHistory, type PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
 import type { CopyProgress } from "../../postgres/replication/clone.ts";
 import {
-  INBOX,
-  SealedStandby,
-  type SealedStandbyOptions,
+  CatchUpStandby,
+  type CatchUpStandbyOptions,
+  WAL_INBOX_DIRECTORY,
 } from "../../postgres/replication/sealed-standby.ts";
 import { readTimelineFingerprint } from "../../postgres/wal/timeline-fingerprint.ts";
-import { isPlaceholder, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
-import { backupStart } from "../../postgres/wal/wal-range.ts";
+import { isPlaceholderHistory, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
+import { readBackupStartLsn } from "../../postgres/wal/wal-range.ts";
 import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segments.ts";
 
 export interface CatchUpRun {
@@ -59,9 +59,9 @@ const INBOX_FILES_MAX = 8;
  * Replay is treated as stuck when the server has requested the same missing segment more often than this
  * limit.
  */
-const MISSES_MAX = 50;
-const STREAM_MISSES_MAX = 10;
-const ROUNDS_MAX = 10;
+const MISSING_SEGMENT_REQUESTS_MAX = 50;
+const STREAM_MISSING_SEGMENT_REQUESTS_MAX = 10;
+const ARCHIVE_THEN_STREAM_ROUNDS_MAX = 10;
 const POLL_MS = 20;
 const FETCHES_MAX = 3;
 const FETCH_RETRY_MS = 1_000;
@@ -72,7 +72,7 @@ const FETCH_RETRY_MS = 1_000;
  */
 export async function catchUp(run: CatchUpRun): Promise<void> {
   const { dataDirectory } = run;
-  const walDirectories = [INBOX, UNCHECKED_DIRECTORY].map((each) => join(dataDirectory, each));
+  const walDirectories = [WAL_INBOX_DIRECTORY, UNCHECKED_DIRECTORY].map((each) => join(dataDirectory, each));
   for (const directory of walDirectories) mkdirSync(directory, { mode: 0o700 });
   run.onProgress(REPLAYING_PHASE, null);
   await fetchHistoryFiles(run);
@@ -97,9 +97,10 @@ async function replay(run: CatchUpRun, label: BackupLabel): Promise<void> {
   let nextLsn = label.fromLsn;
   for (let round = 1; ; round += 1) {
     const endLsn = await replayArchive(run, label, nextLsn);
-    const stuck = await streamRest(run);
+    const stuck = await streamRemainingWal(run);
     if (stuck === null) return;
-    if (round === ROUNDS_MAX) throw new Error(`its WAL replay is stuck: ${stuck.problem}`);
+    if (round === ARCHIVE_THEN_STREAM_ROUNDS_MAX)
+      throw new Error(`its WAL replay is stuck: ${stuck.problem}`);
     const missingSegment = parseWalSegment(stuck.wantedWal ?? "", run.control.walSegmentBytes);
     // While `backup_label` exists, the missing segment does not show where to continue. At its first start
     // the server requests the checkpoint record first, and then the WAL before it.
@@ -127,7 +128,7 @@ async function fetchHistoryFiles(run: CatchUpRun): Promise<void> {
     const archivedFile = await fetchFile(run, name);
     if (
       archivedFile !== null &&
-      !isPlaceholder(archivedFile) &&
+      !isPlaceholderHistory(archivedFile) &&
       !isExpected(readFileSync(archivedFile, "utf8"))
     )
       throw new Error(`the archive contains timeline ${timeline} from another server`);
@@ -150,7 +151,7 @@ interface BackupLabel {
 }
 
 function readLabel(dataDirectory: string): BackupLabel {
-  const fromLsn = backupStart(dataDirectory);
+  const fromLsn = readBackupStartLsn(dataDirectory);
   const text = fromLsn === null ? "" : readFileSync(join(dataDirectory, "backup_label"), "utf8");
   const checkpoint = parseLsn(/^CHECKPOINT LOCATION: (\S+)$/m.exec(text)?.[1] ?? "");
   if (fromLsn === null || !checkpoint.ok) throw new Error("its backup_label is missing or damaged");
@@ -169,9 +170,9 @@ async function replayArchive(
   const { dataDirectory, backup, control, onProgress } = run;
   const { walSegmentBytes: segmentBytes } = control;
   let segmentLsn = nextLsn - (nextLsn % segmentBytes);
-  const inbox = join(dataDirectory, INBOX);
+  const inbox = join(dataDirectory, WAL_INBOX_DIRECTORY);
   let { flushedLsn } = await run.askPrimary();
-  let standby: SealedStandby | null = null;
+  let standby: CatchUpStandby | null = null;
   let lastSegmentName: string | null = null;
   try {
     for (; ; segmentLsn += segmentBytes) {
@@ -194,7 +195,7 @@ async function replayArchive(
       // The server is started only once the inbox has the checkpoint record. The server reads that record
       // first, however far it is from the start of replay.
       if (segmentLsn <= checkpointLsn) continue;
-      standby ??= new SealedStandby(standbyOptionsOf(run, null));
+      standby ??= new CatchUpStandby(standbyOptionsOf(run, null));
       await awaitReplay(run, standby, () => readdirSync(inbox).length < INBOX_FILES_MAX);
     }
     // If no server was started, the fetched files stay in the inbox for the next server.
@@ -219,10 +220,10 @@ async function fetchSegmentToInbox(run: CatchUpRun, segment: WalSegment): Promis
     const why =
       file === null
         ? "restore_command cannot fetch it"
-        : whyNotSegment(file, segment, backup.systemIdentifier, null, walSizesOf(control));
+        : whyFetchedSegmentIsInvalid(file, segment, backup.systemIdentifier, null, walSizesOf(control));
     if (file !== null && why === null) {
       requirePrimaryTimeline(run);
-      renameSync(file, join(dataDirectory, INBOX, segment.name));
+      renameSync(file, join(dataDirectory, WAL_INBOX_DIRECTORY, segment.name));
       return true;
     }
     const oldestOnPrimary = parseWalSegment((await run.askPrimary()).oldestWal, control.walSegmentBytes);
@@ -282,13 +283,19 @@ async function fetchFile({ dataDirectory, backup, signal }: CatchUpRun, wal: str
  * @returns the segment that the server does not get from the primary, with the reason. Null if the copy has
  * reached the LSN.
  */
-async function streamRest(run: CatchUpRun): Promise<Pick<SealedStandby, "wantedWal" | "problem"> | null> {
+async function streamRemainingWal(
+  run: CatchUpRun,
+): Promise<Pick<CatchUpStandby, "wantedWal" | "problem"> | null> {
   run.onProgress("streaming the rest from the primary", null);
   const { flushedLsn } = await run.askPrimary();
   // Replay stops only when it sees the next record after that LSN. On an idle primary, guacamole's write test
   // produces such a record.
-  await using standby = new SealedStandby(standbyOptionsOf(run, { primary: run.primary, lsn: flushedLsn }));
-  await awaitReplay(run, standby, () => standby.hasReachedGoal || standby.misses > STREAM_MISSES_MAX);
+  await using standby = new CatchUpStandby(standbyOptionsOf(run, { primary: run.primary, lsn: flushedLsn }));
+  await awaitReplay(
+    run,
+    standby,
+    () => standby.hasReachedGoal || standby.missingSegmentRequests > STREAM_MISSING_SEGMENT_REQUESTS_MAX,
+  );
   const { hasReachedGoal, wantedWal, problem } = standby;
   const isClean = await (hasReachedGoal ? standby.exited : standby.stop("fast"));
   if (!hasReachedGoal) return { wantedWal, problem };
@@ -296,7 +303,7 @@ async function streamRest(run: CatchUpRun): Promise<Pick<SealedStandby, "wantedW
   return null;
 }
 
-function standbyOptionsOf(run: CatchUpRun, goal: SealedStandbyOptions["goal"]): SealedStandbyOptions {
+function standbyOptionsOf(run: CatchUpRun, goal: CatchUpStandbyOptions["goal"]): CatchUpStandbyOptions {
   const { parameters, timeline } = run.backup;
   const maxPreparedTransactions = Math.max(
     run.control.limits.max_prepared_transactions,
@@ -312,14 +319,15 @@ function standbyOptionsOf(run: CatchUpRun, goal: SealedStandbyOptions["goal"]): 
 
 async function awaitReplay(
   { clock, signal }: CatchUpRun,
-  standby: SealedStandby,
+  standby: CatchUpStandby,
   isDone: () => boolean,
 ): Promise<void> {
-  standby.expectProgress();
+  standby.resetMissingSegmentRequests();
   while (!isDone()) {
     signal.throwIfAborted();
     if (!standby.isRunning) throw new Error(`its WAL replay failed: ${standby.problem}`);
-    if (standby.misses > MISSES_MAX) throw new Error(`its WAL replay is stuck: ${standby.problem}`);
+    if (standby.missingSegmentRequests > MISSING_SEGMENT_REQUESTS_MAX)
+      throw new Error(`its WAL replay is stuck: ${standby.problem}`);
     await clock.sleep(POLL_MS);
   }
 }

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { within } from "../../base/within.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
-import { bytesIn, firstSpaceShortage, type SpaceNeed } from "../../disk/disk-space.ts";
+import { firstSpaceShortage, type SpaceNeed, usedBytesIn } from "../../disk/disk-space.ts";
 import { DATA_MARKER_FILE } from "../../postgres/data-conventions.ts";
 import { removeTablespaces, tablespacesOf } from "../../postgres/tablespaces.ts";
 import { removeSeparateWal } from "./separate-wal.ts";
@@ -34,7 +34,7 @@ export async function whyNoSpaceForCopy(dataDirectory: string): Promise<string |
   const walLocation = realpathSync(isSeparate ? wal : dataDirectory);
   const needs: SpaceNeed[] = [];
   for (const place of new Set([realpathSync(dataDirectory), walLocation, ...tablespacesOf(dataDirectory)]))
-    needs.push({ place, bytes: (await bytesIn(place)) + (place === walLocation ? EXTRA_WAL_BYTES : 0) });
+    needs.push({ place, bytes: (await usedBytesIn(place)) + (place === walLocation ? EXTRA_WAL_BYTES : 0) });
   const shortage = await firstSpaceShortage(needs);
   if (shortage === null) return null;
   const megabytes = (count: number) => `${Math.ceil(count / MEGABYTE)} MB`;

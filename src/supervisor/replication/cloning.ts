@@ -21,20 +21,20 @@ import { askPrimary, type PrimaryFacts } from "../../postgres/replication/ask-pr
 import { askSource } from "../../postgres/replication/ask-source.ts";
 import { type CloneRun, runBaseBackup, testBaseBackup } from "../../postgres/replication/clone.ts";
 import { inMemberDatabase } from "../../postgres/site/remote-psql.ts";
-import { replaceSourceFiles } from "../../postgres/site/source-files.ts";
+import { replaceSourceConfigFiles } from "../../postgres/site/source-files.ts";
 import {
   chooseTablespaceCopyPaths,
   originalLocationOf,
   removeTablespaceCopies,
   tablespacesOf,
 } from "../../postgres/tablespaces.ts";
-import type { JobProgram } from "../../system/program.ts";
+import type { JobProgramOptions } from "../../system/program.ts";
 import { requireSuccess } from "../current-task.ts";
 import { refusePledged, withNewData, withNewestEpoch, withWalEpoch } from "../failover/fencing-state.ts";
 import type { HostJob } from "../host-jobs.ts";
 import { readJson } from "../json-file.ts";
-import type { Parts } from "../parts.ts";
-import { prepareMajor } from "../site/check-major.ts";
+import type { SupervisorComponents } from "../parts.ts";
+import { prepareCloneOfNewMajor } from "../site/check-major.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -58,7 +58,7 @@ const PRIMARY_QUERY_RETRY_MS = 1_000;
 
 /** Creates the member's data, with `initdb`, or as a clone of a running server or of a backup. */
 export class Cloning {
-  readonly #parts: Parts;
+  readonly #parts: SupervisorComponents;
   readonly #paths: StatePaths;
   readonly #backupCopies: BackupCopies;
   readonly #job: HostJob<CloneRecord>;
@@ -68,7 +68,7 @@ export class Cloning {
    * @param onReplaced is called when a copy has become the data directory, and again if that step is repeated
    * after a crash.
    */
-  constructor(parts: Parts, onReplaced: () => void) {
+  constructor(parts: SupervisorComponents, onReplaced: () => void) {
     this.#onReplaced = onReplaced;
     this.#parts = parts;
     this.#paths = parts.paths;
@@ -113,7 +113,7 @@ export class Cloning {
   }
 
   /** Removes the replaced data that an earlier clone has set aside. The present data must be complete. */
-  async discardAside(): Promise<void> {
+  async discardReplacedData(): Promise<void> {
     this.#requireReplacedDataIsOurs();
     const { asideDirectory, dataDirectory } = this.#paths;
     if (!existsSync(asideDirectory)) return;
@@ -165,9 +165,9 @@ export class Cloning {
     await task.run(request.epoch, (program) => this.#clone(request, program), this.#job);
   }
 
-  async #clone(request: CloneRequest, program: JobProgram): Promise<void> {
+  async #clone(request: CloneRequest, program: JobProgramOptions): Promise<void> {
     const { signal } = program;
-    const { data, task, log, endStandby } = this.#parts;
+    const { data, task, log, stopStandby: endStandby } = this.#parts;
     const walDirectory = usableSeparateWalOf(this.#paths.dataDirectory, log);
     const walWorkPath = walDirectory === null ? null : walWorkDirectory(walDirectory);
     // While the standby still runs, the clone is not reported as work in progress, so that the server is
@@ -180,7 +180,7 @@ export class Cloning {
     try {
       this.#removeUnfinishedCopies();
       const { backup } = request;
-      await prepareMajor(this.#parts, request, signal);
+      await prepareCloneOfNewMajor(this.#parts, request, signal);
       const run =
         backup === undefined
           ? await this.#prepareServerCopy(request, walWorkPath, program)
@@ -188,7 +188,7 @@ export class Cloning {
       tablespacePaths = "backup" in run ? [] : run.tablespaces.map(([, localPath]) => localPath);
       if (tablespacePaths.length > 0)
         writeDurably(this.#paths.clonePlacesFile, `${JSON.stringify(tablespacePaths)}\n`);
-      const mustRemoveFirst = await this.#mustRemoveFirst(request);
+      const mustRemoveFirst = await this.#mustRemoveOldDataFirst(request);
       if (data.isRunning) {
         // The test is skipped if the present data must be removed first, because there may be no space even
         // for the first bytes.
@@ -203,12 +203,13 @@ export class Cloning {
       );
       data.recordUnexpectedInMarker();
       if (request.fork !== undefined) await data.saveDivergedWal(request.fork, request.forkCare);
-      if (mustRemoveFirst) await this.#removeFirst(request, requireNotCancelled);
+      if (mustRemoveFirst) await this.#removeOldDataFirst(request, requireNotCancelled);
       if ("backup" in run) await this.#backupCopies.copy(run);
       else requireSuccess(await runBaseBackup(run));
-      if (!("backup" in run) && request.source.outside !== undefined) await replaceSourceFiles(run, log);
+      if (!("backup" in run) && request.source.outside !== undefined)
+        await replaceSourceConfigFiles(run, log);
       dropCopiedLogs(this.#paths.cloneWorkDirectory, log);
-      await this.discardAside();
+      await this.discardReplacedData();
       // A pledge or a stop may have cancelled the clone while the earlier replaced data was being removed.
       requireNotCancelled();
       if (backup !== undefined && data.contents().kind === "absent")
@@ -248,7 +249,7 @@ export class Cloning {
   async #prepareServerCopy(
     { clusterId, source, epoch, rateMax }: CloneRequest,
     walDirectory: string | null,
-    program: JobProgram,
+    program: JobProgramOptions,
   ): Promise<CloneRun> {
     const { installation, task, log } = this.#parts;
     const { dataDirectory, cloneWorkDirectory } = this.#paths;
@@ -320,7 +321,7 @@ export class Cloning {
    * stays until the new data streams.
    * @throws {RequestRefused} if the space is lacking, and the old data must stay.
    */
-  async #mustRemoveFirst({ replace, mayRemoveFirst, source }: CloneRequest): Promise<boolean> {
+  async #mustRemoveOldDataFirst({ replace, mayRemoveFirst, source }: CloneRequest): Promise<boolean> {
     const { clock, data } = this.#parts;
     if (replace === null || data.contents().kind !== "ours") return false;
     const whyNoSpace = await whyNoSpaceForCopy(this.#paths.dataDirectory);
@@ -335,7 +336,7 @@ export class Cloning {
     return true;
   }
 
-  async #removeFirst({ replace }: CloneRequest, requireNotCancelled: () => void): Promise<void> {
+  async #removeOldDataFirst({ replace }: CloneRequest, requireNotCancelled: () => void): Promise<void> {
     const { data, log } = this.#parts;
     const { dataDirectory, asideDirectory } = this.#paths;
     const directory = await data.inspect();

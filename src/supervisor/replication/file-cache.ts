@@ -6,13 +6,13 @@
 import { constants, type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
 import {
-  BLOCKS_PER_PART,
-  type BlockRun,
-  type FilePart,
-  type ObservedFilePart,
+  type AdjacentBlocks,
+  BLOCKS_PER_FILE_RANGE,
+  type FileRange,
+  type ObservedFileRange,
 } from "../../cluster/replication/hot-blocks.ts";
 import { unlessMissing } from "../../disk/missing.ts";
-import { areCached, stopReadAhead } from "../process/libc.ts";
+import { areBlocksCached, stopReadAhead } from "../process/libc.ts";
 
 /**
  * Opens a relation's file. Returns null if the file is missing, because the relation was dropped or
@@ -24,17 +24,17 @@ function openRelation(dataDirectory: string, path: string): Promise<FileHandle |
 }
 
 /** Returns which blocks of each of the given file ranges are in the page cache, in the same order. */
-export async function findCached(
+export async function findCachedBlocks(
   dataDirectory: string,
-  parts: readonly FilePart[],
-): Promise<ObservedFilePart[]> {
-  const cachedParts: ObservedFilePart[] = [];
+  parts: readonly FileRange[],
+): Promise<ObservedFileRange[]> {
+  const cachedParts: ObservedFileRange[] = [];
   for (const { path, offset, blockBytes } of parts) {
     await using file = await openRelation(dataDirectory, path);
     const bytes = Math.max(0, ((await file?.stat())?.size ?? 0) - offset);
-    const blockCount = Math.min(BLOCKS_PER_PART, Math.floor(bytes / blockBytes));
+    const blockCount = Math.min(BLOCKS_PER_FILE_RANGE, Math.floor(bytes / blockBytes));
     const cached =
-      file === null || blockCount === 0 ? [] : areCached(file.fd, offset, blockCount, blockBytes);
+      file === null || blockCount === 0 ? [] : areBlocksCached(file.fd, offset, blockCount, blockBytes);
     cachedParts.push({
       blockCount,
       cached: BigInt(`0b0${cached.map(Number).reverse().join("")}`).toString(16),
@@ -47,10 +47,10 @@ export async function findCached(
  * Reads runs of adjacent blocks of one file into the page cache. A run beyond the end of a truncated file
  * reads nothing.
  */
-export async function readRuns(
+export async function readBlocksIntoCache(
   dataDirectory: string,
   path: string,
-  runs: readonly BlockRun[],
+  runs: readonly AdjacentBlocks[],
 ): Promise<void> {
   await using file = await openRelation(dataDirectory, path);
   if (file === null) return;

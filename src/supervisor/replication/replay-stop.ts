@@ -11,12 +11,12 @@ import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import { STAY_IN_PLACE_MS } from "../../cluster/replication/delayed-status.ts";
-import { withArchive } from "../../postgres/backup/archive-source.ts";
+import { withArchiveWalSource } from "../../postgres/backup/archive-source.ts";
 import type { ControlData } from "../../postgres/control-data.ts";
-import { type ReplayStop, stopArguments } from "../../postgres/replication/stop-setting.ts";
-import { admitsSessions } from "../../postgres/wal/admits-sessions.ts";
-import { type RecoveryForecast, readAhead, type WalSource } from "../../postgres/wal/read-ahead.ts";
-import type { Parts } from "../parts.ts";
+import { type ReplayStop, replayStopArguments } from "../../postgres/replication/stop-setting.ts";
+import { willAcceptSessionsBy } from "../../postgres/wal/admits-sessions.ts";
+import { forecastRecovery, type RecoveryForecast, type WalSource } from "../../postgres/wal/read-ahead.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import { unavailable } from "../socket/refused.ts";
 
 /**
@@ -64,8 +64,8 @@ interface WalScan {
 }
 
 /** Manages the WAL scan for the target time in the present settings. */
-export class ReplayStops {
-  readonly #parts: Parts;
+export class ReplayStopFinder {
+  readonly #parts: SupervisorComponents;
   #scan: WalScan | null = null;
   /**
    * Settles when the previous scan has finished. Scans run one after the other, because they share a
@@ -73,7 +73,7 @@ export class ReplayStops {
    */
   #previousScan: Promise<unknown> = Promise.resolve();
 
-  constructor(parts: Parts) {
+  constructor(parts: SupervisorComponents) {
     this.#parts = parts;
   }
 
@@ -108,7 +108,7 @@ export class ReplayStops {
       result = await this.#awaitScan(this.#startScan(untilMs, scan.passesXid), FIRST_START_WAIT_MS);
     }
     if (!result.admits) throw unavailable(WOULD_PROMOTE_MESSAGE);
-    return result.stop === null ? [] : stopArguments(result.stop);
+    return result.stop === null ? [] : replayStopArguments(result.stop);
   }
 
   async #awaitScan(scan: WalScan, waitMs: number): Promise<ScanResult> {
@@ -144,11 +144,11 @@ export class ReplayStops {
     if (lsn === undefined) return [];
     // The archive is not needed and may be unavailable, because `pg_wal` has the WAL that the server has
     // replayed.
-    const read = (source: WalSource) => admitsSessions(source, lsn);
+    const read = (source: WalSource) => willAcceptSessionsBy(source, lsn);
     await this.#previousScan;
     if (!(await this.#withWal(control, "false", new AbortController().signal, read)))
       throw unavailable(`${WOULD_PROMOTE_MESSAGE}, and restart guacamole on this host`);
-    return stopArguments({ kind: "at", untilMs: STAY_IN_PLACE_MS, xid: 0, lsn });
+    return replayStopArguments({ kind: "at", untilMs: STAY_IN_PLACE_MS, xid: 0, lsn });
   }
 
   async #readFreshControl(): Promise<ControlData> {
@@ -169,7 +169,7 @@ export class ReplayStops {
       paths: { dataDirectory },
       installation: { major },
     } = this.#parts;
-    return withArchive({ dataDirectory, control, major, restoreCommand, signal }, read);
+    return withArchiveWalSource({ dataDirectory, control, major, restoreCommand, signal }, read);
   }
 
   /**
@@ -225,13 +225,13 @@ export class ReplayStops {
     const { redoLsn, consistentAt } = control;
     const dataLsn = consistentAt?.lsn ?? redoLsn;
     return this.#withWal(control, restoreCommand, signal, async (source) => {
-      const ahead = await readAhead(source, { atUs: untilMs * 1_000 }, "all");
+      const ahead = await forecastRecovery(source, { atUs: untilMs * 1_000 }, "all");
       const stop = chooseStop(ahead, dataLsn, passesXid);
       if (stop !== null && stop.kind !== "waits")
         log.info("supervisor.replay.stops", { before: formatLsn(stop.lsn), xid: stop.xid });
       const endLsn = stop?.lsn ?? ahead.endLsn;
       // If the data is already past the target time, PostgreSQL exits by itself, so no check is needed.
-      const admits = endLsn < dataLsn || (await admitsSessions(source, endLsn));
+      const admits = endLsn < dataLsn || (await willAcceptSessionsBy(source, endLsn));
       return { stop: stop === null ? null : { ...stop, untilMs }, admits, redoLsn };
     });
   }

@@ -9,7 +9,7 @@ import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { NO_SPACE_FOR_REWIND } from "../../cluster/replication/copy-status.ts";
 import { firstSpaceShortage } from "../../disk/disk-space.ts";
 import { isPresent, unlessMissing } from "../../disk/missing.ts";
@@ -24,12 +24,12 @@ import {
 } from "../../postgres/replication/common-wal.ts";
 import { mayWorkInOtherDatabase, runRewind } from "../../postgres/replication/rewind.ts";
 import { saveLocalConfigFiles } from "../../postgres/site/source-files.ts";
-import type { JobProgram, ProgramFailure } from "../../system/program.ts";
+import type { JobProgramOptions, ProgramFailure } from "../../system/program.ts";
 import { requireSuccess } from "../current-task.ts";
 import { refusePledged, withNewestEpoch, withWalEpoch } from "../failover/fencing-state.ts";
 import type { SpareWal } from "../failover/spare-wal.ts";
 import type { HostJob } from "../host-jobs.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -53,12 +53,12 @@ const SOURCE_FILES_QUERY = `WITH RECURSIVE files (path, size, isdir) AS (
 
 /** Turns a diverged data directory into a copy of its source again, and saves the diverged WAL. */
 export class Rewinding {
-  readonly #parts: Parts;
+  readonly #parts: SupervisorComponents;
   readonly #paths: StatePaths;
   readonly #job: HostJob<never>;
   readonly #spareWal: SpareWal;
 
-  constructor(parts: Parts, spareWal: SpareWal) {
+  constructor(parts: SupervisorComponents, spareWal: SpareWal) {
     this.#spareWal = spareWal;
     this.#parts = parts;
     this.#paths = parts.paths;
@@ -75,7 +75,7 @@ export class Rewinding {
     refuseIf(refusePledged(fencing.current, request.epoch));
     data.requireStopped();
     configuration.requireCertificates();
-    const clusterId = data.requireOurs("rewind");
+    const clusterId = data.requireManagedData("rewind");
     data.requireTrusted("not rewound");
     data.refuseUnexpectedData("not rewound");
     fencing.save(withNewestEpoch(fencing.current, request.epoch));
@@ -84,20 +84,20 @@ export class Rewinding {
       .run(request.epoch, (program) => this.#rewind(request, clusterId, program), this.#job)
       // The spare segments that were set aside are removed, because the server's start may need their disk
       // space.
-      .finally(() => this.#spareWal.removeAside());
+      .finally(() => this.#spareWal.deleteMovedSegments());
   }
 
-  async #rewind(request: RewindRequest, clusterId: ClusterId, program: JobProgram): Promise<void> {
+  async #rewind(request: RewindRequest, clusterId: ClusterId, program: JobProgramOptions): Promise<void> {
     const { fencing, configuration, data, task, installation, log } = this.#parts;
     task.begin("rewind", "saving the diverged WAL");
     try {
       const control = await data.requireControl();
-      await data.completeWal();
+      await data.completeFirstWalSegment();
       const divergence = { timeline: request.forkTimeline, lsn: request.forkLsn };
       const kept = await data.saveDivergedWal(divergence, request.forkCare);
       await trimForRewind(this.#parts, control, divergence);
       await this.#spareWal.putAsideForRewind(control);
-      const [firstDatabase, secondDatabase] = MEMBER_DATABASES;
+      const [firstDatabase, secondDatabase] = REWIND_DATABASES;
       const sourceIn = (database: string) =>
         configuration.connection(request.source, "guacamole_rewind", database);
       await requireSpaceForRewind(this.#parts, sourceIn(firstDatabase), program.signal);
@@ -184,7 +184,13 @@ export class Rewinding {
     const [keptDirectory] = this.#commonWalDirectories();
     try {
       if (keptDirectory === undefined) throw new Error("its directory is a mount point of its own");
-      preserveCommonWal({ dataDirectory, keptDirectory, segmentBytes, forkTimeline, forkLsn });
+      preserveCommonWal({
+        dataDirectory,
+        hardLinkDirectory: keptDirectory,
+        segmentBytes,
+        forkTimeline,
+        forkLsn,
+      });
       return keptDirectory;
     } catch (error) {
       this.#parts.log.warn("supervisor.rewind.wal-not-kept", { why: messageOf(error) });
@@ -199,7 +205,10 @@ export class Rewinding {
   #restoreCommonWal(keptDirectory: string): void {
     const { log } = this.#parts;
     try {
-      const segments = restoreCommonWal({ dataDirectory: this.#paths.dataDirectory, keptDirectory });
+      const segments = restoreCommonWal({
+        dataDirectory: this.#paths.dataDirectory,
+        hardLinkDirectory: keptDirectory,
+      });
       if (segments > 0) log.info("supervisor.rewind.wal-put-back", { segments });
     } catch (error) {
       log.warn("supervisor.rewind.wal-not-put-back", { why: messageOf(error) });
@@ -230,7 +239,7 @@ type RewindRequest = SupervisorRequest<"rewind">;
  * @throws {RequestRefused} if a disk lacks that space.
  */
 async function requireSpaceForRewind(
-  { installation: { binDirectory }, paths, log }: Parts,
+  { installation: { binDirectory }, paths, log }: SupervisorComponents,
   server: ReplicationConnection,
   signal: AbortSignal,
 ): Promise<void> {

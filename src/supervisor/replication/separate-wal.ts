@@ -9,7 +9,7 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { isMountPoint } from "../../disk/mount-point.ts";
-import { ASIDE_PREFIX } from "../../postgres/wal/spare-segments.ts";
+import { MOVED_SPARE_PREFIX } from "../../postgres/wal/spare-segments.ts";
 import { PROBE_FILE } from "../status/disk-probe.ts";
 
 /** Matches the name of a WAL directory that belongs to replaced data. */
@@ -74,7 +74,7 @@ export async function removeSeparateWal(dataDirectory: string, other: string): P
   const otherLink = join(other, "pg_wal");
   if (existsSync(otherLink) && realpathSync(otherLink) === directory) return;
   for (const name of readdirSync(directory))
-    if (WAL_FILE.test(name) || name.startsWith(ASIDE_PREFIX) || name === PROBE_FILE)
+    if (WAL_FILE.test(name) || name.startsWith(MOVED_SPARE_PREFIX) || name === PROBE_FILE)
       await rm(join(directory, name), { recursive: true, force: true });
   if (REPLACED_WAL_DIRECTORY.test(directory)) await rm(directory, { recursive: true, force: true });
 }

@@ -18,18 +18,18 @@ import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
 import { endOfReplay, readRecordChain } from "../../postgres/wal/replay-end.ts";
 import {
   ancestorsIn,
-  isPlaceholder,
-  newestHistory,
+  isPlaceholderHistory,
+  newestTimelineWithHistory,
   readAncestors,
 } from "../../postgres/wal/timeline-history.ts";
-import { missingPageOf, terminateTornRecord } from "../../postgres/wal/torn-record.ts";
+import { missingContinuationPageLsn, terminateTornRecord } from "../../postgres/wal/torn-record.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { processStat } from "../../system/own-processes.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import type { RunningPostmaster } from "../postmaster.ts";
 import { processTitle } from "../process/process-table.ts";
 import { WORKER_TITLES } from "../process/progress-watch.ts";
-import type { Replay, SupervisorReport } from "../socket/protocol.ts";
+import type { StartupProcessState, SupervisorReport } from "../socket/protocol.ts";
 import { exists } from "../status/disk-probe.ts";
 import type { ObservationRequest } from "./wal-extent.ts";
 
@@ -37,7 +37,7 @@ import type { ObservationRequest } from "./wal-extent.ts";
  * How long a report waits for a scan of the WAL. The limit is shorter than the member waits for the report. A
  * longer scan continues, and the next scan starts where it has ended.
  */
-const READ_MS_MAX = 1_000;
+const WAL_SCAN_WAIT_MS_MAX = 1_000;
 
 /**
  * A standby whose replay makes no progress: the positions that PostgreSQL reports, and the server's start
@@ -53,12 +53,12 @@ interface StalledStandby {
 }
 
 export class StandbyFiles {
-  readonly #parts: Parts;
+  readonly #parts: SupervisorComponents;
   /** The end of WAL that the last scan found, and the postmaster that was running then. */
   #lastWalEnd: { readonly of: RunningPostmaster; readonly lsn: Lsn } | null = null;
   #isScanning = false;
 
-  constructor(parts: Parts) {
+  constructor(parts: SupervisorComponents) {
     this.#parts = parts;
   }
 
@@ -83,7 +83,7 @@ export class StandbyFiles {
       const standby = { ...standsAt, dataDirectory: paths.dataDirectory, startedAtMs: server.startedAtMs };
       // If the standby has changed its timeline since the member queried it, the positions in the request
       // refer to other files.
-      const obstacle = await this.#withPages(control, async (pages, timeline) =>
+      const obstacle = await this.#withWalPages(control, async (pages, timeline) =>
         timeline === standsAt.timeline ? findObstacle(standby, pages) : null,
       );
       if (obstacle?.kind === "damaged-wal")
@@ -137,7 +137,10 @@ export class StandbyFiles {
    * Reads the state of replay from the startup process. Returns null if there is no such process, as at the
    * very start or end of a server's run.
    */
-  async #readReplayState(server: RunningPostmaster, control: ControlData): Promise<Replay | null> {
+  async #readReplayState(
+    server: RunningPostmaster,
+    control: ControlData,
+  ): Promise<StartupProcessState | null> {
     const { postmaster } = this.#parts;
     const startup = postmaster
       .processes()
@@ -157,7 +160,7 @@ export class StandbyFiles {
       null;
     const isAsleep = processStat(startup.pid)?.[0] === "S";
     const isLastSegment = async (lsn: Lsn) =>
-      (await this.#withPages(control, (pages) => pages.at(lsn + control.walSegmentBytes))) === null;
+      (await this.#withWalPages(control, (pages) => pages.at(lsn + control.walSegmentBytes))) === null;
     return {
       segmentLsn,
       isLate,
@@ -182,12 +185,12 @@ export class StandbyFiles {
     const { data, clock } = this.#parts;
     if (this.#isScanning) return null;
     const effective = this.#settings;
-    if (effective !== null && !receivesWal(effective)) await data.completeWal();
+    if (effective !== null && !receivesWal(effective)) await data.completeFirstWalSegment();
     const isSameServer =
       this.#lastWalEnd?.of.pid === server.pid && this.#lastWalEnd.of.startTicks === server.startTicks;
     const fromLsn = Math.max(knownLsn, (isSameServer ? this.#lastWalEnd?.lsn : undefined) ?? 0) as Lsn;
     this.#isScanning = true;
-    const scan = this.#withPages(control, async (pages, timeline) => {
+    const scan = this.#withWalPages(control, async (pages, timeline) => {
       const lsn = await endOfReplay(pages, control.redoLsn, fromLsn);
       if (lsn === null) return null;
       if (mustSync) await pages.sync(lsn - 1);
@@ -197,7 +200,7 @@ export class StandbyFiles {
       this.#isScanning = false;
     });
     try {
-      return await within(scan, READ_MS_MAX, { clock, what: "reading the WAL" });
+      return await within(scan, WAL_SCAN_WAIT_MS_MAX, { clock, what: "reading the WAL" });
     } catch (error) {
       if (error instanceof DeadlineExceeded) return null;
       throw error;
@@ -209,7 +212,7 @@ export class StandbyFiles {
    * file on the way is missing. PostgreSQL would then not find that timeline, because it probes the history
    * files in ascending order.
    */
-  async #withPages<T>(
+  async #withWalPages<T>(
     control: ControlData,
     read: (pages: RecoveryPages, timeline: TimelineId) => Promise<T>,
   ): Promise<T | null> {
@@ -232,7 +235,7 @@ export class StandbyFiles {
  * timeline.
  */
 function timelineSwitchesFrom(dataDirectory: string, first: TimelineId): readonly Position[] {
-  return readAncestors(dataDirectory, newestHistory(dataDirectory) ?? first)
+  return readAncestors(dataDirectory, newestTimelineWithHistory(dataDirectory) ?? first)
     .filter(({ timeline }) => timeline >= first)
     .map(({ timeline, endLsn }) => ({ timeline, lsn: endLsn }));
 }
@@ -254,7 +257,7 @@ async function openSegmentLsnOf(pid: number, segmentBytes: number): Promise<Lsn 
  */
 async function findObstacle(standby: StalledStandby, pages: RecoveryPages): Promise<ReplayObstacle | null> {
   const { dataDirectory, timeline, replayedLsn, receivedLsn } = standby;
-  const newest = newestHistory(dataDirectory) ?? timeline;
+  const newest = newestTimelineWithHistory(dataDirectory) ?? timeline;
   const ancestors = readAncestors(dataDirectory, newest);
   if (targetsAbandonedTimeline(standby, newest, ancestors)) return { kind: "lost-timeline" };
   if (receivedLsn <= replayedLsn) return null;
@@ -263,7 +266,7 @@ async function findObstacle(standby: StalledStandby, pages: RecoveryPages): Prom
   if ((await pages.at(replayedLsn - (replayedLsn % pages.form.segmentBytes))) === null) return damage;
   // The pages are checked before the checksum is computed, because a record whose rest has not arrived may be
   // a gigabyte long.
-  const missingLsn = await missingPageOf(pages, replayedLsn);
+  const missingLsn = await missingContinuationPageLsn(pages, replayedLsn);
   if (missingLsn === null || missingLsn < receivedLsn)
     return (await readRecordChain(pages, replayedLsn, () => false)) === null ? damage : null;
   const isAtTimelineSwitch = ancestors.some(
@@ -287,7 +290,7 @@ function targetsAbandonedTimeline(
   const statOf = (each: number) => statSync(pathOf(each), { throwIfNoEntry: false });
   for (let laterTimeline = timeline + 1; laterTimeline < newest; laterTimeline += 1) {
     const isAncestor = ancestors.some((each) => each.timeline === laterTimeline);
-    if (!isAncestor && statOf(laterTimeline) !== undefined && !isPlaceholder(pathOf(laterTimeline)))
+    if (!isAncestor && statOf(laterTimeline) !== undefined && !isPlaceholderHistory(pathOf(laterTimeline)))
       return (statOf(newest)?.mtimeMs ?? 0) > startedAtMs;
   }
   return false;

@@ -12,15 +12,15 @@ import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { oldSegments } from "../../postgres/wal/old-segments.ts";
 import { endOfWalPages } from "../../postgres/wal/wal-pages.ts";
-import { askProgram } from "../../system/program.ts";
+import { runShortProgram } from "../../system/program.ts";
 import { walSpaceOf } from "../parameters/wal-keep-size.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { unavailable } from "../socket/refused.ts";
 
 const MB = 2 ** 20;
 
-interface Removal {
+interface WalRemoval {
   readonly beforeLsn: number;
   readonly mostBytes: number;
   /** Checks that the data directory has not been replaced. It is called before each file is removed. */
@@ -31,9 +31,12 @@ interface Removal {
  * Removes up to `mostBytes` of old WAL segments.
  * @throws {RequestRefused} if the data does not belong to this member, or is damaged.
  */
-export async function trimWal(parts: Parts, request: SupervisorRequest<"trim-wal">): Promise<void> {
+export async function trimWal(
+  parts: SupervisorComponents,
+  request: SupervisorRequest<"trim-wal">,
+): Promise<void> {
   const { paths, data, task } = parts;
-  data.requireOurs("remove WAL from");
+  data.requireManagedData("remove WAL from");
   data.requireTrusted("no WAL is removed");
   data.refuseUnexpectedData("no WAL is removed");
   const inodeOf = () => statSync(join(paths.dataDirectory, "pg_wal")).ino;
@@ -54,7 +57,11 @@ export async function trimWal(parts: Parts, request: SupervisorRequest<"trim-wal
  * more than a third of the space that is available to it. The rewind needs all WAL since the last checkpoint
  * before the point of divergence, so nothing is removed if the control file names a later checkpoint.
  */
-export async function trimForRewind(parts: Parts, control: ControlData, divergence: Position): Promise<void> {
+export async function trimForRewind(
+  parts: SupervisorComponents,
+  control: ControlData,
+  divergence: Position,
+): Promise<void> {
   if (control.checkpointTimeline > divergence.timeline || control.checkpointLsn >= divergence.lsn) return;
   try {
     const { walBytes, freeBytes } = await walSpaceOf(parts.paths.dataDirectory);
@@ -70,7 +77,11 @@ export async function trimForRewind(parts: Parts, control: ControlData, divergen
   }
 }
 
-async function removeOldWal(parts: Parts, control: ControlData, removal: Removal): Promise<void> {
+async function removeOldWal(
+  parts: SupervisorComponents,
+  control: ControlData,
+  removal: WalRemoval,
+): Promise<void> {
   const { dataDirectory } = parts.paths;
   const walDirectory = join(dataDirectory, "pg_wal");
   const isSummarizing =
@@ -107,7 +118,7 @@ async function removeOldWal(parts: Parts, control: ControlData, removal: Removal
 }
 
 /** Returns the LSN from which the `wal_keep_size` in the configuration files retains WAL. */
-async function retainedFromLsn(parts: Parts, control: ControlData): Promise<number> {
+async function retainedFromLsn(parts: SupervisorComponents, control: ControlData): Promise<number> {
   const walDirectory = join(parts.paths.dataDirectory, "pg_wal");
   const endLsn = endOfWalPages(walDirectory, walSizesOf(control), control.checkpointLsn) ?? 0;
   return endLsn - Number(await settingInFiles(parts, "wal_keep_size")) * MB;
@@ -117,9 +128,12 @@ async function retainedFromLsn(parts: Parts, control: ControlData): Promise<numb
  * Returns the value that a setting has in the configuration files, with `postgres -C`.
  * @throws {RequestRefused} if PostgreSQL cannot read its configuration files.
  */
-export async function settingInFiles({ installation, configuration }: Parts, name: string): Promise<string> {
+export async function settingInFiles(
+  { installation, configuration }: SupervisorComponents,
+  name: string,
+): Promise<string> {
   const program = join(installation.binDirectory, "postgres");
-  const answer = await askProgram([program, ...configuration.commandLine(), "-C", name]);
+  const answer = await runShortProgram([program, ...configuration.commandLine(), "-C", name]);
   if (!answer.ok) throw unavailable(`${name} cannot be read: ${answer.error.message}`);
   return answer.value.stdout.trim();
 }

@@ -2,14 +2,14 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { DiskStatus, WalEndBounds } from "../../cluster/observation.ts";
-import { type ControlData, latestCheckpoint, walSizesOf } from "../../postgres/control-data.ts";
+import { type ControlData, readCheckpointLsn, walSizesOf } from "../../postgres/control-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { endOfCompleteRecords } from "../../postgres/wal/complete-records.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
 import { readRecordChain } from "../../postgres/wal/replay-end.ts";
-import { ancestorsIn, newestHistory } from "../../postgres/wal/timeline-history.ts";
+import { ancestorsIn, newestTimelineWithHistory } from "../../postgres/wal/timeline-history.ts";
 import { endOfWalPages } from "../../postgres/wal/wal-pages.ts";
-import { backupStart, completeWalUntil, oldestWal } from "../../postgres/wal/wal-range.ts";
+import { completeWalUntil, oldestSegmentStartLsn, readBackupStartLsn } from "../../postgres/wal/wal-range.ts";
 import type { LocalData } from "../local-data.ts";
 import type { SupervisorReport, SupervisorRequest } from "../socket/protocol.ts";
 
@@ -70,9 +70,9 @@ export class WalExtent {
     const lsn = endOfWalPages(
       join(dataDirectory, "pg_wal"),
       walSizesOf(control),
-      latestCheckpoint(dataDirectory),
+      readCheckpointLsn(dataDirectory),
     );
-    const timeline = Math.max(control.timeline, newestHistory(dataDirectory) ?? 0) as TimelineId;
+    const timeline = Math.max(control.timeline, newestTimelineWithHistory(dataDirectory) ?? 0) as TimelineId;
     if (lsn === null) return null;
     const isCleanShutdown = control.state === "shut down" && timeline === control.timeline;
     const wholeLsn =
@@ -115,7 +115,8 @@ export class WalExtent {
     if (this.#cachedOldest !== null && nowMs() - this.#cachedOldest.atMs < OLDEST_WAL_CACHE_MS)
       return this.#cachedOldest.lsn;
     const control = await data.readControl();
-    const lsn = control === null ? null : oldestWal(join(dataDirectory, "pg_wal"), control.walSegmentBytes);
+    const lsn =
+      control === null ? null : oldestSegmentStartLsn(join(dataDirectory, "pg_wal"), control.walSegmentBytes);
     this.#cachedOldest = { atMs: nowMs(), lsn };
     return lsn;
   }
@@ -137,7 +138,7 @@ export class WalExtent {
    */
   async #firstMissingSegmentLsn(): Promise<Lsn | null> {
     const { data, dataDirectory } = this.#options;
-    const backupStartLsn = backupStart(dataDirectory);
+    const backupStartLsn = readBackupStartLsn(dataDirectory);
     data.invalidateControl();
     const before = await data.readControl();
     if (before === null) return null;

@@ -1,22 +1,22 @@
 import { open, rename } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Log } from "../../base/log.ts";
-import type { GuardedGrant, GuardedStatus } from "../../cluster/roles/break-glass.ts";
+import type { SupervisedGrant, SupervisedGrantStatus } from "../../cluster/roles/break-glass.ts";
 import { psql } from "../../postgres/psql.ts";
-import { type OwnProcess, signalOwn } from "../../system/own-processes.ts";
+import { type OwnProcess, signalOwnProcess } from "../../system/own-processes.ts";
 import { readJsonOrWarn } from "../json-file.ts";
 import type { HostTime } from "../process/host-time.ts";
 import { processTitle } from "../process/process-table.ts";
 import {
   breakGlassRules,
-  type Clocks,
+  type ClockReadings,
   endIfExpired,
   mergeGrants,
   type StoredGrant,
   statusOf,
 } from "./break-glass-grants.ts";
 
-export interface BreakGlassAccessOptions {
+export interface BreakGlassEnforcerOptions {
   /** The file in which the grants are stored for the next supervisor. */
   readonly file: string;
   readonly binDirectory: () => string;
@@ -41,16 +41,16 @@ const TICK_MS = 50;
  * For this time after a grant's end, sessions are searched at every tick, because a client that was admitted
  * at the last moment appears in the process table a little later.
  */
-const FAST_SWEEP_PERIOD_MS = 5_000;
-const SWEEP_INTERVAL_MS = 1_000;
+const FAST_SESSION_SEARCH_PERIOD_MS = 5_000;
+const SESSION_SEARCH_INTERVAL_MS = 1_000;
 /**
  * How long after a grant's end its sessions are still searched. No login takes longer than PostgreSQL's
  * maximum `authentication_timeout`, which is ten minutes.
  */
-const SWEEP_PERIOD_MS = 11 * 60_000;
+const SESSION_SEARCH_PERIOD_MS = 11 * 60_000;
 /** The times after a grant's end at which its role is locked by SQL, if this host is the primary. */
-const LOCK_ATTEMPT_DELAYS_MS: readonly number[] = [0, 5_000, 30_000];
-const LOCK_DEADLINE_MS = 15_000;
+const ROLE_LOCK_ATTEMPT_DELAYS_MS: readonly number[] = [0, 5_000, 30_000];
+const ROLE_LOCK_DEADLINE_MS = 15_000;
 
 /**
  * Ends break-glass grants on time, even if the member is frozen or has exited. For this, the member sends
@@ -58,22 +58,22 @@ const LOCK_DEADLINE_MS = 15_000;
  * role's sessions, removes the `pg_hba.conf` rule that admits the role, and on a primary locks the role
  * (`roadmap/0008-break-glass.md`).
  */
-export class BreakGlassAccess {
-  readonly #options: BreakGlassAccessOptions;
+export class BreakGlassEnforcer {
+  readonly #options: BreakGlassEnforcerOptions;
   #grants: readonly StoredGrant[];
   /** The new grants that wait for their write. Other writes include them, so that the file keeps them. */
   #newGrants: readonly StoredGrant[] = [];
   /** True while PostgreSQL has not received the latest `pg_hba.conf` rules. */
   #areRulesPending = true;
-  #applying: Promise<void> | null = null;
+  #applyingRules: Promise<void> | null = null;
   #saving: Promise<void> = Promise.resolve();
-  #sweptAtMs = Number.NEGATIVE_INFINITY;
+  #sessionsSearchedAtMs = Number.NEGATIVE_INFINITY;
   /** For the role of each ended grant, how many attempts to lock it have been made. */
   readonly #lockAttempts = new Map<string, number>();
   #timer: Timer | null = null;
 
   /** Reads the grants that an earlier supervisor has stored. */
-  constructor(options: BreakGlassAccessOptions) {
+  constructor(options: BreakGlassEnforcerOptions) {
     this.#options = options;
     const consequence = "break-glass logins are refused until the member sends the list of access again";
     // guacamole writes this file atomically, so its contents need no validation.
@@ -102,7 +102,7 @@ export class BreakGlassAccess {
     return breakGlassRules(this.#grants);
   }
 
-  get statuses(): readonly GuardedStatus[] {
+  get statuses(): readonly SupervisedGrantStatus[] {
     const clocks = this.#clocks();
     return this.#grants.map((grant) => statusOf(grant, clocks));
   }
@@ -114,7 +114,7 @@ export class BreakGlassAccess {
    * @throws {Error} if the grants cannot be written. Then no grant opens, but the ended grants end
    * nevertheless.
    */
-  async updateGrants(wanted: readonly GuardedGrant[]): Promise<void> {
+  async updateGrants(wanted: readonly SupervisedGrant[]): Promise<void> {
     const next = mergeGrants(this.#grants, wanted, this.#clocks());
     const knownIds = new Set(this.#grants.map(({ id }) => id));
     const newGrants = next.filter(({ id, over }) => over === null && !knownIds.has(id));
@@ -152,7 +152,7 @@ export class BreakGlassAccess {
     const justEnded = next.filter((grant, at) => grant !== this.#grants[at]);
     this.#grants = next;
     this.#onGrantsEnded(justEnded);
-    if (this.#options.isRunning()) this.#sweep(clocks);
+    if (this.#options.isRunning()) this.#terminateEndedGrantSessions(clocks);
     if (this.#areRulesPending) void this.#applyRules();
     if (justEnded.length > 0)
       this.#save([...next, ...this.#newGrants]).catch((error: unknown) => this.#logSaveFailure(error));
@@ -173,28 +173,36 @@ export class BreakGlassAccess {
    * Terminates the sessions and unfinished logins of the recently ended grants. A backend's process title
    * contains the role's name from the first moment.
    */
-  #sweep({ hostMs }: Clocks): void {
-    const recent = this.#grants.filter(({ over }) => over !== null && hostMs - over.atMs < SWEEP_PERIOD_MS);
-    const isFastSweep = recent.some(({ over }) => over !== null && hostMs - over.atMs < FAST_SWEEP_PERIOD_MS);
-    if (recent.length === 0 || (!isFastSweep && hostMs - this.#sweptAtMs < SWEEP_INTERVAL_MS)) return;
-    this.#sweptAtMs = hostMs;
+  #terminateEndedGrantSessions({ hostMs }: ClockReadings): void {
+    const recent = this.#grants.filter(
+      ({ over }) => over !== null && hostMs - over.atMs < SESSION_SEARCH_PERIOD_MS,
+    );
+    const isFastSweep = recent.some(
+      ({ over }) => over !== null && hostMs - over.atMs < FAST_SESSION_SEARCH_PERIOD_MS,
+    );
+    if (
+      recent.length === 0 ||
+      (!isFastSweep && hostMs - this.#sessionsSearchedAtMs < SESSION_SEARCH_INTERVAL_MS)
+    )
+      return;
+    this.#sessionsSearchedAtMs = hostMs;
     const roles = new Set(recent.map(({ role }) => role));
     for (const backend of this.#options.processes()) {
       const words = processTitle(backend.pid)?.split(/\s+/) ?? [];
       // SIGKILL is never sent, because a killed backend restarts PostgreSQL. A stopped backend handles
       // SIGTERM only after SIGCONT.
       if (!words.some((word) => roles.has(word))) continue;
-      signalOwn(backend, "SIGTERM");
-      signalOwn(backend, "SIGCONT");
+      signalOwnProcess(backend, "SIGTERM");
+      signalOwnProcess(backend, "SIGCONT");
     }
   }
 
   /** Applies the rules, one run at a time. A change that arrives during a run is included in the next run. */
   #applyRules(): Promise<void> {
-    this.#applying ??= this.#applyPendingRules().finally(() => {
-      this.#applying = null;
+    this.#applyingRules ??= this.#applyPendingRules().finally(() => {
+      this.#applyingRules = null;
     });
-    return this.#applying;
+    return this.#applyingRules;
   }
 
   async #applyPendingRules(): Promise<void> {
@@ -203,7 +211,7 @@ export class BreakGlassAccess {
       try {
         await this.#options.applyRules();
       } catch (error) {
-        // The next tick tries again. Sessions that are admitted meanwhile are terminated by `#sweep`.
+        // The next tick tries again. Sessions that are admitted meanwhile are terminated by `#terminateEndedGrantSessions`.
         this.#areRulesPending = true;
         this.#options.log.error("supervisor.break-glass.rules-not-written", { error: String(error) });
         return;
@@ -215,10 +223,10 @@ export class BreakGlassAccess {
    * Locks the roles of ended grants by SQL, so that the lock is replicated to the standbys. The member
    * removes such a role completely, if it is able to.
    */
-  #lockRoles({ hostMs }: Clocks): void {
+  #lockRoles({ hostMs }: ClockReadings): void {
     for (const [role, count] of this.#lockAttempts) {
       const over = this.#grants.find((grant) => grant.role === role)?.over;
-      const afterMs = LOCK_ATTEMPT_DELAYS_MS[count];
+      const afterMs = ROLE_LOCK_ATTEMPT_DELAYS_MS[count];
       if (over == null || afterMs === undefined) this.#lockAttempts.delete(role);
       else if (hostMs - over.atMs >= afterMs) {
         this.#lockAttempts.set(role, count + 1);
@@ -235,7 +243,7 @@ export class BreakGlassAccess {
       binDirectory: binDirectory(),
       session: { kind: "superuser", socket },
       script: lockStatementsOf(role),
-      deadlineMs: LOCK_DEADLINE_MS,
+      deadlineMs: ROLE_LOCK_DEADLINE_MS,
     });
     if (result.ok) log.info("supervisor.break-glass.role-closed", { role, isDone: true });
     // This failure is tolerated: not every installation has `psql`, and no `pg_hba.conf` rule admits the role
@@ -261,7 +269,7 @@ export class BreakGlassAccess {
     return saved;
   }
 
-  #clocks(): Clocks {
+  #clocks(): ClockReadings {
     const { hostTime, wallMs } = this.#options;
     return { bootId: hostTime.bootId, hostMs: hostTime.nowMs(), wallMs: wallMs() };
   }

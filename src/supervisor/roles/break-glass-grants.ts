@@ -5,7 +5,7 @@
  * A grant's duration runs from when this host first learnt of it, and never starts again. The expiry is
  * stored on disk, and an ended grant stays ended, whatever a clock shows later.
  */
-import type { GuardedGrant, GuardedStatus } from "../../cluster/roles/break-glass.ts";
+import type { SupervisedGrant, SupervisedGrantStatus } from "../../cluster/roles/break-glass.ts";
 
 /** A grant as the supervisor stores it on disk. */
 export interface StoredGrant {
@@ -24,7 +24,7 @@ export interface StoredGrant {
 }
 
 /** The readings of a host's clocks at one moment. */
-export interface Clocks {
+export interface ClockReadings {
   readonly bootId: string;
   /** The host's boot clock, which nobody can set. */
   readonly hostMs: number;
@@ -37,8 +37,8 @@ export interface Clocks {
  */
 export function mergeGrants(
   stored: readonly StoredGrant[],
-  wanted: readonly GuardedGrant[],
-  clocks: Clocks,
+  wanted: readonly SupervisedGrant[],
+  clocks: ClockReadings,
 ): readonly StoredGrant[] {
   const wantedIds = new Set(wanted.map(({ id }) => id));
   const unlisted = stored.filter(({ id, over }) => !wantedIds.has(id) && over === null);
@@ -63,7 +63,7 @@ export function mergeGrants(
 }
 
 /** Returns the grant as ended if any clock shows that it has expired. Otherwise returns the same object. */
-export function endIfExpired(grant: StoredGrant, clocks: Clocks): StoredGrant {
+export function endIfExpired(grant: StoredGrant, clocks: ClockReadings): StoredGrant {
   // After a reboot nobody knows how long the host was down, and all sessions have ended with PostgreSQL
   // anyway.
   if (grant.bootId !== clocks.bootId) return endGrant(grant, "the host was rebooted", clocks);
@@ -76,8 +76,8 @@ export function endIfExpired(grant: StoredGrant, clocks: Clocks): StoredGrant {
 /** Returns the status of a grant, which the supervisor reports to the member. */
 export function statusOf(
   { id, role, durationMs, expiresAtMs, untilMs, over }: StoredGrant,
-  clocks: Clocks,
-): GuardedStatus {
+  clocks: ClockReadings,
+): SupervisedGrantStatus {
   const remainingMs = Math.max(0, Math.min(untilMs - clocks.hostMs, expiresAtMs - clocks.wallMs));
   return {
     id,
@@ -89,7 +89,7 @@ export function statusOf(
   };
 }
 
-function endGrant(grant: StoredGrant, why: string, { hostMs }: Clocks): StoredGrant {
+function endGrant(grant: StoredGrant, why: string, { hostMs }: ClockReadings): StoredGrant {
   return grant.over === null ? { ...grant, over: { why, atMs: hostMs } } : grant;
 }
 

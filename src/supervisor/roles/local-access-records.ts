@@ -5,7 +5,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type LocalAccess, parseLocalAccess } from "../../cluster/roles/local-access.ts";
+import { type LocalBreakGlassRecord, parseLocalAccess } from "../../cluster/roles/local-access.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { createOwnedDirectory, ownerOf } from "../../disk/owned-file.ts";
 
@@ -16,7 +16,7 @@ const FILE_SUFFIX = ".json";
  * owner.
  * @throws {Error} if the record cannot be written.
  */
-export function writeLocalAccessRecord(directory: string, access: LocalAccess): void {
+export function writeLocalAccessRecord(directory: string, access: LocalBreakGlassRecord): void {
   if (!existsSync(directory)) {
     const owner = process.getuid?.() === 0 ? ownerOf(dirname(directory)) : null;
     createOwnedDirectory(directory, owner, 0o700);
@@ -25,7 +25,7 @@ export function writeLocalAccessRecord(directory: string, access: LocalAccess): 
 }
 
 /** Returns the records that have not been reported yet, oldest first. */
-export function readLocalAccessRecords(directory: string): readonly LocalAccess[] {
+export function readLocalAccessRecords(directory: string): readonly LocalBreakGlassRecord[] {
   if (!existsSync(directory)) return [];
   return readdirSync(directory)
     .filter((name) => name.endsWith(FILE_SUFFIX))

@@ -6,10 +6,10 @@ import { accessSync, constants, existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { SOURCE_PROBE_MS_MAX } from "../../cluster/site/source-facts.ts";
 import { walSizesOf } from "../../postgres/control-data.ts";
-import { compareWithSource, samplesOf } from "../../postgres/site/compare-with-source.ts";
+import { compareWithSource, readLastWalSamples } from "../../postgres/site/compare-with-source.ts";
 import { probeSource } from "../../postgres/site/probe-source.ts";
 import { surveyPrimary } from "../../postgres/site/survey-primary.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import type { Answer, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 
@@ -18,7 +18,7 @@ import { RequestRefused } from "../socket/refused.ts";
  * @throws {RequestRefused} if the primary stops answering before it has reported its facts.
  */
 export function handleSourceProbe(
-  { configuration, installation }: Parts,
+  { configuration, installation }: SupervisorComponents,
   { hosts, wantsFacts }: SupervisorRequest<"look-at-source">,
 ): Promise<Answer<"look-at-source">> {
   return configuration.logins.withLoginFiles(hosts[0] ?? {}, async () => {
@@ -62,11 +62,11 @@ function canWriteOrCreate(directory: string): boolean {
  * @throws {RequestRefused} if the source does not answer.
  */
 export async function handleWalComparison(
-  { configuration, installation: { binDirectory }, data, paths }: Parts,
+  { configuration, installation: { binDirectory }, data, paths }: SupervisorComponents,
   { source, lsn, ...history }: SupervisorRequest<"compare-with-source">,
 ): Promise<Answer<"compare-with-source">> {
   const control = await data.requireControl();
-  const samples = samplesOf(join(paths.dataDirectory, "pg_wal"), history, lsn, walSizesOf(control));
+  const samples = readLastWalSamples(join(paths.dataDirectory, "pg_wal"), history, lsn, walSizesOf(control));
   const server = configuration.connection(source, "guacamole", null);
   const comparison = await configuration.logins.withLoginFiles(source, () =>
     compareWithSource({ binDirectory, server, signal: AbortSignal.timeout(SOURCE_PROBE_MS_MAX) }, samples),

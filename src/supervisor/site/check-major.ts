@@ -5,9 +5,9 @@
 import { messageOf } from "../../base/message-of.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import { surveyServer } from "../../postgres/major-upgrade/survey-server.ts";
-import { createMajorArchive } from "../major-upgrade/check-archive.ts";
+import { createArchiveForMajorVersion } from "../major-upgrade/check-archive.ts";
 import { serverOf } from "../major-upgrade/upgrade-job.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 
@@ -21,8 +21,8 @@ const refusal = (why: string) => new RequestRefused("program-failed", why);
  * catalogs, so it can list the required extensions itself.
  * @throws {RequestRefused} with what the host lacks.
  */
-export async function checkMajor(
-  parts: Parts,
+export async function requireHostSupportsMajor(
+  parts: SupervisorComponents,
   { major, parameters }: SupervisorRequest<"check-major">,
 ): Promise<void> {
   const signal = AbortSignal.timeout(CHECK_MS_MAX);
@@ -38,8 +38,8 @@ export async function checkMajor(
  * other clones.
  * @throws {RequestRefused} if the clone would not start.
  */
-export async function prepareMajor(
-  parts: Parts,
+export async function prepareCloneOfNewMajor(
+  parts: SupervisorComponents,
   { newMajor, newParameters = {}, newArchive }: SupervisorRequest<"clone">,
   signal: AbortSignal,
 ): Promise<void> {
@@ -53,7 +53,7 @@ export async function prepareMajor(
   if (newArchive === undefined) return;
   // A failure is only logged. A site without an archive is still better than no site, and its readiness tests
   // report the problem.
-  await createMajorArchive(newArchive).catch((error: unknown) =>
+  await createArchiveForMajorVersion(newArchive).catch((error: unknown) =>
     parts.log.warn("supervisor.clone.archive-not-made", { directory: newArchive, why: messageOf(error) }),
   );
 }
@@ -63,7 +63,7 @@ export async function prepareMajor(
  * @returns the extensions that it offers.
  */
 async function requireMajorStarts(
-  { installation, configuration }: Parts,
+  { installation, configuration }: SupervisorComponents,
   major: number,
   parameters: Parameters,
   signal: AbortSignal,

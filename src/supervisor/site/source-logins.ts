@@ -9,7 +9,7 @@ import type { Epoch } from "../../base/ids.ts";
 import type { ManagedSettings, Upstream } from "../../cluster/managed-settings.ts";
 import type { SourceLogin } from "../../cluster/site/standby-cluster.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
-import { externalServerFiles, type MemberFiles } from "../../postgres/conninfo.ts";
+import { type CredentialFiles, externalServerFiles } from "../../postgres/conninfo.ts";
 
 const RECEIVER_FILE_PATTERN = /^upstream-\d+\.(?:pass|crt)$/;
 const PROGRAM_FILE_PATTERN = /^source-[0-9a-f]+\.(?:pass|crt)$/;
@@ -32,7 +32,7 @@ export class SourceLogins {
    * Returns the paths of the WAL receiver's files. Their names contain the epoch, so that a WAL receiver with
    * an old connection string finds no password after a pledge.
    */
-  receiverFiles(epoch: Epoch): MemberFiles {
+  receiverFiles(epoch: Epoch): CredentialFiles {
     return this.#filesNamed(`upstream-${epoch}`);
   }
 
@@ -41,7 +41,7 @@ export class SourceLogins {
    * @param login undefined if the WAL receiver has no such login. The call then needs no disk space.
    */
   updateReceiverFiles(login: SourceLogin | undefined, epoch: Epoch): void {
-    const wantedFiles = login === undefined ? [] : contentsOf(login, this.receiverFiles(epoch));
+    const wantedFiles = login === undefined ? [] : loginFileContentsOf(login, this.receiverFiles(epoch));
     this.#removeAll(
       RECEIVER_FILE_PATTERN,
       wantedFiles.map(([file]) => file),
@@ -65,7 +65,7 @@ export class SourceLogins {
    * Returns the paths of the files for a program such as `psql` or `pg_rewind`. The files exist only within
    * `withLoginFiles`.
    */
-  programFiles({ password, caPem }: SourceLogin): MemberFiles {
+  programFiles({ password, caPem }: SourceLogin): CredentialFiles {
     const name = createHmac("sha256", this.#nameKey).update(JSON.stringify([password, caPem]));
     return this.#filesNamed(`source-${name.digest("hex").slice(0, 16)}`);
   }
@@ -82,7 +82,8 @@ export class SourceLogins {
     this.#userCounts.set(key, otherUsers + 1);
     try {
       if (otherUsers === 0)
-        for (const [file, text] of contentsOf(outside, files)) writeFileSync(file, text, { mode: 0o600 });
+        for (const [file, text] of loginFileContentsOf(outside, files))
+          writeFileSync(file, text, { mode: 0o600 });
       return await work();
     } finally {
       this.#userCounts.set(key, (this.#userCounts.get(key) ?? 1) - 1);
@@ -93,7 +94,7 @@ export class SourceLogins {
     }
   }
 
-  #filesNamed(name: string): MemberFiles {
+  #filesNamed(name: string): CredentialFiles {
     return externalServerFiles(join(this.#directory, `${name}.crt`), join(this.#directory, `${name}.pass`));
   }
 
@@ -116,9 +117,9 @@ function withPasswordReplaced(settings: ManagedSettings, password: string): Mana
   return { ...settings, upstream: { ...upstream, outside: { ...upstream.outside, password } } };
 }
 
-function contentsOf(
+function loginFileContentsOf(
   { password, caPem }: SourceLogin,
-  { passwordFile, caFile }: MemberFiles,
+  { passwordFile, caFile }: CredentialFiles,
 ): readonly (readonly [file: string, text: string])[] {
   const line = `${PGPASS_WILDCARD_PREFIX}${password?.replace(/[\\:]/g, "\\$&")}\n`;
   return [

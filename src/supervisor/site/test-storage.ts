@@ -6,7 +6,7 @@ import { open, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
-import { toolInCommand } from "../../cluster/backup/archive-setting.ts";
+import { pgbackrestInCommand } from "../../cluster/backup/archive-setting.ts";
 import {
   type BackupTool,
   describeStanzaLocation,
@@ -31,9 +31,9 @@ import {
 } from "../../postgres/backup/pgbackrest.ts";
 import { runProgram, serverEnvironment } from "../../system/program.ts";
 import { requireMounted } from "../backup/backup-mount.ts";
-import { searchPathOfServer, whyNoArchiveIn } from "../backup/check-archive-directory.ts";
+import { searchPathOfServer, whyCannotArchiveInto } from "../backup/check-archive-directory.ts";
 import { whyPgbackrestCannotBackUp } from "../backup/pgbackrest-driver.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 
 type Request = SupervisorRequest<"try-storage">;
@@ -70,7 +70,7 @@ const SINGLE_PUSH_OPTIONS = ["--no-archive-async", "--reset-archive-push-queue-m
 
 /** Answers the message `try-storage`. @throws {Error} if the step `seek` or `remove` fails. */
 export async function testStorage(
-  parts: Pick<Parts, "paths" | "clock">,
+  parts: Pick<SupervisorComponents, "paths" | "clock">,
   request: Request,
 ): Promise<StorageTestResult> {
   const { step, archiveCommand, tool } = request;
@@ -86,14 +86,14 @@ export async function testStorage(
     // pgBackRest has no public command that removes a file, so its test file stays until the next test
     // overwrites it.
     if (lastLocation?.kind === "directory")
-      await test.withDeadline(lastLocation, () => test.removeFrom(lastLocation.directory));
+      await test.withDeadline(lastLocation, () => test.removeTestFilesFrom(lastLocation.directory));
     return {};
   }
   if (location !== null) testFileLocations.set(parts.paths.dataDirectory, location);
   const writeVerdict =
     location === null
       ? null
-      : await test.verdictOf(location, () => test.write(location, location === archive));
+      : await test.verdictOf(location, () => test.writeTestFile(location, location === archive));
   const archiveVerdict =
     archive === null && archiveCommand !== "" ? await test.judgeCustomCommand() : archive && writeVerdict;
   const backups = tool === null ? null : await test.backups(tool, location, writeVerdict);
@@ -106,16 +106,16 @@ export async function testStorage(
 
 class StorageTest {
   readonly findings: { hasFile?: boolean; usesPush?: boolean; isEncrypted?: boolean } = {};
-  readonly #paths: Parts["paths"];
-  readonly #clock: Parts["clock"];
+  readonly #paths: SupervisorComponents["paths"];
+  readonly #clock: SupervisorComponents["clock"];
   readonly #request: Request;
-  readonly #names: readonly string[];
+  readonly #testFileNames: readonly string[];
 
-  constructor({ paths, clock }: Pick<Parts, "paths" | "clock">, request: Request) {
+  constructor({ paths, clock }: Pick<SupervisorComponents, "paths" | "clock">, request: Request) {
     this.#paths = paths;
     this.#clock = clock;
     this.#request = request;
-    this.#names = request.ids.map((id) => `.guacamole-trial-${id.replaceAll(/[^\w-]/g, "")}`);
+    this.#testFileNames = request.ids.map((id) => `.guacamole-trial-${id.replaceAll(/[^\w-]/g, "")}`);
   }
 
   async withDeadline<T>(location: ArchiveLocation | BackupTool, work: () => Promise<T>): Promise<T> {
@@ -142,12 +142,12 @@ class StorageTest {
     }
   }
 
-  async write(location: ArchiveLocation, isArchive: boolean): Promise<void> {
-    if (location.kind === "pgbackrest") return this.#writeStanza(location, isArchive);
+  async writeTestFile(location: ArchiveLocation, isArchive: boolean): Promise<void> {
+    if (location.kind === "pgbackrest") return this.#pushToPgBackRest(location, isArchive);
     const [{ directory, isManaged }, { system }] = [location, this.#request];
-    const why = isManaged ? await whyNoArchiveIn(directory, this.#paths.dataDirectory) : null;
+    const why = isManaged ? await whyCannotArchiveInto(directory, this.#paths.dataDirectory) : null;
     if (why !== null) throw new Error(why);
-    const names = (await readdir(directory)).filter((name) => !this.#names.includes(name));
+    const names = (await readdir(directory)).filter((name) => !this.#testFileNames.includes(name));
     if (
       isManaged &&
       names.length === 0 &&
@@ -162,7 +162,7 @@ class StorageTest {
   }
 
   async #writeInto(directory: string): Promise<void> {
-    for (const name of this.#names) {
+    for (const name of this.#testFileNames) {
       // The file is readable by everyone, because the other site may run as another user.
       await using file = await open(join(directory, name), "w", 0o644);
       await file.writeFile(this.#request.nonce);
@@ -174,19 +174,24 @@ class StorageTest {
    * Pushes the test file to pgBackRest as PostgreSQL pushes a history file. pgBackRest stores it in every
    * repository.
    */
-  async #writeStanza(tool: PgBackRest, isArchive: boolean): Promise<void> {
+  async #pushToPgBackRest(tool: PgBackRest, isArchive: boolean): Promise<void> {
     const { system, nonce, archiveCommand } = this.#request;
     await this.#requireStanza(tool);
-    for (const name of this.#names) {
+    for (const name of this.#testFileNames) {
       await using file = this.#localFile(name);
       await writeFile(file.path, nonce);
-      await this.#run({ ...tool, repository: null }, ...SINGLE_PUSH_OPTIONS, "archive-push", file.path);
+      await this.#runPgBackRest(
+        { ...tool, repository: null },
+        ...SINGLE_PUSH_OPTIONS,
+        "archive-push",
+        file.path,
+      );
     }
     Object.assign(this.findings, { hasFile: true, usesPush: true });
-    if (!isArchive || system === undefined || toolInCommand(archiveCommand) !== null) return;
+    if (!isArchive || system === undefined || pgbackrestInCommand(archiveCommand) !== null) return;
     // A hand-written `archive_command` takes `pg1-path` from pgBackRest's configuration file, so this call
     // tests that setting in the same way.
-    await this.#run(
+    await this.#runPgBackRest(
       tool,
       "archive-get",
       NONEXISTENT_HISTORY_FILE,
@@ -207,12 +212,12 @@ class StorageTest {
   async search(location: ArchiveLocation): Promise<StorageTestResult> {
     const contents: (string | null)[] = [];
     if (location.kind === "directory")
-      for (const name of this.#names)
+      for (const name of this.#testFileNames)
         contents.push(await unlessMissing(readFile(join(location.directory, name), "utf8")));
     else
-      for (const { key, system } of await this.#stanzas(location))
-        for (const name of system === null ? [] : this.#names)
-          contents.push(...(await this.#fetch({ ...location, repository: key }, name)));
+      for (const { key, system } of await this.#readStanzaStates(location))
+        for (const name of system === null ? [] : this.#testFileNames)
+          contents.push(...(await this.#fetchTestFile({ ...location, repository: key }, name)));
     return { ...this.findings, hasFile: contents.includes(this.#request.nonce), usesPush: true };
   }
 
@@ -220,12 +225,18 @@ class StorageTest {
    * Fetches a test file from one repository.
    * @returns the contents at both locations where such a file can be.
    */
-  async #fetch(tool: PgBackRest, name: string): Promise<readonly (string | null)[]> {
+  async #fetchTestFile(tool: PgBackRest, name: string): Promise<readonly (string | null)[]> {
     await using file = this.#localFile(name);
-    await this.#run(tool, `--pg1-path=${this.#paths.dataDirectory}`, "archive-get", file.name, file.path);
+    await this.#runPgBackRest(
+      tool,
+      `--pg1-path=${this.#paths.dataDirectory}`,
+      "archive-get",
+      file.name,
+      file.path,
+    );
     // Releases before 0.6.0 put the file beside the stanza's info file, and do not encrypt it.
     const unencryptedOptions = [`--repo${tool.repository}-cipher-type=none`, "--ignore-missing"];
-    const legacyContents = await this.#run(
+    const legacyContents = await this.#runPgBackRest(
       tool,
       ...unencryptedOptions,
       "repo-get",
@@ -234,8 +245,8 @@ class StorageTest {
     return [await unlessMissing(readFile(file.path, "utf8")), legacyContents];
   }
 
-  async removeFrom(directory: string): Promise<void> {
-    for (const name of this.#names) await rm(join(directory, name), { force: true });
+  async removeTestFilesFrom(directory: string): Promise<void> {
+    for (const name of this.#testFileNames) await rm(join(directory, name), { force: true });
   }
 
   /**
@@ -273,7 +284,7 @@ class StorageTest {
         // If the backup directory is also the archive, the file stays until the other site has searched for
         // it.
         if (location?.kind !== "directory" || location.directory !== tool.directory)
-          await this.removeFrom(tool.directory);
+          await this.removeTestFilesFrom(tool.directory);
       });
     if (
       location?.kind !== "pgbackrest" ||
@@ -295,8 +306,8 @@ class StorageTest {
   }
 
   /** Returns the stanza's state in each repository. @throws {Error} if a repository cannot be read. */
-  async #stanzas(tool: PgBackRest) {
-    const output = await this.#run({ ...tool, repository: null }, "--output=json", "info");
+  async #readStanzaStates(tool: PgBackRest) {
+    const output = await this.#runPgBackRest({ ...tool, repository: null }, "--output=json", "info");
     const stanzas = stanzasInInfo(tool, output);
     for (const { problem } of stanzas) if (problem !== undefined) throw new Error(problem);
     if (stanzas.every(({ system }) => system !== null))
@@ -310,7 +321,7 @@ class StorageTest {
     const create = shellCommand(
       pgbackrestCommand({ ...tool, repository: null }, ...offline, "stanza-create"),
     );
-    for (const { key, system } of await this.#stanzas(tool)) {
+    for (const { key, system } of await this.#readStanzaStates(tool)) {
       if (system === null)
         throw new Error(
           `pgBackRest's repository ${key} has no stanza ${tool.stanza}. Mount it, or if it is a new one, run this as PostgreSQL's system user: ${create}`,
@@ -322,7 +333,7 @@ class StorageTest {
     }
   }
 
-  async #run(tool: PgBackRest, ...args: readonly string[]): Promise<string> {
+  async #runPgBackRest(tool: PgBackRest, ...args: readonly string[]): Promise<string> {
     const { dataDirectory } = this.#paths;
     const result = await runProgram({
       command: pgbackrestCommand(tool, ...logOptions("off"), ...args),

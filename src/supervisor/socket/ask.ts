@@ -1,5 +1,5 @@
 import type { MessageKind } from "./messages.ts";
-import type { Answered, RequestOfKind, SupervisorResponse } from "./protocol.ts";
+import type { RequestOfKind, SuccessResponse, SupervisorResponse } from "./protocol.ts";
 import { RequestRefused } from "./refused.ts";
 
 /** Anything through which requests can be sent to the supervisor. */
@@ -19,7 +19,7 @@ export interface SupervisorRequester {
 export async function ask<Kind extends MessageKind>(
   supervisor: SupervisorRequester,
   request: RequestOfKind<Kind>,
-): Promise<Answered<Kind>> {
+): Promise<SuccessResponse<Kind>> {
   const response = await supervisor.request<Kind>(request);
   if (!response.ok) throw new RequestRefused(response.code, response.message);
   return response;

@@ -2,7 +2,7 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { withinOr } from "../../base/within.ts";
+import { withDeadlineOr } from "../../base/within.ts";
 import type { SupervisorRequester } from "./ask.ts";
 import { LineFraming } from "./line-framing.ts";
 import { deadlineMsOf, type MessageKind } from "./messages.ts";
@@ -30,7 +30,7 @@ export async function connectSupervisor(
   return connected.ok ? ok(client) : connected;
 }
 
-function reuseUnchangedParts(report: SupervisorReport, before: SupervisorReport): SupervisorReport {
+function reuseUnchangedFields(report: SupervisorReport, before: SupervisorReport): SupervisorReport {
   const parts = Object.entries(report).map(([field, part]) => {
     const previousPart = before[field as keyof SupervisorReport];
     return [field, Bun.deepEquals(part, previousPart) ? previousPart : part];
@@ -103,7 +103,7 @@ export class SupervisorClient implements SupervisorRequester {
     this.#pendingRequests.set(id, answer);
     this.#writer.send(this.#socket, { id, request });
     try {
-      const response = await withinOr(answer.promise, deadlineMs, this.#clock, () => {
+      const response = await withDeadlineOr(answer.promise, deadlineMs, this.#clock, () => {
         throw new Error(`the supervisor did not answer '${request.kind}' within ${deadlineMs / 1_000} s`);
       });
       if (!response.ok && response.message === unknownKindMessage(request.kind))
@@ -124,7 +124,7 @@ export class SupervisorClient implements SupervisorRequester {
     const response = await this.request({ kind: "look", since: previous?.revision ?? 0 });
     if (!response.ok) return response;
     if (response.isUnchanged === true) return { ok: true, look: { ...previous?.report, ...response.look } };
-    const report = previous === null ? response.look : reuseUnchangedParts(response.look, previous.report);
+    const report = previous === null ? response.look : reuseUnchangedFields(response.look, previous.report);
     this.#lastReport = { report, revision: response.revision ?? 0 };
     return { ok: true, look: report };
   }

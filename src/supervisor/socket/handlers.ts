@@ -4,10 +4,10 @@
  */
 
 import { join } from "node:path";
-import { toolIn } from "../../cluster/backup/backup-tool.ts";
+import { backupToolInRequest } from "../../cluster/backup/backup-tool.ts";
 import type { RestoreTestReport } from "../../cluster/backup/restore-test.ts";
 import { NOTHING_DISCONNECTED } from "../../cluster/pooler/renewal.ts";
-import { writeHistories } from "../../postgres/backup/taken-timelines.ts";
+import { recreateHistoryFiles } from "../../postgres/backup/taken-timelines.ts";
 import { walSizesOf } from "../../postgres/control-data.ts";
 import { listDivergedWal } from "../../postgres/failover/diverged-wal.ts";
 import { testUserCertificates } from "../../postgres/hba/validate-access.ts";
@@ -17,13 +17,17 @@ import type { ExistingDataAdopter } from "../adopt/existing-data.ts";
 import { readHostFacts } from "../adopt/host-facts.ts";
 import type { Backups } from "../backup/backups.ts";
 import { checkArchiveDirectory } from "../backup/check-archive-directory.ts";
-import type { Expiring } from "../backup/expiring.ts";
-import type { Fetching } from "../backup/fetching.ts";
+import type { ExpiryRunner } from "../backup/expiring.ts";
+import type { StandbyWalFetcher } from "../backup/fetching.ts";
 import { findFormerData } from "../backup/former-data.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
-import { changeStanza, describeStanza, whyPgbackrestCannotBackUp } from "../backup/pgbackrest-driver.ts";
+import {
+  createOrUpgradeStanza,
+  describeStanza,
+  whyPgbackrestCannotBackUp,
+} from "../backup/pgbackrest-driver.ts";
 import type { RestoreTestManager } from "../backup/restore-test-manager.ts";
-import type { Restoring } from "../backup/restoring.ts";
+import type { RestoreManager } from "../backup/restoring.ts";
 import type { DataWatch } from "../failover/data-watch.ts";
 import { refusePledged } from "../failover/fencing-state.ts";
 import type { LeaseManager } from "../failover/lease-manager.ts";
@@ -31,50 +35,50 @@ import type { AccessRules } from "../hba/access-rules.ts";
 import type { HostUpgrade } from "../major-upgrade/host-upgrade.ts";
 import { machineFacts, pageCacheCapacityBytes } from "../parameters/machine.ts";
 import { setRaisedWalKeepSize, walSpaceOf } from "../parameters/wal-keep-size.ts";
-import type { Parts } from "../parts.ts";
+import type { SupervisorComponents } from "../parts.ts";
 import type { PoolerManager } from "../pooler/pooler-manager.ts";
 import type { MemberGuard } from "../process/member-guard.ts";
 import type { Cloning } from "../replication/cloning.ts";
-import { findCached, readRuns } from "../replication/file-cache.ts";
+import { findCachedBlocks, readBlocksIntoCache } from "../replication/file-cache.ts";
 import type { Rewinding } from "../replication/rewinding.ts";
 import { trimWal } from "../replication/trim-wal.ts";
-import type { Restarting } from "../restarting.ts";
-import type { BreakGlassAccess } from "../roles/break-glass-access.ts";
+import type { InPlaceRestarter } from "../restarting.ts";
+import type { BreakGlassEnforcer } from "../roles/break-glass-access.ts";
 import { moveReportedRecords, readLocalAccessRecords } from "../roles/local-access-records.ts";
 import { handleSourceProbe, handleWalComparison } from "../site/ask-about-source.ts";
-import { checkMajor } from "../site/check-major.ts";
+import { requireHostSupportsMajor } from "../site/check-major.ts";
 import { testStorage } from "../site/test-storage.ts";
 import { MESSAGES } from "./messages.ts";
 import type { Answer, KindsInLanes, SupervisorRequest } from "./protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "./refused.ts";
 
 /** The components of the supervisor that handlers use. */
-export interface HandlerParts extends Parts {
+export interface HandlerComponents extends SupervisorComponents {
   readonly watch: DataWatch;
   readonly access: AccessRules;
   readonly existing: ExistingDataAdopter;
   readonly inherited: InheritedWal;
   readonly backups: Backups;
-  readonly expiring: Expiring;
-  readonly restoring: Restoring;
-  readonly rehearsing: RestoreTestManager<RestoreTestReport>;
-  readonly lookingBack: RestoreTestManager;
+  readonly expiring: ExpiryRunner;
+  readonly restoring: RestoreManager;
+  readonly restoreTests: RestoreTestManager<RestoreTestReport>;
+  readonly temporaryCopies: RestoreTestManager;
   readonly upgrading: HostUpgrade;
   readonly pooler: PoolerManager;
   readonly leases: LeaseManager;
-  readonly breakGlass: BreakGlassAccess;
+  readonly breakGlass: BreakGlassEnforcer;
   readonly memberGuard: MemberGuard | null;
   readonly cloning: Cloning;
   readonly rewinding: Rewinding;
-  readonly fetching: Fetching;
-  readonly restarting: Restarting;
+  readonly fetching: StandbyWalFetcher;
+  readonly restarting: InPlaceRestarter;
 }
 
 /**
  * Facts that relate to the moment at which a request arrived. A handler needs them, because a queue or a slow
  * disk may delay it.
  */
-export interface Arrival {
+export interface RequestArrival {
   /** Returns false once a newer member process has replaced the one that sent the request. */
   readonly isCurrentMember: () => boolean;
   /**
@@ -95,9 +99,9 @@ type HandlerResult<Fields> = Fields extends undefined ? Promise<void> | void : P
  */
 export type Handlers = {
   readonly [Kind in DiskThreadKind]: (
-    parts: HandlerParts,
+    parts: HandlerComponents,
     request: SupervisorRequest<Kind>,
-    arrival: Arrival,
+    arrival: RequestArrival,
   ) => HandlerResult<Answer<Kind>>;
 };
 
@@ -125,7 +129,7 @@ export const HANDLERS = {
   },
   "write-history": ({ fencing, paths }, { epoch, timeline, ancestors }) => {
     refuseIf(refusePledged(fencing.current, epoch));
-    writeHistories(paths.dataDirectory, { timeline, ancestors });
+    recreateHistoryFiles(paths.dataDirectory, { timeline, ancestors });
   },
   "hang-up": ({ task, postmaster, configuration }, { what }) =>
     what === "copy"
@@ -148,7 +152,7 @@ export const HANDLERS = {
   "fetch-wal": ({ fetching }, request) => fetching.fetch(request),
   "restart-in-place": ({ restarting, access }, request, { stopCount }) =>
     restarting.restartInPlace(request, stopCount, () => access.recheck()),
-  "discard-aside": ({ cloning }) => cloning.discardAside(),
+  "discard-aside": ({ cloning }) => cloning.discardReplacedData(),
 
   "describe-wal-room": async ({ paths }) => ({ walRoom: await walSpaceOf(paths.dataDirectory) }),
   "keep-wal": (parts, { megabytes }) => setRaisedWalKeepSize(parts, megabytes),
@@ -183,10 +187,10 @@ export const HANDLERS = {
     };
   },
   "find-cached": async ({ paths }, { parts }) => ({
-    found: await findCached(paths.dataDirectory, parts),
+    found: await findCachedBlocks(paths.dataDirectory, parts),
     roomBytes: pageCacheCapacityBytes(),
   }),
-  "read-blocks": ({ paths }, { path, runs }) => readRuns(paths.dataDirectory, path, runs),
+  "read-blocks": ({ paths }, { path, runs }) => readBlocksIntoCache(paths.dataDirectory, path, runs),
   "describe-machine": async ({ paths }) => ({ machine: machineFacts(paths.dataDirectory) }),
   "describe-existing": async ({ existing }) => ({ existing: await existing.describe() }),
   "describe-host": async (parts, needs) => ({ host: await readHostFacts(parts.existing, parts, needs) }),
@@ -196,7 +200,7 @@ export const HANDLERS = {
   },
   "try-parameters": ({ configuration, installation }, { major, parameters, names = [] }) =>
     configuration.testParameters(installation.forParameterTest(major), parameters, names),
-  "check-major": checkMajor,
+  "check-major": requireHostSupportsMajor,
   "close-former-ways": ({ existing }) => existing.disableFormerStarts(),
 
   "note-archive": ({ inherited }, { archive }) => inherited.recordArchive(archive),
@@ -211,7 +215,9 @@ export const HANDLERS = {
     const answer = await inherited.archive.compare(request);
     return answer === "cut-short" ? { archived: "other", isCutShort: true } : { archived: answer };
   },
-  "offer-wal": async ({ inherited }, request) => ({ offered: await inherited.archive.offerAgain(request) }),
+  "offer-wal": async ({ inherited }, request) => ({
+    offered: await inherited.archive.rearchiveCopy(request),
+  }),
   "check-wal": async ({ inherited }, request) => ({ walProblem: await inherited.archive.check(request) }),
   "list-unarchived-wal": async ({ inherited }) => ({ unarchivedWal: await inherited.unarchived.list() }),
   "archive-wal": async ({ inherited }, request) => ({
@@ -225,10 +231,12 @@ export const HANDLERS = {
 
   "make-backup": async ({ backups }, request) => {
     await backups.begin(request);
-    return { backups: backups.progress(toolIn(request)) };
+    return { backups: backups.progress(backupToolInRequest(request)) };
   },
   "list-backups": async ({ backups }, request) => ({
-    backups: request.onlyProgress ? backups.progress(toolIn(request)) : await backups.report(toolIn(request)),
+    backups: request.onlyProgress
+      ? backups.progress(backupToolInRequest(request))
+      : await backups.report(backupToolInRequest(request)),
   }),
 
   "try-backup-tool": async ({ paths }, { tool }) => ({
@@ -244,7 +252,7 @@ export const HANDLERS = {
   "change-stanza": async ({ paths, data, postmaster }, { tool, step, system }) => {
     if ((await data.requireControl()).systemIdentifier !== system)
       throw unavailable("the data directory on this host has a different system identifier than the cluster");
-    await changeStanza(tool, step, paths.dataDirectory);
+    await createOrUpgradeStanza(tool, step, paths.dataDirectory);
     // After three failures, PostgreSQL's archiver sleeps for a minute. The reload wakes it.
     postmaster.reload();
   },
@@ -265,7 +273,7 @@ export const HANDLERS = {
 
   "cancel-work": ({ jobs }, { operationId }) => jobs.cancel(operationId),
 
-  "begin-rehearsal": async ({ rehearsing: restoreTests }, { rehearsal: restoreTest, place }) => {
+  "begin-rehearsal": async ({ restoreTests: restoreTests }, { rehearsal: restoreTest, place }) => {
     const { operationId, backup, point } = restoreTest;
     const reportFields = { operationId, backup: backup.name, backupAtMs: backup.endedAtMs };
     restoreTests.begin(
@@ -275,25 +283,25 @@ export const HANDLERS = {
     );
     return { rehearsal: restoreTests.report };
   },
-  "describe-rehearsal": async ({ rehearsing: restoreTests }) => ({ rehearsal: restoreTests.report }),
+  "describe-rehearsal": async ({ restoreTests: restoreTests }) => ({ rehearsal: restoreTests.report }),
 
-  "begin-look-back": ({ lookingBack: temporaryCopies }, { operationId, place, ...work }) => {
+  "begin-look-back": ({ temporaryCopies: temporaryCopies }, { operationId, place, ...work }) => {
     const target = work.copy && `${work.copy.target.kind} ${work.copy.target.value}`.trim();
     temporaryCopies.begin(work, { operationId, ...(target && { target }) }, place);
     return { report: temporaryCopies.report };
   },
-  "describe-look-back": ({ lookingBack: temporaryCopies }) => ({ report: temporaryCopies.report }),
-  "close-look-back": ({ lookingBack: temporaryCopies }) =>
+  "describe-look-back": ({ temporaryCopies: temporaryCopies }) => ({ report: temporaryCopies.report }),
+  "close-look-back": ({ temporaryCopies: temporaryCopies }) =>
     temporaryCopies.close().then(() => ({ report: temporaryCopies.report })),
 
   "begin-upgrade-step": ({ upgrading }, request) => upgrading.begin(request),
-  "switch-upgrade": ({ upgrading }, request) => upgrading.switch(request),
+  "switch-upgrade": ({ upgrading }, request) => upgrading.switchToNewData(request),
   "read-upgraded": async ({ upgrading }, request) => ({ piece: await upgrading.readPiece(request) }),
   "take-piece": async ({ upgrading }, request) => {
     const wantedPiece = await upgrading.takePiece(request);
     return wantedPiece === null ? {} : { wantedPiece };
   },
-  "discard-upgrade": ({ upgrading }, request) => upgrading.discard(request),
+  "discard-upgrade": ({ upgrading }, request) => upgrading.discardNewData(request),
 
   "keep-pooler": async ({ pooler }, request) => {
     pooler.applyRequest(request);

@@ -15,5 +15,5 @@ export class LineFraming {
 }
 
 /** The maximum length of a backup's encrypted cluster state, which is sent in a single line. */
-export const SEALED_CHARACTERS_MAX = 32 * 2 ** 20;
-const LINE_CHARACTERS_MAX = SEALED_CHARACTERS_MAX + 2 ** 20;
+export const ENCRYPTED_STATE_CHARACTERS_MAX = 32 * 2 ** 20;
+const LINE_CHARACTERS_MAX = ENCRYPTED_STATE_CHARACTERS_MAX + 2 ** 20;

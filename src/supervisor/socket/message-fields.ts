@@ -5,8 +5,8 @@ import type { BackupTool, PgBackRest } from "../../cluster/backup/backup-tool.ts
 import type { RemovalStep } from "../../cluster/backup/expiry.ts";
 import type { RestoreRequest, StandaloneRecoveryPlan } from "../../cluster/backup/restore.ts";
 import type { RestoreTestRequest } from "../../cluster/backup/restore-test.ts";
-import type { CopyRequest, SearchRequest } from "../../cluster/backup/search-or-copy.ts";
-import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
+import type { TemporaryCopyRequest, WalSearchRequest } from "../../cluster/backup/search-or-copy.ts";
+import { type EncryptedClusterState, keyIdsOfFile, stateFileName } from "../../cluster/backup/state-keys.ts";
 import {
   ancestors,
   duration,
@@ -29,7 +29,7 @@ import {
   walFile,
   wholeNumber,
 } from "../../cluster/messages/fields.ts";
-import { BREAK_GLASS_PREFIX, type GuardedGrant } from "../../cluster/roles/break-glass.ts";
+import { BREAK_GLASS_PREFIX, type SupervisedGrant } from "../../cluster/roles/break-glass.ts";
 import type { HealthEndpoints } from "../../cluster/status/health-notice.ts";
 
 const ENDPOINT_FIELDS = { hostname: text, port: wholeNumber };
@@ -45,7 +45,7 @@ export const healthAddresses: Reader<HealthEndpoints> = object({
  * Reads a break-glass grant. The role and the address are checked strictly, because both become lines of
  * `pg_hba.conf`, and the role is inserted into SQL statements.
  */
-export const guardedGrant: Reader<GuardedGrant> = object({
+export const breakGlassGrant: Reader<SupervisedGrant> = object({
   id: text,
   role: breakGlassRole,
   address: network,
@@ -115,7 +115,7 @@ const TEMPORARY_COPY_FIELDS = {
 export const copyRequest = object({
   ...RESTORE_FIELDS,
   ...TEMPORARY_COPY_FIELDS,
-} satisfies AllFieldsOf<CopyRequest>);
+} satisfies AllFieldsOf<TemporaryCopyRequest>);
 
 export const searchRequest = object({
   restoreCommand: text,
@@ -124,10 +124,10 @@ export const searchRequest = object({
   sinceMs: wholeNumber,
   untilMs: wholeNumber,
   minRows: wholeNumber,
-} satisfies AllFieldsOf<SearchRequest>);
+} satisfies AllFieldsOf<WalSearchRequest>);
 
 /** Reads the plan for recovering a backup on a host that belongs to no cluster. */
-export const lonePlan = object({
+export const standaloneRecoveryPlan = object({
   tool: backupTool,
   restoreCommand: text,
   parameters,
@@ -178,7 +178,7 @@ export function pgBackRest(value: unknown, name: string): PgBackRest {
  * Reads the encrypted cluster state for a backup. The key ids are checked, because they become part of a file
  * name.
  */
-export function sealedState(value: unknown, name: string): SealedState {
+export function sealedState(value: unknown, name: string): EncryptedClusterState {
   const state = object({ keyIds: texts, text })(value, name);
   if (keyIdsOfFile(stateFileName(state.keyIds)) === null) throw new Error(`${name} has no ids of keys`);
   return state;

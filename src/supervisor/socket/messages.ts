@@ -10,21 +10,21 @@
 import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
 import type { HostFacts } from "../../cluster/adopt/host.ts";
 import type {
-  ArchiveAnswer,
-  InheritedFile,
-  OfferResult,
+  ArchiveAttemptResult,
+  ArchiveComparison,
+  InheritedWalFile,
   UnarchivedWal,
 } from "../../cluster/backup/archive.ts";
 import type { BackupReport } from "../../cluster/backup/backup.ts";
 import { BACKUP_TYPES, type RepositoryStanza, STANZA_STEPS } from "../../cluster/backup/backup-tool.ts";
-import type { StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
+import type { RemovalStepResult, StorageReport } from "../../cluster/backup/expiry.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { RestoreTestReport } from "../../cluster/backup/restore-test.ts";
 import type { SearchOrCopyReport } from "../../cluster/backup/search-or-copy.ts";
 import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
 import type { DivergedWal } from "../../cluster/failover/diverged-wal.ts";
 import type { AccessTestResult } from "../../cluster/hba/access-test-result.ts";
-import { trusted } from "../../cluster/host-call.ts";
+import { parseUnchecked } from "../../cluster/host-call.ts";
 import { MACHINE_MESSAGES, PROGRESSING_STOP_MS_MAX } from "../../cluster/machine-request.ts";
 import type { PiecePosition } from "../../cluster/major-upgrade/calls.ts";
 import { UPGRADE_STEPS } from "../../cluster/major-upgrade/major-upgrade.ts";
@@ -33,6 +33,7 @@ import {
   accessLines,
   ancestors,
   clusterId,
+  customTls,
   defaulted,
   duration,
   epoch,
@@ -45,7 +46,6 @@ import {
   oneOf,
   optional,
   orNull,
-  ownTls,
   parameters,
   position,
   text,
@@ -58,12 +58,12 @@ import {
 import { message } from "../../cluster/messages/message.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import type { LibraryAnswer } from "../../cluster/parameters/server-settings.ts";
-import { OTHER_POOLERS } from "../../cluster/pooler/listening.ts";
+import { OTHER_POOLERS_STATES } from "../../cluster/pooler/listening.ts";
 import { DRAIN_MS_MIN, type PooledTransaction, type PoolerReport } from "../../cluster/pooler/pooler.ts";
 import { DISCONNECT_WAIT_MS_MAX, type DisconnectResult } from "../../cluster/pooler/renewal.ts";
-import type { ObservedFilePart } from "../../cluster/replication/hot-blocks.ts";
+import type { ObservedFileRange } from "../../cluster/replication/hot-blocks.ts";
 import type { WalDiskSpace } from "../../cluster/replication/retained-wal.ts";
-import type { LocalAccess } from "../../cluster/roles/local-access.ts";
+import type { LocalBreakGlassRecord } from "../../cluster/roles/local-access.ts";
 import { STORAGE_TEST_STEPS, type StorageTestResult } from "../../cluster/site/readiness-results.ts";
 import {
   SOURCE_PROBE_MS_MAX,
@@ -75,12 +75,11 @@ import { WATCHED_WORK } from "../../cluster/status/progress-report.ts";
 import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
 import {
   backupTool,
+  breakGlassGrant,
   copyRequest,
   databaseFilePath,
-  guardedGrant,
   healthAddresses,
   knownArchive,
-  lonePlan,
   pgBackRest,
   relationPath,
   removalStep,
@@ -88,6 +87,7 @@ import {
   restoreTestRequest,
   sealedState,
   searchRequest,
+  standaloneRecoveryPlan,
 } from "./message-fields.ts";
 
 /**
@@ -105,7 +105,7 @@ const ARCHIVE_WRITE_DEADLINE_MS = 310_000;
  */
 const RESTORE_DEADLINE_MS = 600_000;
 
-/** The fields that name a backup tool. See `ToolFields`. */
+/** The fields that name a backup tool. See `BackupToolFields`. */
 const BACKUP_TOOL_FIELDS = { tool: optional(backupTool), directory: optional(text) };
 /**
  * `isPatient` selects a longer deadline. It is for a caller that cannot simply ask again in the next
@@ -182,21 +182,21 @@ const DRAIN_POOLER_FIELDS = { server: pooledServer, withinMs: wholeNumber, pause
 const COPY_LOCATION_FIELD = { place: optional(object({ directory: text, member: text })) };
 const FINISH_POOLER_FIELDS = { withinMs: wholeNumber };
 
-const shutdownAnswer = trusted<{ readonly ending: HostShutdownProgress | null }>;
-const sharedPortsAnswer = trusted<{ readonly sharedPorts: readonly number[] }>;
-const backupsAnswer = trusted<{ readonly backups: BackupReport }>;
-const restoreAnswer = trusted<{ readonly restore: RestoreReport | null }>;
-const restoreTestAnswer = trusted<{ readonly rehearsal: RestoreTestReport | null }>;
-const temporaryCopyAnswer = trusted<{ readonly report: SearchOrCopyReport | null }>;
-const connectionsAnswer = trusted<{ readonly connections: DisconnectResult }>;
-const poolerAnswer = trusted<{ readonly pooler: PoolerReport }>;
+const shutdownAnswer = parseUnchecked<{ readonly ending: HostShutdownProgress | null }>;
+const sharedPortsAnswer = parseUnchecked<{ readonly sharedPorts: readonly number[] }>;
+const backupsAnswer = parseUnchecked<{ readonly backups: BackupReport }>;
+const restoreAnswer = parseUnchecked<{ readonly restore: RestoreReport | null }>;
+const restoreTestAnswer = parseUnchecked<{ readonly rehearsal: RestoreTestReport | null }>;
+const temporaryCopyAnswer = parseUnchecked<{ readonly report: SearchOrCopyReport | null }>;
+const connectionsAnswer = parseUnchecked<{ readonly connections: DisconnectResult }>;
+const poolerAnswer = parseUnchecked<{ readonly pooler: PoolerReport }>;
 
 export const MESSAGES = {
   ...MACHINE_MESSAGES,
 
   look: message({
     request: REPORT_REQUEST_FIELDS,
-    answer: trusted<{
+    answer: parseUnchecked<{
       readonly understands?: readonly string[];
       readonly revision?: number;
       readonly isUnchanged?: true;
@@ -234,7 +234,10 @@ export const MESSAGES = {
    * Terminates the connections that have stalled during their login. Releases before 0.6.0 refuse this
    * message.
    */
-  "end-stalled-logins": message({ answer: trusted<{ readonly endedLogins: number }>, deadlineMs: 2_000 }),
+  "end-stalled-logins": message({
+    answer: parseUnchecked<{ readonly endedLogins: number }>,
+    deadlineMs: 2_000,
+  }),
 
   /**
    * Identifies the member's process, so that the supervisor can replace a frozen or exited member while a
@@ -260,7 +263,7 @@ export const MESSAGES = {
        */
       revocationsPem: defaulted<string | null>(multilineText, null),
       /** The certificates that the operator supplies. If absent, the installed ones stay unchanged. */
-      own: optional(ownTls),
+      own: optional(customTls),
     },
     deadlineMs: 5_000,
   }),
@@ -268,7 +271,7 @@ export const MESSAGES = {
    * Sends all break-glass grants with their expiry times, which the supervisor enforces even without the
    * member. When the response arrives, PostgreSQL has the rules for these grants.
    */
-  "guard-break-glass": message({ request: { grants: listOf(guardedGrant) }, deadlineMs: 5_000 }),
+  "guard-break-glass": message({ request: { grants: listOf(breakGlassGrant) }, deadlineMs: 5_000 }),
   /**
    * Lists the ports on which this supervisor answers load balancers. A member asks before it listens on them.
    */
@@ -286,7 +289,7 @@ export const MESSAGES = {
     // If `calmMs` is set, the member's `look` requests serve as its heartbeat, and arrive at that interval.
     // Releases before 0.5.0 ignore the field, and their answer lacks `hearsLooks`.
     request: { place: nullable(healthAddresses), calmMs: optional(duration) },
-    answer: trusted<{ readonly sharedPorts: readonly number[]; readonly hearsLooks?: true }>,
+    answer: parseUnchecked<{ readonly sharedPorts: readonly number[]; readonly hearsLooks?: true }>,
     deadlineMs: 5_000,
     lane: "front",
     isOpenToOldMember: true,
@@ -317,7 +320,7 @@ export const MESSAGES = {
     lane: "front",
   }),
   "cancel-end": message({
-    answer: trusted<{ readonly wasEnding: boolean }>,
+    answer: parseUnchecked<{ readonly wasEnding: boolean }>,
     deadlineMs: 5_000,
     lane: "front",
   }),
@@ -329,14 +332,17 @@ export const MESSAGES = {
     request: {
       word: optional(object({ step: text, awaited: optional(text), whyNoHandOver: optional(text) })),
     },
-    answer: trusted<{ readonly ending: HostShutdownProgress | null; readonly isHostStopping: boolean }>,
+    answer: parseUnchecked<{
+      readonly ending: HostShutdownProgress | null;
+      readonly isHostStopping: boolean;
+    }>,
     deadlineMs: 2_000,
     lane: "front",
   }),
 
   /** Lists the diverged WAL that was saved before each `pg_rewind`. */
   "list-forks": message({
-    answer: trusted<{ readonly forks: readonly DivergedWal[] }>,
+    answer: parseUnchecked<{ readonly forks: readonly DivergedWal[] }>,
     deadlineMs: 8_000,
     isOpenToOldMember: true,
   }),
@@ -346,7 +352,7 @@ export const MESSAGES = {
    */
   "try-access": message({
     request: { lines: accessLines },
-    answer: trusted<{ readonly trial: AccessTestResult }>,
+    answer: parseUnchecked<{ readonly trial: AccessTestResult }>,
     deadlineMs: 25_000,
     isOpenToOldMember: true,
   }),
@@ -354,14 +360,14 @@ export const MESSAGES = {
    * Checks whether PostgreSQL would start with the operator's certificates. If not, the request is refused
    * with `program-failed` and PostgreSQL's message.
    */
-  "try-own-tls": message({ request: { own: ownTls }, deadlineMs: 5_000, isOpenToOldMember: true }),
+  "try-own-tls": message({ request: { own: customTls }, deadlineMs: 5_000, isOpenToOldMember: true }),
   /**
    * Tests a connection to a server as a WAL receiver would make it, without receiving any WAL. The attempt
    * takes at most half of the deadline.
    */
   "try-upstream": message({
     request: { source: upstream },
-    answer: trusted<{ readonly upstreamProblem?: string }>,
+    answer: parseUnchecked<{ readonly upstreamProblem?: string }>,
     deadlineMs: 10_000,
     isOpenToOldMember: true,
   }),
@@ -371,7 +377,7 @@ export const MESSAGES = {
    */
   "look-at-source": message({
     request: SOURCE_HOSTS_FIELDS,
-    answer: trusted<{ readonly sourceLook: SourceProbeResult; readonly sourceFacts?: SourceFacts }>,
+    answer: parseUnchecked<{ readonly sourceLook: SourceProbeResult; readonly sourceFacts?: SourceFacts }>,
     deadlineMs: ({ wantsFacts }) => SOURCE_PROBE_MS_MAX + (wantsFacts ? 5_000 : 2_000),
     isOpenToOldMember: true,
   }),
@@ -381,14 +387,14 @@ export const MESSAGES = {
    */
   "compare-with-source": message({
     request: { source: upstream, timeline: timelineId, ancestors, lsn },
-    answer: trusted<{ readonly likeness: WalComparisonResult }>,
+    answer: parseUnchecked<{ readonly likeness: WalComparisonResult }>,
     deadlineMs: SOURCE_PROBE_MS_MAX + 2_000,
     isOpenToOldMember: true,
   }),
   /** Checks whether the WAL record that ends at the given position is a shutdown checkpoint. */
   "read-last-record": message({
     request: { timeline: timelineId, lsn },
-    answer: trusted<{ readonly isShutdown: boolean }>,
+    answer: parseUnchecked<{ readonly isShutdown: boolean }>,
     deadlineMs: 4_000,
     isOpenToOldMember: true,
   }),
@@ -398,7 +404,7 @@ export const MESSAGES = {
    */
   "find-cached": message({
     request: { parts: listOf(object({ path: relationPath, offset: wholeNumber, blockBytes: wholeNumber })) },
-    answer: trusted<{ readonly found: readonly ObservedFilePart[]; readonly roomBytes: number }>,
+    answer: parseUnchecked<{ readonly found: readonly ObservedFileRange[]; readonly roomBytes: number }>,
     deadlineMs: 60_000,
     lane: "interruptible",
   }),
@@ -410,20 +416,20 @@ export const MESSAGES = {
   }),
   /** Describes the host's hardware. */
   "describe-machine": message({
-    answer: trusted<{ readonly machine: MachineFacts }>,
+    answer: parseUnchecked<{ readonly machine: MachineFacts }>,
     deadlineMs: 5_000,
     isOpenToOldMember: true,
   }),
   /** Describes the PostgreSQL server that ran on this host before guacamole. */
   "describe-existing": message({
-    answer: trusted<{ readonly existing: ExistingServer }>,
+    answer: parseUnchecked<{ readonly existing: ExistingServer }>,
     deadlineMs: 8_000,
     isOpenToOldMember: true,
   }),
   /** Returns everything that the plan of an adoption needs to know about this host. */
   "describe-host": message({
     request: { major: orNull(wholeNumber), directories: texts },
-    answer: trusted<{ readonly host: HostFacts }>,
+    answer: parseUnchecked<{ readonly host: HostFacts }>,
     deadlineMs: 20_000,
     isOpenToOldMember: true,
   }),
@@ -433,7 +439,7 @@ export const MESSAGES = {
    */
   "list-local-access": message({
     request: { told: texts },
-    answer: trusted<{ readonly localAccess: readonly LocalAccess[] }>,
+    answer: parseUnchecked<{ readonly localAccess: readonly LocalBreakGlassRecord[] }>,
     deadlineMs: 5_000,
     isOpenToOldMember: true,
   }),
@@ -443,7 +449,7 @@ export const MESSAGES = {
    */
   "try-parameters": message({
     request: { major: optional(nullable(wholeNumber)), parameters, names: optional(texts) },
-    answer: trusted<{ readonly libraries?: LibraryAnswer }>,
+    answer: parseUnchecked<{ readonly libraries?: LibraryAnswer }>,
     deadlineMs: 25_000,
   }),
   /**
@@ -462,7 +468,10 @@ export const MESSAGES = {
    * Describes the space on the file system of `pg_wal`. Releases before 0.5.0 refuse this message and
    * `keep-wal`.
    */
-  "describe-wal-room": message({ answer: trusted<{ readonly walRoom: WalDiskSpace }>, deadlineMs: 5_000 }),
+  "describe-wal-room": message({
+    answer: parseUnchecked<{ readonly walRoom: WalDiskSpace }>,
+    deadlineMs: 5_000,
+  }),
   /**
    * Raises `wal_keep_size` with a reload, to retain WAL for other members. A `megabytes` of null restores the
    * configured value.
@@ -482,9 +491,9 @@ export const MESSAGES = {
    * returns what is known about the archive. Only a primary has such files.
    */
   "list-inherited-wal": message({
-    answer: trusted<{
+    answer: parseUnchecked<{
       readonly inheritedWal: {
-        readonly files: readonly InheritedFile[];
+        readonly files: readonly InheritedWalFile[];
         readonly fromWal: string | null;
         /**
          * The `lastWal` of the latest `note-archive` message, or null if none was recorded. A supervisor of
@@ -510,7 +519,7 @@ export const MESSAGES = {
    */
   "ask-archive": message({
     request: { wal: walFile, restoreCommand: text },
-    answer: trusted<{ readonly archived: ArchiveAnswer; readonly isCutShort?: true }>,
+    answer: parseUnchecked<{ readonly archived: ArchiveComparison; readonly isCutShort?: true }>,
     deadlineMs: ARCHIVE_DEADLINE_MS,
   }),
   /**
@@ -525,7 +534,7 @@ export const MESSAGES = {
       ancestors,
       probes: optional(listOf(walFile)),
     },
-    answer: trusted<{ readonly offered: OfferResult }>,
+    answer: parseUnchecked<{ readonly offered: ArchiveAttemptResult }>,
     deadlineMs: ARCHIVE_WRITE_DEADLINE_MS,
   }),
   /**
@@ -535,7 +544,7 @@ export const MESSAGES = {
    */
   "check-wal": message({
     request: { wal: walFile, restoreCommand: text, ancestors },
-    answer: trusted<{ readonly walProblem: string | null }>,
+    answer: parseUnchecked<{ readonly walProblem: string | null }>,
     deadlineMs: ARCHIVE_DEADLINE_MS,
   }),
   /**
@@ -551,7 +560,7 @@ export const MESSAGES = {
       unmarks: flag,
       trial: optional(wholeNumber),
     },
-    answer: trusted<{ readonly archiveProblem: string | null; readonly isEmpty?: boolean }>,
+    answer: parseUnchecked<{ readonly archiveProblem: string | null; readonly isEmpty?: boolean }>,
     deadlineMs: 15_000,
   }),
   /**
@@ -567,18 +576,18 @@ export const MESSAGES = {
       tool: nullable(backupTool),
       system: optional(text),
     },
-    answer: trusted<{ readonly storageTrial: StorageTestResult }>,
+    answer: parseUnchecked<{ readonly storageTrial: StorageTestResult }>,
     deadlineMs: 45_000,
   }),
   /** Lists the WAL files that this member had not archived when it was last the primary. */
   "list-unarchived-wal": message({
-    answer: trusted<{ readonly unarchivedWal: UnarchivedWal }>,
+    answer: parseUnchecked<{ readonly unarchivedWal: UnarchivedWal }>,
     deadlineMs: 2_000,
   }),
   /** Archives one of the files that `list-unarchived-wal` lists, unless the archive already has it. */
   "archive-wal": message({
     request: { wal: walFile, archiveCommand: text, restoreCommand: text },
-    answer: trusted<{ readonly archived: ArchiveAnswer }>,
+    answer: parseUnchecked<{ readonly archived: ArchiveComparison }>,
     deadlineMs: ARCHIVE_WRITE_DEADLINE_MS,
   }),
   /** Releases one of the files that `list-unarchived-wal` lists, because the file is no longer needed. */
@@ -615,7 +624,7 @@ export const MESSAGES = {
    */
   "try-backup-tool": message({
     request: { tool: backupTool },
-    answer: trusted<{ readonly toolProblem: string | null }>,
+    answer: parseUnchecked<{ readonly toolProblem: string | null }>,
     deadlineMs: 2_500,
   }),
   /**
@@ -624,7 +633,7 @@ export const MESSAGES = {
    */
   "describe-stanza": message({
     request: { tool: pgBackRest },
-    answer: trusted<{ readonly repositories: readonly RepositoryStanza[] }>,
+    answer: parseUnchecked<{ readonly repositories: readonly RepositoryStanza[] }>,
     deadlineMs: ARCHIVE_DEADLINE_MS,
   }),
   /**
@@ -633,7 +642,7 @@ export const MESSAGES = {
    */
   "find-former-data": message({
     request: { directories: texts, stanzas: listOf(pgBackRest) },
-    answer: trusted<{ readonly findings: readonly StorageFinding[] }>,
+    answer: parseUnchecked<{ readonly findings: readonly StorageFinding[] }>,
     deadlineMs: RESTORE_DEADLINE_MS,
     isOpenToOldMember: true,
   }),
@@ -651,13 +660,13 @@ export const MESSAGES = {
    */
   "describe-storage": message({
     request: { tool: nullable(backupTool), systemIdentifier: text },
-    answer: trusted<{ readonly storage: StorageReport }>,
+    answer: parseUnchecked<{ readonly storage: StorageReport }>,
     deadlineMs: 14_000,
   }),
   /** Runs one step of removing old backups or WAL. */
   "remove-old": message({
     request: { tool: backupTool, systemIdentifier: text, step: removalStep },
-    answer: trusted<{ readonly removal: StepResult }>,
+    answer: parseUnchecked<{ readonly removal: RemovalStepResult }>,
     deadlineMs: 19_000,
   }),
 
@@ -693,13 +702,13 @@ export const MESSAGES = {
    * null while the backup is still being copied.
    */
   "read-sealed-state": message({
-    answer: trusted<{ readonly sealedState: string | null }>,
+    answer: parseUnchecked<{ readonly sealedState: string | null }>,
     deadlineMs: RESTORE_DEADLINE_MS,
   }),
   /**
    * Lets a restore that has `loneBackup` continue from the copy to the replay of WAL, according to `plan`.
    */
-  "recover-lone": message({ request: { plan: lonePlan }, deadlineMs: RESTORE_DEADLINE_MS }),
+  "recover-lone": message({ request: { plan: standaloneRecoveryPlan }, deadlineMs: RESTORE_DEADLINE_MS }),
 
   /**
    * Cancels the work of the given operation, if it runs on this host. The report of that work shows when it
@@ -761,7 +770,7 @@ export const MESSAGES = {
   /** Reads a piece of the upgraded data on the primary's host, and returns it in base64. */
   "read-upgraded": message({
     request: { operationId: text, path: databaseFilePath, offset: wholeNumber },
-    answer: trusted<{ readonly piece: string }>,
+    answer: parseUnchecked<{ readonly piece: string }>,
     deadlineMs: 10_000,
   }),
   /**
@@ -770,7 +779,7 @@ export const MESSAGES = {
    */
   "take-piece": message({
     request: { operationId: text, piece: optional(object({ path: text, offset: wholeNumber, data: text })) },
-    answer: trusted<{ readonly wantedPiece?: PiecePosition }>,
+    answer: parseUnchecked<{ readonly wantedPiece?: PiecePosition }>,
     deadlineMs: 10_000,
   }),
 
@@ -784,7 +793,7 @@ export const MESSAGES = {
       settings: optional(poolerSettings),
       pause: nullable(poolerPause),
       /** The state of the other hosts' poolers. A member of an older release omits the field. */
-      others: optional(oneOf(OTHER_POOLERS)),
+      others: optional(oneOf(OTHER_POOLERS_STATES)),
       /** Set if this host's primary accepts no writes because it is cut off from the cluster. */
       isFenced: flag,
     },
@@ -799,7 +808,7 @@ export const MESSAGES = {
    */
   "drain-pooler": message({
     request: DRAIN_POOLER_FIELDS,
-    answer: trusted<{ readonly running: readonly PooledTransaction[] }>,
+    answer: parseUnchecked<{ readonly running: readonly PooledTransaction[] }>,
     deadlineMs: ({ withinMs }) => Math.max(withinMs, DRAIN_MS_MIN) + 1_000,
   }),
   /** Replaces the pooler's server connections to a database, or to all databases if `database` is null. */
@@ -819,7 +828,7 @@ export const MESSAGES = {
    */
   "withdraw-pooler": message({
     request: { isOver: flag },
-    answer: trusted<{ readonly isRunning: boolean }>,
+    answer: parseUnchecked<{ readonly isRunning: boolean }>,
     deadlineMs: 1_000,
   }),
   /**

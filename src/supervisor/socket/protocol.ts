@@ -8,7 +8,7 @@ import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
 import type { CustomTlsInUse } from "../../cluster/identity/custom-tls.ts";
 import type { UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
 import type { ListenSettings, Upstream } from "../../cluster/managed-settings.ts";
-import type { Lane, RequestIn } from "../../cluster/messages/message.ts";
+import type { RequestIn, SchedulingLane } from "../../cluster/messages/message.ts";
 import type {
   AccessStatus,
   ConfigDrift,
@@ -21,13 +21,13 @@ import type {
   WorkProgress,
 } from "../../cluster/observation.ts";
 import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
-import type { GuardedStatus } from "../../cluster/roles/break-glass.ts";
+import type { SupervisedGrantStatus } from "../../cluster/roles/break-glass.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import type { ProgressReport } from "../../cluster/status/progress-report.ts";
 import type { Refusal } from "../../cluster/status/refusal.ts";
-import type { AlteredValues } from "../../cluster/status/start-failure.ts";
+import type { AlterSystemValues } from "../../cluster/status/start-failure.ts";
 import type { StandbyLimits } from "../../postgres/parameters/standby-limits.ts";
-import type { StartedWith } from "../process/started-with.ts";
+import type { SupervisorStartSettings } from "../process/started-with.ts";
 import { MESSAGES, type MessageKind } from "./messages.ts";
 
 /**
@@ -41,7 +41,7 @@ export type SupervisorRequest<Kind extends MessageKind = MessageKind> = RequestI
 export type RequestOfKind<Kind extends MessageKind> = SupervisorRequest & { readonly kind: Kind };
 
 /** The kinds of the messages that run in the given lanes. */
-export type KindsInLanes<Lanes extends Lane> = {
+export type KindsInLanes<Lanes extends SchedulingLane> = {
   [Kind in MessageKind]: (typeof MESSAGES)[Kind]["lane"] extends Lanes ? Kind : never;
 }[MessageKind];
 
@@ -64,7 +64,7 @@ export function unknownKindMessage(kind: string): string {
 }
 
 /** The deadline for an immediate shutdown. PostgreSQL itself kills its child processes after five seconds. */
-export const IMMEDIATE_DEADLINE_MS = 6_000;
+export const IMMEDIATE_SHUTDOWN_DEADLINE_MS = 6_000;
 
 /**
  * A message from the member that gets no response. It is sent only to a supervisor that has accepted a
@@ -89,7 +89,7 @@ export interface SupervisorReport {
      * `startedWith`.
      */
     readonly binDirectory?: string;
-    readonly startedWith?: StartedWith;
+    readonly startedWith?: SupervisorStartSettings;
   };
   /**
    * Set if the supervisor supports the field `backup` of a clone request. Older releases omit this flag, and
@@ -171,7 +171,7 @@ export interface SupervisorReport {
    * What a running standby's startup process is doing. It is reported for a request with `isStarting` and
    * without `endFrom`. Absent if it is not known, and in releases before 0.5.0.
    */
-  readonly replay?: Replay;
+  readonly replay?: StartupProcessState;
   /**
    * Set if the archive ends before the time up to which this delayed standby should replay, so that the
    * archive is polled again.
@@ -256,7 +256,7 @@ export interface SupervisorReport {
    */
   readonly configProblem?: string;
   /** The parameters that ALTER SYSTEM has set. Absent in older releases. */
-  readonly altered?: AlteredValues;
+  readonly altered?: AlterSystemValues;
   /**
    * How Debian's packaging could delete the data, with the remedy. Absent if it could not, and in older
    * releases.
@@ -274,7 +274,7 @@ export interface SupervisorReport {
    */
   readonly access?: AccessStatus;
   /** The break-glass grants, both open and ended. Absent in older releases. */
-  readonly breakGlass?: readonly GuardedStatus[];
+  readonly breakGlass?: readonly SupervisedGrantStatus[];
   /** The history of the timeline `ancestorsOf`, oldest first, as read from `pg_wal/*.history`. */
   readonly ancestors: readonly Ancestor[];
   /**
@@ -327,7 +327,7 @@ export type VolatileReport = Pick<SupervisorReport, "stampMs" | "lease" | "disks
  * What the startup process, which replays WAL, is doing. This only indicates when to read the WAL files, and
  * never how much WAL there is.
  */
-export interface Replay {
+export interface StartupProcessState {
   /** The start of the WAL segment that the startup process has open, or null if it has none open. */
   readonly segmentLsn: Lsn | null;
   readonly isAsleep: boolean;
@@ -375,7 +375,10 @@ export type SupervisorErrorCode =
   | "unsupported";
 
 /** The response to a request that was carried out. */
-export type Answered<Kind extends MessageKind> = { readonly ok: true; readonly look: SupervisorReport } & {
+export type SuccessResponse<Kind extends MessageKind> = {
+  readonly ok: true;
+  readonly look: SupervisorReport;
+} & {
   [Each in Kind]: Answer<Each> extends undefined ? Record<never, never> : Answer<Each>;
 }[Kind];
 
@@ -390,7 +393,7 @@ export interface Refused {
   readonly disks?: readonly DiskStatus[];
 }
 
-export type SupervisorResponse<Kind extends MessageKind = MessageKind> = Answered<Kind> | Refused;
+export type SupervisorResponse<Kind extends MessageKind = MessageKind> = SuccessResponse<Kind> | Refused;
 
 /** An event that the supervisor pushes to every connected member. */
 export type SupervisorEvent =

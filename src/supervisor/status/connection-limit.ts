@@ -27,7 +27,7 @@ export interface ConnectionLimitOptions {
    * If set, no timer is used, because the owner triggers the checks often enough whenever connections can
    * arrive.
    */
-  readonly isDriven?: true;
+  readonly isCheckedByOwner?: true;
 }
 
 /** The default limit, which is far above what load balancers, monitoring and people need together. */
@@ -37,7 +37,7 @@ const CHECK_INTERVAL_MS = 100;
  * Sets the check interval while there are few connections. A client would have to open more than this number
  * of connections per millisecond to use up all descriptors between two checks.
  */
-const CONNECTIONS_PER_MS = 32;
+const ASSUMED_CONNECTS_PER_MS_MAX = 32;
 /**
  * The longest check interval. It is longer than a member's idle interval, so the checks at the member's
  * probes keep the timer from firing.
@@ -69,7 +69,8 @@ export class ConnectionLimit {
 
   #scheduleCheck(delayMs: number): void {
     clearTimeout(this.#timer);
-    if (this.#options.isDriven !== true) this.#timer = setTimeout(() => this.check(), delayMs).unref();
+    if (this.#options.isCheckedByOwner !== true)
+      this.#timer = setTimeout(() => this.check(), delayMs).unref();
   }
 
   /**
@@ -79,7 +80,7 @@ export class ConnectionLimit {
   check(): void {
     if (this.#isStopped) return;
     const freeDescriptor = nextDescriptor() ?? this.#descriptorsMax;
-    const idleIntervalMs = Math.min(IDLE_INTERVAL_MS_MAX, this.#descriptorsMax / CONNECTIONS_PER_MS);
+    const idleIntervalMs = Math.min(IDLE_INTERVAL_MS_MAX, this.#descriptorsMax / ASSUMED_CONNECTS_PER_MS_MAX);
     this.#scheduleCheck(
       freeDescriptor < this.#connectionsMax / 2
         ? Math.max(CHECK_INTERVAL_MS, idleIntervalMs)
@@ -87,7 +88,7 @@ export class ConnectionLimit {
     );
     // A new descriptor gets the lowest free number. So there cannot be more connections than that number,
     // except for connections that remain from an earlier flood.
-    if (freeDescriptor > this.#connectionsMax) this.#closeSurplus();
+    if (freeDescriptor > this.#connectionsMax) this.#closeConnectionsOverLimit();
     if (this.#closedCount === 0 || hostUptimeMs() - this.#loggedAtMs < LOG_INTERVAL_MS) return;
     this.#options.log.warn("connections.ended", {
       ended: this.#closedCount,
@@ -110,7 +111,7 @@ export class ConnectionLimit {
     }
   }
 
-  #closeSurplus(): void {
+  #closeConnectionsOverLimit(): void {
     const ports = new Set(this.#options.ports());
     const accepted: AcceptedConnection[] = [];
     for (const file of this.#descriptors()) {
@@ -118,7 +119,7 @@ export class ConnectionLimit {
       if (connection !== null && ports.has(connection.localPort))
         accepted.push({ file, client: connection.client });
     }
-    const surplus = chooseSurplus(accepted, this.#connectionsMax);
+    const surplus = chooseConnectionsToClose(accepted, this.#connectionsMax);
     for (const { file } of surplus) endConnection(file);
     this.#closedCount += surplus.length;
   }
@@ -128,7 +129,7 @@ export class ConnectionLimit {
  * Chooses the connections to close so that `keptCountMax` remain. Clients with few connections keep all of
  * them.
  */
-export function chooseSurplus(
+export function chooseConnectionsToClose(
   accepted: readonly AcceptedConnection[],
   keptCountMax: number,
 ): readonly AcceptedConnection[] {

@@ -93,8 +93,8 @@ export class DiskProbe {
   #device: string | null = null;
   #isFull = false;
   /** Since when every write has failed, for another reason than a full disk. */
-  #refusedSinceMs: number | null = null;
-  #thoroughAtMs = Number.NEGATIVE_INFINITY;
+  #writesFailingSinceMs: number | null = null;
+  #thoroughTestAtMs = Number.NEGATIVE_INFINITY;
   #hasFile = false;
 
   /**
@@ -115,9 +115,9 @@ export class DiskProbe {
     if (sharedStatus != null) return { ...sharedStatus, place };
     if (this.#space === null) return null;
     const nowMs = this.#clock.nowMs();
-    const waitedMs = Math.round(nowMs - (this.#refusedSinceMs ?? this.#startedAtMs ?? nowMs));
-    const pendingMs = this.#refusedSinceMs === null && waitedMs < PENDING_MS_MIN ? null : waitedMs;
-    const refusal = this.#refusedSinceMs === null ? {} : ({ isRefusing: true } as const);
+    const waitedMs = Math.round(nowMs - (this.#writesFailingSinceMs ?? this.#startedAtMs ?? nowMs));
+    const pendingMs = this.#writesFailingSinceMs === null && waitedMs < PENDING_MS_MIN ? null : waitedMs;
+    const refusal = this.#writesFailingSinceMs === null ? {} : ({ isRefusing: true } as const);
     return {
       place,
       lastSyncMs: this.#lastSyncMs,
@@ -130,22 +130,23 @@ export class DiskProbe {
 
   /** Makes the next test a thorough one, which inspects the directory anew and allocates space. */
   requestThoroughTest(): void {
-    this.#thoroughAtMs = Number.NEGATIVE_INFINITY;
+    this.#thoroughTestAtMs = Number.NEGATIVE_INFINITY;
   }
 
   /** Starts a test, unless one is running. */
   startTest(): void {
     if (this.#startedAtMs !== null) return;
     this.#startedAtMs = this.#clock.nowMs();
-    const [wasFull, refusedSinceMs] = [this.#isFull, this.#refusedSinceMs];
+    const [wasFull, refusedSinceMs] = [this.#isFull, this.#writesFailingSinceMs];
     this.#runningTest = this.#probe(this.#startedAtMs).finally(() => {
       this.#startedAtMs = null;
-      if (wasFull !== this.#isFull || refusedSinceMs !== this.#refusedSinceMs) this.#target.onChange?.();
+      if (wasFull !== this.#isFull || refusedSinceMs !== this.#writesFailingSinceMs)
+        this.#target.onChange?.();
     });
   }
 
   /** Resolves when no test is running. On a disk that hangs, it may never resolve. */
-  idle(): Promise<void> {
+  awaitRunningTest(): Promise<void> {
     return this.#runningTest;
   }
 
@@ -161,20 +162,20 @@ export class DiskProbe {
 
   async #probe(startedAtMs: number): Promise<void> {
     try {
-      const isThoroughDue = startedAtMs - this.#thoroughAtMs >= THOROUGH_INTERVAL_MS;
+      const isThoroughDue = startedAtMs - this.#thoroughTestAtMs >= THOROUGH_INTERVAL_MS;
       if (!isThoroughDue && (this.#device === null || this.#sameDeviceProbe !== undefined)) return;
       const hasPassedQuickly =
         !isThoroughDue && this.#hasFile && !this.#hasLittleSpace && (await this.#probeQuickly());
       if (!hasPassedQuickly) await this.#probeThoroughly(startedAtMs);
       this.#isFull = false;
-      this.#refusedSinceMs = null;
+      this.#writesFailingSinceMs = null;
       this.#lastSyncMs = Math.round(this.#clock.nowMs() - startedAtMs);
     } catch (error) {
       const code = error instanceof Error && "code" in error ? error.code : null;
       // If the directory was renamed or removed, or is not writable, there is no result.
       if (INACCESSIBLE_CODES.has(code)) this.#clearResult();
       else if (NO_SPACE_CODES.has(code)) this.#isFull = true;
-      else this.#refusedSinceMs ??= startedAtMs;
+      else this.#writesFailingSinceMs ??= startedAtMs;
       this.requestThoroughTest();
     }
   }
@@ -193,7 +194,7 @@ export class DiskProbe {
   async #probeThoroughly(startedAtMs: number): Promise<void> {
     const { directory, shouldTest } = this.#target;
     const path = join(directory, PROBE_FILE);
-    this.#thoroughAtMs = startedAtMs;
+    this.#thoroughTestAtMs = startedAtMs;
     if (!(await shouldTest())) return this.#clearResult();
     const [directoryStat, totalBytes] = await Promise.all([stat(directory), this.#measureSpace()]);
     this.#device = `${directoryStat.dev} ${totalBytes}`;
@@ -226,6 +227,6 @@ export class DiskProbe {
     this.#hasFile = false;
     this.#lastSyncMs = null;
     this.#isFull = false;
-    this.#refusedSinceMs = null;
+    this.#writesFailingSinceMs = null;
   }
 }

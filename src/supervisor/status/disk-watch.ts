@@ -18,7 +18,7 @@ export class DiskWatch {
   readonly #targets: readonly ProbedDirectory[];
   readonly #probes: DiskProbe[] = [];
   readonly #clock: Clock;
-  readonly #chore: PeriodicTask;
+  readonly #periodicTests: PeriodicTask;
   #hasServer = false;
 
   /** @param onChange is called when a disk becomes full or starts to refuse writes, and when it recovers. */
@@ -31,7 +31,7 @@ export class DiskWatch {
       const shareableProbes = target.place === "state" ? [...this.#probes] : [];
       this.#probes.push(new DiskProbe({ ...target, onChange }, clock, shareableProbes));
     }
-    this.#chore = new PeriodicTask(INTERVAL_MS_MIN, clock, () => this.#startTests());
+    this.#periodicTests = new PeriodicTask(INTERVAL_MS_MIN, clock, () => this.#startTests());
   }
 
   get status(): readonly DiskStatus[] {
@@ -39,17 +39,17 @@ export class DiskWatch {
   }
 
   start(): void {
-    this.#chore.start();
+    this.#periodicTests.start();
   }
 
   /** Sets the test interval to the interval at which an idle member asks for a report. */
   setIdleInterval(idleIntervalMs: number): void {
-    this.#chore.everyMs = Math.max(INTERVAL_MS_MIN, idleIntervalMs);
+    this.#periodicTests.everyMs = Math.max(INTERVAL_MS_MIN, idleIntervalMs);
   }
 
   /** Starts the tests if they are due. Call it when the thread is awake anyway (see `PeriodicTask`). */
-  offer(): void {
-    this.#chore.runIfDue();
+  startTestsIfDue(): void {
+    this.#periodicTests.runIfDue();
   }
 
   /**
@@ -63,8 +63,8 @@ export class DiskWatch {
 
   /** Stops the tests and removes their files. It waits at most `deadlineMs` for a disk that hangs. */
   async stop(deadlineMs: number): Promise<void> {
-    this.#chore.stop();
-    const idle = Promise.all(this.#probes.map((probe) => probe.idle()));
+    this.#periodicTests.stop();
+    const idle = Promise.all(this.#probes.map((probe) => probe.awaitRunningTest()));
     const removed = idle.then(() =>
       Promise.all(this.#targets.map(({ directory }) => rm(join(directory, PROBE_FILE), { force: true }))),
     );

@@ -20,7 +20,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { HEALTH_CHECKS, statusCodeOf } from "../../cluster/status/health.ts";
 import type { HealthEndpoints, HealthNotice, PortCertificate } from "../../cluster/status/health-notice.ts";
 import { routeConnectionsToListener } from "../process/libc.ts";
-import { NextRelease } from "../process/next-release.ts";
+import { PortSharingCheck } from "../process/next-release.ts";
 import { ConnectionLimit } from "./connection-limit.ts";
 import { type SupervisorFacts, viewWithoutMember } from "./view-without-member.ts";
 
@@ -40,7 +40,7 @@ interface SharedPort {
  * Which of two processes that listen on the same port gets the connections: the one that started listening
  * first, or the second. A sole listener gets all connections.
  */
-type Listener = "first" | "second";
+type ListenerPosition = "first" | "second";
 
 export interface HealthResponderOptions {
   readonly clock: Clock;
@@ -55,12 +55,12 @@ export interface HealthResponderOptions {
 }
 
 /** The interval of the timer while the member is gone or unresponsive. */
-const TICK_INTERVAL_MS = 100;
+const LIVENESS_CHECK_INTERVAL_MS = 100;
 /**
  * A working member sends its next message within its idle interval plus this time. The timer is set to that
  * sum, so it does not wake this process in between.
  */
-const FIRST_TICK_MARGIN_MS = 300;
+const FIRST_LIVENESS_CHECK_MARGIN_MS = 300;
 /**
  * A member is taken as unresponsive after its idle interval plus this time. The fastest load balancers drop a
  * server after three checks of half a second each, and the third check must be answered.
@@ -93,9 +93,9 @@ export class HealthResponder {
    * life. The member then sends notices several times a second.
    */
   #idleIntervalMs = 0;
-  #tickAtMs = 0;
-  readonly #nextRelease = new NextRelease();
-  #activeListener: Listener = "first";
+  #livenessCheckAtMs = 0;
+  readonly #nextRelease = new PortSharingCheck();
+  #activeListener: ListenerPosition = "first";
   #listenProblem: string | null = null;
   #timer: Timer | undefined;
   readonly #connectionLimit: ConnectionLimit;
@@ -105,7 +105,7 @@ export class HealthResponder {
     this.#connectionLimit = new ConnectionLimit({
       ports: () => this.sharedPorts,
       log: options.log,
-      isDriven: true,
+      isCheckedByOwner: true,
     });
   }
 
@@ -121,7 +121,7 @@ export class HealthResponder {
    * Reopens the ports as the second listener, so that the member, which listens on them too, answers from now
    * on. With null, the ports are only closed.
    */
-  share(endpoints: HealthEndpoints | null, connectionId: number, idleIntervalMs = 0): void {
+  reopenSharedPorts(endpoints: HealthEndpoints | null, connectionId: number, idleIntervalMs = 0): void {
     this.#closePorts();
     this.#idleIntervalMs = idleIntervalMs;
     this.#endpoints = endpoints;
@@ -155,7 +155,7 @@ export class HealthResponder {
     if (connectionId !== this.#memberConnectionId) return;
     this.#memberConnectionId = null;
     this.#options.log.info("supervisor.health.answers", { why: "the member process has stopped" });
-    this.#tick();
+    this.#checkMemberLiveness();
   }
 
   close(): void {
@@ -167,25 +167,25 @@ export class HealthResponder {
 
   #recordContact(): void {
     this.#lastContactMs = this.#options.clock.nowMs();
-    this.#scheduleTick(this.#idleIntervalMs + FIRST_TICK_MARGIN_MS);
+    this.#scheduleLivenessCheck(this.#idleIntervalMs + FIRST_LIVENESS_CHECK_MARGIN_MS);
   }
 
-  #scheduleTick(delayMs: number): void {
+  #scheduleLivenessCheck(delayMs: number): void {
     clearTimeout(this.#timer);
-    this.#tickAtMs = this.#options.clock.nowMs() + delayMs;
-    this.#timer = setTimeout(() => this.#tick(), delayMs);
+    this.#livenessCheckAtMs = this.#options.clock.nowMs() + delayMs;
+    this.#timer = setTimeout(() => this.#checkMemberLiveness(), delayMs);
   }
 
-  #tick(): void {
+  #checkMemberLiveness(): void {
     const nowMs = this.#options.clock.nowMs();
-    if (nowMs - this.#tickAtMs > PROCESS_PAUSE_MS)
+    if (nowMs - this.#livenessCheckAtMs > PROCESS_PAUSE_MS)
       this.#lastContactMs = Math.max(
         this.#lastContactMs,
         nowMs - this.#idleIntervalMs - UNRESPONSIVE_MARGIN_MS + PROCESS_PAUSE_MS,
       );
     this.#routeConnections();
     if (this.#endpoints === null) return;
-    this.#scheduleTick(TICK_INTERVAL_MS);
+    this.#scheduleLivenessCheck(LIVENESS_CHECK_INTERVAL_MS);
     this.#connectionLimit.check();
     void this.#nextRelease.check(this.#endpoints.program);
     if (this.#memberConnectionId !== null) return;
@@ -310,6 +310,6 @@ function openSharedPort({ hostname, port, certificates, answer }: SharedPortOpti
 }
 
 /** Chooses the listener that gets the connections, for every port that this process shares. */
-function giveConnectionsTo(listener: Listener): void {
+function giveConnectionsTo(listener: ListenerPosition): void {
   routeConnectionsToListener(listener === "first" ? 0 : 1);
 }

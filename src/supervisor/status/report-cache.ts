@@ -52,7 +52,7 @@ export class ReportCache {
    * something is going on that they would not show.
    * @returns null if a new report has to be made.
    */
-  find(indicators: readonly unknown[] | null, nowMs: number): SupervisorReport | null {
+  validReport(indicators: readonly unknown[] | null, nowMs: number): SupervisorReport | null {
     if (indicators === null || indicators.some((indicator, index) => indicator !== this.#indicators[index]))
       this.invalidate();
     if (indicators === null) return null;
@@ -64,8 +64,8 @@ export class ReportCache {
       : null;
   }
 
-  /** Caches a new report, if the host was idle. @param startedAtMs the time at which `find` returned null. */
-  keep(report: SupervisorReport, startedAtMs: number): void {
+  /** Caches a new report, if the host was idle. @param startedAtMs the time at which `validReport` returned null. */
+  storeIfSettled(report: SupervisorReport, startedAtMs: number): void {
     // A report is cached only if the postmaster was running, because any other process state may have lasted
     // for just that moment.
     if (this.isCalm(startedAtMs) && report.postmaster?.state === "running")

@@ -31,7 +31,7 @@ export async function reportData(sources: DataReportSources, request: Observatio
     dataDirectory,
     ...wal,
     ...(lacksWalRoom ? ({ lacksWalRoom } as const) : {}),
-    ...(data.confirmed === null ? {} : { confirmedWal: data.confirmed }),
+    ...(data.confirmedWal === null ? {} : { confirmedWal: data.confirmedWal }),
     ...history,
     ...(timelineMark === null ? {} : { timelineMark }),
   };

@@ -2,7 +2,7 @@
 import type { WalReceiver } from "../../cluster/observation.ts";
 import type { Configuration } from "../configuration.ts";
 import type { PromotionRecord } from "../failover/promotion-record.ts";
-import { lostSocket } from "../lost-socket.ts";
+import { detectLostSocket } from "../lost-socket.ts";
 import type { Postmaster } from "../postmaster.ts";
 import { processState } from "../process/process-table.ts";
 import type { ObservationRequest } from "../replication/wal-extent.ts";
@@ -17,7 +17,7 @@ export function reportPostmaster(
   const { running, place } = postmaster;
   // If PostgreSQL has just exited, the event that reports its exit follows in a moment.
   if (running === null) return null;
-  const socketLoss = place && lostSocket(place);
+  const socketLoss = place && detectLostSocket(place);
   return {
     ...running,
     state: processState(running.pid) ?? "running",

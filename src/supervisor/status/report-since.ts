@@ -4,12 +4,12 @@
  */
 import { join } from "node:path";
 import type { DiskStatus } from "../../cluster/observation.ts";
-import { stampOf } from "../../disk/file-stamp.ts";
-import { lostSocket } from "../lost-socket.ts";
+import { statFingerprintOf } from "../../disk/file-stamp.ts";
+import { detectLostSocket } from "../lost-socket.ts";
 import { processState } from "../process/process-table.ts";
-import type { HandlerParts } from "../socket/handlers.ts";
+import type { HandlerComponents } from "../socket/handlers.ts";
 import type { MessageKind } from "../socket/messages.ts";
-import type { Answered, SupervisorReport, VolatileReport } from "../socket/protocol.ts";
+import type { SuccessResponse, SupervisorReport, VolatileReport } from "../socket/protocol.ts";
 import type { SupervisorOptions } from "../supervisor-options.ts";
 import type { ReportCache } from "./report-cache.ts";
 
@@ -24,7 +24,7 @@ export const CACHE_PRESERVING_KINDS: ReadonlySet<MessageKind> = new Set([
   "list-local-access",
 ]);
 
-export interface ReportSource extends Pick<SupervisorOptions, "hostTime" | "front"> {
+export interface ReportSource extends Pick<SupervisorOptions, "hostTime" | "mainThread"> {
   readonly cache: ReportCache;
   /** Creates a report from the files. */
   readonly createReport: (isIdle: boolean) => Promise<SupervisorReport>;
@@ -34,18 +34,18 @@ export interface ReportSource extends Pick<SupervisorOptions, "hostTime" | "fron
  * Answers a `look` request that has `since`, the revision of the report that the member already has. A
  * report's revision is its `stampMs`.
  */
-export async function reportSince(
-  parts: HandlerParts,
+export async function reportChangesSince(
+  parts: HandlerComponents,
   source: ReportSource,
   since: number,
-): Promise<Answered<"look">> {
-  const { cache, hostTime, front } = source;
+): Promise<SuccessResponse<"look">> {
+  const { cache, hostTime, mainThread: front } = source;
   // The time is read first, so that everything in the report is at least as new as its stamp.
   const [nowMs, stampMs] = [parts.clock.nowMs(), hostTime.nowMs()];
-  const cachedReport = cache.find(changeIndicatorsOf(parts, front.disks()), nowMs);
+  const cachedReport = cache.validReport(changeIndicatorsOf(parts, front.disks()), nowMs);
   if (cachedReport?.stampMs === undefined) {
     const look = await source.createReport(cache.isCalm(nowMs));
-    cache.keep(look, nowMs);
+    cache.storeIfSettled(look, nowMs);
     return { ok: true, look, revision: look.stampMs ?? 0 };
   }
   parts.watch.recordIfDue();
@@ -65,7 +65,7 @@ export async function reportSince(
 /**
  * The size of the largest possible WAL segment. With more free space than this, no report has `lacksWalRoom`.
  */
-const FREE_BYTES_MIN = 2 ** 30;
+const WAL_SEGMENT_BYTES_MAX = 2 ** 30;
 
 /**
  * Collects the cheap indicators that show `ReportCache` when a report is outdated. The data directory's
@@ -74,13 +74,16 @@ const FREE_BYTES_MIN = 2 ** 30;
  *
  * @returns null unless a server runs and nothing else is going on.
  */
-function changeIndicatorsOf(parts: HandlerParts, disks: readonly DiskStatus[]): readonly unknown[] | null {
+function changeIndicatorsOf(
+  parts: HandlerComponents,
+  disks: readonly DiskStatus[],
+): readonly unknown[] | null {
   const { postmaster, paths, task, jobs, data, configuration, upgrading, restoring, breakGlass } = parts;
   const { running, place } = postmaster;
   const isIdle = task.work === null && jobs.busyWith === null && upgrading.lent === null;
-  const isDataUsable = data.other === null && data.needsClone === null && !configuration.base.needsCheck;
+  const isDataUsable = data.other === null && data.needsClone === null && !configuration.baseFile.needsCheck;
   if (running === null || place === null || !isIdle || !isDataUsable || breakGlass.hasOpenGrant) return null;
-  if (postmaster.headway(null) !== null || disks.some(({ freeBytes }) => freeBytes < FREE_BYTES_MIN))
+  if (postmaster.headway(null) !== null || disks.some(({ freeBytes }) => freeBytes < WAL_SEGMENT_BYTES_MAX))
     return null;
   if (processState(running.pid) !== "running") return null;
   const dataPaths = ["", "pg_wal", "postgresql.conf", "postgresql.auto.conf"].map((name) =>
@@ -88,11 +91,11 @@ function changeIndicatorsOf(parts: HandlerParts, disks: readonly DiskStatus[]): 
   );
   return [
     running.pid,
-    lostSocket(place)?.cause,
-    stampOf([...dataPaths, paths.configFile, paths.hbaFile, paths.identFile]),
+    detectLostSocket(place)?.cause,
+    statFingerprintOf([...dataPaths, paths.configFile, paths.hbaFile, paths.identFile]),
     parts.fencing.current,
     upgrading.report,
     restoring.isUnadopted,
-    configuration.guard.debiansReach !== undefined,
+    configuration.startGuard.debiansReach !== undefined,
   ];
 }

@@ -6,7 +6,7 @@
 import type { Epoch } from "../../base/ids.ts";
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import { asSeenByClients, type FencingState, type PostgresStatus } from "../../cluster/observation.ts";
-import type { ClosedFor } from "../../cluster/pooler/listening.ts";
+import type { PortClosedReason } from "../../cluster/pooler/listening.ts";
 import type { PoolerState } from "../../cluster/pooler/pooler.ts";
 import { type HealthView, primaryNeedsLease } from "../../cluster/status/health.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
@@ -29,7 +29,7 @@ export interface SupervisorFacts {
   readonly existingServes?: () => ExistingData["serves"];
   /** The state of the pooler. Absent if it is unknown. */
   readonly pooler?: PoolerState;
-  readonly poolerClosedFor?: ClosedFor;
+  readonly poolerClosedFor?: PortClosedReason;
 }
 
 /**

@@ -16,7 +16,7 @@ import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { startConsensus } from "../../../src/consensus/consensus-client.ts";
 import { bootstrapEntries } from "../../../src/raft/node.ts";
-import { formStore, joinStore } from "../../../src/store/identity.ts";
+import { createStoreForNewCluster, joinStore } from "../../../src/store/identity.ts";
 import { systemClock } from "../../../src/system/system-clock.ts";
 import { answerQuestions } from "./asked-process.ts";
 import { runClosedLoop, type Seen } from "./closed-loop.ts";
@@ -82,7 +82,7 @@ function form(setup: MemberSetup, authority: CertificateAuthority): void {
     featureLevel: FEATURE_LEVEL,
   });
   const { databasePath, memberId } = setup;
-  formStore({
+  createStoreForNewCluster({
     databasePath,
     clusterId: CLUSTER_ID,
     memberId,

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import type { CertificateAuthority } from "../../../src/cluster/identity/authority-change.ts";
 import { freePorts } from "../../../src/demo/local-cluster.ts";
-import { createAuthority, createKeyAndRequest, signMember } from "../../../src/peer/certificates.ts";
+import { createAuthority, createKeyAndRequest, signMemberRequest } from "../../../src/peer/certificates.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { AskedProcess } from "./asked-process.ts";
 import type { Load, Seen } from "./closed-loop.ts";
@@ -171,7 +171,12 @@ export class MemberGroup {
     const name = `m${at + 1}`;
     const memberId = `00000000-0000-4000-8000-${String(at + 1).padStart(12, "0")}` as MemberId;
     const { privateKeyPem, csrPem } = await createKeyAndRequest("member");
-    const signed = await signMember(authority, csrPem, { memberId, name, hosts: ["127.0.0.1"] }, Date.now());
+    const signed = await signMemberRequest(
+      authority,
+      csrPem,
+      { memberId, name, hosts: ["127.0.0.1"] },
+      Date.now(),
+    );
     if (!signed.ok) throw new Error(signed.error);
     return {
       name,

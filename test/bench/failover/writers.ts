@@ -41,7 +41,7 @@ export interface Stall {
 }
 
 export interface Silence {
-  /** The longest of all, and every other one of at least `STALL_MS`, in their order. */
+  /** The longest of all, and every other one of at least `COMMIT_STALL_MS`, in their order. */
   readonly stalls: readonly Stall[];
   /** The longest time in which no writer got an acknowledgement. */
   readonly allMs: number;

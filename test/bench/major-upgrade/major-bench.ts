@@ -95,7 +95,7 @@ async function pauseOf(story: ClusterStory, upgrade: () => Promise<void>): Promi
   const fromMs = realClock.nowMs();
   await upgrade();
   await story.untilWritesGoOn();
-  const pauseMs = story.ledger.longestSilenceMs(fromMs, realClock.nowMs());
+  const pauseMs = story.ledger.longestCommitGapMs(fromMs, realClock.nowMs());
   await story.expectNothingLost();
   return pauseMs;
 }

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { appendFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ExistingServerDocument } from "../../../src/api/adopt/existing-server-documents.ts";
-import type { Released } from "../../../src/cli/adopt/released.ts";
+import type { ReleaseResult } from "../../../src/cli/adopt/released.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import {
   configDirectoryOf,
@@ -136,7 +136,7 @@ describeLife(
       for (const member of [...standbys, primary]) {
         const released = await release(member);
         expect(released).toMatchObject({ exitCode: 0 });
-        const { startCommand, isStandby } = JSON.parse(released.stdout) as Released;
+        const { startCommand, isStandby } = JSON.parse(released.stdout) as ReleaseResult;
         expect(isStandby).toBe(member !== primary);
         const [, ...options] = startCommand.split(" ");
         runAs(life, "pg_ctl", ...options, "-w");

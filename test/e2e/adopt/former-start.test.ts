@@ -2,7 +2,7 @@
 import { afterAll, expect } from "bun:test";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Released } from "../../../src/cli/adopt/released.ts";
+import type { ReleaseResult } from "../../../src/cli/adopt/released.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { connectSupervisor } from "../../../src/supervisor/socket/client.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
@@ -251,7 +251,7 @@ describeLife(
       await commandOf(RELEASE_0_3_0, life, "pause", "--reason", "back to plain PostgreSQL");
       await stopMember(primary);
       const { stdout } = await old("release", "--config", primary.configPath, "--yes", "--output", "json");
-      const [program = "", ...args] = (JSON.parse(stdout) as Released).startCommand.split(" ");
+      const [program = "", ...args] = (JSON.parse(stdout) as ReleaseResult).startCommand.split(" ");
       asPostgres(life, primary, program, ...args);
       expect(await life.sql(primary, "INSERT INTO kept VALUES (0) RETURNING id")).toBe("0");
       asPostgres(life, primary, "pg_ctl", "-D", primary.dataDirectory, "stop");

@@ -16,7 +16,7 @@ import {
   directoryId,
   processStat,
   restoreTestPostgresIn,
-  signalOwn,
+  signalOwnProcess,
   signalProcess,
 } from "../../../src/system/own-processes.ts";
 import { RehearsedServer } from "../../support/backup/rehearsed-server.ts";
@@ -149,7 +149,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     async (how) => {
       await beginWaiting();
       await m1.server.endSupervisor(how === "SIGTERM" ? how : "SIGKILL");
-      if (how === "a power cut") for (const own of processes()) signalOwn(own, "SIGKILL");
+      if (how === "a power cut") for (const own of processes()) signalOwnProcess(own, "SIGKILL");
       await m1.server.supervise();
       expect(await m1.result()).toStartWith(`failed: ${wording("it-was-interrupted-supervisor")}`);
       writeFileSync(m1.place("go"), "");

@@ -4,7 +4,7 @@ import { appendFileSync, existsSync, readdirSync, rmSync, symlinkSync, writeFile
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import type { ExpiryDocument } from "../../../src/api/backup/expiry-routes.ts";
-import { positionInName } from "../../../src/base/wal-names.ts";
+import { segmentPositionDigitsOf } from "../../../src/base/wal-names.ts";
 import {
   archiveByCp,
   archiveOf,
@@ -42,7 +42,7 @@ async function untilOnly(life: ClusterLife, names: readonly string[]): Promise<s
     return isSettled && told.backups.map(({ name }) => name).join() === names.join();
   });
   expect(await listed(life)).toEqual(names);
-  return positionInName(told.walFrom ?? "");
+  return segmentPositionDigitsOf(told.walFrom ?? "");
 }
 
 for (const tool of BACKUP_TOOLS) {
@@ -72,7 +72,9 @@ for (const tool of BACKUP_TOOLS) {
   function firstWal(life: ClusterLife): string | undefined {
     const archive = isOwn ? archiveOf(life) : join(life.cluster.root, "pgbackrest-repo1-path", "archive");
     const files = readdirSync(archive, { recursive: true, withFileTypes: true });
-    return files.flatMap(({ name }) => (/^[0-9A-F]{24}/.test(name) ? [positionInName(name)] : [])).sort()[0];
+    return files
+      .flatMap(({ name }) => (/^[0-9A-F]{24}/.test(name) ? [segmentPositionDigitsOf(name)] : []))
+      .sort()[0];
   }
 
   async function write(life: ClusterLife): Promise<typeof moment> {

@@ -15,7 +15,7 @@ import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
-import { locationsOf } from "../../../src/postgres/backup/backup-tablespaces.ts";
+import { tablespaceLocationsOf } from "../../../src/postgres/backup/backup-tablespaces.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -105,7 +105,9 @@ async function restore(life: ClusterLife, rows: string, ...args: readonly string
   await life.command("restore", "begin", ...args, "--yes");
   await life.untilWhole();
   const restored = await life.primary();
-  expect(filledPlaces(life, restored).length).toBeGreaterThan(locationsOf(restored.dataDirectory).size);
+  expect(filledPlaces(life, restored).length).toBeGreaterThan(
+    tablespaceLocationsOf(restored.dataDirectory).size,
+  );
   await life.command("restore", "forget", restored.name, "--yes");
   for (const member of life.cluster.members) {
     await life.until(
@@ -113,7 +115,9 @@ async function restore(life: ClusterLife, rows: string, ...args: readonly string
       async () => !existsSync(`${member.dataDirectory}.aside`),
     );
     expect(await life.sql(member, ROWS)).toBe(rows);
-    expect(filledPlaces(life, member)).toEqual([...locationsOf(member.dataDirectory).values()].toSorted());
+    expect(filledPlaces(life, member)).toEqual(
+      [...tablespaceLocationsOf(member.dataDirectory).values()].toSorted(),
+    );
   }
 }
 
@@ -150,7 +154,8 @@ describeLife(
         backup = await makeBackup(life);
         await onPrimary(life, "drop table old", "drop tablespace gone");
         await restore(life, await passPoint(life, "second"), "--to-name", "second", "--from", backup);
-        for (const { dataDirectory } of life.cluster.members) expect(locationsOf(dataDirectory).size).toBe(1);
+        for (const { dataDirectory } of life.cluster.members)
+          expect(tablespaceLocationsOf(dataDirectory).size).toBe(1);
       },
     );
 

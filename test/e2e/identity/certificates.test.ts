@@ -6,7 +6,7 @@ import { expect } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
-import { readCertificate, selfSigned } from "../../../src/peer/certificates.ts";
+import { createSelfSignedCertificate, readCertificate } from "../../../src/peer/certificates.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { replaceCertificate } from "../../support/identity/short-certificate.ts";
 
@@ -146,7 +146,11 @@ describeLife(
       if (standby === undefined) throw new Error("there are three members");
       const files = { crt: join(standby.directory, "own.crt"), key: join(standby.directory, "own.key") };
       const put = async (ageDays: number): Promise<number> => {
-        const own = await selfSigned("db.example.com", ["127.0.0.1"], Date.now() - ageDays * DAY);
+        const own = await createSelfSignedCertificate(
+          "db.example.com",
+          ["127.0.0.1"],
+          Date.now() - ageDays * DAY,
+        );
         writeFileSync(files.crt, own.certificatePem);
         writeFileSync(files.key, own.privateKeyPem);
         return endsIn(own.certificatePem);

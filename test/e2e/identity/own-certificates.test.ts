@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { MemberId } from "../../../src/base/ids.ts";
-import type { Released } from "../../../src/cli/adopt/released.ts";
+import type { ReleaseResult } from "../../../src/cli/adopt/released.ts";
 import { commonNameOf } from "../../../src/cluster/identity/common-name.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { runAs } from "../../support/adopt/old-servers.ts";
@@ -222,7 +222,7 @@ describeLife(
           "json",
         );
         expect(released).toMatchObject({ exitCode: 0 });
-        const [, ...options] = (JSON.parse(released.stdout) as Released).startCommand.split(" ");
+        const [, ...options] = (JSON.parse(released.stdout) as ReleaseResult).startCommand.split(" ");
         runAs(life, "pg_ctl", ...options, "-w");
       }
       await life.until("its standbys stream", async () => (await life.sql(primary, STREAMS)) === "2");

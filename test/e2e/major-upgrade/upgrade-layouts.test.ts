@@ -12,7 +12,7 @@ import {
   truncateSync,
 } from "node:fs";
 import { join } from "node:path";
-import { doAllStream } from "../../../src/demo/local-cluster.ts";
+import { isWritableAndAllStreaming } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
@@ -62,7 +62,10 @@ function setChecksums({ cluster, from }: UpgradedLife, option: "--enable" | "--d
 /** The contents of m2 differ, on purpose. */
 function untilSecondStreams(life: UpgradedLife) {
   return life.seen("m2 streams", (seen) =>
-    doAllStream({ ...seen, members: seen.members.filter(({ name }) => name === "m1" || name === "m2") }),
+    isWritableAndAllStreaming({
+      ...seen,
+      members: seen.members.filter(({ name }) => name === "m1" || name === "m2"),
+    }),
   );
 }
 

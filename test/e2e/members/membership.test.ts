@@ -17,7 +17,7 @@ async function untilGroup(
   learners: readonly string[],
 ): Promise<void> {
   await life.until(`${voters.join(", ")} vote, and ${learners.join(", ") || "nobody"} learns`, async () => {
-    const seen = await life.cluster.anyCluster();
+    const seen = await life.cluster.statusFromAnyMember();
     if (seen?.raft.leader == null) return false;
     const { group, isChanging } = await consensusOf(life.cluster.member(seen.raft.leader));
     const isSame = (a: readonly string[], b: readonly string[]) =>

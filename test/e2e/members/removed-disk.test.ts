@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Released } from "../../../src/cli/adopt/released.ts";
+import type { ReleaseResult } from "../../../src/cli/adopt/released.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { runAs } from "../../support/adopt/old-servers.ts";
 import { describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
@@ -86,7 +86,7 @@ describeLife(
 
       const released = await guacamole("release", "--config", gone.configPath, "--yes", "--output", "json");
       expect(released).toMatchObject({ exitCode: 0 });
-      const [, ...options] = (JSON.parse(released.stdout) as Released).startCommand.split(" ");
+      const [, ...options] = (JSON.parse(released.stdout) as ReleaseResult).startCommand.split(" ");
       runAs(life, "pg_ctl", ...options, "-w");
       expect(await life.sql(gone, "TABLE kept")).toBe("7");
       runAs(life, "pg_ctl", "-D", gone.dataDirectory, "stop");

@@ -8,7 +8,11 @@ import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import type { SlotsDocument } from "../../../src/api/replication/slot-documents.ts";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
-import { doAllStream, type LocalCluster, type LocalMember } from "../../../src/demo/local-cluster.ts";
+import {
+  isWritableAndAllStreaming,
+  type LocalCluster,
+  type LocalMember,
+} from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { ClusterLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { describeStory, LOGIN } from "../../support/cluster-story.ts";
@@ -35,7 +39,10 @@ afterAll(() => installed.remove());
 class LifeWithDelay extends ClusterLife {
   override untilWhole(): Promise<ClusterDocument> {
     return this.seen("the primary takes writes, and everybody else streams or is delayed", (seen) =>
-      doAllStream({ ...seen, members: seen.members.filter(({ state }) => state !== "delayed") }),
+      isWritableAndAllStreaming({
+        ...seen,
+        members: seen.members.filter(({ state }) => state !== "delayed"),
+      }),
     );
   }
 }

@@ -7,7 +7,7 @@ import { afterAll, describe, expect } from "bun:test";
 import { rmSync } from "node:fs";
 import type { HostDocument } from "../../../src/api/status/host-documents.ts";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
-import { tryPort } from "../../../src/host/try-port.ts";
+import { listenErrorOf } from "../../../src/host/try-port.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { InstalledBinary, testedRelease } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
@@ -41,7 +41,7 @@ function supervisorsOf({ cluster }: ClusterLife): readonly (number | null)[] {
 
 /** The first release cannot share it with the supervisor. */
 function isApiPortFree({ host, apiPort }: LocalMember): boolean {
-  return tryPort({ host: host.address, port: apiPort }) === null;
+  return listenErrorOf({ host: host.address, port: apiPort }) === null;
 }
 
 /** The way back is the same way. */

@@ -10,11 +10,11 @@ import { connect as connectTls } from "node:tls";
 import fc from "fast-check";
 import { matchRule } from "../../../src/cluster/hba/hba-match.ts";
 import { checkRule, HBA_TYPES, type HbaRule } from "../../../src/cluster/hba/hba-rule.ts";
-import { type GroupMembers, withMembers } from "../../../src/cluster/pooler/group-members.ts";
+import { expandGroupsInRules, type GroupMembers } from "../../../src/cluster/pooler/group-members.ts";
 import { pooledRules, translateRule } from "../../../src/cluster/pooler/pooled-rules.ts";
 import { POOLER_ROLE } from "../../../src/cluster/pooler/pooler-access.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
-import { selfSigned } from "../../../src/peer/certificates.ts";
+import { createSelfSignedCertificate } from "../../../src/peer/certificates.ts";
 import { PoolerSession } from "../../../src/postgres/pooler/pooler-session.ts";
 import { readerNamesFor } from "../../../src/postgres/pooler/render-pooler.ts";
 import { renderPoolerHba } from "../../../src/postgres/pooler/render-pooler-hba.ts";
@@ -166,7 +166,7 @@ describe.skipIf(whyNoPgBouncer() !== null)(`rules on PgBouncer ${whyNoPgBouncer(
   const writeRules = (primary: readonly HbaRule[], standby: readonly HbaRule[], world?: World) => {
     const known = world?.pooler === "informed" ? groupsIn(world) : null;
     const pooled = (given: readonly HbaRule[]) =>
-      withMembers(pooledRules(given, RANGES, world?.pooler !== "older"), known);
+      expandGroupsInRules(pooledRules(given, RANGES, world?.pooler !== "older"), known);
     const rules = { primaryRules: pooled(primary), standbyRules: pooled(standby) };
     write("hba.conf", renderPoolerHba(rules, READERS, ["pgbouncer"]));
   };
@@ -174,7 +174,7 @@ describe.skipIf(whyNoPgBouncer() !== null)(`rules on PgBouncer ${whyNoPgBouncer(
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), "guacamole-rules-"));
     chmodSync(directory, 0o777);
-    const { certificatePem, privateKeyPem } = await selfSigned("pooler", [], Date.now());
+    const { certificatePem, privateKeyPem } = await createSelfSignedCertificate("pooler", [], Date.now());
     write("tls.pem", `${certificatePem}${privateKeyPem}`);
     write(
       "users.txt",

@@ -44,7 +44,7 @@ async function pauseOf(sites: TwoSites, change: () => Promise<unknown>): Promise
   const fromMs = realClock.nowMs();
   await change();
   await sites.untilWritesGoOn();
-  return Math.round(sites.ledger.longestSilenceMs(fromMs, realClock.nowMs()));
+  return Math.round(sites.ledger.longestCommitGapMs(fromMs, realClock.nowMs()));
 }
 
 async function expectOneHistory(sites: TwoSites): Promise<Site> {

@@ -4,9 +4,9 @@ import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, wr
 import { dirname, join } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
 import type {
-  CopyRequest,
   FoundChange,
   SearchOrCopyReport,
+  TemporaryCopyRequest,
 } from "../../../src/cluster/backup/search-or-copy.ts";
 import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
@@ -60,7 +60,7 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
 
   async function begin(
     change: FoundChange | undefined,
-    more: Partial<CopyRequest> = {},
+    more: Partial<TemporaryCopyRequest> = {},
     directory?: string,
   ): Promise<SearchOrCopyReport> {
     const { toLsn, database, relations } = defined(change, "the change was found");
@@ -85,7 +85,7 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
 
   async function open(
     change: FoundChange | undefined,
-    more: Partial<CopyRequest> = {},
+    more: Partial<TemporaryCopyRequest> = {},
   ): Promise<readonly string[]> {
     const { instructions, message } = await begin(change, more);
     return defined(instructions, message);

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { chmodSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { stanzaCommands } from "../../../src/cluster/backup/archive-setting.ts";
+import { stanzaArchiveCommands } from "../../../src/cluster/backup/archive-setting.ts";
 import type { StorageTestResult } from "../../../src/cluster/site/readiness-results.ts";
 import { DEBIANS, makeOwned, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { startPgBackRest } from "../../support/backup/own-files.ts";
@@ -37,7 +37,7 @@ describe.skipIf(PGBACKREST.refusal !== null)(`a trial of a stanza ${PGBACKREST.r
   }
 
   async function run(step: "write" | "seek", name: string, nonce: string): Promise<StorageTestResult> {
-    const commands = stanzaCommands("s", { program: "pgbackrest", configFile: place(`${name}.conf`) });
+    const commands = stanzaArchiveCommands("s", { program: "pgbackrest", configFile: place(`${name}.conf`) });
     const request = { step, ids: [ID], nonce, archiveCommand: commands.archive_command, tool: null };
     return (await m1.answer({ kind: "try-storage", ...request })).storageTrial;
   }

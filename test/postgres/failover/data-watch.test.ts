@@ -7,7 +7,7 @@ import type { Lsn } from "../../../src/base/lsn.ts";
 import type { RecordedData } from "../../../src/cluster/failover/recorded-data.ts";
 import { DATA_MARKER_FILE } from "../../../src/postgres/data-conventions.ts";
 import { readMarker } from "../../../src/postgres/data-directory.ts";
-import { readDataTrace } from "../../../src/postgres/failover/data-trace.ts";
+import { readDataDirectoryState } from "../../../src/postgres/failover/data-trace.ts";
 import { DataWatch } from "../../../src/supervisor/failover/data-watch.ts";
 import { FencingStore } from "../../../src/supervisor/failover/fencing-state.ts";
 import type { UnexpectedData } from "../../../src/supervisor/local-data.ts";
@@ -128,10 +128,10 @@ test("data is read again if its control file changes meanwhile, as when a clone 
     "${binDirectory}/pg_controldata" "$@"
     cp "${other.paths.dataDirectory}/global/pg_control" "${dataDirectory}/global"`;
   writeFileSync(join(stateDirectory, "pg_controldata"), script, { mode: 0o755 });
-  const before = await readDataTrace(binDirectory, dataDirectory);
-  const read = await readDataTrace(stateDirectory, dataDirectory);
+  const before = await readDataDirectoryState(binDirectory, dataDirectory);
+  const read = await readDataDirectoryState(stateDirectory, dataDirectory);
   expect(read).not.toEqual(before);
-  expect(read).toEqual(await readDataTrace(binDirectory, dataDirectory));
+  expect(read).toEqual(await readDataDirectoryState(binDirectory, dataDirectory));
 });
 
 test("a copy of an idle server that lacks one small commit is other data, although more was written on it by hand", async () => {

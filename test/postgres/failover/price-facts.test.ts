@@ -1,6 +1,9 @@
 /** The look at the facts of a price, beside a migration. */
 import { expect, test } from "bun:test";
-import { readServerUsers, readUnloggedTables } from "../../../src/postgres/failover/read-impact-facts.ts";
+import {
+  readSessionsAndSlots,
+  readUnloggedTables,
+} from "../../../src/postgres/failover/read-impact-facts.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../../support/until.ts";
@@ -31,9 +34,9 @@ describePrimary((primary) => {
     const slots = [{ name: "barman", isLogical: false }];
     await untilTrue(
       "the other sessions have ended",
-      async () => (await readServerUsers(...place())).sessions === 1,
+      async () => (await readSessionsAndSlots(...place())).sessions === 1,
     );
-    expect(await readServerUsers(...place())).toMatchObject({ slots });
+    expect(await readSessionsAndSlots(...place())).toMatchObject({ slots });
     primary.server.sql(`SELECT pg_terminate_backend(pid) ${sleeping}`);
     await migration;
   });

@@ -4,7 +4,12 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import type { TimelineEpoch } from "../../../src/cluster/failover/timelines.ts";
 import { processTitle } from "../../../src/supervisor/process/process-table.ts";
-import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../../src/system/own-processes.ts";
+import {
+  allPostgresIn,
+  directoryId,
+  type OwnProcess,
+  signalOwnProcess,
+} from "../../../src/system/own-processes.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
@@ -42,7 +47,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await m1.probed("standby");
       expect((await m1.look()).postmaster?.isPromoted).toBe(false);
       // It replays for long: the promotion does not come true.
-      signalOwn(startupProcess(m1), "SIGSTOP");
+      signalOwnProcess(startupProcess(m1), "SIGSTOP");
       await m1.ask({ kind: "promote", epoch: epoch(1), timelines: NONE, needsLease: false });
       expect((await m1.look()).postmaster?.isPromoted).toBe(true);
 

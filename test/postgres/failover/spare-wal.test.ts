@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ASIDE_PREFIX, namesAside } from "../../../src/postgres/wal/spare-segments.ts";
+import { MOVED_SPARE_PREFIX, movedSpareSegmentNames } from "../../../src/postgres/wal/spare-segments.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -71,16 +71,16 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       expect(m2.sql("SELECT count(*) FROM told")).toBe("12");
       await until(
         "the next supervisor has deleted them",
-        async () => namesAside(walOf(m2)).length === 0 || null,
+        async () => movedSpareSegmentNames(walOf(m2)).length === 0 || null,
       );
 
       // The former primary has as many, and changes its timeline when it follows.
-      writeFileSync(join(walOf(m1), `${ASIDE_PREFIX}${last}`), "");
+      writeFileSync(join(walOf(m1), `${MOVED_SPARE_PREFIX}${last}`), "");
       await m1.ask({ kind: "start", epoch: epoch(2) });
       await m1.probed("standby");
       await until(
         "a file that came with the data is deleted",
-        async () => namesAside(walOf(m1)).length === 0 || null,
+        async () => movedSpareSegmentNames(walOf(m1)).length === 0 || null,
       );
       expect(afterOf(m1, last).length).toBeGreaterThan(4);
       await m1.follow(m2, epoch(2));

@@ -6,7 +6,7 @@ import type { TimelineId } from "../../../src/base/ids.ts";
 import { formatLsn, type Lsn, type Position, parseLsn } from "../../../src/base/lsn.ts";
 import { segmentName } from "../../../src/base/wal-names.ts";
 import { historyFileName } from "../../../src/cluster/backup/archive.ts";
-import { latestCheckpoint, requireControlData } from "../../../src/postgres/control-data.ts";
+import { readCheckpointLsn, requireControlData } from "../../../src/postgres/control-data.ts";
 import { endOfCompleteRecords } from "../../../src/postgres/wal/complete-records.ts";
 import { endOfWal } from "../../../src/postgres/wal/wal-end.ts";
 import { endOfWalPages, newestWalPage } from "../../../src/postgres/wal/wal-pages.ts";
@@ -63,7 +63,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       // Some records end with their page.
       expect(expected.some((end) => end % FORM.pageBytes === 0)).toBe(true);
       const { checkpointLsn } = await requireControlData(installation, server.paths.dataDirectory);
-      expect(latestCheckpoint(server.paths.dataDirectory)).toBe(checkpointLsn);
+      expect(readCheckpointLsn(server.paths.dataDirectory)).toBe(checkpointLsn);
       expect(endOfWalPages(wal, FORM, checkpointLsn)).toBeGreaterThanOrEqual(to);
     } finally {
       await farm.remove();
@@ -104,7 +104,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       writeFileSync(join(wal, historyFileName(next)), `${timeline}\t${formatLsn(left)}\ttest\n`);
       renameSync(path(timeline, lsn), path(next, lsn));
       expect(endOfWal(wal)).toEqual({ timeline: next, lsn: left });
-      expect(newestWalPage(wal, FORM, latestCheckpoint(server.paths.dataDirectory))?.page.lsn).toBeLessThan(
+      expect(newestWalPage(wal, FORM, readCheckpointLsn(server.paths.dataDirectory))?.page.lsn).toBeLessThan(
         lsn - (lsn % FORM.segmentBytes),
       );
     } finally {

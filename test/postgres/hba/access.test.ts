@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type ConnectionAttempt, matchRule } from "../../../src/cluster/hba/hba-match.ts";
-import { OWN_RULES } from "../../../src/cluster/hba/hba-own.ts";
+import { INTERNAL_RULES } from "../../../src/cluster/hba/hba-own.ts";
 import { parseHba, renderHbaText, renderRule, renderRuleLine } from "../../../src/cluster/hba/hba-text.ts";
 import type { AccessLines } from "../../../src/cluster/managed-settings.ts";
 import { hashSettings } from "../../../src/postgres/parameters/render-config.ts";
@@ -159,7 +159,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         host      ops          bert       all           reject`;
       await server.ask(configure(server, linesOf(text, 4)));
       await server.ask({ kind: "reload" });
-      const rules = [...OWN_RULES, ...rulesOf(text)];
+      const rules = [...INTERNAL_RULES, ...rulesOf(text)];
       const attempts: readonly ConnectionAttempt[] = ["anna", "bert", "bernd"].flatMap((user) =>
         ["sales", "anna", "ops", "postgres"].flatMap((database) => [
           ...(["none", "ssl"] as const).map((encryption) => ({

@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import postgres from "postgres";
-import { keepPaused } from "../../../src/postgres/replication/keep-paused.ts";
+import { pauseAndListSubscriptions } from "../../../src/postgres/replication/keep-paused.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { ChangeReader, LoneServer } from "../../support/replication/logical-consumers.ts";
 import { epoch } from "../../support/situation.ts";
@@ -24,15 +24,15 @@ for (const { major, binDirectory } of postgresMajors())
     try {
       while (server.sql(`${SLOTS} where active`) !== "read") await Bun.sleep(50);
       const pause = { epoch: epoch(2), atMs: 1, declared: [], slots: ["gone", "idle", "read"] };
-      await keepPaused(sql, pause);
+      await pauseAndListSubscriptions(sql, pause);
       expect(server.sql(SLOTS)).toBe("other");
       create("idle");
-      await keepPaused(sql, pause);
+      await pauseAndListSubscriptions(sql, pause);
       expect(server.sql(SLOTS)).toBe("idle,other");
-      await keepPaused(sql, { ...pause, atMs: 2, slotsSinceMs: 1 });
+      await pauseAndListSubscriptions(sql, { ...pause, atMs: 2, slotsSinceMs: 1 });
       expect(server.sql(SLOTS)).toBe("idle,other");
       // This data has missed the pause of the moment 3.
-      await keepPaused(sql, { ...pause, atMs: 4, slotsSinceMs: 3 });
+      await pauseAndListSubscriptions(sql, { ...pause, atMs: 4, slotsSinceMs: 3 });
       expect(server.sql(SLOTS)).toBe("other");
     } finally {
       await reader.stop();

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { releaseHorizon } from "../../../src/postgres/replication/release-horizon.ts";
+import { releaseSlotXmin } from "../../../src/postgres/replication/release-horizon.ts";
 import { readIdAges } from "../../../src/postgres/status/id-ages.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { PostgresFarm } from "../../support/postgres/postgres-farm.ts";
@@ -51,7 +51,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
           () => server.sql("SELECT xmin IS NULL FROM pg_replication_slots") === "f",
         );
         expect((await ages()).holdingSlots).toMatchObject([{ name: "report", isActive: true }]);
-        await expect(releaseHorizon(place, home, "report")).rejects.toThrow("is active");
+        await expect(releaseSlotXmin(place, home, "report")).rejects.toThrow("is active");
       } finally {
         run("pg_ctl", copy, "stop", "-m", "immediate");
       }
@@ -78,7 +78,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
           { name: "report", restartLsn: expect.any(Number), isActive: false, holdsCatalogs: false },
         ],
       });
-      await releaseHorizon(place, home, "report");
+      await releaseSlotXmin(place, home, "report");
       expect(await ages()).toMatchObject({ holder: { kind: "slot", name: "feed" }, holdingSlots: [] });
       expect(kept()).toBe(before);
       run("pg_ctl", data, "stop", "-m", "immediate");

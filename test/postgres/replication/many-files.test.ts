@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
 import { SYNCFS_FILES_MIN, shouldUseSyncfs } from "../../../src/postgres/file-system-sync.ts";
-import { namesAside } from "../../../src/postgres/wal/spare-segments.ts";
+import { movedSpareSegmentNames } from "../../../src/postgres/wal/spare-segments.ts";
 import { FreezableDisk, freezeRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
@@ -74,7 +74,7 @@ for (const installation of postgresMajors())
         const versions = "SELECT version, count(*) FROM kept GROUP BY 1 ORDER BY 1";
         expect(m1.sql(versions)).toBe("0|49990\n2|10");
         expect((await m1.forks())[0]?.transactionCount).toBe(1);
-        await untilTrue("the spare files are deleted", async () => namesAside(wal).length === 0);
+        await untilTrue("the spare files are deleted", async () => movedSpareSegmentNames(wal).length === 0);
         expect(readdirSync(wal).filter((name) => spare.includes(name))).toEqual([]);
       });
 

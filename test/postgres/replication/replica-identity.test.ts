@@ -1,6 +1,6 @@
 /** What guacamole says of a publication, before and after it is made, is what UPDATE and DELETE then do (L9). */
 import { expect, test } from "bun:test";
-import { describeIdentityRemedies } from "../../../src/api/replication/announce-publications.ts";
+import { describeReplicaIdentityRemedies } from "../../../src/api/replication/announce-publications.ts";
 import type {
   PublicationSpec,
   PublishedTable,
@@ -159,7 +159,7 @@ describePrimary(
         if (major >= 18)
           expect([at, foreseen.tables.map(({ table }) => table).join(" ")]).toEqual([at, refusing]);
         const statements = wordingLike("run-in", "postgres", /(.*;)/).exec(
-          describeIdentityRemedies(foreseen),
+          describeReplicaIdentityRemedies(foreseen),
         )?.[1];
         if (statements === undefined) continue;
         const left = linesOf({ ...foreseen, tables: foreseen.tables.filter(({ cure }) => cure === null) });

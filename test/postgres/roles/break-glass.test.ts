@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../../src/base/scram.ts";
-import type { GuardedGrant } from "../../../src/cluster/roles/break-glass.ts";
+import type { SupervisedGrant } from "../../../src/cluster/roles/break-glass.ts";
 import { BreakGlassRoles } from "../../../src/postgres/roles/break-glass-roles.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -25,7 +25,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     let server: TestServer;
     let roles: BreakGlassRoles;
     let verifier: string;
-    let grants: readonly GuardedGrant[] = [];
+    let grants: readonly SupervisedGrant[] = [];
 
     beforeAll(async () => {
       farm = await PostgresFarm.create(installation);

@@ -37,7 +37,7 @@ describePrimary((primary) => {
   }
 
   test("creates a role with all that was declared, and then finds nothing to do", async () => {
-    const before = await primary.catalog.glance();
+    const before = await primary.catalog.readFingerprint();
     const password = await scramVerifier(
       "it's a \\ secret",
       crypto.getRandomValues(new Uint8Array(SCRAM_SALT_BYTES)),
@@ -63,7 +63,7 @@ describePrimary((primary) => {
         databaseSettings: { postgres: { search_path: "", work_mem: "5MB" } },
       },
     });
-    expect((await primary.catalog.glance()).fingerprint).not.toBe(before.fingerprint);
+    expect((await primary.catalog.readFingerprint()).fingerprint).not.toBe(before.fingerprint);
     expect(primary.logIn("app", "it's a \\ secret")).toBe("app");
     expect(primary.logIn("app", "another")).toContain("password authentication failed");
     expect(
@@ -219,7 +219,7 @@ describePrimary((primary) => {
     const madeMs = performance.now() - from;
     const looks = 20;
     const lookFrom = performance.now();
-    for (let look = 0; look < looks; look += 1) await primary.catalog.glance();
+    for (let look = 0; look < looks; look += 1) await primary.catalog.readFingerprint();
     const lookMs = (performance.now() - lookFrom) / looks;
     const readFrom = performance.now();
     await planned(many);

@@ -40,7 +40,7 @@ describePrimary((primary) => {
     const results = await primary.catalog.run([make, alter, make]);
     expect(results.map((each) => each?.message ?? null)).toEqual([null, null, 'role "quiet" already exists']);
     await primary.catalog.read();
-    await primary.catalog.glance();
+    await primary.catalog.readFingerprint();
     primary.server.sql("CREATE ROLE loud PASSWORD 'seen-by-all'");
     primary.server.sql("SELECT 'somebody else'::text");
     const seen = primary.server.sql("SELECT query FROM pg_stat_statements");

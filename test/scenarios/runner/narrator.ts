@@ -4,7 +4,7 @@ import { syncStandbysText } from "../../../src/api/http/phrases.ts";
 import { refusalText } from "../../../src/api/http/refusal-sentences.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { LogFields } from "../../../src/base/log.ts";
-import type { Applied } from "../../../src/cluster/apply.ts";
+import type { ApplyResult } from "../../../src/cluster/apply.ts";
 import type { Command } from "../../../src/cluster/command.ts";
 import { syncStandbysFields } from "../../../src/cluster/failover/apply-epoch.ts";
 import { memberName } from "../../../src/cluster/state.ts";
@@ -110,7 +110,7 @@ export class Narrator implements Observer {
     }
   }
 
-  applied({ change, by }: Command, { outcome, events }: Applied, why: string): void {
+  applied({ change, by }: Command, { outcome, events }: ApplyResult, why: string): void {
     // Bookkeeping that comes every minute.
     if (change.kind === "note-log") return;
     if (!outcome.ok) {

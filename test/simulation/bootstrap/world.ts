@@ -11,7 +11,7 @@ import {
   type HostAnswer,
 } from "../../../src/bootstrap/decide-bootstrap.ts";
 import { decideInitialization } from "../../../src/bootstrap/decide-initialization.ts";
-import type { Presence } from "../../../src/bootstrap/presence.ts";
+import type { HostSelfReport } from "../../../src/bootstrap/presence.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
@@ -259,7 +259,7 @@ export class FoundingWorld {
     return isMajority(group, there);
   }
 
-  #presenceOf({ instance, name, appoints, doing, disk }: Host): Presence {
+  #presenceOf({ instance, name, appoints, doing, disk }: Host): HostSelfReport {
     const said = { instance: instance ?? "", name, clusterName: "orders" };
     if (disk.identity !== null) {
       const { clusterId, state } = disk.identity.group;

@@ -61,7 +61,7 @@ test(`F14 with copied hosts: ${someSeeds.length} histories`, () => {
     found += trace.filter((line) => line.includes("cohort-name-shared")).length;
   }
   if (ONE_SEED === undefined) expect(copied).toBeGreaterThanOrEqual(someSeeds.length);
-  // Most copies never count, or are cut off before both servers have spoken for a second: only then are they two (`NameRivals`).
+  // Most copies never count, or are cut off before both servers have spoken for a second: only then are they two (`DuplicateStandbyNameWatch`).
   if (someSeeds.length >= ENOUGH_SEEDS) expect(found).toBeGreaterThan(someSeeds.length / 10);
 });
 

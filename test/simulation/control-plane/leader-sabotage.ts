@@ -3,7 +3,7 @@ import type { LeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import { authorityStep } from "../../../src/cluster/identity/authority-change.ts";
+import { caRotationStepOf } from "../../../src/cluster/identity/authority-change.ts";
 import { withoutRecordedData } from "../../../src/cluster/member.ts";
 import { type Observation, positionOf } from "../../../src/cluster/observation.ts";
 import { type ClusterState, isNeededByEpoch, leaseMsOf } from "../../../src/cluster/state.ts";
@@ -164,7 +164,7 @@ function knowingTheStep(
   seen: ReadonlyMap<MemberId, Observation>,
 ): ReadonlyMap<MemberId, Observation> {
   if (authorityChange == null) return seen;
-  const step = authorityStep(authorityChange);
+  const step = caRotationStepOf(authorityChange);
   return new Map(
     [...seen].map(([memberId, observation]) => {
       const { status } = observation;

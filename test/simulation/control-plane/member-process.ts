@@ -81,7 +81,7 @@ export class MemberProcess {
       log,
       newId: () => world.newCommandId(),
       grantLocally: (grant) => void this.takeLease(honestGrant(world, grant)),
-      gatherFacts: (view) => this.#gatherFacts(view),
+      gatherImpactFacts: (view) => this.#gatherFacts(view),
       runBeforeSwitchoverHook: () => this.#askOwner(),
       isRefusing: (address) => this.#isRefusing(address),
     });
@@ -105,7 +105,7 @@ export class MemberProcess {
       life: host.lives,
       version: "model",
       consensus: this.consensus,
-      leading: () => this.#leader.decision,
+      leaderDecision: () => this.#leader.decision,
       local:
         memberById(world.latest, host.id)?.kind === "witness"
           ? null

@@ -5,14 +5,14 @@
 
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import { type AuthorityStep, authorityStep } from "../../../src/cluster/identity/authority-change.ts";
+import { type CaRotationStep, caRotationStepOf } from "../../../src/cluster/identity/authority-change.ts";
 import type { CertificatesStatus } from "../../../src/cluster/identity/certificates-status.ts";
 import { trustedAuthorities } from "../../../src/cluster/identity/trusted-authorities.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import {
   type AgreedAuthorities,
   authoritiesToTrust,
-  mayStaySignedBy,
+  mayKeepCertificateSignedBy,
   needsLatestStateToRenew,
 } from "../../../src/decision/identity/decide-trust.ts";
 import type { Host } from "./host.ts";
@@ -94,7 +94,7 @@ export class ModelCertificateKeeper {
   async #look(): Promise<void> {
     const { certificates, supervisor } = this.#host;
     const { authorityChange } = this.#consensus.state;
-    const step = authorityChange == null ? null : authorityStep(authorityChange);
+    const step = authorityChange == null ? null : caRotationStepOf(authorityChange);
     const trusted = authoritiesToTrust(this.#agreed(), certificates.onDisk.trusted);
     if (trusted.join() !== certificates.onDisk.trusted.join())
       certificates.onDisk = { ...certificates.onDisk, trusted };
@@ -114,7 +114,7 @@ export class ModelCertificateKeeper {
     const { issuer } = certificates.onDisk;
     if (needsLatestStateToRenew(this.#agreed(), issuer) && !(await this.#isUpToDate())) return;
     const agreed = this.#agreed();
-    if (mayStaySignedBy(agreed, issuer)) return;
+    if (mayKeepCertificateSignedBy(agreed, issuer)) return;
     await this.#takeTime();
     certificates.onDisk = { ...certificates.onDisk, issuer: agreed.signing };
     this.#world.note(`${this.#host.name} has a certificate of ${agreed.signing}`);
@@ -140,7 +140,7 @@ export class ModelCertificateKeeper {
   }
 }
 
-function describe({ trusted, issuer }: Credentials, step: AuthorityStep | null): CertificatesStatus {
+function describe({ trusted, issuer }: Credentials, step: CaRotationStep | null): CertificatesStatus {
   return {
     memberEndsAtMs: FAR_AWAY_MS,
     apiEndsAtMs: FAR_AWAY_MS,

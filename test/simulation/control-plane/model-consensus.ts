@@ -200,7 +200,7 @@ export class ModelConsensus implements Consensus {
     const { members } = this.state;
     if (members === this.#kept && this.#process.board.size <= members.length) return;
     this.#kept = members;
-    this.#process.board.keepOnly(new Set(members.map(({ id }) => id)));
+    this.#process.board.forgetStatusesExcept(new Set(members.map(({ id }) => id)));
   }
 
   hearStatus(from: MemberId, term: number, status: MemberStatus, ageMs: number): void {

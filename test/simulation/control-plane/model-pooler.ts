@@ -11,7 +11,7 @@ import {
 } from "../../../src/cluster/pooler/pooler.ts";
 import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { plannedStopOf } from "../../../src/decision/pooler/planned-stop.ts";
-import { PauseClock } from "../../../src/supervisor/pooler/pause-clock.ts";
+import { PauseDeadlines } from "../../../src/supervisor/pooler/pause-clock.ts";
 import { PoolerPort } from "../../../src/supervisor/pooler/pooler-port.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../../src/supervisor/socket/protocol.ts";
 import type { Host } from "./host.ts";
@@ -53,7 +53,7 @@ export class ModelPooler {
   #pids = 0;
   #told: { readonly settings: PoolerSettings; readonly id: string | null; readonly atMs: number } | null =
     null;
-  #pause: PauseClock | null = null;
+  #pause: PauseDeadlines | null = null;
   #port: PoolerPort | null = null;
   #others: OtherPoolers = "fail";
   #failure: PoolerFailure | null = null;
@@ -92,7 +92,7 @@ export class ModelPooler {
     this.#port ??= new PoolerPort(false, { clock, log: NO_LOG });
     this.#others = others;
     if (this.#pause === null || world.sabotage === "count-a-pause-from-its-last-request")
-      this.#pause = new PauseClock(clock);
+      this.#pause = new PauseDeadlines(clock);
     this.#pause.request(pause);
     this.#turnAtMs = Math.max(this.#turnAtMs, world.nowMs + world.chance.share() * TURN_MS_MAX);
   }

@@ -6,11 +6,11 @@ import type { ProbePort, SupervisorPort } from "../../../src/agent/ports.ts";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import { renderSynchronousStandbyNames } from "../../../src/cluster/failover/synchronous-standby-names.ts";
-import { REPLAYING_OWN_WAL, type ServerLimits } from "../../../src/cluster/observation.ts";
+import { REPLAYING_OWN_WAL, type SharedLimitValues } from "../../../src/cluster/observation.ts";
 import type {
   ChangeIndicators,
-  CheckRequest,
   CheckResult,
+  HealthCheckRequest,
   ProbedStatus,
   ReplicationProbeResult,
 } from "../../../src/cluster/probed-server.ts";
@@ -49,7 +49,7 @@ const LIMIT = { running: 100, wanted: 100 };
 
 /** Only `max_connections` ever changes. */
 function parametersOf({ maxConnections: { running, wanted } }: ModelPostgres): Partial<CheckResult> {
-  const limits: ServerLimits = {
+  const limits: SharedLimitValues = {
     max_connections: { running, wanted },
     max_locks_per_transaction: LIMIT,
     max_prepared_transactions: LIMIT,
@@ -329,7 +329,7 @@ export class ModelProbePort implements ProbePort {
     });
   }
 
-  check({ isPrimary, withParameters, writes }: CheckRequest, deadlineMs: number): Promise<CheckResult> {
+  check({ isPrimary, withParameters, writes }: HealthCheckRequest, deadlineMs: number): Promise<CheckResult> {
     const { postgres } = this.#host;
     let isConnected = false;
     const late = (): CheckResult => ({
@@ -387,7 +387,7 @@ export class ModelProbePort implements ProbePort {
     });
   }
 
-  async endClients(_waiting: string, deadlineMs: number): Promise<readonly number[]> {
+  async terminateClients(_waiting: string, deadlineMs: number): Promise<readonly number[]> {
     // The member repeats it at each look, which a scenario tells once.
     if (this.#world.nowMs - this.#endedAtMs > REPEATED_MS)
       this.#world.observer?.acts(this.#host, { kind: "end-sessions" });

@@ -21,7 +21,7 @@ import type {
 import type { WatchedWork } from "../../../src/cluster/status/progress-report.ts";
 import {
   INITIAL_FENCING_STATE,
-  maySyncLater,
+  mayUseSettingsBeforeFsync,
   refusePledged,
   refuseStale,
   withNewData,
@@ -37,7 +37,7 @@ import {
   type LeaseExtension,
   stopsAtMs,
 } from "../../../src/supervisor/failover/lease.ts";
-import { withGap, withSeenAt } from "../../../src/supervisor/failover/presence.ts";
+import { withAbsenceRecorded, withSeenAt } from "../../../src/supervisor/failover/presence.ts";
 import type {
   DataDirectory,
   SupervisorReport,
@@ -214,7 +214,7 @@ export class ModelSupervisor {
   begin(): void {
     this.isRunning = true;
     this.#lease = this.#keptLease;
-    this.#presence = withGap(this.#presence, this.#world.wallMs());
+    this.#presence = withAbsenceRecorded(this.#presence, this.#world.wallMs());
     if (this.faults.forgetsWhomItPromoted) this.#promoted = null;
     if (this.faults.forgetsWhatItPledged) this.forgetPledges();
     const { settings } = this;
@@ -264,7 +264,7 @@ export class ModelSupervisor {
     this.#postgres.mount(volume?.data ?? null);
     this.promises = volume?.promises ?? INITIAL_FENCING_STATE;
     this.aside = volume?.aside ?? null;
-    this.#presence = withGap(volume?.presence ?? null, this.#world.wallMs());
+    this.#presence = withAbsenceRecorded(volume?.presence ?? null, this.#world.wallMs());
     this.#kept = null;
     this.#synced = null;
   }
@@ -570,7 +570,7 @@ export class ModelSupervisor {
     const refused = isFollower ? refusePledged(this.promises, epoch) : refuseStale(this.promises, epoch);
     if (refused !== null) return false;
     this.promises = withSettings(this.promises, request);
-    this.#synced = maySyncLater(this.promises, this.#kept?.epoch, epoch) ? this.#kept : null;
+    this.#synced = mayUseSettingsBeforeFsync(this.promises, this.#kept?.epoch, epoch) ? this.#kept : null;
     this.#kept = { settings, epoch };
     if (isFollower) this.#lastFollowed = this.#kept;
     this.#lie = null;

@@ -27,7 +27,7 @@ export const NEW_MAJOR = 18;
 const UPGRADED = "upgraded by ";
 /** Each half of a step takes up to so long. */
 export const HALF_STEP_MS = 200;
-/** As `READ_UPGRADED` has it. */
+/** As `READ_UPGRADED_DATA` has it. */
 const READ_DEADLINE_MS = 10_000;
 
 export function majorOf(system: string | null): number {

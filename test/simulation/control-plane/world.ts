@@ -6,7 +6,7 @@
 
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import type { LogFields } from "../../../src/base/log.ts";
-import type { Applied } from "../../../src/cluster/apply.ts";
+import type { ApplyResult } from "../../../src/cluster/apply.ts";
 import type { Command } from "../../../src/cluster/command.ts";
 import type { ConfigTarget } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
@@ -162,7 +162,7 @@ export type MemberAction = ChangeRequest | { readonly kind: "provision" | "check
 export interface Observer {
   logged(host: Host, event: string, fields: LogFields): void;
   acts(host: Host, action: MemberAction): void;
-  applied(command: Command, applied: Applied, why: string): void;
+  applied(command: Command, applied: ApplyResult, why: string): void;
   elected(host: Host): void;
   regrouped(): void;
 }

@@ -41,7 +41,9 @@ export function streamSnapshot(
   let triesLeft = 4;
   const report = (text: string): void => {
     if (from.life !== senderLife) return;
-    from.hear(`hears that its snapshot of ${index} for ${to} ${text}`, (node) => node.reportSnapshot(to));
+    from.hear(`hears that its snapshot of ${index} for ${to} ${text}`, (node) =>
+      node.reportSnapshotEnded(to),
+    );
   };
   const isFailing = (): boolean => {
     const receiver = streaming.member(to);

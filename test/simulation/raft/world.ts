@@ -214,7 +214,7 @@ export class World implements Surroundings, NetworkUser, Victims, Workshop, Stre
     for (const other of this.#list) {
       other.hear(`loses its connection to ${id}`, (node) => {
         node.reportUnreachable(id);
-        if (!isProxied) node.reportGone(id);
+        if (!isProxied) node.reportProcessExited(id);
       });
     }
   }

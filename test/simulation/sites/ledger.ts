@@ -7,7 +7,7 @@
  */
 import type { Position } from "../../../src/base/lsn.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import { isLeased, synchronousStandbysOf } from "../../../src/cluster/spec/spec.ts";
+import { isAsyncDurability, synchronousStandbysOf } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { Host } from "../control-plane/host.ts";
 import type { ModelPostgres, WalRecord } from "../control-plane/model-postgres.ts";
@@ -70,7 +70,7 @@ export class Ledger {
   #checkCopies({ hosts, state: { spec }, world }: Site): void {
     const last = [...this.#owed].findLast(([, losses]) => losses === this.#losses)?.[0];
     const copies = hosts.filter(({ postgres }) => last === undefined || postgres.wal.includes(last));
-    if (copies.length <= (isLeased(spec) ? 0 : synchronousStandbysOf(spec)))
+    if (copies.length <= (isAsyncDurability(spec) ? 0 : synchronousStandbysOf(spec)))
       world.broken("Y2", `the offer is taken with ${copies.length} copies of record ${last?.id}`);
   }
 

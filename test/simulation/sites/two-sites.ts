@@ -1,6 +1,6 @@
 /** Two clusters and the link between them, in one thread and from one seed. After every event all invariants are checked. */
 import type { Change } from "../../../src/cluster/command.ts";
-import { isLeased } from "../../../src/cluster/spec/spec.ts";
+import { isAsyncDurability } from "../../../src/cluster/spec/spec.ts";
 import { Chance } from "../control-plane/chance.ts";
 import { endMember, type Host, losePower } from "../control-plane/host.ts";
 import { Network } from "../control-plane/network.ts";
@@ -201,7 +201,7 @@ export class TwoSites {
   #lags({ hosts, state }: Site, host: Host): boolean {
     if (this.#lagging === null || !hosts.includes(this.#lagging)) return false;
     const firstId = state.following?.headId ?? state.reign?.primaryId;
-    return isLeased(state.spec) ? host.id !== firstId : host === this.#lagging;
+    return isAsyncDurability(state.spec) ? host.id !== firstId : host === this.#lagging;
   }
 
   #leaveLaggard(site: Site, change: Change): void {
@@ -216,7 +216,7 @@ export class TwoSites {
     const appointed = change.kind === "appoint" && change.reason === "site-promoted" ? change.memberId : null;
     // The inherited rule ends with the first cohort, and that waits for no standby there.
     const isSettled = change.kind === "settle-cohort" && reign?.reason === "site-promoted";
-    const first = isLeased(spec) ? (isSettled ? reign.primaryId : null) : appointed;
+    const first = isAsyncDurability(spec) ? (isSettled ? reign.primaryId : null) : appointed;
     for (const host of hosts)
       if (host.id === first) world.later(host, STEP_MS_MAX, () => this.#powerOff(site, host));
   }

@@ -1,7 +1,7 @@
 /** Hosts as the plan of a takeover sees them. */
 import { err, ok } from "../../../src/base/result.ts";
 import type { ExistingServer } from "../../../src/cluster/adopt/existing-server.ts";
-import type { Adoption, AdoptionHost, HostFacts } from "../../../src/cluster/adopt/host.ts";
+import type { AdoptionHost, AdoptionInput, HostFacts } from "../../../src/cluster/adopt/host.ts";
 import { stateOf } from "../../unit/api/fixture.ts";
 import { EXISTING, hostFactsOf } from "./host-facts.ts";
 
@@ -10,7 +10,7 @@ export function takeoverOf(
   primary: Partial<ExistingServer> = {},
   standbys: readonly (Partial<ExistingServer> | null)[] = [null, null],
   facts: readonly Partial<HostFacts>[] = [],
-): Adoption {
+): AdoptionInput {
   const state = stateOf({ initialization: null, reign: null, systemIdentifier: null, featureLevel: 6 });
   const [first, ...others] = state.members.map((member, at): AdoptionHost => {
     const own = [primary, ...standbys][at] ?? null;

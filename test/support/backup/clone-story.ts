@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { directoryCommands } from "../../../src/cluster/backup/archive-setting.ts";
+import { directoryArchiveCommands } from "../../../src/cluster/backup/archive-setting.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, stateDirectoryOf } from "../cluster-life.ts";
 import { archiveOf, type BackupTool, makeOwned } from "./backup-tools.ts";
@@ -47,7 +47,7 @@ export async function setUpForClones(life: ClusterLife, tool: BackupTool): Promi
   const written = /"restore_command":("(?:[^"\\]|\\.)*")/.exec(JSON.stringify(spec))?.[1];
   // The export has the setting in place of its commands.
   const get =
-    written === undefined ? directoryCommands(archiveOf(life)).restore_command : JSON.parse(written);
+    written === undefined ? directoryArchiveCommands(archiveOf(life)).restore_command : JSON.parse(written);
   const gated = `case $PWD in *.from-backup) ls pg_wal | grep -c ^0 >> ${countsOf(life)}; while [ -e ${gateOf(life)} ]; do sleep 0.1; done; setsid sh -c 'while [ -e ${hardGateOf(life)} ]; do sleep 0.1; done';; esac; ${get}`;
   await life.command("topology", "set", "--member-slots", "no");
   await life.command(

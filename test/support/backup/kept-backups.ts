@@ -3,7 +3,7 @@ import { ok } from "../../../src/base/result.ts";
 import { segmentName } from "../../../src/base/wal-names.ts";
 import type { Backup } from "../../../src/cluster/backup/backup.ts";
 import type { Retention } from "../../../src/cluster/backup/backups-spec.ts";
-import { type CheckedWal, restoreCommandHashOf } from "../../../src/cluster/backup/checked-wal.ts";
+import { type ArchiveCheckProgress, restoreCommandHashOf } from "../../../src/cluster/backup/checked-wal.ts";
 import type { BackupStore, HostStorage } from "../../../src/cluster/backup/expiry.ts";
 import { withRestoreTestResult } from "../../../src/cluster/backup/faults.ts";
 import type { FaultKind, JobRecord } from "../../../src/cluster/backup/job-records.ts";
@@ -52,7 +52,7 @@ export function stateWith(retention: Retention, more: Partial<ClusterState> = {}
 }
 
 /** All WAL from that moment until now has come back. */
-export function checkedOf(state: ClusterState, nowMs: number, fromMs = -MINUTE): CheckedWal {
+export function checkedOf(state: ClusterState, nowMs: number, fromMs = -MINUTE): ArchiveCheckProgress {
   const line = state.reign?.lineage?.timeline ?? timeline(1);
   const end = lsn(lsnAt(nowMs) + BYTES);
   return {

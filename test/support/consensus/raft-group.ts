@@ -117,7 +117,7 @@ export class RaftGroup {
     if (to === undefined) return false;
     if (this.#isLinked(leader.id, to))
       this.#benches.get(to)?.receiveSnapshot(leader.id, leader.status.term, leader.store.snapshot());
-    leader.engine.reportSnapshot(to);
+    leader.engine.reportSnapshotEnded(to);
     return true;
   }
 }

@@ -1,7 +1,7 @@
 /** Which texts of the first release's rules could be changed without any recorded answer being another one. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Applied, apply as Apply } from "../../../src/cluster/apply.ts";
+import type { apply as Apply, ApplyResult } from "../../../src/cluster/apply.ts";
 import type { Command } from "../../../src/cluster/command.ts";
 import { decodeEntry } from "../../../src/cluster/command-codec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
@@ -21,7 +21,7 @@ const ALSO_MARKED = [
 interface Use {
   readonly state: ClusterState | null;
   readonly command: Command;
-  readonly applied: Applied;
+  readonly applied: ApplyResult;
 }
 
 /**
@@ -64,7 +64,7 @@ function usesOf(apply: typeof Apply, marks: Marks, logs: readonly RecordedLog[])
       const data = entry.kind === "command" ? decodeEntry(entry.data) : null;
       if (data?.kind !== "command") continue;
       const { command } = data;
-      const applied: Applied = apply(state, command);
+      const applied: ApplyResult = apply(state, command);
       for (const mark of marks.takeUsed()) {
         const known = uses.get(mark) ?? [];
         known.push({ state, command, applied });

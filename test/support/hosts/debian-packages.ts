@@ -1,6 +1,6 @@
 /** Packages for the Debian hosts, made as `make package` makes them: one of the tested binary, and one of a build before it. */
 import { join } from "node:path";
-import { contentsOf } from "../../../src/packaging/contents.ts";
+import { generatePackageContents } from "../../../src/packaging/contents.ts";
 import { buildDebianPackage } from "../../../src/packaging/make-debian.ts";
 import type { PackageInputs } from "../../../src/packaging/package-tree.ts";
 import { testedRelease, writeAnotherBuild } from "../releases/installed-binary.ts";
@@ -22,7 +22,7 @@ function make(pack: Pack, output: string, version: string, executable: string): 
   // The program takes a while to say all that manual pages and completion need.
   const say = (...args: readonly string[]) =>
     args[0] === "monitoring" ? Bun.spawnSync([executable, ...args]).stdout.toString() : "";
-  return pack({ version, architecture, executable, contents: contentsOf(say), output });
+  return pack({ version, architecture, executable, contents: generatePackageContents(say), output });
 }
 
 /** @param output a directory for it. */

@@ -6,7 +6,11 @@ import { delimiter, dirname, join } from "node:path";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import type { MajorDocument } from "../../../src/api/major-upgrade/upgrade-documents.ts";
 import { defined } from "../../../src/base/assert.ts";
-import { doAllStream, type LocalMember, type MemberHost } from "../../../src/demo/local-cluster.ts";
+import {
+  isWritableAndAllStreaming,
+  type LocalMember,
+  type MemberHost,
+} from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { ClusterLife, makeCluster } from "../cluster-life.ts";
 import { wantsNewestPostgres } from "../postgres/newest-postgres.ts";
@@ -128,7 +132,7 @@ export class UpgradedLife extends ClusterLife {
   /** All members run this major, have these tables, and pass `pg_amcheck`. Every acknowledged row is there. */
   async expectWhole(major: number, contents: string, members = this.cluster.members): Promise<void> {
     await this.seen("all stream", (seen) =>
-      doAllStream({
+      isWritableAndAllStreaming({
         ...seen,
         members: seen.members.filter(({ name }) => members.some((each) => each.name === name)),
       }),

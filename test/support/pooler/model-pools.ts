@@ -1,5 +1,9 @@
 /** Three PgBouncers on one server, as far as their sizes go. A tick is a login's time. */
-import { budgetUseFromCensus, type Census, otherPoolsOf } from "../../../src/cluster/pooler/census.ts";
+import {
+  budgetUseFromCensus,
+  type ConnectionCensus,
+  otherPoolsOf,
+} from "../../../src/cluster/pooler/census.ts";
 import { DEFAULT_POOLER, type PoolerSpec } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { type BudgetShare, shareBudget } from "../../../src/cluster/pooler/share-budget.ts";
 
@@ -62,7 +66,11 @@ export class ModelPools {
   }
 
   #serve(pool: ModelPool, hasLooked: boolean): void {
-    const { size = 1, admitsSessions = false, takesBack = false } = this.#shares.get(pool.host) ?? {};
+    const {
+      size = 1,
+      admitsSessions = false,
+      shouldShrinkBusyPool: takesBack = false,
+    } = this.#shares.get(pool.host) ?? {};
     const isSession = pool.role === "session";
     for (const server of pool.servers.slice(0, pool.clients)) server.usedAt = this.#now;
     const isSurplus = (at: number) => !isSession && at >= size && at >= pool.clients && this.#now % 33 === 0;
@@ -91,7 +99,7 @@ export class ModelPools {
     this.#shares.set(host, shareBudget(server, SPEC.poolSize));
   }
 
-  #census(asker: number): Census {
+  #census(asker: number): ConnectionCensus {
     const pools = this.pools.map(({ host, role, servers }) => ({
       role,
       isOwn: host === asker,

@@ -26,7 +26,7 @@ import { commonNameOf } from "../../../src/cluster/identity/common-name.ts";
 import type { AccessLines, ManagedSettings, Upstream } from "../../../src/cluster/managed-settings.ts";
 import type { ProbedStatus } from "../../../src/cluster/probed-server.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
-import { createAuthority, createKeyAndRequest, signMember } from "../../../src/peer/certificates.ts";
+import { createAuthority, createKeyAndRequest, signMemberRequest } from "../../../src/peer/certificates.ts";
 import { Probe } from "../../../src/postgres/probe.ts";
 import type { Installation } from "../../../src/postgres/versions.ts";
 import { processState } from "../../../src/supervisor/process/process-table.ts";
@@ -38,8 +38,8 @@ import {
 import { connectSupervisor, type SupervisorClient } from "../../../src/supervisor/socket/client.ts";
 import type { MessageKind } from "../../../src/supervisor/socket/messages.ts";
 import type {
-  Answered,
   RequestOfKind,
+  SuccessResponse,
   SupervisorErrorCode,
   SupervisorEvent,
   SupervisorReport,
@@ -140,7 +140,7 @@ export class PostgresFarm {
     const memberId = crypto.randomUUID() as MemberId;
     const { privateKeyPem, csrPem } = await createKeyAndRequest(commonNameOf(memberId));
     const subject = { memberId, name: server.name, hosts: ["127.0.0.1"] };
-    const signed = await signMember(this.#authority, csrPem, subject, Date.now());
+    const signed = await signMemberRequest(this.#authority, csrPem, subject, Date.now());
     if (!signed.ok) throw new Error(signed.error);
     await server.ask({
       kind: "install-certificates",
@@ -297,7 +297,7 @@ export class TestServer {
   }
 
   /** Asks a question, and expects an answer. */
-  async answer<Kind extends MessageKind>(question: RequestOfKind<Kind>): Promise<Answered<Kind>> {
+  async answer<Kind extends MessageKind>(question: RequestOfKind<Kind>): Promise<SuccessResponse<Kind>> {
     const response = await this.#request<Kind>(question);
     if (!response.ok) throw new Error(`${this.name}: ${question.kind}: ${response.message}`);
     return response;

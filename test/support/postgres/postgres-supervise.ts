@@ -29,7 +29,7 @@ try {
     binDirectory: values["bin-dir"] ?? "",
     socketPath: values.socket ?? null,
     clock: realClock,
-    diskThread: new URL("./postgres-disk-thread.ts", import.meta.url).href,
+    diskThreadUrl: new URL("./postgres-disk-thread.ts", import.meta.url).href,
     shutdown: shutdown.signal,
     isContainer: false,
     stopMs: 20_000,

@@ -3,7 +3,7 @@
  * are put together here, in the form in which release 0.4.0 writes them.
  */
 import { join } from "node:path";
-import { PROVISION_STATEMENTS } from "../../../src/postgres/probe-query.ts";
+import { REPLICATION_ROLE_STATEMENTS } from "../../../src/postgres/probe-query.ts";
 import { processStartTicks } from "../../../src/supervisor/process/process-table.ts";
 import { WAIT_MS_MAX } from "../limits.ts";
 import { pgBouncerProgram } from "../pooler/pgbouncer.ts";
@@ -70,7 +70,7 @@ async function firstPrimary(talk: Conversation): Promise<SpokenHost> {
   await m1.ask({ kind: "extend-lease", epoch: 1, stampMs, durationMs: WAIT_MS_MAX });
   await m1.ask(promote);
   await m1.untilSql(IS_PRIMARY);
-  m1.sql(PROVISION_STATEMENTS.join("; "));
+  m1.sql(REPLICATION_ROLE_STATEMENTS.join("; "));
   talk.scene("a primary under a lease", m1);
   await m1.ask({ kind: "release-lease", epoch: 1 });
   await m1.ask({ kind: "restart-in-place", epoch: 1, withinMs: WAIT_MS_MAX, needsLease: false });

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import { commonNameOf } from "../../../src/cluster/identity/common-name.ts";
-import { createAuthority, createKeyAndRequest, signMember } from "../../../src/peer/certificates.ts";
+import { createAuthority, createKeyAndRequest, signMemberRequest } from "../../../src/peer/certificates.ts";
 import { WAIT_MS_MAX } from "../limits.ts";
 import { untilTrue } from "../until.ts";
 import { type Files, filesOf, type Scene } from "./scenes.ts";
@@ -47,7 +47,12 @@ export class Conversation {
   async certificates(name: string): Promise<Record<"caPem" | "certificatePem" | "privateKeyPem", string>> {
     const [authority, memberId] = [await this.#authority, crypto.randomUUID() as MemberId];
     const { privateKeyPem, csrPem } = await createKeyAndRequest(commonNameOf(memberId));
-    const signed = await signMember(authority, csrPem, { memberId, name, hosts: ["127.0.0.1"] }, Date.now());
+    const signed = await signMemberRequest(
+      authority,
+      csrPem,
+      { memberId, name, hosts: ["127.0.0.1"] },
+      Date.now(),
+    );
     if (!signed.ok) throw new Error(signed.error);
     return { caPem: authority.certificatePem, certificatePem: signed.value, privateKeyPem };
   }

@@ -1,7 +1,7 @@
 /** What release 0.5.0 has added to the conversation: its kinds of request, their new fields, and its record files. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { PROVISION_STATEMENTS } from "../../../src/postgres/probe-query.ts";
+import { REPLICATION_ROLE_STATEMENTS } from "../../../src/postgres/probe-query.ts";
 import { WAIT_MS_MAX } from "../limits.ts";
 import { freePort } from "../ports-in-turn.ts";
 import { IS_PRIMARY, LOOK, poolerSettingsOf, timeline } from "./chapters.ts";
@@ -21,7 +21,7 @@ export async function converseAsOf050(talk: Conversation): Promise<void> {
   await primary.untilSql("SELECT pg_is_in_recovery()");
   await primary.ask({ ...configuration, reloads: true, promotes: { needsLease: false } });
   await primary.untilSql(IS_PRIMARY);
-  primary.sql(PROVISION_STATEMENTS.join("; "));
+  primary.sql(REPLICATION_ROLE_STATEMENTS.join("; "));
 
   await aboutLooks(talk, primary);
   await aboutStorage(primary, archive);

@@ -3,9 +3,9 @@
 import { defined } from "../../../src/base/assert.ts";
 import type { ClusterId, TimelineId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import type { ServerLimits } from "../../../src/cluster/observation.ts";
+import type { SharedLimitValues } from "../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../src/cluster/parameters/parameter-rules.ts";
-import { siteOf } from "../../../src/cluster/site/exchange.ts";
+import { describeOwnSite } from "../../../src/cluster/site/exchange.ts";
 import { siteReportOf } from "../../../src/cluster/site/source-epoch.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { M1, reignOf, stateOf } from "../../unit/api/fixture.ts";
@@ -37,7 +37,7 @@ export function linkedStates(): { readonly first: ClusterState; readonly second:
       reign: reignOf({ lineage: { timeline: HISTORY.timeline, ancestors: [] } }),
     }),
     { kind: "add-link", linkId: LINK_ID, secret: "of-the-token", expiresAtMs: 5_000 },
-    { kind: "update-link", linkId: LINK_ID, other: siteOf(formed), secret: LINK_SECRET },
+    { kind: "update-link", linkId: LINK_ID, other: describeOwnSite(formed), secret: LINK_SECRET },
   );
   const theirs = defined(siteReportOf(first), "it has a link");
   const second = after(formed, {
@@ -47,13 +47,13 @@ export function linkedStates(): { readonly first: ClusterState; readonly second:
     systemIdentifier: first.systemIdentifier ?? "",
     address: "m1.test:5432",
     history: HISTORY,
-    from: { link: { id: LINK_ID, secret: LINK_SECRET, other: siteOf(first), theirs } },
+    from: { link: { id: LINK_ID, secret: LINK_SECRET, other: describeOwnSite(first), theirs } },
   });
   return { first, second };
 }
 
 /** Of a server on which only `max_connections` may be about to change. */
-export function limitsOf(running: number, wanted = running): ServerLimits {
+export function limitsOf(running: number, wanted = running): SharedLimitValues {
   const others = Object.fromEntries(STANDBY_LIMITS.map((name) => [name, { running: 100, wanted: 100 }]));
-  return { ...others, max_connections: { running, wanted } } as ServerLimits;
+  return { ...others, max_connections: { running, wanted } } as SharedLimitValues;
 }

@@ -6,7 +6,7 @@ import { defined } from "../../../src/base/assert.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import { Client } from "../../../src/cli/client/typed-client.ts";
 import {
-  doAllStream,
+  isWritableAndAllStreaming,
   type LocalCluster,
   type LocalMember,
   type MemberHost,
@@ -179,7 +179,7 @@ export class TwoSites extends ClusterStory {
       const isFed = following.members.every(
         (member) => member.state === "streaming" && member.timeline === timeline,
       );
-      if (!doAllStream(writing) || following.site?.role !== "standby" || !isFed) return false;
+      if (!isWritableAndAllStreaming(writing) || following.site?.role !== "standby" || !isFed) return false;
       const operations = await Promise.all(this.sites.map(({ client }) => client.get("/v1/operations")));
       return !operations.flat().some(({ status }) => status === "running");
     });

@@ -38,7 +38,7 @@ export const ARITHMETIC: Readonly<Record<string, (args: Arguments) => readonly s
   },
 };
 
-/** As `leaveJoint` does it; the two are held to agree by the transcripts that go all the way. */
+/** As `leaveJointConfig` does it; the two are held to agree by the transcripts that go all the way. */
 function left(joint: ClusterConfig, { voters }: { readonly voters: readonly MemberId[] }): ClusterConfig {
   return {
     voters,

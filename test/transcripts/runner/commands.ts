@@ -170,7 +170,7 @@ function snapshot(stage: Stage, args: Arguments): void {
   for (const name of steps) {
     if (name === "take") stage.takeSnapshot(from, to);
     else if (name === "arrive") stage.deliverSnapshot(from, to);
-    else if (name === "done") stage.actor(from).act((engine) => engine.reportSnapshot(to));
+    else if (name === "done") stage.actor(from).act((engine) => engine.reportSnapshotEnded(to));
     else throw new Error(`'${name}' is no step of a snapshot: take, arrive, done, lost`);
   }
 }

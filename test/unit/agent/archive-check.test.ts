@@ -9,11 +9,11 @@ import {
 } from "../../../src/api/backup/describe-restorable.ts";
 import { toInstant } from "../../../src/api/http/instant.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
-import { renderRestorable } from "../../../src/cli/status/render-status.ts";
-import type { ArchiveStatus, OfferResult } from "../../../src/cluster/backup/archive.ts";
+import { renderRecoveryWindow } from "../../../src/cli/status/render-status.ts";
+import type { ArchiveAttemptResult, ArchiveStatus } from "../../../src/cluster/backup/archive.ts";
 import type { Backup } from "../../../src/cluster/backup/backup.ts";
 import type { BackupTool } from "../../../src/cluster/backup/backup-tool.ts";
-import type { CheckedWal } from "../../../src/cluster/backup/checked-wal.ts";
+import type { ArchiveCheckProgress } from "../../../src/cluster/backup/checked-wal.ts";
 import type { CallHost, RequestOf } from "../../../src/cluster/host-calls.ts";
 import type { Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState, FailoverRecord, Operation } from "../../../src/cluster/state.ts";
@@ -60,9 +60,9 @@ class World {
   readonly held = new Map<string, readonly string[]>();
   readonly offers: string[] = [];
   /** What a member with the file achieves in an archive that answers. */
-  offerResult: OfferResult = "same";
+  offerResult: ArchiveAttemptResult = "same";
   readonly #checks = new Map<string, ArchiveCheck>();
-  readonly #stored = new Map<string, CheckedWal>();
+  readonly #stored = new Map<string, ArchiveCheckProgress>();
   #nowMs = 0;
 
   lists = 0;
@@ -327,7 +327,7 @@ test("an archive that is away is tried once a minute, and gets nothing", async (
   expect(world.offers.filter((each) => each.startsWith("m1")).length).toBe(5);
 });
 
-test.each<[OfferResult, string]>([
+test.each<[ArchiveAttemptResult, string]>([
   ["cut-short", wording("archive-command-does-not-replace")],
   ["other", wording("nothing-was-overwritten")],
   ["refused", wording("does-not-come-back-after")],
@@ -439,7 +439,7 @@ test("after a site has given way, no backup of a timeline number that it had use
 
 test("the verified range does not stand alone beside a failure of the storage", async () => {
   const { snapshot } = await checkedWorld();
-  expect(renderRestorable(describeRestorable(snapshot))).toMatch(
+  expect(renderRecoveryWindow(describeRestorable(snapshot))).toMatch(
     regex`^${wordingLike("restorable-from-verified-up-to", /\S+/)}`,
   );
   expect(describeRestorable(snapshot).restorableNote).not.toContain(wording("that-was-earlier-check"));

@@ -5,7 +5,7 @@ import type { Clock } from "../../../src/base/clock.ts";
 import type {
   BreakGlassGrant,
   BreakGlassRole,
-  GuardedStatus,
+  SupervisedGrantStatus,
 } from "../../../src/cluster/roles/break-glass.ts";
 import type {
   SupervisorReport,
@@ -38,7 +38,7 @@ class Host {
   readonly fake = createFake();
   readonly done: string[] = [];
   /** Null: the supervisor is of an older release. */
-  guarded: readonly GuardedStatus[] | null = [];
+  guarded: readonly SupervisedGrantStatus[] | null = [];
   roles: readonly BreakGlassRole[] = [];
   failing: string | null = null;
   leftBehind: readonly string[] = [];

@@ -64,7 +64,7 @@ class Life {
         }),
     };
     const catalog: CatalogPort = {
-      glance: async () => {
+      readFingerprint: async () => {
         this.asked.push("glance");
         return { fingerprint: String(this.#version), now: this.now };
       },
@@ -90,7 +90,7 @@ class Life {
       ...ownMember(consensus),
       catalog,
       status: () => statusOf(M1, this.postgres),
-      watch: { troubles: [], isAnyUnwell: false, noteLeft: async () => {} },
+      watch: { troubles: [], isAnyUnhealthy: false, recordLeftoverSlot: async () => {} },
       clock,
       log: this.fake.ports.log,
     });

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { ForeignTimelineWatch } from "../../../src/agent/backup/foreign-timeline-watch.ts";
-import type { ArchiveAnswer } from "../../../src/cluster/backup/archive.ts";
+import type { ArchiveComparison } from "../../../src/cluster/backup/archive.ts";
 import { timeline } from "../../support/situation.ts";
 
 const OWN = "00000003.history";
@@ -8,13 +8,13 @@ const NEXT = "00000004.history";
 const SEGMENT = "000000030000000000000007";
 
 /** A primary on timeline 3, and an archive with these answers. */
-function watching(archive: Map<string, ArchiveAnswer>) {
+function watching(archive: Map<string, ArchiveComparison>) {
   let nowMs = 0;
   const asked: string[] = [];
   const counted: string[] = [];
   const quiet = () => {};
   const watch = new ForeignTimelineWatch({
-    ask: async (wal) => {
+    compareWithArchive: async (wal) => {
       asked.push(wal);
       return archive.get(wal) ?? "absent";
     },
@@ -36,7 +36,7 @@ function watching(archive: Map<string, ArchiveAnswer>) {
 }
 
 test("the next timeline is looked for once a minute, and named while the archive has it", async () => {
-  const archive = new Map<string, ArchiveAnswer>();
+  const archive = new Map<string, ArchiveComparison>();
   const { after, asked } = watching(archive);
   expect(await after(59)).toBeNull();
   expect(asked).toEqual([NEXT]);
@@ -54,7 +54,7 @@ test("a refused file with other contents is named, and no longer once the archiv
 });
 
 test("a refused history that is the same counts as archived, and a segment after it may still differ", async () => {
-  const archive = new Map<string, ArchiveAnswer>([
+  const archive = new Map<string, ArchiveComparison>([
     [OWN, "same"],
     [SEGMENT, "other"],
   ]);

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { HorizonWatch, type HorizonWatchOptions } from "../../../src/agent/status/horizon-watch.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import { memberSlotOf } from "../../../src/cluster/replication/logical-slots.ts";
-import { ABSENT_MS_MAX } from "../../../src/decision/replication/wal-needs.ts";
+import { RETAIN_FOR_UNREACHABLE_MS_MAX } from "../../../src/decision/replication/wal-needs.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../api/fixture.ts";
 
@@ -68,7 +68,7 @@ test("a slot whose user leaves later loses it too, unless that user has logical 
   world.active = [];
   await turns(1);
   expect(Object.keys(slots)).toEqual(["cascade", "decoding"]);
-  world.nowMs += ABSENT_MS_MAX;
+  world.nowMs += RETAIN_FOR_UNREACHABLE_MS_MAX;
   await turns(1);
   expect(Object.keys(slots)).toEqual(["decoding"]);
 });

@@ -67,7 +67,7 @@ class Member {
       life: 1,
       version: "test",
       consensus: consensus as unknown as Consensus,
-      leading: () => null,
+      leaderDecision: () => null,
       local: this.#local(name === "m1"),
       hooks: null,
       reports: () => [],
@@ -118,7 +118,7 @@ class Member {
         readStatus: async () => (isPrimary ? probed : standby()),
         provision: async () => {},
         unblockReplay: async () => {},
-        endClients: async () => [],
+        terminateClients: async () => [],
         switchWal: async () => {},
         checkpoint: () => {
           const checkpoint = Promise.withResolvers<void>();

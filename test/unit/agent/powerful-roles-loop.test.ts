@@ -54,7 +54,7 @@ test("privileged roles are recorded once, and again when they change", async () 
   const loop = new PowerfulRolesLoop({
     ...ownMember(consensus),
     catalog: {
-      glance: async () => ({ fingerprint: JSON.stringify([...roles]), now: "" }),
+      readFingerprint: async () => ({ fingerprint: JSON.stringify([...roles]), now: "" }),
       read: async () => observed(),
       close: async () => {},
     },

@@ -6,13 +6,13 @@ import { LoopDriver } from "../../../src/agent/side-loops.ts";
 import { requireGranted } from "../../../src/api/http/problem.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import { apply } from "../../../src/cluster/apply.ts";
-import { isBackupOf } from "../../../src/cluster/backup/backup.ts";
+import { isBackupOfCluster } from "../../../src/cluster/backup/backup.ts";
 import type { Retention } from "../../../src/cluster/backup/backups-spec.ts";
 import type { HostStorage, RemovalStep } from "../../../src/cluster/backup/expiry.ts";
 import type { Change, ClusterEvent, Command } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import type { CallHost } from "../../../src/cluster/host-calls.ts";
-import { checkNotExpiring } from "../../../src/decision/backup/choose-copy.ts";
+import { refuseIfBackupIsBeingRemoved } from "../../../src/decision/backup/choose-copy.ts";
 import {
   backupAt,
   checkedOf,
@@ -184,9 +184,9 @@ test("a clone that begins as the removal does is seen before any file goes", asy
 test("during a removal nobody chooses its backups, and a restore that has chosen one is refused", async () => {
   await using world = new World();
   world.state = { ...world.state, expiry: { id: "e", backups: ["day-1"] } };
-  expect(world.backups.map((each) => isBackupOf(world.state, each))).toEqual([false, true, true]);
+  expect(world.backups.map((each) => isBackupOfCluster(world.state, each))).toEqual([false, true, true]);
   const from = (value: string) => () =>
-    requireGranted(checkNotExpiring(world.state, { kind: "directory", value }));
+    requireGranted(refuseIfBackupIsBeingRemoved(world.state, { kind: "directory", value }));
   expect(from("/backup/day-1/")).toThrow(wording("is-being-removed", "day-1"));
   expect(from("pgbackrest --set=day-1 restore")).toThrow(wording("is-being-removed", "day-1"));
   expect(from("/backup/day-10")).not.toThrow();

@@ -38,14 +38,14 @@ function running(clock: CountingClock, loop: SideLoop) {
 test.each<[string, (mayFail: () => void) => Omit<SideLoop, "name">]>([
   ["a turn", (mayFail) => ({ turn: () => mayFail() ?? IDLE_FOREVER })],
   ["a listener", (mayFail) => ({ onChange: mayFail })],
-  ["the text that wakes it", (mayFail) => ({ wakesOn: () => mayFail() ?? "" })],
+  ["the text that wakes it", (mayFail) => ({ wakeKey: () => mayFail() ?? "" })],
   ["the end of its rest", (mayFail) => ({ turn: () => ({ until: () => mayFail() ?? false }) })],
   ["its report", (mayFail) => ({ reports: () => mayFail() ?? {} })],
   [
     "work beside a turn",
     (mayFail) => ({
       turn() {
-        void this.driver?.guard(Promise.resolve().then(mayFail));
+        void this.driver?.trackBackgroundWork(Promise.resolve().then(mayFail));
         return 1_000;
       },
     }),
@@ -61,7 +61,9 @@ test.each<[string, (mayFail: () => void) => Omit<SideLoop, "name">]>([
           const isDue = turns % 3 === 2;
           if (isDue) finish?.();
           if (isDue || finish === null)
-            void this.driver?.guard(new Promise<void>((resolve) => (finish = resolve)).then(mayFail));
+            void this.driver?.trackBackgroundWork(
+              new Promise<void>((resolve) => (finish = resolve)).then(mayFail),
+            );
           return 250;
         },
       };
@@ -116,7 +118,7 @@ test.each([
   const steps: string[] = [];
   const { logged, stop } = running(clock, {
     name: "odd",
-    ...(atStop === undefined ? {} : { atStop }),
+    ...(atStop === undefined ? {} : { iterationOnStop: atStop }),
     turn: async () => {
       await clock.sleep(1_000);
       steps.push("turned");

@@ -5,7 +5,10 @@ import { SubscriptionWatch } from "../../../src/agent/replication/subscription-w
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import { err } from "../../../src/base/result.ts";
-import type { ExposedTables, SubscriptionProblem } from "../../../src/cluster/replication/subscriptions.ts";
+import type {
+  SubscriptionProblem,
+  TablesWithSuperuserCode,
+} from "../../../src/cluster/replication/subscriptions.ts";
 import { drive } from "../../support/drive.ts";
 import { ownMember } from "../../support/own-member.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -28,7 +31,7 @@ const FOUND = {
 };
 
 /** @param looks what each look finds; undefined: it is not thorough. @returns the troubles after each. */
-async function troublesAfter(featureLevel: number, looks: readonly (ExposedTables | undefined)[]) {
+async function troublesAfter(featureLevel: number, looks: readonly (TablesWithSuperuserCode | undefined)[]) {
   const { ports } = living({ featureLevel });
   const consensus = ports.consensus();
   if (consensus === null) throw new Error("the fixture has one");

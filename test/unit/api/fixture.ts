@@ -21,7 +21,7 @@ import type { BarrierResult, Consensus, ProposeResult, StoredEvent } from "../..
 import type { DivergedWal } from "../../../src/cluster/failover/diverged-wal.ts";
 import type { AnswerOf, HostMethod, RequestOf } from "../../../src/cluster/host-calls.ts";
 import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
-import { WalTimes } from "../../../src/cluster/monitoring/wal-times.ts";
+import { PrimaryLsnHistory } from "../../../src/cluster/monitoring/wal-times.ts";
 import type {
   MemberStatus,
   Observation,
@@ -191,12 +191,12 @@ export interface Fake {
   selfId: MemberId;
   local: MemberStatus | null;
   observations: Map<MemberId, Observation>;
-  /** What `propose` answers; by default every command is accepted and `onCommand` may change the state. */
+  /** What `propose` answers; by default every command is accepted and `maintenanceOnCommand` may change the state. */
   answer: ProposeResult;
   onCommand: (command: Command) => void;
   /** How long it takes until a command is applied: others may be faster. */
   beforeApply: (command: Command) => Promise<void>;
-  /** What `onCommand` made of the last command; null: `answer` stands. */
+  /** What `maintenanceOnCommand` made of the last command; null: `answer` stands. */
   next: ProposeResult | null;
   /** What waiting for everything that is agreed comes to. */
   barrier: BarrierResult;
@@ -207,7 +207,7 @@ export interface Fake {
   readonly outcomes: Map<string, Outcome>;
   readonly events: StoredEvent[];
   appliedIndex: number;
-  readonly walTimes: WalTimes;
+  readonly walTimes: PrimaryLsnHistory;
   ownRemoval: { readonly isErased: boolean } | null;
   /** As after an applied entry. */
   changed(): void;
@@ -292,7 +292,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       restore: () => ok(null),
       "look-back": () => ok(null),
     },
-    walTimes: new WalTimes(),
+    walTimes: new PrimaryLsnHistory(),
     ownRemoval: null,
     commands: [],
     outcomes: new Map(),
@@ -322,7 +322,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       walTimes: () => fake.walTimes,
       ownRemoval: () => fake.ownRemoval,
       outage: () => null,
-      wantedPods: async () => ({ ok: true, value: null }),
+      readDesiredPods: async () => ({ ok: true, value: null }),
       ask: async (memberId, { method, answer }, request) => {
         const host = fake.hosts[method];
         if (host === undefined) throw new Error(`the fake has no answer to '${method}'`);

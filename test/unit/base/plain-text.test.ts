@@ -1,6 +1,10 @@
 /** Text as people save it: the same letters whatever the encoding, or the reason why not. */
 import { describe, expect, test } from "bun:test";
-import { decodeText, describeHiddenCharacter, plainText } from "../../../src/base/plain-text.ts";
+import {
+  decodeText,
+  describeHiddenCharacter,
+  normalizeBomAndNewlines,
+} from "../../../src/base/plain-text.ts";
 import { recorded } from "../../support/wording/outputs.ts";
 import { wording } from "../../support/wording/wording.ts";
 
@@ -22,7 +26,7 @@ describe("text is accepted", () => {
   });
 
   test("with a carriage return inside a line, which does not end the line", () => {
-    expect(plainText("# a\rb\nc\r\n")).toBe("# a\rb\nc\n");
+    expect(normalizeBomAndNewlines("# a\rb\nc\r\n")).toBe("# a\rb\nc\n");
   });
 });
 

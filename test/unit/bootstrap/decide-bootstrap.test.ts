@@ -8,15 +8,15 @@ import {
   type HostAnswer,
 } from "../../../src/bootstrap/decide-bootstrap.ts";
 import { decideInitialization } from "../../../src/bootstrap/decide-initialization.ts";
-import type { HostState, Presence } from "../../../src/bootstrap/presence.ts";
+import type { HostSelfReport, HostState } from "../../../src/bootstrap/presence.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { stateOf } from "../api/fixture.ts";
 
-function presence(name: string, standing: HostState = { kind: "empty", appoints: "i1" }): Presence {
+function presence(name: string, standing: HostState = { kind: "empty", appoints: "i1" }): HostSelfReport {
   return { instance: name.replace("m", "i"), name, clusterName: "orders", standing };
 }
 
-function heard(said: Presence): HostAnswer {
+function heard(said: HostSelfReport): HostAnswer {
   return { address: `${said.name}:8008`, presence: said, problem: null };
 }
 

@@ -3,10 +3,10 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { SitePlan } from "../../../src/bootstrap/bootstrapper-options.ts";
-import { holdForStorage, storageLocationsOf } from "../../../src/bootstrap/former-cluster.ts";
-import { directoryCommands } from "../../../src/cluster/backup/archive-setting.ts";
-import type { HostTool } from "../../../src/cluster/backup/backup-tool.ts";
+import type { ResolvedSiteSpec } from "../../../src/bootstrap/bootstrapper-options.ts";
+import { holdIfStorageWasUsed, storageLocationsOf } from "../../../src/bootstrap/former-cluster.ts";
+import { directoryArchiveCommands } from "../../../src/cluster/backup/archive-setting.ts";
+import type { ConfiguredBackupTool } from "../../../src/cluster/backup/backup-tool.ts";
 import type { MemberProcessOptions } from "../../../src/host/member-options.ts";
 import { BackupStorageProbe } from "../../../src/host/members/storage-probe.ts";
 import { findFormerData } from "../../../src/supervisor/backup/former-data.ts";
@@ -14,7 +14,8 @@ import { findPostgres } from "../../support/postgres/find-postgres.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { regex, wording } from "../../support/wording/wording.ts";
 
-const planOf = (sections: object, follow: SitePlan["follow"] = null) => ({ sections, follow }) as SitePlan;
+const planOf = (sections: object, follow: ResolvedSiteSpec["follow"] = null) =>
+  ({ sections, follow }) as ResolvedSiteSpec;
 const BASEBACKUP = { kind: "pg_basebackup", directory: "/b/base", walDirectory: null } as const;
 const PGBACKREST = {
   kind: "pgbackrest",
@@ -24,7 +25,8 @@ const PGBACKREST = {
   repository: null,
 } as const;
 
-const placesOf = (tool: HostTool | null, plan: SitePlan | null) => storageLocationsOf(tool, plan, "orders");
+const placesOf = (tool: ConfiguredBackupTool | null, plan: ResolvedSiteSpec | null) =>
+  storageLocationsOf(tool, plan, "orders");
 
 test("where no place is named, the stanza of the cluster's name is tried", () => {
   expect(placesOf(null, null)).toMatchObject({
@@ -39,7 +41,7 @@ test("where no place is named, the stanza of the cluster's name is tried", () =>
 test("the places are those of the host's file and of the spec, and none for a cluster that follows", () => {
   const archive = (setting: object) => planOf({ backups: { archive: setting } });
   expect(placesOf(BASEBACKUP, archive({ directory: "/b/wal" })).directories).toEqual(["/b/base", "/b/wal"]);
-  const commands = planOf({ postgres: { parameters: { cluster: directoryCommands("/b/wal") } } });
+  const commands = planOf({ postgres: { parameters: { cluster: directoryArchiveCommands("/b/wal") } } });
   expect(placesOf(null, commands).directories).toEqual(["/b/wal"]);
   expect(placesOf(PGBACKREST, archive({ stanza: "s" })).stanzas).toEqual([{ ...PGBACKREST, stanza: "s" }]);
   expect(placesOf({ ...PGBACKREST, stanza: "s" }, archive({ stanza: "s" })).stanzas).toHaveLength(1);
@@ -52,18 +54,18 @@ test("only storage that is known to be empty lets a cluster begin", () => {
     { place: "/a", problem: "away" },
     { place: "/b", has: "WAL" },
   ];
-  expect(holdForStorage(config, [])).toBeNull();
-  expect(holdForStorage(config, null)).toEqual({
+  expect(holdIfStorageWasUsed(config, [])).toBeNull();
+  expect(holdIfStorageWasUsed(config, null)).toEqual({
     kind: "wait",
     why: expect.stringContaining("guacamole form"),
   });
-  expect(holdForStorage(config, [unread])?.why).toMatch(
+  expect(holdIfStorageWasUsed(config, [unread])?.why).toMatch(
     regex`${wording("not-known-whether", "/a")}.*away.*form --name orders`,
   );
-  expect(holdForStorage(config, [unread, found])?.why).toMatch(
+  expect(holdIfStorageWasUsed(config, [unread, found])?.why).toMatch(
     /\/b has WAL.*from-backup.*form --name orders/,
   );
-  expect(holdForStorage({ ...config, backup: "on tape" }, [])?.why).toContain("(on tape)");
+  expect(holdIfStorageWasUsed({ ...config, backup: "on tape" }, [])?.why).toContain("(on tape)");
 });
 
 describe("a look into the storage", () => {

@@ -1,24 +1,24 @@
 import { describe, expect, test } from "bun:test";
-import { Seal } from "../../../src/bootstrap/sealed.ts";
-import { answerSealed, resolveAddresses } from "../../../src/bootstrap/sealed-questions.ts";
+import { SharedSecretCipher } from "../../../src/bootstrap/sealed.ts";
+import { answerEncryptedQuestion, resolveAddresses } from "../../../src/bootstrap/sealed-questions.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const SECRET = "a secret that all hosts share";
 
 describe("sealed text", () => {
-  const seal = new Seal(SECRET);
+  const seal = new SharedSecretCipher(SECRET);
 
   test("is opened with the same secret, for the same context", () => {
     const closed = seal.encrypt("Grüße", "question");
     expect(closed).toMatch(/^[A-Za-z0-9_-]+$/);
-    expect(new Seal(SECRET).decrypt(closed, "question")).toBe("Grüße");
+    expect(new SharedSecretCipher(SECRET).decrypt(closed, "question")).toBe("Grüße");
     expect(seal.encrypt("Grüße", "question")).not.toBe(closed);
   });
 
   test("stays closed to another secret, in another context, and when it is damaged", () => {
     const closed = seal.encrypt("text", "question");
     const damaged = closed.replace(/.$/, (last) => (last === "A" ? "Q" : "A"));
-    expect(new Seal(`${SECRET}.`).decrypt(closed, "question")).toBeNull();
+    expect(new SharedSecretCipher(`${SECRET}.`).decrypt(closed, "question")).toBeNull();
     expect(seal.decrypt(closed, "another question")).toBeNull();
     expect([damaged, closed.slice(0, 20), "", "no text of ours at all, but long enough"]).toSatisfy((all) =>
       all.every((each) => seal.decrypt(each, "question") === null),
@@ -27,16 +27,24 @@ describe("sealed text", () => {
 
   test("carries a question, and an answer that fits no other question", async () => {
     const asked = seal.encrypt(JSON.stringify({ kind: "presence" }), "question");
-    const answered = await answerSealed(seal, asked, async ({ kind }) => ({ kind: "refused", why: kind }));
+    const answered = await answerEncryptedQuestion(seal, asked, async ({ kind }) => ({
+      kind: "refused",
+      why: kind,
+    }));
     expect(seal.decrypt(answered ?? "", asked)).toBe('{"kind":"refused","why":"presence"}');
     expect(seal.decrypt(answered ?? "", "question")).toBeNull();
     // Its own answer, sent back as a question.
-    expect(await answerSealed(seal, answered ?? "", async () => ({ kind: "refused", why: "" }))).toBeNull();
+    expect(
+      await answerEncryptedQuestion(seal, answered ?? "", async () => ({ kind: "refused", why: "" })),
+    ).toBeNull();
   });
 
   test("of another release is answered with what is wrong", async () => {
     const asked = seal.encrypt('{"kind":"later"}', "question");
-    const answered = await answerSealed(seal, asked, async () => ({ kind: "join-token", token: "t" }));
+    const answered = await answerEncryptedQuestion(seal, asked, async () => ({
+      kind: "join-token",
+      token: "t",
+    }));
     expect(seal.decrypt(answered ?? "", asked)).toContain(wording("another-release"));
   });
 });

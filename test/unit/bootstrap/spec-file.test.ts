@@ -6,18 +6,18 @@ import { join } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { err, ok } from "../../../src/base/result.ts";
-import type { BootstrapperOptions, SitePlan } from "../../../src/bootstrap/bootstrapper-options.ts";
+import type { BootstrapperOptions, ResolvedSiteSpec } from "../../../src/bootstrap/bootstrapper-options.ts";
 import { decideFirstStart, type FirstStartView } from "../../../src/bootstrap/decide-first-start.ts";
 import { decideLink } from "../../../src/bootstrap/decide-link.ts";
 import { LinkResponder } from "../../../src/bootstrap/link-responder.ts";
-import type { Presence, Question, SpecFileStatus } from "../../../src/bootstrap/presence.ts";
-import { Seal } from "../../../src/bootstrap/sealed.ts";
+import type { HostSelfReport, Question, SpecFileStatus } from "../../../src/bootstrap/presence.ts";
+import { SharedSecretCipher } from "../../../src/bootstrap/sealed.ts";
 import * as reader from "../../../src/cli/spec/read-spec.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import { isUnderstoodByAll } from "../../../src/cluster/feature-level.ts";
-import { siteOf } from "../../../src/cluster/site/exchange.ts";
+import { describeOwnSite } from "../../../src/cluster/site/exchange.ts";
 import { decideCluster } from "../../../src/decision/decide-cluster.ts";
-import { readPlan } from "../../../src/host/members/read-plan.ts";
+import { readBootstrapPlan } from "../../../src/host/members/read-plan.ts";
 import { commandOf } from "../../support/applied-commands.ts";
 import { after as changed, linkedStates } from "../../support/site/linked-states.ts";
 import { clusterState, clusterView, id, observation } from "../../support/situation.ts";
@@ -25,7 +25,7 @@ import { wording } from "../../support/wording/wording.ts";
 import { reignOf, stateOf } from "../api/fixture.ts";
 
 const WEST = { site: "west", secret: "the-secret-of-the-link" };
-const PLAN: SitePlan = {
+const PLAN: ResolvedSiteSpec = {
   mark: "a",
   sections: { timing: {} },
   initialize: {},
@@ -33,18 +33,18 @@ const PLAN: SitePlan = {
   follow: null,
   followers: [],
   files: [],
-  explain: () => "",
+  explainRefusal: () => "",
 };
 
 describe("the leader of a cluster without data", () => {
-  const host = (name: string, file: Partial<SpecFileStatus> | null = {}): Presence => ({
+  const host = (name: string, file: Partial<SpecFileStatus> | null = {}): HostSelfReport => ({
     instance: name,
     name,
     clusterName: "east",
     standing: { kind: "member", clusterId: "id", isInitialized: false },
     ...(file === null ? {} : { file: { mark: "a", says: "line 3", emptySites: [], ...file } }),
   });
-  const decide = (other: Presence | null, view: Partial<FirstStartView> = {}) =>
+  const decide = (other: HostSelfReport | null, view: Partial<FirstStartView> = {}) =>
     decideFirstStart({
       plan: ok(PLAN),
       own: host("m1"),
@@ -107,7 +107,7 @@ describe("a shared secret", () => {
   const use = {
     kind: "update-link",
     linkId: "l",
-    other: siteOf(linkedStates().second),
+    other: describeOwnSite(linkedStates().second),
     secret: "t",
   } as const;
   const kindOf = (state: typeof east, hash = "one") => decideLink(state, ASKED, hash).kind;
@@ -136,12 +136,12 @@ describe("a shared secret", () => {
     const state = { ...east, initialization: null, reign: null };
     const options = { member: () => ({ consensus: { state } }), log: { warn: () => {} } };
     const door = new LinkResponder(options as unknown as BootstrapperOptions, () => "");
-    const ask = async (question: Question, seal = new Seal(WEST.secret, "link")) => {
+    const ask = async (question: Question, seal = new SharedSecretCipher(WEST.secret, "link")) => {
       const asked = seal.encrypt(JSON.stringify(question), "question");
       const answer = await door.answer(asked, ok({ ...PLAN, followers: [WEST] }));
       return answer === null ? null : JSON.parse(seal.decrypt(answer, asked) ?? "").kind;
     };
-    expect(await ask(ASKED, new Seal("another secret", "link"))).toBeNull();
+    expect(await ask(ASKED, new SharedSecretCipher("another secret", "link"))).toBeNull();
     expect(await ask({ kind: "join-token", instance: "i", name: "m9", address: "m9:8008" })).toBe("refused");
     expect(await ask({ ...ASKED, from: "north" })).toBe("refused");
     expect(await ask({ ...ASKED, toId: "an earlier cluster" })).toBe("link-later");
@@ -166,7 +166,7 @@ describe("a host's spec file", () => {
   const read = (cluster: string, text: string, secret = WEST.secret) => {
     writeFileSync(specFile, text);
     writeFileSync(join(directory, "link"), secret);
-    return readPlan({ founding, kubernetes: null }, cluster);
+    return readBootstrapPlan({ founding, kubernetes: null }, cluster);
   };
   const SITES =
     "sites:\n  east: {}\n  west:\n    follow: { site: east, hosts: [e1], secret: { file: link } }\n";
@@ -197,7 +197,7 @@ describe("a host's spec file", () => {
     "declared: {roles: {app: {password: {file: gone}}}}\n",
   ])("gives its links though its settings are refused: %j", async (settings) => {
     expect((await read("east", settings + SITES)).ok).toBe(false);
-    const links = await readPlan({ founding, kubernetes: null }, "east", "links");
+    const links = await readBootstrapPlan({ founding, kubernetes: null }, "east", "links");
     expect(links.ok && [links.value?.followers, links.value?.sections]).toEqual([[WEST], {}]);
   });
 

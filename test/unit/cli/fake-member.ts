@@ -2,7 +2,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { listenApi } from "../../../src/api/server/listen-api.ts";
-import { SPEC_FORM } from "../../../src/api/spec/spec-form.ts";
+import { SPEC_FILE_VALIDATOR } from "../../../src/api/spec/spec-form.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import type { CliPorts } from "../../../src/cli/client/ports.ts";
 import type { RecoverPorts } from "../../../src/cli/members/recover-ports.ts";
@@ -88,11 +88,11 @@ export async function startFakeMember(): Promise<FakeMember> {
           },
         },
         interrupted: interrupt.signal,
-        readerGone: () => new AbortController().signal,
+        stdoutClosedSignal: () => new AbortController().signal,
         newId: () => `key-${++ids}`,
         socketPathOf: async () => ok(socketPath),
         readClusters: nothing,
-        specForm: async () => SPEC_FORM,
+        loadSpecSchema: async () => SPEC_FILE_VALIDATOR,
         readLine: async () => null,
         readSecret: async () => null,
         readNewSecret: async () => null,

@@ -4,10 +4,10 @@
  */
 import { expect, test } from "bun:test";
 import { DATA_UNCHANGED_PHRASE } from "../../../src/cluster/adopt/existing-data.ts";
-import { completeMessage } from "../../../src/cluster/backup/backup.ts";
+import { backupCompletedMessage } from "../../../src/cluster/backup/backup.ts";
 import { describeStanzaLocation } from "../../../src/cluster/backup/backup-tool.ts";
 import { RESTORE_LOSS_TEXT } from "../../../src/cluster/backup/restore.ts";
-import { BY_PREFERRED_ZONE } from "../../../src/cluster/failover/placement.ts";
+import { FAILBACK_AUTHOR } from "../../../src/cluster/failover/placement.ts";
 import { WINDOW_AUTHOR } from "../../../src/cluster/members/window.ts";
 import { BACKUP_PHASE_PREFIX } from "../../../src/cluster/replication/backup-clone.ts";
 import {
@@ -18,8 +18,11 @@ import { EXITS_AT_START_PREFIX } from "../../../src/cluster/status/start-failure
 
 test.each([
   [RESTORE_LOSS_TEXT, "the data was restored to an earlier time"],
-  [completeMessage("b1", describeStanzaLocation("orders")), "b1 is complete in pgBackRest's stanza orders"],
-  [BY_PREFERRED_ZONE, "preferred zone"],
+  [
+    backupCompletedMessage("b1", describeStanzaLocation("orders")),
+    "b1 is complete in pgBackRest's stanza orders",
+  ],
+  [FAILBACK_AUTHOR, "preferred zone"],
   [WINDOW_AUTHOR, "maintenance window"],
   [BACKUP_PHASE_PREFIX, "from backup "],
   [PHASE_AWAITING_CHECKPOINT, "waiting for a checkpoint"],

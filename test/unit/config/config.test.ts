@@ -2,13 +2,13 @@ import { describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { nearest } from "../../../src/base/nearest.ts";
+import { mostSimilarName } from "../../../src/base/nearest.ts";
 import { readClusters } from "../../../src/config/clusters-file.ts";
 import { type MemberConfig, parseMemberConfig, readDataDir } from "../../../src/config/config.ts";
 import { findKeyLine } from "../../../src/config/config-diagnostics.ts";
 import { dataDirIn, loadMemberConfig, socketPathIn } from "../../../src/config/config-file.ts";
 import { parseHostPort } from "../../../src/config/host-port.ts";
-import { keysInData } from "../../../src/config/paths-in-data.ts";
+import { keysWithPathsInPgdata } from "../../../src/config/paths-in-data.ts";
 import { recorded } from "../../support/wording/outputs.ts";
 import { wording } from "../../support/wording/wording.ts";
 
@@ -490,8 +490,8 @@ test("the line of a key is found", () => {
 });
 
 test("the nearest valid word is suggested, if it is near", () => {
-  expect(nearest("adress", ["address", "name"])).toBe("address");
-  expect(nearest("colour", ["address", "name"])).toBeNull();
+  expect(mostSimilarName("adress", ["address", "name"])).toBe("address");
+  expect(mostSimilarName("colour", ["address", "name"])).toBeNull();
 });
 
 test("the API's own certificate needs both files, and they must exist", () => {
@@ -504,7 +504,7 @@ test("the API's own certificate needs both files, and they must exist", () => {
 });
 
 test("paths inside PostgreSQL's data directory are found, and those beside it are not", () => {
-  const keys = (more: string) => keysInData(accept(`${MINIMAL}${more}`));
+  const keys = (more: string) => keysWithPathsInPgdata(accept(`${MINIMAL}${more}`));
   expect(keys('backup-dir = "/database"')).toEqual([]);
   expect(keys('backup-dir = "/data/"\n[backup]\nwal-dir = "/data/wal"')).toEqual([
     "postgres.backup-dir",

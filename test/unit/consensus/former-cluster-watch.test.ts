@@ -11,7 +11,7 @@ import type {
 } from "../../../src/cluster/members/former-clusters.ts";
 import { FormerClusterWatch } from "../../../src/consensus/former-cluster-watch.ts";
 import { RecoveryEvidence } from "../../../src/consensus/recovery-evidence.ts";
-import { createAuthority, createKeyAndRequest, signMember } from "../../../src/peer/certificates.ts";
+import { createAuthority, createKeyAndRequest, signMemberRequest } from "../../../src/peer/certificates.ts";
 import { PeerTransport } from "../../../src/peer/transport.ts";
 import { clusterState, id } from "../../support/situation.ts";
 import { untilTrue } from "../../support/until.ts";
@@ -38,7 +38,12 @@ async function host(
 ) {
   const memberId = id(name);
   const { privateKeyPem, csrPem } = await createKeyAndRequest(name);
-  const signed = await signMember(authority, csrPem, { memberId, name, hosts: [], clusterId }, Date.now());
+  const signed = await signMemberRequest(
+    authority,
+    csrPem,
+    { memberId, name, hosts: [], clusterId },
+    Date.now(),
+  );
   if (!signed.ok) throw new Error(signed.error);
   const proof = { certificatePem: signed.value, privateKeyPem, authorityPem: authority.certificatePem };
   const seen = {

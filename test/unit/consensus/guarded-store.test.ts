@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import type { Log } from "../../../src/base/log.ts";
-import { GuardedStore } from "../../../src/consensus/guarded-store.ts";
+import { FullDiskTolerantStore } from "../../../src/consensus/guarded-store.ts";
 import type { LogStore, StoreBatch } from "../../../src/raft/ports.ts";
 import { DiskFullError } from "../../../src/store/store-error.ts";
 
@@ -29,13 +29,13 @@ function world(answers: readonly (Error | "taken")[]) {
       return { index: 0 as LogIndex, term: 0 };
     },
   } as unknown as LogStore;
-  const guarded = new GuardedStore({
+  const guarded = new FullDiskTolerantStore({
     store,
-    keepReserve: () => {
+    refillDiskReserve: () => {
       at.looked += 1;
       return at.hasRoom;
     },
-    reuseSpace: () => {
+    checkpointToReuseWal: () => {
       at.reused += 1;
     },
     nowMs: () => at.nowMs,

@@ -3,7 +3,7 @@ import type { MemberId } from "../../../src/base/ids.ts";
 import {
   decideLeadershipTransfer,
   HEALTH_REPORT_AGE_MS_MAX,
-  LATE_DURATION_MS_MIN,
+  LATE_WAKEUP_PERIOD_MS_MIN,
   type LeadershipTransferView,
   type MemberHealthReport,
   TRANSFER_COOLDOWN_MS,
@@ -39,13 +39,14 @@ function view(
 }
 
 const SLOW = { slowCommits: 3, commitWorstMs: 400 };
-const LATE = { latenessMs: 260, lateSinceMs: NOW_MS - LATE_DURATION_MS_MIN };
+const LATE = { latenessMs: 260, lateSinceMs: NOW_MS - LATE_WAKEUP_PERIOD_MS_MIN };
 
 test("a healthy leader keeps the leadership, and so does one that was slow once or twice", () => {
   expect(decideLeadershipTransfer(view({})).kind).toBe("stay");
   expect(decideLeadershipTransfer(view({ slowCommits: 2, commitWorstMs: 900 })).kind).toBe("stay");
   expect(
-    decideLeadershipTransfer(view({ latenessMs: 260, lateSinceMs: NOW_MS - LATE_DURATION_MS_MIN + 1 })).kind,
+    decideLeadershipTransfer(view({ latenessMs: 260, lateSinceMs: NOW_MS - LATE_WAKEUP_PERIOD_MS_MIN + 1 }))
+      .kind,
   ).toBe("stay");
 });
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Log } from "../../../src/base/log.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import { loggedRules } from "../../../src/consensus/logged-rules.ts";
+import { rulesThatLogExceptions } from "../../../src/consensus/logged-rules.ts";
 import { clusterState } from "../../support/situation.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { command, tokenCommand } from "../store/sample.ts";
@@ -10,7 +10,7 @@ test("the log has the exception of a failed command, and nothing about others", 
   const logged: unknown[] = [];
   const quiet = () => {};
   const log: Log = { error: (...said) => logged.push(said), warn: quiet, info: quiet, debug: quiet };
-  const { apply } = loggedRules(log);
+  const { apply } = rulesThatLogExceptions(log);
   const state = clusterState({ featureLevel: 5 });
   expect(apply(state, tokenCommand("a")).outcome).toEqual({ ok: true });
   expect(logged).toEqual([]);

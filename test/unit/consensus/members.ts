@@ -13,7 +13,7 @@ import { type ConsensusOptions, startConsensus } from "../../../src/consensus/co
 import { createAuthority } from "../../../src/peer/certificates.ts";
 import type { EngineLimits } from "../../../src/raft/engine/limits.ts";
 import { bootstrapEntries } from "../../../src/raft/node.ts";
-import { formStore, joinStore } from "../../../src/store/identity.ts";
+import { createStoreForNewCluster, joinStore } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
@@ -49,7 +49,7 @@ export type MemberSetup = Omit<ConsensusOptions, "clock" | "log" | "onFatal">;
 /** What a release's members are made of. */
 export interface Code {
   readonly startConsensus: typeof startConsensus;
-  readonly formStore: typeof formStore;
+  readonly formStore: typeof createStoreForNewCluster;
   readonly joinStore: typeof joinStore;
   readonly bootstrapEntries: typeof bootstrapEntries;
   readonly encodeCommand: typeof encodeCommand;
@@ -58,7 +58,7 @@ export interface Code {
 
 export const THIS_RELEASE: Code = {
   startConsensus,
-  formStore,
+  formStore: createStoreForNewCluster,
   joinStore,
   bootstrapEntries,
   encodeCommand,

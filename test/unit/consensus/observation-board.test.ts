@@ -106,7 +106,7 @@ test("hearing a member again is not a change, and a removed member is forgotten"
   board.recordContact(M2, 400);
   expect(seen(board)?.heardAtMs).toBe(400);
   expect(board.version).toBe(version);
-  board.keepOnly(new Set([M1]));
+  board.forgetStatusesExcept(new Set([M1]));
   expect(seen(board)).toBeUndefined();
 });
 
@@ -140,11 +140,11 @@ test("a joining member that replays old configurations does not forget who is co
   const board = new ObservationBoard(M1);
   board.setLeader(M1);
   board.setConnected(M2, true);
-  board.keepOnly(new Set([M1]));
+  board.forgetStatusesExcept(new Set([M1]));
   board.recordStatus(M2, aged(1), 100);
   expect(seen(board)?.isConnected).toBe(true);
   board.setConnected(M2, false);
-  board.keepOnly(new Set([M1]));
+  board.forgetStatusesExcept(new Set([M1]));
   board.recordStatus(M2, aged(2), 100);
   expect(seen(board)?.isConnected).toBe(false);
 });

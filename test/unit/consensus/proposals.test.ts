@@ -3,9 +3,9 @@ import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
 import type { EntryData } from "../../../src/cluster/command-codec.ts";
 import type { ProposeResult } from "../../../src/cluster/consensus.ts";
 import {
-  type Acceptance,
   type ProposalPorts,
   Proposals,
+  type ProposalVerdict,
 } from "../../../src/consensus/proposals/proposals.ts";
 import { PeerError } from "../../../src/peer/peer-error.ts";
 import type { CommandReply } from "../../../src/store/command-reply.ts";
@@ -36,7 +36,7 @@ function newWorld(ports: Partial<ProposalPorts> = {}, countMax = 100) {
   const proposals = new Proposals(
     {
       leader: () => null,
-      proposeLocally: (data): Acceptance => {
+      proposeLocally: (data): ProposalVerdict => {
         asked.push(inWords(data));
         return { ok: true, id: at(asked.length) };
       },
@@ -92,11 +92,11 @@ test("without a leader nothing was proposed; if a leader accepted the command, t
 test("an entry that was lost with its leader is proposed again, and answered once", async () => {
   const { proposals, asked, add } = world({});
   const result = add("a", 60_000);
-  proposals.raftChanged(1 as Term, M2, 0 as LogIndex);
+  proposals.onRaftStatusChanged(1 as Term, M2, 0 as LogIndex);
   expect(asked).toEqual(["a"]);
-  proposals.raftChanged(2 as Term, M2, 0 as LogIndex);
+  proposals.onRaftStatusChanged(2 as Term, M2, 0 as LogIndex);
   expect(asked).toEqual(["a", "a"]);
-  proposals.raftChanged(2 as Term, M2, 9 as LogIndex);
+  proposals.onRaftStatusChanged(2 as Term, M2, 9 as LogIndex);
   expect(asked).toEqual(["a", "a", "a"]);
   proposals.replied(done("a"));
   expect(await result).toEqual(DONE);
@@ -110,7 +110,7 @@ test("a final refusal ends the proposal at once", async () => {
 
 test("a new leader is asked although the old one has not answered, and the old one's late answer does not count", async () => {
   let leader = "00000000-0000-4000-8000-000000000007" as MemberId;
-  const answers: ((acceptance: Acceptance) => void)[] = [];
+  const answers: ((acceptance: ProposalVerdict) => void)[] = [];
   const asked: MemberId[] = [];
   const { proposals, add } = world({
     leader: () => leader,
@@ -121,7 +121,7 @@ test("a new leader is asked although the old one has not answered, and the old o
   });
   const result = add("a", 60_000);
   leader = M2;
-  proposals.raftChanged(2 as Term, M2, 0 as LogIndex);
+  proposals.onRaftStatusChanged(2 as Term, M2, 0 as LogIndex);
   expect(asked).toEqual(["00000000-0000-4000-8000-000000000007" as MemberId, M2]);
   answers[0]?.({ ok: false, reason: "late", isFinal: true });
   answers[1]?.({ ok: true, id: at(4, 2) });
@@ -178,7 +178,7 @@ describe("the session of a proposing member", () => {
     const { proposals, asked, add } = newWorld();
     void add("a", 60_000);
     proposals.replied(opened("client1"));
-    proposals.raftChanged(2 as Term, M2, 0 as LogIndex);
+    proposals.onRaftStatusChanged(2 as Term, M2, 0 as LogIndex);
     expect(asked.slice(1)).toEqual(["a client1 1/0", "a client1 1/0"]);
     proposals.close();
   });
@@ -188,7 +188,7 @@ describe("the session of a proposing member", () => {
     const once = add("a", 60_000);
     const twice = add("b", 60_000);
     proposals.replied(opened("client1"));
-    proposals.raftChanged(2 as Term, M2, 1 as LogIndex);
+    proposals.onRaftStatusChanged(2 as Term, M2, 1 as LogIndex);
     // Both have been proposed twice by now; a third is proposed once.
     const fresh = add("c", 60_000);
     const unknown = (commandId: string, sequence: number): CommandReply => ({

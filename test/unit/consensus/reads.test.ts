@@ -36,13 +36,13 @@ test("a read waits until everything that was committed before it is applied here
   at.applied = 4;
   const read = add();
   expect(asked).toEqual([1]);
-  reads.onLocalIndexes([{ id: 1, index: index(6) }]);
+  reads.onLocalReadIndexes([{ id: 1, index: index(6) }]);
   await settled();
   at.applied = 5;
-  reads.raftChanged();
+  reads.onRaftStatusChanged();
   expect(await Promise.race([read, Promise.resolve("waits")])).toBe("waits");
   at.applied = 7;
-  reads.raftChanged();
+  reads.onRaftStatusChanged();
   expect(await read).toEqual({ kind: "reached", index: index(7) });
 });
 
@@ -52,26 +52,26 @@ test("reads that arrive during a question to the leader share the next one, neve
   const first = add();
   const later = [add(), add()];
   expect(asked).toEqual([1]);
-  reads.onLocalIndexes([{ id: 1, index: index(5) }]);
+  reads.onLocalReadIndexes([{ id: 1, index: index(5) }]);
   expect((await first).kind).toBe("reached");
   await settled();
   expect(asked).toEqual([1, 2]);
-  reads.onLocalIndexes([{ id: 2, index: index(5) }]);
+  reads.onLocalReadIndexes([{ id: 2, index: index(5) }]);
   expect((await Promise.all(later)).map(({ kind }) => kind)).toEqual(["reached", "reached"]);
 });
 
 test("a failed attempt is repeated under another number, and a late answer to the first confirms nothing", async () => {
   const { at, asked, reads, add } = world();
   const read = add();
-  reads.onLocalIndexes([{ id: 1, index: null }]);
+  reads.onLocalReadIndexes([{ id: 1, index: null }]);
   while (asked.length < 2) await settled();
   expect(asked).toEqual([1, 2]);
-  reads.onLocalIndexes([{ id: 1, index: index(0) }]);
+  reads.onLocalReadIndexes([{ id: 1, index: index(0) }]);
   expect(await Promise.race([read, settled().then(() => "waits")])).toBe("waits");
-  reads.onLocalIndexes([{ id: 2, index: index(3) }]);
+  reads.onLocalReadIndexes([{ id: 2, index: index(3) }]);
   await settled();
   at.applied = 3;
-  reads.raftChanged();
+  reads.onRaftStatusChanged();
   expect((await read).kind).toBe("reached");
 });
 
@@ -84,7 +84,7 @@ test("after a change of the leader the new one is asked, and late answers of the
   at.applied = 10;
   const read = add();
   at.leader = M2;
-  reads.raftChanged();
+  reads.onRaftStatusChanged();
   answers.get(M1)?.(index(1));
   expect(await Promise.race([read, settled().then(() => "waits")])).toBe("waits");
   while (!answers.has(M2)) await settled();

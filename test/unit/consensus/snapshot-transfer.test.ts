@@ -79,7 +79,7 @@ describe("the leader's side", () => {
         writeFileSync(path, bytes);
         return stored(bytes);
       },
-      find: () => (existsSync(path) ? stored(readFileSync(path)) : null),
+      findExistingSnapshot: () => (existsSync(path) ? stored(readFileSync(path)) : null),
       isUsable: () => at.isUsable,
       offer: (to, offer) => {
         offers.push([to, offer.id]);
@@ -263,9 +263,9 @@ describe("the follower's side", () => {
     at.cutAfterCalls = 1;
     download.offered(id(1), offer);
     await eventually(() => asked.length === 1);
-    download.abandonUnless(id(1), 3 as Term);
+    download.abandonUnlessOfferedBy(id(1), 3 as Term);
     expect(download.isRunning).toBe(true);
-    download.abandonUnless(id(2), 4 as Term);
+    download.abandonUnlessOfferedBy(id(2), 4 as Term);
     expect([download.isRunning, readdirSync(directory).length]).toEqual([false, 1]);
     download.offered(id(2), { ...offer, id: sha256(new Uint8Array([2])), term: 4 as Term });
     expect(readdirSync(directory)).not.toContain(`incoming-${offer.id}`);

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { changedPartsOf, withParts } from "../../../src/consensus/state-parts.ts";
+import { applyStateDelta, stateDeltaOf } from "../../../src/consensus/state-parts.ts";
 import { stateOf } from "../api/fixture.ts";
 
 /** As from one thread to the other. */
 function told(before: ClusterState | null, known: ClusterState | null, after: ClusterState): ClusterState {
-  return withParts(known, structuredClone(changedPartsOf(before, after)));
+  return applyStateDelta(known, structuredClone(stateDeltaOf(before, after)));
 }
 
 test("a receiver of all changes has the complete state, and unchanged parts keep their identity", () => {
@@ -18,7 +18,7 @@ test("a receiver of all changes has the complete state, and unchanged parts keep
   expect(knownSecond).toEqual(second);
   expect(Object.keys(knownSecond).sort()).toEqual(Object.keys(second).sort());
   expect(knownSecond.spec).toBe(knownFirst.spec);
-  expect(changedPartsOf(first, second)).toEqual({
+  expect(stateDeltaOf(first, second)).toEqual({
     changed: { failoverCount: 9, acceptedLoss: null },
     gone: ["pauses"],
   });

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
 import { STATUS_REPEAT_INTERVAL_MS, StatusExchange } from "../../../src/consensus/status/status-exchange.ts";
-import { type AgedStatus, type HostReport, parseAges } from "../../../src/peer/status-codec.ts";
+import { type AgedStatus, type HostReport, parseStatusAges } from "../../../src/peer/status-codec.ts";
 import type { Message } from "../../../src/raft/engine/message.ts";
 import { M1, M2 } from "../store/sample.ts";
 import { status } from "./members.ts";
@@ -76,12 +76,12 @@ test("a changed status is sent at once, an unchanged one to an older release now
   expect(sent).toHaveLength(1);
   exchange.publish(status(M1, 3, "news"), 1000);
   expect(sent).toHaveLength(2);
-  exchange.agesToSendWith(answer(M1, M2));
+  exchange.statusAgesToSendWith(answer(M1, M2));
   at.nowMs += STATUS_REPEAT_INTERVAL_MS - 1;
-  exchange.agesToSendWith(answer(M1, M2));
+  exchange.statusAgesToSendWith(answer(M1, M2));
   expect(sent).toHaveLength(2);
   at.nowMs += 1;
-  exchange.agesToSendWith(answer(M1, M2));
+  exchange.statusAgesToSendWith(answer(M1, M2));
   expect(sent).toHaveLength(3);
 });
 
@@ -107,7 +107,7 @@ test("reports about hosts and states are kept as long as the member exists; old 
   const { stateHash: _stateHash, ...health } = HOST;
   expect(exchange.health).toEqual([expect.objectContaining({ ...health, memberId: M2, atMs: at.nowMs })]);
   expect(exchange.hashes).toEqual([{ memberId: M2, index: 7 as LogIndex, hash: "ab" }]);
-  exchange.keepOnly(new Set([M1, M3]));
+  exchange.forgetMembersExcept(new Set([M1, M3]));
   expect([exchange.health, exchange.hashes]).toEqual([[], []]);
 });
 
@@ -144,8 +144,9 @@ function trio() {
   );
   const of = (id: MemberId) => all[ids.indexOf(id)] ?? expect.unreachable();
   const carry = (message: Message) => {
-    const ages = of(message.from).agesToSendWith(message);
-    if (ages !== null) of(message.to).receiveAges(message.from, parseAges(JSON.parse(JSON.stringify(ages))));
+    const ages = of(message.from).statusAgesToSendWith(message);
+    if (ages !== null)
+      of(message.to).receiveStatusAges(message.from, parseStatusAges(JSON.parse(JSON.stringify(ages))));
   };
   const beat = (times: number) => {
     for (let round = 0; round < times; round += 1) {

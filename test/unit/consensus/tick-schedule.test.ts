@@ -7,7 +7,7 @@ const HEARTBEAT = 15;
 test("a leader sleeps until its next heartbeat, and counts all of that time", () => {
   const schedule = new TickSchedule(1000);
   expect(schedule.plan(1000, HEARTBEAT)).toBe(75);
-  expect(schedule.takeDueTicks(1075)).toEqual({ ticks: 15, lostTicks: 0 });
+  expect(schedule.takeDueTicks(1075)).toEqual({ ticks: 15, overdueTicks: 0 });
   // A millisecond late is made good at the next one.
   expect(schedule.plan(1076, HEARTBEAT)).toBe(74);
   expect(schedule.takeDueTicks(1150).ticks).toBe(15);
@@ -17,7 +17,7 @@ test("a follower counts from the last heartbeat, however rarely it wakes", () =>
   const schedule = new TickSchedule(0);
   expect(schedule.plan(0, 4 * HEARTBEAT)).toBe(300);
   for (const heardAtMs of [75, 150, 225, 298]) schedule.onLeaderContact(heardAtMs);
-  expect(schedule.takeDueTicks(300)).toEqual({ ticks: 0, lostTicks: 0 });
+  expect(schedule.takeDueTicks(300)).toEqual({ ticks: 0, overdueTicks: 0 });
   expect(schedule.plan(300, 4 * HEARTBEAT)).toBe(298);
   expect(schedule.takeDueTicks(598).ticks).toBe(60);
   expect(schedule.plan(598, null)).toBe(10);
@@ -37,9 +37,9 @@ test("a pause of the process counts as one tick for a follower's election timeou
   expect(schedule.isLate(10 + TICK_MS)).toBe(false);
   expect(schedule.isLate(5000)).toBe(true);
   expect(schedule.lateMs(5000)).toBe(4990);
-  expect(schedule.takeDueTicks(5000)).toEqual({ ticks: 3, lostTicks: 997 });
+  expect(schedule.takeDueTicks(5000)).toEqual({ ticks: 3, overdueTicks: 997 });
   schedule.plan(5000, null);
-  expect(schedule.takeDueTicks(5010)).toEqual({ ticks: 2, lostTicks: 0 });
+  expect(schedule.takeDueTicks(5010)).toEqual({ ticks: 2, overdueTicks: 0 });
 });
 
 test("a delay counts once, even if messages that waited in the sockets change the schedule before a tick", () => {
@@ -48,8 +48,8 @@ test("a delay counts once, even if messages that waited in the sockets change th
   expect(schedule.isLate(5000)).toBe(true);
   // Somebody asked for a vote meanwhile: another role, another plan.
   schedule.plan(5001, null);
-  expect(schedule.takeDueTicks(5001)).toEqual({ ticks: 3, lostTicks: 997 });
-  expect(schedule.takeDueTicks(5011)).toEqual({ ticks: 2, lostTicks: 0 });
+  expect(schedule.takeDueTicks(5001)).toEqual({ ticks: 3, overdueTicks: 997 });
+  expect(schedule.takeDueTicks(5011)).toEqual({ ticks: 2, overdueTicks: 0 });
 });
 
 test("after a delay a heartbeat from the leader resets the election timeout", () => {
@@ -85,7 +85,7 @@ test("an event takes the ticks of the sleep that it interrupts, and leaves a del
   expect(schedule.takeElapsedTicks(402)).toBe(80);
   expect([schedule.sleepsBeyond(HEARTBEAT), schedule.sleepsBeyond(20)]).toEqual([true, false]);
   expect(schedule.takeElapsedTicks(5000)).toBe(20);
-  expect(schedule.takeDueTicks(5000)).toEqual({ ticks: 1, lostTicks: 899 });
+  expect(schedule.takeDueTicks(5000)).toEqual({ ticks: 1, overdueTicks: 899 });
 });
 
 test("a follower's pause does not count against a leadership that it gets later", () => {
@@ -94,5 +94,5 @@ test("a follower's pause does not count against a leadership that it gets later"
   schedule.onLeaderContact(5000);
   schedule.plan(5000, 145);
   schedule.plan(5100, HEARTBEAT);
-  expect(schedule.takeDueTicks(5100).lostTicks).toBe(0);
+  expect(schedule.takeDueTicks(5100).overdueTicks).toBe(0);
 });

@@ -3,9 +3,14 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CONSOLE_WRITES } from "../../../src/api/console/console-writes.ts";
-import { type AnyParts, targetOf } from "../../../src/api/server/typed-request.ts";
-import { type ConsoleAction, commandOf, planOf, whyNoAction } from "../../../src/console/acting/plans.ts";
+import { CONSOLE_WRITE_ROUTES } from "../../../src/api/console/console-writes.ts";
+import { type AnyRequestInputs, pathWithQueryOf } from "../../../src/api/server/typed-request.ts";
+import {
+  actionPlanOf,
+  type ConsoleAction,
+  commandLineOfPlan,
+  whyActionsAreDisabled,
+} from "../../../src/console/acting/plans.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { startFakeMember } from "../cli/fake-member.ts";
 import { HEALTHY, memberWith } from "./cluster-of.ts";
@@ -69,35 +74,38 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test.each(ACTS.map((act) => [commandOf(planOf(act, CLUSTER)), act] as const))("%s", async (line, act) => {
-  const { stdout } = Bun.spawnSync(["sh", "-c", `guacamole() { printf '%s\\n' "$@"; }; ${line}`]);
-  writes.length = 0;
-  await member.guacamole([...stdout.toString().trimEnd().split("\n"), "--socket", socket]);
-  const { route, parts } = planOf(act, CLUSTER).write;
-  const [method, path = ""] = route.split(" ");
-  expect(writes).toEqual([
-    [method, targetOf(path, parts).replaceAll("'", "%27"), (parts as AnyParts).body ?? {}],
-  ]);
-});
+test.each(ACTS.map((act) => [commandLineOfPlan(actionPlanOf(act, CLUSTER)), act] as const))(
+  "%s",
+  async (line, act) => {
+    const { stdout } = Bun.spawnSync(["sh", "-c", `guacamole() { printf '%s\\n' "$@"; }; ${line}`]);
+    writes.length = 0;
+    await member.guacamole([...stdout.toString().trimEnd().split("\n"), "--socket", socket]);
+    const { route, parts } = actionPlanOf(act, CLUSTER).write;
+    const [method, path = ""] = route.split(" ");
+    expect(writes).toEqual([
+      [method, pathWithQueryOf(path, parts).replaceAll("'", "%27"), (parts as AnyRequestInputs).body ?? {}],
+    ]);
+  },
+);
 
 test("a ticket opens no write that has no button", () => {
   const used = new Set([
-    ...ACTS.map((act) => planOf(act, CLUSTER).write.route),
+    ...ACTS.map((act) => actionPlanOf(act, CLUSTER).write.route),
     "DELETE /v1/console/session",
   ]);
-  expect(used).toEqual(new Set(CONSOLE_WRITES));
+  expect(used).toEqual(new Set(CONSOLE_WRITE_ROUTES));
 });
 
 test("a switchover is not sent to another member than the chosen one", () => {
-  expect(planOf({ kind: "switchover", to: "m3", interrupt: false }, CLUSTER).objection).toBe(
+  expect(actionPlanOf({ kind: "switchover", to: "m3", interrupt: false }, CLUSTER).objection).toBe(
     wording("cannot-take-over-now", "m3"),
   );
 });
 
 test("nothing is offered on an old answer, or without a leader", () => {
-  expect(whyNoAction(HEALTHY, false)).toBeNull();
-  expect(whyNoAction(HEALTHY, true)).toContain(wording("nothing-can-be-changed"));
-  expect(whyNoAction({ ...HEALTHY, raft: { ...HEALTHY.raft, leader: null } }, false)).toContain(
+  expect(whyActionsAreDisabled(HEALTHY, false)).toBeNull();
+  expect(whyActionsAreDisabled(HEALTHY, true)).toContain(wording("nothing-can-be-changed"));
+  expect(whyActionsAreDisabled({ ...HEALTHY, raft: { ...HEALTHY.raft, leader: null } }, false)).toContain(
     wording("read-only"),
   );
 });
@@ -107,5 +115,7 @@ test.each([
   [{ kind: "restart", onlyIfPending: false }, wording("commits-would-wait")],
   [{ kind: "restart-member", member: "m2" }, wording("commits-would-wait")],
 ] as const)("with one standby left, %j is not promised", (act, objection) => {
-  expect(planOf(act, { ...CLUSTER, members: CLUSTER.members.slice(0, 2) }).objection).toContain(objection);
+  expect(actionPlanOf(act, { ...CLUSTER, members: CLUSTER.members.slice(0, 2) }).objection).toContain(
+    objection,
+  );
 });

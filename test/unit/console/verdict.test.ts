@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { verdictOf } from "../../../src/console/now/verdict.ts";
+import { statusBannerOf } from "../../../src/console/now/verdict.ts";
 import { durabilityOf } from "../../../src/console/parts/durability.ts";
 import { regex, wording } from "../../support/wording/wording.ts";
 import { HEALTHY, memberWith } from "./cluster-of.ts";
@@ -14,7 +14,7 @@ const STOPPED = {
 const LEADERLESS = { ...HEALTHY.raft, leader: null };
 
 test("a healthy cluster accepts writes, and its primary's name keeps its case", () => {
-  expect(verdictOf(HEALTHY, false)).toMatchObject({
+  expect(statusBannerOf(HEALTHY, false)).toMatchObject({
     tone: "good",
     headline: wording("writes-are-accepted"),
     reason: expect.stringMatching(regex`^${wording("accepts-writes-and-synchronous", "m1")}`),
@@ -22,7 +22,7 @@ test("a healthy cluster accepts writes, and its primary's name keeps its case", 
 });
 
 test("one that does not says since when, and why", () => {
-  expect(verdictOf(STOPPED, false)).toEqual({
+  expect(statusBannerOf(STOPPED, false)).toEqual({
     tone: "bad",
     headline: wording("writes-are-not-accepted"),
     reason: "The primary m1 cannot be reached.",
@@ -34,7 +34,7 @@ test.each([
   ["paused", { pauses: ["storage"] }],
   ["without a leader", { raft: LEADERLESS }],
 ])("one that is %s accepts them, and is not called well", (_what, over) => {
-  expect(verdictOf({ ...HEALTHY, ...over }, false)).toMatchObject({
+  expect(statusBannerOf({ ...HEALTHY, ...over }, false)).toMatchObject({
     tone: "warn",
     headline: wording("writes-are-accepted"),
   });
@@ -42,14 +42,14 @@ test.each([
 
 test("X1: an old answer is neither yes nor no", () => {
   for (const cluster of [HEALTHY, STOPPED])
-    expect(verdictOf(cluster, true)).toMatchObject({
+    expect(statusBannerOf(cluster, true)).toMatchObject({
       tone: "unknown",
       headline: expect.stringMatching(regex`^${wording("no-answer")}`),
     });
 });
 
 test("X1: a member that is cut off does not speak for the others", () => {
-  const { headline, tone } = verdictOf({ ...STOPPED, raft: LEADERLESS, isCutOff: true }, false);
+  const { headline, tone } = statusBannerOf({ ...STOPPED, raft: LEADERLESS, isCutOff: true }, false);
   expect(headline).toContain(wording("cannot-tell"));
   expect(tone).toBe("bad");
 });
@@ -62,13 +62,13 @@ test.each([
   "the banner begins with the worst warning, and has its colour: %s",
   (severity, tone, headline) => {
     const warnings = [{ code: "disk-full" as const, severity, text: "First. Second.", hint: "" }];
-    expect(verdictOf({ ...HEALTHY, warnings }, false)).toMatchObject({ tone, headline });
-    expect(verdictOf({ ...STOPPED, warnings }, false).headline).toBe(wording("writes-are-not-accepted"));
+    expect(statusBannerOf({ ...HEALTHY, warnings }, false)).toMatchObject({ tone, headline });
+    expect(statusBannerOf({ ...STOPPED, warnings }, false).headline).toBe(wording("writes-are-not-accepted"));
   },
 );
 
 test("X1: a primary that is read-only by default is not said to accept writes", () => {
-  expect(verdictOf({ ...HEALTHY, isReadOnlyByDefault: true }, false)).toMatchObject({
+  expect(statusBannerOf({ ...HEALTHY, isReadOnlyByDefault: true }, false)).toMatchObject({
     tone: "bad",
     headline: wording("writes-are-refused-by-default"),
   });
@@ -77,6 +77,6 @@ test("X1: a primary that is read-only by default is not said to accept writes", 
 test("a member whose state is not known, and commits that wait for nobody, are not called well", () => {
   const warnings = [{ code: "commits-unguarded" as const, text: "", hint: "" }];
   for (const over of [{ members: [memberWith("m2", { state: "unknown" })] }, { warnings }])
-    expect(verdictOf({ ...HEALTHY, ...over }, false).tone).toBe("warn");
+    expect(statusBannerOf({ ...HEALTHY, ...over }, false).tone).toBe("warn");
   expect(durabilityOf({ ...HEALTHY, warnings }).short).toBe(wording("some-on-one-host"));
 });

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { quoteShellArgument } from "../../../src/cluster/replication/slot-advice.ts";
-import { renderSpan, splitAdvice } from "../../../src/console/parts/format-text.ts";
+import { formatTimeSpan, splitProseAndCommands } from "../../../src/console/parts/format-text.ts";
 
 test.each([
   [-5, "0 s"],
@@ -9,11 +9,11 @@ test.each([
   [185_000, "3 min 5 s"],
   [17 * 3_600_000 + 60_000, "17 h"],
   [26 * 3_600_000, "1 day 2 h"],
-])("%d ms are %s", (durationMs, text) => expect(renderSpan(durationMs)).toBe(text));
+])("%d ms are %s", (durationMs, text) => expect(formatTimeSpan(durationMs)).toBe(text));
 
 test("a command is cut out of advice whole, whatever its arguments hold", () => {
   const command = `guacamole role show ${quoteShellArgument(`o'neil "jr"`)}`;
-  expect(splitAdvice(`The primary's log, or '${command}', says why.`)).toEqual([
+  expect(splitProseAndCommands(`The primary's log, or '${command}', says why.`)).toEqual([
     "The primary's log, or ",
     command,
     ", says why.",

@@ -203,7 +203,7 @@ const table: readonly (readonly [string, MemberView, string])[] = [
     view(
       { kind: "absent" },
       clusterState({ members: [member("m1"), member("m2", { data: "none" }), member("m3")] }),
-      { isUnproven: true },
+      { mayBeHostCopy: true },
     ),
     "meeting-others",
   ],
@@ -1054,7 +1054,7 @@ function configured(plan: Plan): unknown {
 }
 
 test("PostgreSQL starts once somebody can have said that this host is a copy", () => {
-  expect(say(decideMember(view(STOPPED, clusterState(), { isUnproven: true })))).toBe("meeting-others");
+  expect(say(decideMember(view(STOPPED, clusterState(), { mayBeHostCopy: true })))).toBe("meeting-others");
   expect(say(decideMember(view(STOPPED)))).toStartWith("starting");
 });
 

@@ -5,7 +5,7 @@ import type { ClusterSnapshot } from "../../../src/decision/cluster-snapshot.ts"
 import { decideRollout, type PodView } from "../../../src/decision/kubernetes/decide-rollout.ts";
 import {
   decideSpecWait,
-  newSpecWatch,
+  newSpecWaitState,
   type SpecObservation,
 } from "../../../src/decision/kubernetes/decide-spec-wait.ts";
 import { isUnreadyForPooler } from "../../../src/decision/kubernetes/pooler-readiness.ts";
@@ -59,7 +59,7 @@ describe("a change by Helm", () => {
 describe("the wait for a spec", () => {
   /** Each look has its second, the pods, and the time of a refusal or other fields. */
   function reasonsOf(...looks: readonly [number, string, (number | Partial<SpecObservation>)?][]) {
-    let watch = newSpecWatch(0);
+    let watch = newSpecWaitState(0);
     return looks.map(([second, letters, more = {}]) => {
       const fields = typeof more === "number" ? { verdict: { atMs: more, refusal: "no" } } : more;
       const look = { isApplied: false, verdict: null, pods: podsOf(letters), ...fields };

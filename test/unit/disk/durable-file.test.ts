@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { reserveSpace, writeDurably, writeReserved } from "../../../src/disk/durable-file.ts";
+import { reserveSpace, writeDurably, writeIntoReservedSpace } from "../../../src/disk/durable-file.ts";
 
 let directory: string;
 let path: string;
@@ -45,9 +45,9 @@ test("files that a crash has left do not matter", () => {
 
 test("reserved space works for longer and shorter contents", () => {
   reserveSpace(path, 100, 0o600);
-  writeReserved(path, "a longer text", 0o600);
+  writeIntoReservedSpace(path, "a longer text", 0o600);
   reserveSpace(path, 100, 0o600);
-  writeReserved(path, "short", 0o600);
+  writeIntoReservedSpace(path, "short", 0o600);
   expect(contents()).toBe("short");
   expect(readdirSync(directory)).toEqual(["kept"]);
 });

@@ -8,7 +8,7 @@ import type { HostFinding } from "../../../src/cli/members/host-finding.ts";
 import { judgeDisk } from "../../../src/doctor/disk.ts";
 import { examineHost } from "../../../src/doctor/examine-host.ts";
 import { examineSupervisor } from "../../../src/doctor/network.ts";
-import { selfSigned } from "../../../src/peer/certificates.ts";
+import { createSelfSignedCertificate } from "../../../src/peer/certificates.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
 import { recorded } from "../../support/wording/outputs.ts";
@@ -182,9 +182,9 @@ describe("doctor on a host", () => {
   test("reports certificates, hooks and CA files that would not work later", async () => {
     mkdirSync(join(root, "pg"), { mode: 0o777 });
     const [certificate, key] = [join(root, "api.crt"), join(root, "api.key")];
-    const own = await selfSigned("db.example.com", [], Date.now());
+    const own = await createSelfSignedCertificate("db.example.com", [], Date.now());
     writeFileSync(certificate, own.certificatePem);
-    writeFileSync(key, (await selfSigned("other", [], Date.now())).privateKeyPem);
+    writeFileSync(key, (await createSelfSignedCertificate("other", [], Date.now())).privateKeyPem);
     writeFileSync(join(root, "hook"), "#!/bin/sh\n", { mode: 0o644 });
     writeFileSync(join(root, "ca.pem"), "");
     const named = {

@@ -12,10 +12,10 @@ import { CustomCertificateFiles } from "../../../src/host/identity/custom-certif
 import {
   certificatesIn,
   createAuthority,
+  createSelfSignedCertificate,
   fingerprint,
   isSignedBy,
   readCertificate,
-  selfSigned,
 } from "../../../src/peer/certificates.ts";
 import { revocationListsIn, serialsRevokedBy } from "../../../src/peer/revocation-list.ts";
 import { type MemberTls, readMemberTls, writeMemberTls } from "../../../src/store/member-files.ts";
@@ -80,8 +80,8 @@ function keeperAgain(
     isUpToDate: async () => isUpToDate,
     own,
     takers,
-    installed,
-    earliness: 0,
+    postgresCertificates: installed,
+    renewalJitter: 0,
     clock: { nowMs: () => nowMs, wallMs: () => nowMs, sleep: () => Promise.resolve() },
     log,
   });
@@ -401,7 +401,7 @@ describe("the owner's certificate for the API", () => {
   const place = () => ({ certificateFile: join(directory, "own.crt"), keyFile: join(directory, "own.key") });
 
   async function put(): Promise<string> {
-    const { certificatePem, privateKeyPem } = await selfSigned("db.example.com", [], NOW);
+    const { certificatePem, privateKeyPem } = await createSelfSignedCertificate("db.example.com", [], NOW);
     writeFileSync(place().certificateFile, certificatePem);
     writeFileSync(place().keyFile, privateKeyPem);
     return certificatePem;
@@ -422,7 +422,7 @@ describe("the owner's certificate for the API", () => {
     expect(whyNot()).toContain(wording("read-text-cannot-be-read", "own.crt"));
     await put();
     expect(whyNot()).toBe("");
-    writeFileSync(place().keyFile, (await selfSigned("other", [], NOW)).privateKeyPem);
+    writeFileSync(place().keyFile, (await createSelfSignedCertificate("other", [], NOW)).privateKeyPem);
     expect(whyNot()).toContain(wording("does-not-belong-to-certificate"));
     writeFileSync(place().keyFile, "no key");
     expect(whyNot()).toContain(wording("has-no-private-key", "own.key"));
@@ -433,7 +433,7 @@ describe("the owner's certificate for the API", () => {
 
   test("is found among its CA's certificates, and with text around it", async () => {
     const own = await put();
-    const other = (await selfSigned("intermediate", [], NOW)).certificatePem;
+    const other = (await createSelfSignedCertificate("intermediate", [], NOW)).certificatePem;
     writeFileSync(place().certificateFile, `\ufeff# chain\r\n${other}\n${own}`);
     const { cert } = read().present;
     expect(certificatesIn(cert).map(fingerprint)).toEqual([own, other].map(fingerprint));

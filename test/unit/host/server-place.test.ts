@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { parseMemberConfig } from "../../../src/config/config.ts";
-import { ListenLocations, whyNotRelocate } from "../../../src/host/members/listen-locations.ts";
+import { ListenLocations, whyNewListenLocationFails } from "../../../src/host/members/listen-locations.ts";
 import { addressesToRecord } from "../../../src/host/members/membership.ts";
 import { wording } from "../../support/wording/wording.ts";
 
@@ -38,12 +38,12 @@ test("the server that was found at the start counts while an older supervisor do
   const places = new ListenLocations(configOf('socket-dir = "/nowhere/run"').postgres, false, found);
   places.update({ postmaster: { pid: 7, startedAtMs: 0 } });
   expect(places.withSocket({}).socketDirectory).toBe("/old");
-  expect(places.next.socketDirectory).toBe("/old");
+  expect(places.afterNextStart.socketDirectory).toBe("/old");
 });
 
 test("a server does not move away from the port that its file still advertises", () => {
   const { postgres } = configOf('listen = "0.0.0.0:5433"\nadvertise = "10.0.0.1:5432"');
-  expect(whyNotRelocate(postgres, RUNNING)).toContain(wording("advertise-still", "5432"));
+  expect(whyNewListenLocationFails(postgres, RUNNING)).toContain(wording("advertise-still", "5432"));
 });
 
 test("an address that is guessed keeps its host, and takes the port of listen", () => {

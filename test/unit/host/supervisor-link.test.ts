@@ -20,7 +20,7 @@ function linkTo(socketPath: string, clock: Clock): SupervisorLink {
     dataDirectory: dirname(socketPath),
     user: "postgres",
     start: null,
-    wanted: { binDirectory: null, namesPrograms: false, watchdog: null, environment: null },
+    desiredSettings: { binDirectory: null, namesPrograms: false, watchdog: null, environment: null },
     tls: () => {
       throw new Error("no certificates are installed on a disk that hangs");
     },

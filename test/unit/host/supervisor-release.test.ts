@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { err, ok, type Result } from "../../../src/base/result.ts";
-import { SupervisorRelease } from "../../../src/host/members/supervisor-release.ts";
+import { SupervisorReplacer } from "../../../src/host/members/supervisor-release.ts";
 import { INITIAL_FENCING_STATE } from "../../../src/supervisor/failover/fencing-state.ts";
-import { environmentId, type StartedWith } from "../../../src/supervisor/process/started-with.ts";
+import { environmentId, type SupervisorStartSettings } from "../../../src/supervisor/process/started-with.ts";
 import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -24,12 +24,12 @@ const CLONING = { kind: "clone", phase: "copying", doneBytes: null, totalBytes: 
 const ignore = () => undefined;
 const log = { error: ignore, warn: ignore, info: ignore, debug: ignore };
 
-const STARTED: StartedWith = { binDirectory: "/15/bin", watchdog: null, environment: "a" };
+const STARTED: SupervisorStartSettings = { binDirectory: "/15/bin", watchdog: null, environment: "a" };
 const wanted = { ...STARTED, namesPrograms: false };
 const WATCHDOG = { mode: "required", device: "/dev/watchdog1" } as const;
 
 function startedWith(
-  other: Partial<StartedWith>,
+  other: Partial<SupervisorStartSettings>,
   binDirectory = other.binDirectory ?? "/15/bin",
 ): SupervisorReport {
   return {
@@ -52,7 +52,7 @@ function member(outcome: Result<number, string>) {
   };
   const clock = { ...realClock, nowMs: () => nowMs };
   return {
-    release: new SupervisorRelease({ release: "new", wanted, replace, clock, log }),
+    release: new SupervisorReplacer({ release: "new", desiredSettings: wanted, replace, clock, log }),
     tries: () => tries,
     wait: (durationMs: number) => {
       nowMs += durationMs;
@@ -67,7 +67,7 @@ test("a supervisor of the member's release stays, one of another or an unknown r
   expect(tries()).toBe(0);
   release.handleReport(LOOK);
   release.handleReport(LOOK);
-  await release.settled();
+  await release.awaitReplacement();
   expect(tries()).toBe(1);
   expect(release.status).toEqual({ release: wording("or-older") });
   release.handleReport(ofRelease("new"));
@@ -83,7 +83,7 @@ test("the replacement waits for long work, and is retried at growing intervals, 
   for (let seconds = 0; seconds < 40; seconds += 1) {
     const before = tries();
     release.handleReport(ofRelease("old"));
-    await release.settled();
+    await release.awaitReplacement();
     if (tries() > before) triedAfter.push(seconds);
     wait(1_000);
   }
@@ -92,7 +92,13 @@ test("the replacement waits for long work, and is retried at growing intervals, 
 });
 
 test("a supervisor that somebody else starts stays, and the message says what to do", () => {
-  const release = new SupervisorRelease({ release: "new", wanted, replace: null, clock: realClock, log });
+  const release = new SupervisorReplacer({
+    release: "new",
+    desiredSettings: wanted,
+    replace: null,
+    clock: realClock,
+    log,
+  });
   release.handleReport(ofRelease("old"));
   expect(release.status?.whyKept).toContain(wording("restart-that-container"));
 });
@@ -110,7 +116,7 @@ test.each([
   ]);
   for (let looks = 0; looks < 3; looks += 1) {
     release.handleReport(startedWith(other));
-    await release.settled();
+    await release.awaitReplacement();
     wait(3_600_000);
   }
   expect(tries()).toBe(1);
@@ -132,9 +138,9 @@ test("a supervisor that somebody else starts has settings of its own, unless the
   silent.release.handleReport(separate);
   expect([silent.tries(), silent.release.notInForce]).toEqual([0, []]);
   const named = { ...wanted, watchdog: { ...WATCHDOG, device: "/dev/watchdog2" }, environment: null };
-  const sidecar = new SupervisorRelease({
+  const sidecar = new SupervisorReplacer({
     release: "new",
-    wanted: named,
+    desiredSettings: named,
     replace: null,
     clock: realClock,
     log,

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, openSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { textLine } from "../../../src/logging/text-line.ts";
+import { jsonLogLineToText } from "../../../src/logging/text-line.ts";
 import { OutputPipe } from "../../support/monitoring/output-pipe.ts";
 import { untilTrue } from "../../support/until.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -89,7 +89,7 @@ test("a line does not repeat a whole value", async () => {
 
 test("people get a line without punctuation, and nothing in it controls their terminal", () => {
   const record = { level: "warn", time: "2027-01-31T14:03:00.000Z", member: "m1", path: "/a b", left: 3 };
-  const line = textLine(JSON.stringify({ ...record, name: "\u001b[2J", event: "disk.full" }));
+  const line = jsonLogLineToText(JSON.stringify({ ...record, name: "\u001b[2J", event: "disk.full" }));
   expect(line).toBe(
     '2027-01-31T14:03:00.000Z WARN  disk.full member=m1 path="/a b" left=3 name="\\u001b[2J"\n',
   );

@@ -17,10 +17,10 @@ import { findWarnings } from "../../../src/api/status/warnings.ts";
 import { idleCheckIntervalMsOf } from "../../../src/cluster/failover/timeouts.ts";
 import type { MemberConfig } from "../../../src/config/config.ts";
 import { Notifier } from "../../../src/host/monitoring/notifier.ts";
-import { declareLoops } from "../../../src/main/loops.ts";
+import { createSideLoops } from "../../../src/main/loops.ts";
 import { Watchdog } from "../../../src/supervisor/failover/watchdog.ts";
 import { hostTime } from "../../../src/supervisor/process/host-time.ts";
-import { Programs } from "../../../src/supervisor/programs.ts";
+import { SelectedInstallation } from "../../../src/supervisor/programs.ts";
 import { createStateDirectory, statePaths } from "../../../src/supervisor/state-directory.ts";
 import { DiskWatch } from "../../../src/supervisor/status/disk-watch.ts";
 import { HealthResponder } from "../../../src/supervisor/status/health-responder.ts";
@@ -94,7 +94,7 @@ test.each([
     newId: () => "id",
     grantLocally: () => {},
     isRefusing: () => Promise.reject(new Error("no port is asked at rest")),
-    gatherFacts: () => expect.unreachable(),
+    gatherImpactFacts: () => expect.unreachable(),
     runBeforeSwitchoverHook: () => new Promise(() => {}),
   });
   const memberLoop = new MemberLoop({
@@ -102,13 +102,13 @@ test.each([
     bootId: "boot",
     life: 1,
     version: "test",
-    leading: () => leaderLoop.decision,
+    leaderDecision: () => leaderLoop.decision,
     local,
     hooks: null,
     reports: () => [],
   });
   const config = { dataDir: root, notify: null, pooler: null, kubernetes: null } as unknown as MemberConfig;
-  const { loops } = declareLoops(config, {
+  const { loops } = createSideLoops(config, {
     storeAddresses: () => expect.unreachable(),
     self: { ...common, newId: () => crypto.randomUUID(), status: () => memberLoop.status },
     wakeMember: () => memberLoop.wake(),
@@ -161,13 +161,13 @@ test("the timers of a supervisor that hears its member stay within their budget"
   const supervisor = new Supervisor({
     paths,
     rehearsalCommand: [],
-    installation: new Programs({ binDirectory: join(root, "bin"), version: "18.0", major: 18 }),
+    installation: new SelectedInstallation({ binDirectory: join(root, "bin"), version: "18.0", major: 18 }),
     release: "of the tests",
     superuserSystemUsers: [],
     clock,
     log: QUIET,
     onEvent: () => {},
-    front: { disks: () => [], onServer: () => undefined, onLease: () => undefined },
+    mainThread: { disks: () => [], onServer: () => undefined, onLease: () => undefined },
     hostTime: hostTime(),
     watchdog: new Watchdog({ mode: "off", open: () => expect.unreachable(), nowMs: clock.nowMs, log: QUIET }),
     memberGuard: null,
@@ -183,7 +183,7 @@ test("the timers of a supervisor that hears its member stay within their budget"
   const place = { secure: null, plain: null, program: process.execPath };
   const timing = { ...STATE.spec.timing, suspectMs: 6_500, isPatient: true } as const;
   const [state, calmMs] = [{ ...STATE, spec: { ...STATE.spec, timing } }, idleCheckIntervalMsOf(timing)];
-  responder.share(place, 1, calmMs);
+  responder.reopenSharedPorts(place, 1, calmMs);
   disks.setIdleInterval(calmMs);
   const relay = new HealthRelay({
     supervisor: {
@@ -207,7 +207,7 @@ test("the timers of a supervisor that hears its member stay within their budget"
   const looks = setInterval(() => {
     relay.recordObservationRequest();
     responder.recordObservationRequest(1);
-    disks.offer();
+    disks.startTestsIfDue();
     void supervisor.handle({ kind: "look", since: 0 });
   }, calmMs);
   const tooOften = await overspent(clock, { ...SUPERVISOR, "the test: wake-ups": 47 });

@@ -11,7 +11,7 @@ import { IDLE_FOREVER } from "../../../src/agent/wakeable-loop.ts";
 import { findWarnings } from "../../../src/api/status/warnings.ts";
 import { idleCheckIntervalMsOf } from "../../../src/cluster/failover/timeouts.ts";
 import type { MemberConfig } from "../../../src/config/config.ts";
-import { declareLoops } from "../../../src/main/loops.ts";
+import { createSideLoops } from "../../../src/main/loops.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
 import { consensusOf, postgresOf, STATE } from "../../support/resting-member.ts";
 import { id, NOW_MS } from "../../support/situation.ts";
@@ -49,14 +49,14 @@ test.each([
       bootId: "boot",
       life: 1,
       version: "test",
-      leading: () => null,
+      leaderDecision: () => null,
       local,
       hooks: null,
       reports: () => sideLoops.reports(memberLoop.status),
     });
     const config = { dataDir: root, ...features } as unknown as MemberConfig;
     const never = () => expect.unreachable();
-    const { loops } = declareLoops(config, {
+    const { loops } = createSideLoops(config, {
       storeAddresses: () => expect.unreachable(),
       self: { ...common, newId: () => crypto.randomUUID(), status: () => memberLoop.status },
       wakeMember: () => memberLoop.wake(),

@@ -10,7 +10,7 @@ const AT_REST = 0.005;
 function threadOn(clock: CountingClock, compileEagerly = (_: boolean): void => undefined) {
   let [usedMs, sinceMs, share, shrunk] = [0, clock.nowMs(), 0, 0];
   const used = () => usedMs + share * (clock.nowMs() - sinceMs);
-  void releaseMemoryWhenIdle(clock, { cpuTimeMs: used, compileEagerly, shrink: () => void shrunk++ });
+  void releaseMemoryWhenIdle(clock, { cpuTimeMs: used, compileEagerly, releaseMemory: () => void shrunk++ });
   return async (durationMs: number, nextShare: number) => {
     [usedMs, sinceMs, share, shrunk] = [used(), clock.nowMs(), nextShare, 0];
     await clock.pass(durationMs);

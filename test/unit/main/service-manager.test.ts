@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
 import { ServiceManager } from "../../../src/main/process/service-manager.ts";
-import { STAND_IN_VARIABLE } from "../../../src/supervisor/process/member-guard.ts";
+import { STARTED_BY_SUPERVISOR_VARIABLE } from "../../../src/supervisor/process/member-guard.ts";
 import { receiveUnix, type SyslogReceiver } from "../../support/history/syslog-receivers.ts";
 import { untilTrue } from "../../support/until.ts";
 import { createFake } from "../api/fixture.ts";
@@ -106,7 +106,7 @@ test.each([
 });
 
 test("a member that the supervisor started sends nothing to the service manager", async () => {
-  const own = managed({ ...WATCHED, [STAND_IN_VARIABLE]: "1" });
+  const own = managed({ ...WATCHED, [STARTED_BY_SUPERVISOR_VARIABLE]: "1" });
   own.notifyReady(() => true);
   own.notifyStopping();
   managed({}).notifyStopping();

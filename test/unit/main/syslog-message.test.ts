@@ -3,9 +3,9 @@ import fc from "fast-check";
 import {
   formatLocalSyslog,
   formatSyslog,
-  framed,
   type SyslogMessage,
-  withinLength,
+  truncateEntryValues,
+  withLengthPrefix,
 } from "../../../src/agent/history/syslog-message.ts";
 import { parseSyslogTarget, syslogTargetName } from "../../../src/config/syslog-target.ts";
 import { parseLocalSyslog, parseSyslog } from "../../support/history/syslog-receivers.ts";
@@ -62,7 +62,7 @@ describe("a syslog message", () => {
         });
         expect(severity).toBe({ error: 3, warning: 4, notice: 5 }[wished.severity]);
         expect(sequence).toBe(((wished.sequence - 1) % 2_147_483_647) + 1);
-        expect(framed(text)).toBe(`${Buffer.byteLength(text)} ${text}`);
+        expect(withLengthPrefix(text)).toBe(`${Buffer.byteLength(text)} ${text}`);
         const local = formatLocalSyslog(wished);
         expect(local).toMatch(/^[\x20-\x7e]*$/);
         expect(parseLocalSyslog(local)).toMatchObject({ facility, severity, content });
@@ -72,12 +72,12 @@ describe("a syslog message", () => {
 
   test("of an entry with many values contains fewer, and the number of missing ones", () => {
     const values = Array.from({ length: 20 }, (_, at) => ({ path: `p${at}`, after: "ä".repeat(300) }));
-    const short = withinLength({ values, untold: 2 }, 7_500);
+    const short = truncateEntryValues({ values, untold: 2 }, 7_500);
     expect(formatSyslog({ ...MESSAGE, content: short }).length).toBeLessThan(8_192);
     expect(short.values.length).toBeGreaterThan(0);
     expect(short.untold).toBe(22 - short.values.length);
-    expect(withinLength({ values, untold: 0 }, 100_000).values).toHaveLength(20);
-    expect(withinLength({ values, untold: 0 }, 1)).toEqual({ values: [], untold: 20 });
+    expect(truncateEntryValues({ values, untold: 0 }, 100_000).values).toHaveLength(20);
+    expect(truncateEntryValues({ values, untold: 0 }, 1)).toEqual({ values: [], untold: 20 });
   });
 });
 

@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { directoryCommands, quoted } from "../../../src/cluster/backup/archive-setting.ts";
+import { directoryArchiveCommands, quoteForWalCommand } from "../../../src/cluster/backup/archive-setting.ts";
 import { isWalCommand, runWal } from "../../../src/main/wal-command.ts";
 import { createArchiveMarker, removeArchiveMarker } from "../../../src/postgres/backup/directory-archive.ts";
 import { shellArchiveCommands } from "../../../src/postgres/backup/shell-archive.ts";
@@ -161,8 +161,8 @@ test("the archive of another cluster takes nothing, unless it has WAL of this on
 });
 
 describe.each([
-  ["after a removal of the executable", directoryCommands],
-  ["after a release", (directory: string) => shellArchiveCommands(quoted(directory))],
+  ["after a removal of the executable", directoryArchiveCommands],
+  ["after a release", (directory: string) => shellArchiveCommands(quoteForWalCommand(directory))],
 ])("%s", (_name, commandsFor) => {
   test("the commands archive and fetch, overwrite nothing, and write below no mount point", () => {
     const directory = at("it's 100% $odd");

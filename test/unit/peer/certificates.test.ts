@@ -9,12 +9,12 @@ import {
   certificatesIn,
   createAuthority,
   createKeyAndRequest,
+  createSelfSignedCertificate,
   fingerprint,
   isSignedBy,
   readCertificate,
-  renewMember,
-  selfSigned,
-  signMember,
+  renewMemberCertificate,
+  signMemberRequest,
 } from "../../../src/peer/certificates.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { CLUSTER, M1 } from "../store/sample.ts";
@@ -26,7 +26,7 @@ async function signed() {
   const authority = await createAuthority(CLUSTER, NOW);
   const { privateKeyPem, csrPem } = await createKeyAndRequest("whatever it claims");
   const subject = { memberId: M1, name: "m_1", hosts: ["10.0.0.1", "::1", "db1.example.com"] };
-  const certificate = await signMember(authority, csrPem, subject, NOW);
+  const certificate = await signMemberRequest(authority, csrPem, subject, NOW);
   if (!certificate.ok) throw new Error(certificate.error);
   return { authority, privateKeyPem, csrPem, certificatePem: certificate.value };
 }
@@ -100,27 +100,37 @@ test("a damaged request, or one that another key signed, gets no certificate", a
     [authority.certificatePem, unreadable],
     [forged, wording("is-not-signed")],
   ] as const) {
-    const answer = await signMember(authority, request, subject, NOW);
+    const answer = await signMemberRequest(authority, request, subject, NOW);
     expect(answer.ok ? "signed" : answer.error).toContain(why);
   }
 });
 
 test("a self-signed certificate is valid for a year", async () => {
-  const { certificatePem } = await selfSigned("m1", ["127.0.0.1"], NOW);
+  const { certificatePem } = await createSelfSignedCertificate("m1", ["127.0.0.1"], NOW);
   expect(Math.round((readCertificate(certificatePem).notAfterMs - NOW) / 86_400_000)).toBe(365);
 });
 
 test("a renewed certificate has the same key, and never outlives its CA", async () => {
   const { authority, privateKeyPem, certificatePem } = await signed();
   const subject = { memberId: M1, name: "m_1", hosts: ["10.0.0.9", "::1"] };
-  const renewed = await renewMember(authority, { certificatePem, privateKeyPem }, subject, NOW + 1_000);
+  const renewed = await renewMemberCertificate(
+    authority,
+    { certificatePem, privateKeyPem },
+    subject,
+    NOW + 1_000,
+  );
   const key = (pem: string) => new X509Certificate(pem).publicKey.export({ type: "spki", format: "pem" });
   expect(key(renewed)).toBe(key(certificatePem));
   expect(renewed).not.toBe(certificatePem);
   expect(isSignedBy(renewed, authority.certificatePem)).toBe(true);
   expect(readCertificate(renewed).names).toEqual([...alternativeNamesOf(subject)]);
   const { notAfterMs } = readCertificate(authority.certificatePem);
-  const last = await renewMember(authority, { certificatePem, privateKeyPem }, subject, notAfterMs - 1_000);
+  const last = await renewMemberCertificate(
+    authority,
+    { certificatePem, privateKeyPem },
+    subject,
+    notAfterMs - 1_000,
+  );
   expect(readCertificate(last).notAfterMs).toBe(notAfterMs);
 });
 
@@ -141,7 +151,7 @@ test("a new CA is valid whenever the old one was, has its own name, and both are
     const names = [next, authority].map((each) => new X509Certificate(each.certificatePem).subject);
     expect(names[0]).not.toBe(names[1]);
     const subject = { memberId: M1, name: "m_1", hosts: [] };
-    const anew = await signMember(next, csrPem, subject, NOW);
+    const anew = await signMemberRequest(next, csrPem, subject, NOW);
     if (!anew.ok) throw new Error(anew.error);
     const directory = mkdtempSync(join(tmpdir(), "guacamole-certificates-"));
     try {
@@ -165,7 +175,12 @@ test("a renewed certificate is valid whenever the old one was, however wrong the
   const before = readCertificate(certificatePem);
   for (const wallMs of [0, NOW - 300 * DAY, NOW, NOW + 1_000 * DAY]) {
     const subject = { memberId: M1, name: "m_1", hosts: [] };
-    const renewed = await renewMember(authority, { certificatePem, privateKeyPem }, subject, wallMs);
+    const renewed = await renewMemberCertificate(
+      authority,
+      { certificatePem, privateKeyPem },
+      subject,
+      wallMs,
+    );
     const { notBeforeMs, notAfterMs } = readCertificate(renewed);
     expect(notBeforeMs).toBeLessThanOrEqual(before.notBeforeMs);
     expect(notAfterMs).toBeGreaterThanOrEqual(before.notAfterMs);

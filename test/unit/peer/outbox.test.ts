@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type Delivery, Outbox } from "../../../src/peer/outbox.ts";
+import { type DeliveryPolicy, Outbox } from "../../../src/peer/outbox.ts";
 
 const frame = (name: string, bytes = 1) => new Uint8Array(bytes).fill(name.charCodeAt(0));
 const names = (outbox: Outbox) => {
@@ -8,10 +8,10 @@ const names = (outbox: Outbox) => {
     found.push(String.fromCharCode(next[0] ?? 0));
   return found.join("");
 };
-const once: Delivery = { kind: "once" };
-const repeated: Delivery = { kind: "repeated" };
-const urgent: Delivery = { kind: "urgent" };
-const latest = (topic: string): Delivery => ({ kind: "latest", topic });
+const once: DeliveryPolicy = { kind: "once" };
+const repeated: DeliveryPolicy = { kind: "repeated" };
+const urgent: DeliveryPolicy = { kind: "urgent" };
+const latest = (topic: string): DeliveryPolicy => ({ kind: "latest", topic });
 
 test("heartbeats go first, and everything else keeps its order", () => {
   const outbox = new Outbox({ bytesMax: 10_000, urgentMax: 8 });

@@ -10,10 +10,10 @@ import {
   createAuthority,
   createKeyAndRequest,
   createRequestForKey,
-  signMember,
+  signMemberRequest,
 } from "../../../src/peer/certificates.ts";
 import { memberIdOfSocket } from "../../../src/peer/dial-member.ts";
-import { signRole } from "../../../src/peer/role-certificate.ts";
+import { signRoleCertificate } from "../../../src/peer/role-certificate.ts";
 import type { SecureSocket } from "../../../src/peer/secure-socket.ts";
 import { wording } from "../../support/wording/wording.ts";
 
@@ -29,7 +29,7 @@ beforeAll(async () => {
 
 async function signed(role: string, csrPem?: string, untilMs = now + DAY): Promise<X509Certificate> {
   const request = csrPem ?? (await createKeyAndRequest(role)).csrPem;
-  const made = await signRole(authority, request, role, untilMs);
+  const made = await signRoleCertificate(authority, request, role, untilMs);
   if (!made.ok) throw new Error(made.error);
   expect(
     Math.abs(Date.parse(new X509Certificate(made.value.certificatePem).validTo) - made.value.expiresAtMs),
@@ -91,7 +91,12 @@ describe("a role's certificate", () => {
   test("is not a member's, even if the role has the name of a member", async () => {
     expect(asPeer(await signed(commonNameOf(MEMBER)))).toMatchObject({ ok: false });
     const { csrPem } = await createKeyAndRequest("m1");
-    const member = await signMember(authority, csrPem, { memberId: MEMBER, name: "m1", hosts: [] }, now);
+    const member = await signMemberRequest(
+      authority,
+      csrPem,
+      { memberId: MEMBER, name: "m1", hosts: [] },
+      now,
+    );
     if (!member.ok) throw new Error(member.error);
     expect(asPeer(new X509Certificate(member.value))).toEqual({ ok: true, value: MEMBER });
   });
@@ -105,14 +110,14 @@ describe("a role's certificate", () => {
   test("needs a strong key, and proof that the client has it", async () => {
     await signed("app", await requestBy(rsa(2048)));
     await signed("app", await requestBy({ name: "ECDSA", namedCurve: "P-384" }));
-    expect(await signRole(authority, await requestBy(rsa(1024)), "app", now + DAY)).toMatchObject({
+    expect(await signRoleCertificate(authority, await requestBy(rsa(1024)), "app", now + DAY)).toMatchObject({
       ok: false,
       error: wording("rsa-key-has-bits", "2048"),
     });
     const lines = (await createKeyAndRequest("app")).csrPem.split("\n");
     const altered = lines.with(1, (lines[1] ?? "").replace(/.{4}$/, "AAAA")).join("\n");
     for (const bad of ["", "PEM", authority.certificatePem, altered])
-      expect((await signRole(authority, bad, "app", now + DAY)).ok).toBe(false);
+      expect((await signRoleCertificate(authority, bad, "app", now + DAY)).ok).toBe(false);
   });
 
   test("is renewed for the existing key", async () => {

@@ -6,8 +6,8 @@ import type { ClusterId, LogIndex, MemberId, Term } from "../../../src/base/ids.
 import type { Log } from "../../../src/base/log.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import { createAuthority } from "../../../src/peer/certificates.ts";
-import { type ConnectionLimits, checksBeforeClose } from "../../../src/peer/connection.ts";
-import type { DiskFacts } from "../../../src/peer/disk-mismatch.ts";
+import { type ConnectionLimits, silentChecksBeforeClose } from "../../../src/peer/connection.ts";
+import type { DiskMismatchEvidence } from "../../../src/peer/disk-mismatch.ts";
 import { encodeFrame, FRAME_BYTES_MAX, FrameReader } from "../../../src/peer/frame.ts";
 import { decodeMessage } from "../../../src/peer/message-codec.ts";
 import { PeerError } from "../../../src/peer/peer-error.ts";
@@ -57,7 +57,7 @@ async function start(
   identity: PeerIdentity,
   port = freePort(),
   limits: Partial<ConnectionLimits> = {},
-  disk?: DiskFacts,
+  disk?: DiskMismatchEvidence,
 ): Promise<Peer> {
   const journal = new Journal();
   const messages: Message[] = [];
@@ -135,7 +135,7 @@ describe("a new certificate", () => {
     const shown = () => shownBy(one.address);
     const before = await shown();
     const next = await identityFor(authority, CLUSTER, M1);
-    one.transport.renew(next);
+    one.transport.renewCredentials(next);
     expect(await shown()).not.toBe(before);
     expect(await shown()).toBe(new X509Certificate(next.certificatePem).serialNumber);
     one.transport.send(heartbeat);
@@ -155,7 +155,7 @@ describe("a new certificate", () => {
     two.transport.setPeers([{ id: M1, address: one.address }]);
     expect(one.transport.openBulk(M2)).rejects.toThrow();
     expect(two.transport.isConnected(M1)).toBe(false);
-    one.transport.renew(await identityFor(old, CLUSTER, M1));
+    one.transport.renewCredentials(await identityFor(old, CLUSTER, M1));
     await Promise.all([one.journal.saw(/^connected/), two.journal.saw(/^connected/)]);
   });
 });
@@ -261,7 +261,7 @@ async function wayTo({ address }: Peer): Promise<{ address: string; stall(): voi
 
 describe("a silent member", () => {
   test("is dialed again in both directions, stays connected, and is not taken for a copy", async () => {
-    const diskOf = (life: string): DiskFacts => ({
+    const diskOf = (life: string): DiskMismatchEvidence => ({
       life,
       logIndex: () => 9 as LogIndex,
       recordedLogIndexOf: () => 9 as LogIndex,
@@ -289,7 +289,7 @@ describe("a silent member", () => {
   });
 
   test("keeps its connection beyond the patience, also if that was idle before", () => {
-    expect([0, 1_000, 6_500, 30_000].map(checksBeforeClose)).toEqual([5, 5, 10, 33]);
+    expect([0, 1_000, 6_500, 30_000].map(silentChecksBeforeClose)).toEqual([5, 5, 10, 33]);
   });
 });
 
@@ -394,7 +394,7 @@ test("apply to a peer that reads nothing: entries are dropped, heartbeats go fir
 describe("a member that was removed", () => {
   test("is told so when it connects, and is refused", async () => {
     const one = await start(await identityFor(authority, CLUSTER, M1));
-    one.transport.setRemoved(new Map([[M2, 17 as LogIndex]]));
+    one.transport.setRemovedMembers(new Map([[M2, 17 as LogIndex]]));
     const two = await start(await identityFor(authority, CLUSTER, M2));
     two.transport.setPeers([{ id: M1, address: one.address }]);
     expect(await two.journal.saw(/^removed/)).toBe(`removed ${M1} 17`);
@@ -405,7 +405,7 @@ describe("a member that was removed", () => {
 
   test("is told at once if it is connected", async () => {
     const [one, two] = await pair();
-    one.transport.setRemoved(new Map([[M2, 18 as LogIndex]]));
+    one.transport.setRemovedMembers(new Map([[M2, 18 as LogIndex]]));
     one.transport.setPeers([]);
     expect(await two.journal.saw(/^removed/)).toBe(`removed ${M1} 18`);
     expect(two.journal.lines.filter((line) => line.startsWith("removed"))).toHaveLength(1);
@@ -413,7 +413,7 @@ describe("a member that was removed", () => {
 });
 
 describe("a member that is not its own disk", () => {
-  const disk = (life: string, logIndex: number, known = 0): DiskFacts => ({
+  const disk = (life: string, logIndex: number, known = 0): DiskMismatchEvidence => ({
     life,
     logIndex: () => logIndex as LogIndex,
     recordedLogIndexOf: () => known as LogIndex,
@@ -478,12 +478,12 @@ describe("another CA", () => {
     const [nextOne, nextTwo] = [await identityFor(next, CLUSTER, M1), await identityFor(next, CLUSTER, M2)];
     // A connection of its own in both directions after each step: what stands proves nothing.
     const steps = [
-      () => one.transport.renew({ ...ofOne, authorityPem: both }),
-      () => two.transport.renew({ ...ofTwo, authorityPem: both }),
-      () => two.transport.renew({ ...nextTwo, authorityPem: both }),
-      () => one.transport.renew({ ...nextOne, authorityPem: both }),
-      () => one.transport.renew(nextOne),
-      () => two.transport.renew(nextTwo),
+      () => one.transport.renewCredentials({ ...ofOne, authorityPem: both }),
+      () => two.transport.renewCredentials({ ...ofTwo, authorityPem: both }),
+      () => two.transport.renewCredentials({ ...nextTwo, authorityPem: both }),
+      () => one.transport.renewCredentials({ ...nextOne, authorityPem: both }),
+      () => one.transport.renewCredentials(nextOne),
+      () => two.transport.renewCredentials(nextTwo),
     ];
     for (const step of steps) {
       step();
@@ -521,7 +521,9 @@ describe("another member at a member's address", () => {
     await one.journal.saw(new RegExp(`^connected ${M2}`));
     expect(await one.transport.call(M2, "echo", "there", WAIT_MS_MAX)).toBe("there");
     expect(await two.transport.call(M1, "echo", "back", WAIT_MS_MAX)).toBe("back");
-    expect(await one.transport.callAll("echo", "whoever it is", WAIT_MS_MAX)).toBe("whoever it is");
+    expect(await one.transport.callAllForFirstAnswer("echo", "whoever it is", WAIT_MS_MAX)).toBe(
+      "whoever it is",
+    );
 
     one.transport.setPeers([{ id: gone, address: two.address }]);
     expect(one.transport.isConnected(M2)).toBe(true);
@@ -532,7 +534,7 @@ describe("another member at a member's address", () => {
   test("is left alone where it was removed", async () => {
     const one = await start(await identityFor(authority, CLUSTER, M1));
     const two = await start(await identityFor(authority, CLUSTER, M2));
-    one.transport.setRemoved(new Map([[M2, 7 as LogIndex]]));
+    one.transport.setRemovedMembers(new Map([[M2, 7 as LogIndex]]));
     const formerAddress = `127.0.0.1:${freePort()}`;
     one.transport.setPeers([{ id: gone, address: two.address, formerAddress }]);
     await one.journal.saw(regex`^peer.unreachable.*${wording("member-answers-at")}`);

@@ -6,14 +6,14 @@ import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import {
-  firstAfterGap,
+  firstSegmentAfterArchiveGap,
   lastWalOnHistory,
   readArchiveStatusFiles,
   setArchiveStatusFile,
   unarchivedAmong,
 } from "../../../src/postgres/backup/archive-status.ts";
 import { type ArchiveFetch, fetchFromArchive } from "../../../src/postgres/backup/fetch-from-archive.ts";
-import { compareWalFiles } from "../../../src/postgres/wal/compare-wal.ts";
+import { haveSameWal } from "../../../src/postgres/wal/compare-wal.ts";
 
 const SEGMENT = 2 ** 20;
 const name = (timeline: number, segment: number) =>
@@ -99,7 +99,7 @@ test("a file is fetched as PostgreSQL does it, and compared where anything was w
     writeFileSync(join(directory, wal), there);
     const fetch = { dataDirectory: directory, wal, path: "there" };
     expect(await fetchFromArchive({ ...fetch, restoreCommand: "test %% = % && cp %f %p" })).toBe(true);
-    return compareWalFiles(join(directory, "here"), join(directory, "there"), wal, form);
+    return haveSameWal(join(directory, "here"), join(directory, "there"), wal, form);
   };
   expect(await isSame(segment("nothing"))).toBe(true);
   expect(await isSame(segment("nothing", "other"))).toBe(false);
@@ -127,8 +127,8 @@ test("what a lost primary archived beyond the fork closes no gap of the next tim
     segmentBytes: SEGMENT,
     lastWal: name(3, 18),
   };
-  expect(firstAfterGap([name(4, 8), name(4, 9)], history)).toBeNull();
-  expect(firstAfterGap([name(4, 14), name(4, 15)], history)).toBe(name(4, 14));
+  expect(firstSegmentAfterArchiveGap([name(4, 8), name(4, 9)], history)).toBeNull();
+  expect(firstSegmentAfterArchiveGap([name(4, 14), name(4, 15)], history)).toBe(name(4, 14));
 });
 
 test.each([

@@ -6,7 +6,7 @@ import { basename, join } from "node:path";
 import {
   hasAllRecordsOf,
   segmentsBetween,
-  whyNotSegment,
+  whyFetchedSegmentIsInvalid,
 } from "../../../src/postgres/backup/archived-wal.ts";
 import { lsn, SYSTEM, timeline } from "../../support/situation.ts";
 import { WalStream } from "../../support/wal-stream.ts";
@@ -67,7 +67,13 @@ describe("a file from the archive", () => {
     return file;
   };
   const why = (fetched: Contents, own: Contents | null = null) =>
-    whyNotSegment(write("fetched", fetched), segment, SYSTEM, own === null ? null : write("own", own), FORM);
+    whyFetchedSegmentIsInvalid(
+      write("fetched", fetched),
+      segment,
+      SYSTEM,
+      own === null ? null : write("own", own),
+      FORM,
+    );
 
   test("is taken if it is complete, and goes on where this member's WAL ends", () => {
     expect(why({})).toBeNull();
@@ -83,7 +89,7 @@ describe("a file from the archive", () => {
     expect(why({ writtenOn: 4 })).toContain(wording("other-wal-than-its-name"));
     expect(why({}, { pages: 3, fill: 8 })).toContain(wording("other-wal-than-this-member"));
     writeFileSync(join(directory, "short"), "");
-    expect(whyNotSegment(join(directory, "short"), segment, SYSTEM, null, FORM)).toContain(
+    expect(whyFetchedSegmentIsInvalid(join(directory, "short"), segment, SYSTEM, null, FORM)).toContain(
       wording("it-has-not-bytes"),
     );
   });

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { cutLinks } from "../../../src/postgres/backup/cut-links.ts";
+import { isolateCopyFromSymlinks } from "../../../src/postgres/backup/cut-links.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-links-"));
@@ -17,11 +17,13 @@ function dataWith(name: string, tablespace: string): string {
 
 test("only a copy whose tablespaces have places of their own is recovered", async () => {
   const data = dataWith("data", join(root, "fast"));
-  await expect(cutLinks(dataWith("own", join(root, "fast", "guacamole-1")), data)).resolves.toBeUndefined();
-  await expect(cutLinks(dataWith("shared", join(root, "fast")), data)).rejects.toThrow(
+  await expect(
+    isolateCopyFromSymlinks(dataWith("own", join(root, "fast", "guacamole-1")), data),
+  ).resolves.toBeUndefined();
+  await expect(isolateCopyFromSymlinks(dataWith("shared", join(root, "fast")), data)).rejects.toThrow(
     wording("share-with-present-data"),
   );
-  await expect(cutLinks(dataWith("inside", "../guacamole-tablespaces/16384"), data)).rejects.toThrow(
-    wording("lies-inside-data"),
-  );
+  await expect(
+    isolateCopyFromSymlinks(dataWith("inside", "../guacamole-tablespaces/16384"), data),
+  ).rejects.toThrow(wording("lies-inside-data"));
 });

@@ -13,14 +13,14 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { PostgresConfig } from "../../../src/config/config.ts";
-import { examineFormerService } from "../../../src/doctor/former-service.ts";
+import { examineFormerStartMethods } from "../../../src/doctor/former-service.ts";
 import {
-  baseFilesOf,
-  installBaseFiles,
+  installStagedConfigFiles,
+  renderAdoptedConfigFiles,
   replaceKeepingOriginal,
-  stageBaseFiles,
+  stageAdoptedConfigFiles,
 } from "../../../src/postgres/adopt/base-file.ts";
-import { guardPointerOf, isDataGuarded, writeGuard } from "../../../src/postgres/adopt/start-guard.ts";
+import { guardPointerFileOf, isDataGuarded, writeGuard } from "../../../src/postgres/adopt/start-guard.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { createDataDirectory, touchDataFile } from "../../../src/postgres/data-files.ts";
 import { StartGuardManager } from "../../../src/supervisor/former-service/start-guard-manager.ts";
@@ -52,9 +52,12 @@ function takenOver(name: string, mode: number, fileMode = mode & 0o640) {
   }
   const baseFile = () => readFileSync(join(paths.dataDirectory, "postgresql.conf"), "utf8");
   const former = baseFile();
-  stageBaseFiles(paths, baseFilesOf([{ name: "password_encryption", value: "md5", source: "file" }], []));
+  stageAdoptedConfigFiles(
+    paths,
+    renderAdoptedConfigFiles([{ name: "password_encryption", value: "md5", source: "file" }], []),
+  );
   expect(baseFile()).toBe(former);
-  installBaseFiles(paths);
+  installStagedConfigFiles(paths);
   expect(baseFile()).toContain("md5");
   markDataDirectory(paths.dataDirectory, stateOf().clusterId);
   writeGuard(paths);
@@ -84,13 +87,13 @@ test("a secret is not opened to the group", () => {
 
 test("a guard that was taken away is a warning, until it is written again into the file at rest", async () => {
   const { paths, inside } = takenOver("replaced", 0o700);
-  const warnings = () => examineFormerService({ dataDir: paths.dataDirectory } as PostgresConfig);
+  const warnings = () => examineFormerStartMethods({ dataDir: paths.dataDirectory } as PostgresConfig);
   const keeper = new StartGuardManager(paths, stderrLog);
   keeper.ensure();
   const template = Buffer.from("# caf\xe9\nport = 1\n", "latin1");
   const file = inside("postgresql.conf");
   for (const takeAway of [
-    () => rmSync(guardPointerOf(paths.dataDirectory)),
+    () => rmSync(guardPointerFileOf(paths.dataDirectory)),
     () => writeFileSync(file, readFileSync(file, "utf8").replace("include_if", "#include_if")),
     () => writeFileSync(file, template),
   ]) {
@@ -109,7 +112,7 @@ test("only guacamole's own, complete options are cut off postmaster.opts, and th
   const keeper = new StartGuardManager(paths, stderrLog);
   keeper.ensure();
   const file = inside("postmaster.opts");
-  await keeper.dropOptions();
+  await keeper.cleanPostmasterOpts();
   expect(readdirSync(paths.dataDirectory)).not.toContain("postmaster.opts");
   const program = "/opt/caf\u00e9 15/postgres";
   const own = `${program} "-c" "config_file=${paths.configFile}" "-c" "port=5432"`;

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { listDivergedWal, segmentRunsOf } from "../../../src/postgres/failover/diverged-wal.ts";
 import { archiveDivergedWal } from "../../../src/postgres/replication/rewind.ts";
-import { samplesOf } from "../../../src/postgres/site/compare-with-source.ts";
+import { readLastWalSamples } from "../../../src/postgres/site/compare-with-source.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import { history } from "../../support/site/site-situation.ts";
 import { lsn, timeline } from "../../support/situation.ts";
@@ -31,8 +31,8 @@ test("the samples end with what was written, and are named as the source's newes
   writePages(1024, 2);
   writePages(2048, 1);
   const before = { name: nameOf(1, 1024), at: 0, length: 512 };
-  expect(samplesOf(walDirectory, history([]), lsn(2048), FORM)).toMatchObject([before]);
-  expect(samplesOf(walDirectory, history([2200]), lsn(2148), FORM)).toMatchObject([
+  expect(readLastWalSamples(walDirectory, history([]), lsn(2048), FORM)).toMatchObject([before]);
+  expect(readLastWalSamples(walDirectory, history([2200]), lsn(2148), FORM)).toMatchObject([
     { name: nameOf(2, 2048), at: 0, length: 100 },
     before,
   ]);

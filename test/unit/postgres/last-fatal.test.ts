@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { messagesIn } from "../../../src/cluster/monitoring/server-messages.ts";
-import { fatalIn } from "../../../src/postgres/last-fatal.ts";
+import { parseServerLog } from "../../../src/cluster/monitoring/server-messages.ts";
+import { lastFatalErrorIn } from "../../../src/postgres/last-fatal.ts";
 
-const fatalOf = (...lines: string[]) => fatalIn(messagesIn(lines.join("\n"), "stderr"), 6).fatal;
+const fatalOf = (...lines: string[]) => lastFatalErrorIn(parseServerLog(lines.join("\n"), "stderr"), 6).fatal;
 
 test("the error that has ended a server is that of the process which the postmaster names", () => {
   const [cause, refusal] = [

@@ -10,9 +10,9 @@ import {
   killGroup,
   type OwnProcess,
   postgresIn,
-  processIn,
+  processWorkingIn,
   readProcess,
-  signalOwn,
+  signalOwnProcess,
   signalProcess,
   startedProcessOf,
 } from "../../../src/system/own-processes.ts";
@@ -54,7 +54,7 @@ function idOf(path: string): DirectoryId {
 }
 
 function ownOf(directory: string, { pid }: Bun.Subprocess): OwnProcess {
-  const own = processIn(idOf(directory), pid);
+  const own = processWorkingIn(idOf(directory), pid);
   if (own === null) throw new Error(`${pid} does not work in ${directory}`);
   return own;
 }
@@ -87,7 +87,7 @@ test("a directory that was deleted has no processes", () => {
 
 test("a process of guacamole's own gets the signal", async () => {
   const child = await work(data);
-  signalOwn(ownOf(data, child), "SIGTERM");
+  signalOwnProcess(ownOf(data, child), "SIGTERM");
   await child.exited;
   expect(child.signalCode).toBe("SIGTERM");
 });
@@ -96,7 +96,7 @@ test("another process with a reused id gets no signal", async () => {
   const child = await work(data);
   const own = ownOf(data, child);
   const before = { ...own, startTicks: own.startTicks - 1 };
-  signalOwn(before, "SIGKILL");
+  signalOwnProcess(before, "SIGKILL");
   signalProcess(before, "SIGKILL");
   killGroup(before);
   // Told last, it is ended by the first signal that reaches it.
@@ -111,15 +111,15 @@ test("a signal to a process that works in another directory fails an assertion, 
   const shell = Bun.spawn(["sh", "-c", script], { stdout: "pipe" });
   const pid = Number(await shell.stdout.text());
   await shell.exited;
-  const stranger = processIn(idOf(root), pid);
+  const stranger = processWorkingIn(idOf(root), pid);
   if (stranger === null) throw new Error(`${pid} has ended`);
   try {
-    expect(() => signalOwn({ ...stranger, directory: idOf(data) }, "SIGKILL")).toThrow(
+    expect(() => signalOwnProcess({ ...stranger, directory: idOf(data) }, "SIGKILL")).toThrow(
       wording("assert-broken-promise", wording("only-process-that-works")),
     );
-    expect(processIn(idOf(root), pid)).toEqual(stranger);
+    expect(processWorkingIn(idOf(root), pid)).toEqual(stranger);
   } finally {
-    signalOwn(stranger, "SIGKILL");
+    signalOwnProcess(stranger, "SIGKILL");
   }
 });
 

@@ -13,7 +13,7 @@ import {
   type ConfigPaths,
   forbiddenInAutoConf,
   hashSettings,
-  ownedSettings,
+  managedParameterValues,
   renderCommandLine,
   renderPostgresqlConf,
 } from "../../../src/postgres/parameters/render-config.ts";
@@ -75,7 +75,7 @@ describe("the parameters of the spec", () => {
   test("are accepted as set anyway only with the value that every server gets, in every role and mode", () => {
     for (const upstream of [null, { host: "10.0.0.2", port: 5432 }])
       for (const synchronousStandbyNames of [null, { k: 1, names: ["m2"] }]) {
-        const owned = ownedSettings({ ...SETTINGS, upstream, synchronousStandbyNames }, PLACES);
+        const owned = managedParameterValues({ ...SETTINGS, upstream, synchronousStandbyNames }, PLACES);
         expect(
           FIXED_PARAMETERS.flatMap(({ names }) => names).filter(
             (name) => !isFixedValue(name, owned.get(name) ?? ""),
@@ -85,7 +85,7 @@ describe("the parameters of the spec", () => {
   });
 
   test("never include guacamole's own: the list of refused parameters is the list of written ones", () => {
-    const owned = [...ownedSettings(SETTINGS, { ...PLACES, major: 15 }).keys()];
+    const owned = [...managedParameterValues(SETTINGS, { ...PLACES, major: 15 }).keys()];
     // Operators set it for guacamole, which gives PostgreSQL none.
     expect(owned.filter((name) => whyManagedByGuacamole(name) === null)).toEqual(["restore_command"]);
     expect(isAdminOnly("restore_command")).toBe(true);
@@ -131,7 +131,7 @@ test("parameters that ALTER SYSTEM must not override are on the command line, an
   expect(options).toContain("config_file=/state/postgresql.conf");
   expect(options).toContain("port=5432");
   expect(options).toContain("ssl=on");
-  const owned = ownedSettings(SETTINGS, PLACES);
+  const owned = managedParameterValues(SETTINGS, PLACES);
   for (const name of [
     "port",
     "primary_conninfo",
@@ -213,10 +213,12 @@ test("a delayed standby reads the archive, and ends at a moment only if it start
 });
 
 test("no base file and no spec of an earlier release has consumers wait for a slot", () => {
-  const owned = ownedSettings(SETTINGS, { ...PLACES, major: 17 });
+  const owned = managedParameterValues(SETTINGS, { ...PLACES, major: 17 });
   expect([owned.get("synchronized_standby_slots"), owned.get("sync_replication_slots")]).toEqual(["", "off"]);
   // PostgreSQL 16 does not start with a parameter that it does not know.
-  expect(ownedSettings(SETTINGS, { ...PLACES, major: 16 }).has("sync_replication_slots")).toBe(false);
+  expect(managedParameterValues(SETTINGS, { ...PLACES, major: 16 }).has("sync_replication_slots")).toBe(
+    false,
+  );
   const cluster = { synchronized_standby_slots: "standby2", work_mem: "7MB" };
   expect(parametersOf({ cluster }, "m1" as MemberId, "primary")).toEqual({ work_mem: "7MB" });
 });
@@ -233,7 +235,7 @@ test("while workers are held, every other library is found where it was", () => 
 
 test("a primary that stops waits for its standbys, on the majors that could be told not to", () => {
   const timeoutOn = (major: number) =>
-    ownedSettings(SETTINGS, { ...PLACES, major }).get("wal_sender_shutdown_timeout");
+    managedParameterValues(SETTINGS, { ...PLACES, major }).get("wal_sender_shutdown_timeout");
   expect([18, 19].map(timeoutOn)).toEqual([undefined, "-1"]);
   const cluster = { wal_sender_shutdown_timeout: "0", work_mem: "7MB" };
   expect(parametersOf({ cluster }, "m1" as MemberId, "primary")).toEqual({ work_mem: "7MB" });

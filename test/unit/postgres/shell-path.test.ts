@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { withPath } from "../../../src/postgres/backup/shell-path.ts";
+import { substitutePathPlaceholder } from "../../../src/postgres/backup/shell-path.ts";
 
 const PATHS = ["/var/lib/data.restored", `/a b/it's "$(x)" \\ \`y\` ü`];
 
@@ -7,7 +7,11 @@ test.each(["%p", '"%p"', "'%p'", `"it's"#%p`, `'a\\'#%p`, `\\'#"%p"`, `"\\""#'%p
   "a real shell gets the path for %s",
   (word) => {
     for (const path of PATHS) {
-      const said = Bun.spawnSync(["/bin/sh", "-c", withPath(`printf %s ${word}`, path)]).stdout.toString();
+      const said = Bun.spawnSync([
+        "/bin/sh",
+        "-c",
+        substitutePathPlaceholder(`printf %s ${word}`, path),
+      ]).stdout.toString();
       expect(said.split("#").at(-1)).toBe(path);
     }
   },

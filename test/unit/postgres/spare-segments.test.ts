@@ -12,7 +12,11 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
-import { moveAside, namesAside, removeAside } from "../../../src/postgres/wal/spare-segments.ts";
+import {
+  movedSpareSegmentNames,
+  moveSpareSegmentsAside,
+  removeMovedSpareSegment,
+} from "../../../src/postgres/wal/spare-segments.ts";
 import { classifySegments, endOfWalPages, segmentsIn } from "../../../src/postgres/wal/wal-pages.ts";
 import { segmentName, type WalSegment } from "../../../src/postgres/wal/wal-segments.ts";
 import { removeSeparateWal } from "../../../src/supervisor/replication/separate-wal.ts";
@@ -57,7 +61,8 @@ function empty() {
 
 async function removeAll() {
   const results = [];
-  for (const name of namesAside(directory)) results.push(await removeAside(directory, name, FORM));
+  for (const name of movedSpareSegmentNames(directory))
+    results.push(await removeMovedSpareSegment(directory, name, FORM));
   return results;
 }
 
@@ -113,7 +118,7 @@ test("spare files go with the data that has its WAL on a disk of its own", async
   for (const each of [data, disk]) mkdirSync(each);
   symlinkSync(disk, join(data, "pg_wal"));
   for (const name of [nameOf(1, 10), nameOf(1, 11), "notes"]) writeFileSync(join(disk, name), "");
-  moveAside(disk, segmentsIn(disk, FORM).slice(1));
+  moveSpareSegmentsAside(disk, segmentsIn(disk, FORM).slice(1));
   await removeSeparateWal(data, join(directory, "other"));
   expect(readdirSync(disk)).toEqual(["notes"]);
 });
@@ -122,12 +127,12 @@ test("whichever renames a power cut keeps, all WAL is in its place, and the next
   for (const kept of range(0, 2 ** 5)) {
     empty();
     const files = lay(1, 10, 4, 8);
-    moveAside(
+    moveSpareSegmentsAside(
       directory,
       classifySegments(directory, FORM, lsn(0)).spare.filter((_, at) => (kept >> at) & 1),
     );
     expectWhole(files);
-    moveAside(directory, classifySegments(directory, FORM, lsn(0)).spare);
+    moveSpareSegmentsAside(directory, classifySegments(directory, FORM, lsn(0)).spare);
     expect(await removeAll()).toEqual(Array(5).fill("removed"));
     expectWhole(files);
     expect(segmentsIn(directory, FORM)).toHaveLength(7);
@@ -136,9 +141,9 @@ test("whichever renames a power cut keeps, all WAL is in its place, and the next
 
 test("a file with WAL that was moved by mistake returns, and is never deleted", async () => {
   const files = [...lay(1, 10, 3, 2), write(1, 15, [1])];
-  moveAside(directory, segmentsIn(directory, FORM));
+  moveSpareSegmentsAside(directory, segmentsIn(directory, FORM));
   const again = write(1, 12, [0, 1]);
   expect(await removeAll()).toEqual(["kept", "kept", "kept", "removed", "removed", "kept"]);
   expectWhole(files.with(2, again));
-  expect(namesAside(directory)).toEqual([nameOf(1, 12)]);
+  expect(movedSpareSegmentNames(directory)).toEqual([nameOf(1, 12)]);
 });

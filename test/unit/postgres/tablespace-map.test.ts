@@ -2,7 +2,10 @@ import { expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { linkMappedTablespaces, locationsOf } from "../../../src/postgres/backup/backup-tablespaces.ts";
+import {
+  linkMappedTablespaces,
+  tablespaceLocationsOf,
+} from "../../../src/postgres/backup/backup-tablespaces.ts";
 import { describeRecoveryFailure } from "../../../src/postgres/backup/recovery-log.ts";
 import { regex, wording } from "../../support/wording/wording.ts";
 
@@ -13,7 +16,10 @@ test("a backup that was unpacked from tar gets its links before it is recovered"
     writeFileSync(join(backup, "backup_label"), "");
     writeFileSync(join(backup, "tablespace_map"), "16385 /fast/guacamole-2\n16386 /a b\\\\c\n");
     linkMappedTablespaces(backup);
-    expect(Object.fromEntries(locationsOf(backup))).toEqual({ 16385: "/fast/guacamole-2", 16386: "/a b\\c" });
+    expect(Object.fromEntries(tablespaceLocationsOf(backup))).toEqual({
+      16385: "/fast/guacamole-2",
+      16386: "/a b\\c",
+    });
     expect(existsSync(join(backup, "tablespace_map"))).toBe(false);
   } finally {
     rmSync(backup, { recursive: true });

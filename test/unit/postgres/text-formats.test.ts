@@ -10,7 +10,7 @@ import { parseControlData } from "../../../src/postgres/control-data.ts";
 import { parseDivergedWalName, parseTransaction } from "../../../src/postgres/failover/diverged-wal.ts";
 import {
   AutoConfWatch,
-  cleanAutoConf,
+  removeFromAutoConf,
   withoutOwnedSettings,
 } from "../../../src/postgres/parameters/auto-conf.ts";
 import { neededLimits, possiblyTooLowLimits } from "../../../src/postgres/parameters/standby-limits.ts";
@@ -185,8 +185,8 @@ test("ALTER SYSTEM changes of owned parameters are found, named and removed; onl
     ["work_mem"],
     [],
   ]);
-  expect(cleanAutoConf(directory, owned)).toEqual(["work_mem"]);
-  expect(cleanAutoConf(directory, owned)).toEqual([]);
+  expect(removeFromAutoConf(directory, owned)).toEqual(["work_mem"]);
+  expect(removeFromAutoConf(directory, owned)).toEqual([]);
   expect(watch.find(directory, owned)).toEqual([]);
   expect(readFileSync(file, "utf8")).toBe("# x\njit = 'off'\n");
   rmSync(directory, { recursive: true });

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { newestWalPage, walPagesAt } from "../../../src/postgres/wal/wal-pages.ts";
+import { hashWalPagesAt, newestWalPage } from "../../../src/postgres/wal/wal-pages.ts";
 import { lsn } from "../../support/situation.ts";
 
 const FORM = { segmentBytes: 4 * 8192, pageBytes: 8192 };
@@ -43,10 +43,10 @@ test("a page is found again on each timeline that has it, and differs where othe
   const known = newestWalPage(directory, FORM, lsn(0))?.page;
   if (known === undefined) throw new Error("there is a page");
   write(2, 2, 4, 2);
-  const found = walPagesAt(directory, known.lsn, FORM);
+  const found = hashWalPagesAt(directory, known.lsn, FORM);
   expect(found).toContainEqual(known);
   expect(new Set(found.map(({ hash }) => hash)).size).toBe(2);
   write(1, 2, 1);
-  expect(walPagesAt(directory, known.lsn, FORM)).toHaveLength(1);
-  expect(walPagesAt(directory, lsn(5 * FORM.segmentBytes), FORM)).toEqual([]);
+  expect(hashWalPagesAt(directory, known.lsn, FORM)).toHaveLength(1);
+  expect(hashWalPagesAt(directory, lsn(5 * FORM.segmentBytes), FORM)).toEqual([]);
 });

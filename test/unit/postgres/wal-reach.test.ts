@@ -10,8 +10,12 @@ import {
   removeCommonWalLinks,
   restoreCommonWal,
 } from "../../../src/postgres/replication/common-wal.ts";
-import { ASIDE_PREFIX } from "../../../src/postgres/wal/spare-segments.ts";
-import { backupStart, completeWalUntil, oldestWal } from "../../../src/postgres/wal/wal-range.ts";
+import { MOVED_SPARE_PREFIX } from "../../../src/postgres/wal/spare-segments.ts";
+import {
+  completeWalUntil,
+  oldestSegmentStartLsn,
+  readBackupStartLsn,
+} from "../../../src/postgres/wal/wal-range.ts";
 
 const FORM = { segmentBytes: 4 * 8192, pageBytes: 8192 };
 const lsn = (segment: number, offset = 0) => (segment * FORM.segmentBytes + offset) as Lsn;
@@ -68,24 +72,27 @@ describe("the WAL of a server reaches", () => {
 
   test("nowhere without a directory", () => {
     rmSync(walDirectory, { recursive: true });
-    expect([oldestWal(walDirectory, FORM.segmentBytes), until(lsn(3, 7))]).toEqual([null, lsn(3)]);
+    expect([oldestSegmentStartLsn(walDirectory, FORM.segmentBytes), until(lsn(3, 7))]).toEqual([
+      null,
+      lsn(3),
+    ]);
   });
 });
 
 test("the oldest WAL is that of the first segment, whatever timeline and other files there are", () => {
-  expect(oldestWal(walDirectory, FORM.segmentBytes)).toBeNull();
+  expect(oldestSegmentStartLsn(walDirectory, FORM.segmentBytes)).toBeNull();
   write(7);
   write(5, 4, 2);
   writeFileSync(join(walDirectory, "00000002.history"), "");
-  expect(oldestWal(walDirectory, FORM.segmentBytes)).toBe(lsn(5));
+  expect(oldestSegmentStartLsn(walDirectory, FORM.segmentBytes)).toBe(lsn(5));
 });
 
 test("a backup label says where recovery begins", () => {
-  expect(backupStart(dataDirectory)).toBeNull();
+  expect(readBackupStartLsn(dataDirectory)).toBeNull();
   const label =
     "START WAL LOCATION: 0/67A8C4A0 (file 00000007000000000000019E)\nCHECKPOINT LOCATION: 0/867E9028\n";
   writeFileSync(join(dataDirectory, "backup_label"), label);
-  expect(backupStart(dataDirectory)).toBe(0x67a8c4a0 as Lsn);
+  expect(readBackupStartLsn(dataDirectory)).toBe(0x67a8c4a0 as Lsn);
 });
 
 describe("a rewind", () => {
@@ -95,12 +102,12 @@ describe("a rewind", () => {
   const keep = (forkLsn: Lsn) =>
     preserveCommonWal({
       dataDirectory,
-      keptDirectory: keptDirectory(),
+      hardLinkDirectory: keptDirectory(),
       segmentBytes: FORM.segmentBytes,
       forkTimeline: 2 as TimelineId,
       forkLsn,
     });
-  const putBack = () => restoreCommonWal({ dataDirectory, keptDirectory: keptDirectory() });
+  const putBack = () => restoreCommonWal({ dataDirectory, hardLinkDirectory: keptDirectory() });
 
   test("keeps the common segments from before the fork, with their archive status", () => {
     write(3);
@@ -123,7 +130,7 @@ describe("a rewind", () => {
   });
 
   test("leaves the spare segments that are aside to be deleted later", () => {
-    const aside = `${ASIDE_PREFIX}${nameOf(9, 2)}`;
+    const aside = `${MOVED_SPARE_PREFIX}${nameOf(9, 2)}`;
     writeFileSync(join(walDirectory, aside), "");
     keep(lsn(5));
     rmSync(join(walDirectory, aside));

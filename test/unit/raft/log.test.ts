@@ -52,8 +52,8 @@ describe("the term of an entry", () => {
   ])("$index, where 2 is the floor, 3 is on disk and 4 to 6 in memory: $term", ({ index, term }) => {
     const log = halfStored({ floor: 2, commit: 2 });
     expect(log.termAt(at(index))).toBe(term as Term | null);
-    if (term !== null) expect(log.holds(id(index, term))).toBe(true);
-    expect(log.holds(id(index, 9))).toBe(false);
+    if (term !== null) expect(log.hasEntry(id(index, term))).toBe(true);
+    expect(log.hasEntry(id(index, 9))).toBe(false);
   });
 
   test("is 0 before the first entry, and unknown without entries", () => {
@@ -105,14 +105,14 @@ describe("the last index where two logs may agree", () => {
   ])(
     "with terms $terms, if the other has term $term at $from: at most $wanted",
     ({ terms, from, term, wanted }) => {
-      expect(logWith({ stored: logOf(...terms) }).findAgreement(at(from), term as Term).index).toBe(
+      expect(logWith({ stored: logOf(...terms) }).findLastPossibleMatch(at(from), term as Term).index).toBe(
         at(wanted),
       );
     },
   );
 
   test("is never below the floor", () => {
-    expect(halfStored({ floor: 2, commit: 2 }).findAgreement(at(6), 0 as Term)).toEqual(id(2, 1));
+    expect(halfStored({ floor: 2, commit: 2 }).findLastPossibleMatch(at(6), 0 as Term)).toEqual(id(2, 1));
   });
 });
 
@@ -306,7 +306,7 @@ describe("compaction", () => {
     expect(log.slice(at(floor.index + 1), 9, MUCH).map(({ index }) => Number(index))).toEqual([...left]);
     log.append([entry(7, 4)]);
     expect(log.unstable()).toEqual([entry(7, 4)]);
-    expect(log.findAgreement(at(7), 0 as Term)).toEqual(floor);
+    expect(log.findLastPossibleMatch(at(7), 0 as Term)).toEqual(floor);
   });
 
   test("never removes entries that are not applied, never goes back, and needs the right entry", () => {

@@ -343,7 +343,7 @@ describe("a leader's driver", () => {
     node.receive({ ...FROM_M2, type: "append-response", index: 4 as LogIndex, rejection: id(0, 0) });
     node.process();
     expect(story).toEqual(["snapshot needed m2"]);
-    node.reportSnapshot(M2);
+    node.reportSnapshotEnded(M2);
     node.receive({ ...FROM_M2, type: "append-response", index: disk.last.index, rejection: null });
     node.process();
     expect(node.status().followers).toMatchObject([{ id: M2, state: "replicate", isCaughtUp: true }]);

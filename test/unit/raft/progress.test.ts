@@ -13,7 +13,7 @@ function at(index: number): LogIndex {
 /** Follows the stream: holds everything up to `match`, and was sent one entry per message up to before `next`. */
 function replicating(match: number, next: number): Progress {
   const progress = new Progress(at(next));
-  progress.accepted(at(match), at(0));
+  progress.recordAccepted(at(match), at(0));
   for (let index = progress.nextIndex as number; index < next; index += 1)
     progress.sent([entry(index, 1, "x")]);
   return progress;
@@ -27,7 +27,7 @@ function probing(match: number, next: number): Progress {
 
 function waitingForSnapshot(match: number): Progress {
   const progress = probing(match, match + 1);
-  progress.needSnapshot();
+  progress.startSnapshot();
   return progress;
 }
 
@@ -67,7 +67,7 @@ describe("what an answer says about a follower", () => {
     { index: 6, isNews: true, match: 6, next: 7 },
   ])("it has everything up to $index: match and next only grow", ({ index, isNews, match, next }) => {
     const progress = replicating(3, 5);
-    expect(progress.accepted(at(index), at(0))).toBe(isNews);
+    expect(progress.recordAccepted(at(index), at(0))).toBe(isNews);
     expect(progress).toMatchObject({ matchIndex: match, nextIndex: next, state: "replicate" });
   });
 
@@ -76,7 +76,7 @@ describe("what an answer says about a follower", () => {
     { name: "waiting for a snapshot", progress: () => waitingForSnapshot(1) },
   ])("from $name it follows the stream, right after what it holds", ({ progress }) => {
     const follower = progress();
-    follower.accepted(at(5), at(0));
+    follower.recordAccepted(at(5), at(0));
     expect(follower).toMatchObject({ state: "replicate", matchIndex: 5, nextIndex: 6 });
   });
 
@@ -113,7 +113,7 @@ describe("what an answer says about a follower", () => {
 describe("how a leader probes a follower again", () => {
   test("after a broken connection: from the last certain entry, one probe at a time", () => {
     const progress = replicating(2, 6);
-    progress.unreachable();
+    progress.recordUnreachable();
     expect(progress).toMatchObject({ state: "probe", nextIndex: 3 });
     expect(progress.isPaused(LIMITS)).toBe(false);
     progress.sent([entry(3, 1)]);
@@ -126,7 +126,7 @@ describe("how a leader probes a follower again", () => {
       [waitingForSnapshot(0), "snapshot"],
     ] as const) {
       const before = progress.nextIndex;
-      progress.unreachable();
+      progress.recordUnreachable();
       expect(progress).toMatchObject({ state, nextIndex: before });
     }
   });
@@ -177,7 +177,7 @@ describe("the window of messages in flight", () => {
     { acknowledged: 4, room: 4 },
   ])("gets $room back for an answer up to $acknowledged of 4", ({ acknowledged, room }) => {
     const progress = replicating(0, 5);
-    progress.accepted(at(acknowledged), at(0));
+    progress.recordAccepted(at(acknowledged), at(0));
     let count = 0;
     for (; !progress.isPaused(LIMITS); count += 1) progress.sent([entry(5 + count, 1, "x")]);
     expect(count).toBe(room);
@@ -186,22 +186,22 @@ describe("the window of messages in flight", () => {
   test("gets nothing back for an answer to a part of a message", () => {
     const progress = replicating(0, 4);
     progress.sent([entry(4, 1), entry(5, 1)]);
-    progress.accepted(at(4), at(0));
+    progress.recordAccepted(at(4), at(0));
     for (let index = 6; index < 9; index += 1) progress.sent([entry(index, 1)]);
     expect(progress.isPaused(LIMITS)).toBe(true);
-    progress.accepted(at(5), at(0));
+    progress.recordAccepted(at(5), at(0));
     expect(progress.isPaused(LIMITS)).toBe(false);
   });
 
   test.each([
-    { name: "a broken connection", leave: (progress: Progress) => progress.unreachable() },
+    { name: "a broken connection", leave: (progress: Progress) => progress.recordUnreachable() },
     { name: "a refusal", leave: (progress: Progress) => progress.rejected(at(4), at(0)) },
-    { name: "a snapshot", leave: (progress: Progress) => progress.needSnapshot() },
+    { name: "a snapshot", leave: (progress: Progress) => progress.startSnapshot() },
   ])("is empty after $name, in messages and in bytes", ({ leave }) => {
     const progress = replicating(0, 1);
     for (let index = 1; index <= 4; index += 1) progress.sent([entry(index, 1, "x".repeat(50))]);
     leave(progress);
-    progress.accepted(at(4), at(0));
+    progress.recordAccepted(at(4), at(0));
     for (let index = 5; index <= 7; index += 1) progress.sent([entry(index, 1, "x")]);
     expect(progress.isPaused(LIMITS)).toBe(false);
   });
@@ -288,7 +288,7 @@ describe("a leader and its followers", () => {
     const before = bench.status;
     bench.acknowledge("m9" as typeof M2, 3).answer("m9" as typeof M2, 1);
     bench.engine.reportUnreachable("m9" as typeof M2);
-    bench.engine.reportSnapshot("m9" as typeof M2);
+    bench.engine.reportSnapshotEnded("m9" as typeof M2);
     expect(bench.settle().status).toEqual(before);
     expect(bench.take()).toEqual([]);
   });
@@ -296,7 +296,7 @@ describe("a leader and its followers", () => {
   test("events of connections do not matter to a member that is not the leader", () => {
     const bench = new Bench();
     bench.engine.reportUnreachable(M2);
-    bench.engine.reportSnapshot(M2);
+    bench.engine.reportSnapshotEnded(M2);
     expect(bench.settle().take()).toEqual([]);
   });
 });

@@ -49,7 +49,7 @@ describe("a group at rest", () => {
 describe("a leader that is gone by proof", () => {
   test.each([3, 5, 7])("is replaced within a heartbeat, in the next term: %d voters", (count) => {
     const group = resting(count).isolate(M1);
-    for (const { engine } of group.all) engine.reportGone(M1);
+    for (const { engine } of group.all) engine.reportProcessExited(M1);
     group.tick(heartbeatTicks);
     expect(group.member(M2).status).toMatchObject({ role: "leader", term: 2 });
     group.tick(2 * electionTicksMax);
@@ -60,19 +60,19 @@ describe("a leader that is gone by proof", () => {
     const group = resting().cut(M1, M2);
     group.member(M1).propose("a");
     group.exchange().isolate(M1);
-    for (const { engine } of group.all) engine.reportGone(M1);
+    for (const { engine } of group.all) engine.reportProcessExited(M1);
     expect(group.tick(2 * heartbeatTicks).member(M3).status).toMatchObject({ role: "leader", term: 2 });
   });
 
   test("stays if only one member believes so", () => {
     const group = resting().cut(M1, M2);
-    group.member(M2).engine.reportGone(M1);
+    group.member(M2).engine.reportProcessExited(M1);
     expect(group.tick(5 * electionTicksMax).member(M1).status).toMatchObject({ role: "leader", term: 1 });
   });
 
   test("the end of another member frees nobody of its loyalty", () => {
     const bench = new Bench({ term: 1 }).heartbeat(M2, 1);
-    bench.engine.reportGone(M3);
+    bench.engine.reportProcessExited(M3);
     bench.tick(electionTicksMin - 1).take();
     expect(bench.receive(M3, 2, PRE_VOTE).take()).toEqual([]);
   });

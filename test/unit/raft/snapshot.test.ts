@@ -239,14 +239,14 @@ describe("a leader whose follower needs compacted entries", () => {
     expect(stateOf(bench)).toMatchObject({ state: "replicate", matchIndex: 5 });
     expect(bench.takeOf("append").filter(({ to }) => to === M2)).toMatchObject([{ previous: id(5, 1) }]);
     // What the sender says afterwards changes nothing.
-    bench.engine.reportSnapshot(M2);
+    bench.engine.reportSnapshotEnded(M2);
     expect(stateOf(bench)).toMatchObject({ state: "replicate", matchIndex: 5 });
   });
 
   test("learns from a probe that the snapshot arrived", () => {
     const bench = leader();
     bench.take();
-    bench.engine.reportSnapshot(M2);
+    bench.engine.reportSnapshotEnded(M2);
     expect(bench.settle().takeOf("append")).toEqual([]);
     bench.answer(M2, 1);
     expect(bench.takeOf("append")).toMatchObject([{ to: M2, previous: id(5, 1) }]);
@@ -257,7 +257,7 @@ describe("a leader whose follower needs compacted entries", () => {
 
   test("learns from a probe that the snapshot was lost, and starts again", () => {
     const bench = leader();
-    bench.engine.reportSnapshot(M2);
+    bench.engine.reportSnapshotEnded(M2);
     bench.settle().answer(M2, 1);
     bench.refuse(M2, 5, id(0, 0));
     expect(bench.snapshotsWanted).toEqual([M2, M2]);
@@ -300,7 +300,7 @@ describe("a leader whose follower needs compacted entries", () => {
   test("asks for none after it stepped down, and ignores later reports", () => {
     const bench = leader().heartbeat(M3, 3);
     const before = bench.status;
-    bench.engine.reportSnapshot(M2);
+    bench.engine.reportSnapshotEnded(M2);
     expect(bench.settle().status).toEqual(before);
   });
 

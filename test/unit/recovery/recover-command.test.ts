@@ -18,7 +18,7 @@ import type { Change } from "../../../src/cluster/command.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { createAuthority } from "../../../src/peer/certificates.ts";
 import { forceNewGroup, inspect, plan, restore } from "../../../src/recovery/recover-command.ts";
-import { formStore, loadIdentity } from "../../../src/store/identity.ts";
+import { createStoreForNewCluster, loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { readMemberTls } from "../../../src/store/member-files.ts";
 import { INITIAL_FENCING_STATE } from "../../../src/supervisor/failover/fencing-state.ts";
@@ -56,7 +56,13 @@ async function stoppedMember(directory: string): Promise<string> {
   const { database } = storePaths(directory);
   const authority = await createAuthority(CLUSTER, Date.now());
   const entries = [configEntry(1, 1, [M1]), commandEntry(2, 1, formCommand(authority))];
-  formStore({ databasePath: database, clusterId: CLUSTER, memberId: M1, entries, rules: RULES });
+  createStoreForNewCluster({
+    databasePath: database,
+    clusterId: CLUSTER,
+    memberId: M1,
+    entries,
+    rules: RULES,
+  });
   const store = openStore(database);
   const added = [commandEntry(3, 1, command("t", token)), commandEntry(4, 1, command("a", join2))];
   write(store, {

@@ -6,7 +6,7 @@ import type { ClusterState } from "../../../src/cluster/state.ts";
 import { peersOf } from "../../../src/consensus/peer-list.ts";
 import { createAuthority } from "../../../src/peer/certificates.ts";
 import { setAddresses } from "../../../src/recovery/set-address-command.ts";
-import { formStore, loadIdentity } from "../../../src/store/identity.ts";
+import { createStoreForNewCluster, loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { wording } from "../../support/wording/wording.ts";
 import {
@@ -31,7 +31,13 @@ async function stoppedMember(dataDir: string): Promise<void> {
   const { database } = storePaths(dataDir);
   const authority = await createAuthority(CLUSTER, Date.now());
   const entries = [configEntry(1, 1, [M1]), commandEntry(2, 1, formCommand(authority))];
-  formStore({ databasePath: database, clusterId: CLUSTER, memberId: M1, entries, rules: RULES });
+  createStoreForNewCluster({
+    databasePath: database,
+    clusterId: CLUSTER,
+    memberId: M1,
+    entries,
+    rules: RULES,
+  });
   const store = openStore(database);
   const committed = [commandEntry(3, 1, command("t", TOKEN)), commandEntry(4, 1, command("a", JOIN))];
   write(store, { entries: committed, committed });

@@ -6,7 +6,7 @@
 import { describe, expect, test } from "bun:test";
 import { eventText } from "../../../src/api/history/describe-event.ts";
 import { EVENT_SENTENCES } from "../../../src/api/history/event-sentences.ts";
-import { LINE_SENTENCES, lineText } from "../../../src/api/http/line-sentences.ts";
+import { OPERATION_LOG_SENTENCES, operationLineText } from "../../../src/api/http/line-sentences.ts";
 import { REFUSAL_SENTENCES, refusalText } from "../../../src/api/http/refusal-sentences.ts";
 import { defined } from "../../../src/base/assert.ts";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
@@ -77,12 +77,15 @@ async function hashOf(commands: readonly Command[]): Promise<string> {
 const sentencesOf = ({ outcomes, events, lines }: Agreed): readonly string[] => [
   ...outcomes.map((outcome) => refusalText(outcome).message),
   ...events.filter(({ audit }) => audit === undefined).map(eventText),
-  ...lines.filter(({ message }) => message === undefined).map(lineText),
+  ...lines.filter(({ message }) => message === undefined).map(operationLineText),
 ];
 
 /** Has every sentence end in another way, as long as `body` runs. */
 async function withOtherSentences(body: () => Promise<void>): Promise<void> {
-  const tables = [EVENT_SENTENCES, LINE_SENTENCES, REFUSAL_SENTENCES] as unknown as Record<string, unknown>[];
+  const tables = [EVENT_SENTENCES, OPERATION_LOG_SENTENCES, REFUSAL_SENTENCES] as unknown as Record<
+    string,
+    unknown
+  >[];
   const kept = tables.map((table) => ({ ...table }));
   for (const table of tables)
     for (const [code, said] of Object.entries(table))
@@ -153,7 +156,7 @@ describe("from feature level 5 on", () => {
       Object.keys(EVENT_SENTENCES).sort(),
     );
     expect([...codes].filter((code) => code !== undefined).sort()).toEqual(
-      Object.keys(LINE_SENTENCES).sort(),
+      Object.keys(OPERATION_LOG_SENTENCES).sort(),
     );
     expect(all.flatMap(sentencesOf).filter((text) => /undefined|null|NaN|\[object/.test(text))).toEqual([]);
   });

@@ -13,7 +13,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
-import { GuardedStore } from "../../../src/consensus/guarded-store.ts";
+import { FullDiskTolerantStore } from "../../../src/consensus/guarded-store.ts";
 import type { LogStore } from "../../../src/raft/ports.ts";
 import { openDatabase } from "../../../src/store/database.ts";
 import { loadIdentity } from "../../../src/store/identity.ts";
@@ -44,12 +44,12 @@ function append(store: LogStore, count: number): void {
   write(store, { entries, committed: entries, hard: { term: 1 as Term, vote: M1, commit } });
 }
 
-function guard(store: SqliteLogStore): GuardedStore {
+function guard(store: SqliteLogStore): FullDiskTolerantStore {
   const ignore = () => undefined;
-  return new GuardedStore({
+  return new FullDiskTolerantStore({
     store,
-    keepReserve: () => store.keepReserve(),
-    reuseSpace: () => store.reuseSpace(),
+    refillDiskReserve: () => store.refillDiskReserve(),
+    checkpointToReuseWal: () => store.checkpointToReuseWal(),
     nowMs: () => 0,
     log: { error: ignore, warn: ignore, info: ignore, debug: ignore },
   });
@@ -112,11 +112,11 @@ describe.skipIf(cannotMount)("a full disk", () => {
     onTinyDisk(40 * MEGABYTE, (directory) => {
       const path = formIn(directory);
       let store = openStore(path);
-      expect(store.keepReserve()).toBe(true);
+      expect(store.refillDiskReserve()).toBe(true);
       const { applied } = store.load();
       fillUp(directory);
       for (let start = 0; start < 4; start += 1) {
-        expect(store.keepReserve()).toBe(false);
+        expect(store.refillDiskReserve()).toBe(false);
         const guarded = guard(store);
         for (let count = 0; count < 250; count += 1) append(guarded, 1);
         store.close();
@@ -127,7 +127,7 @@ describe.skipIf(cannotMount)("a full disk", () => {
       expect(existsSync(`${path}-shm`)).toBe(false);
       expect(store.load().applied).toBe((applied + 1_000) as LogIndex);
       rmSync(join(directory, "filler"));
-      expect(store.keepReserve()).toBe(true);
+      expect(store.refillDiskReserve()).toBe(true);
       store.close();
     }));
 
@@ -164,7 +164,7 @@ describe.skipIf(cannotMount)("a full disk", () => {
     onTinyDisk(24 * MEGABYTE, (directory) => {
       const path = formIn(directory);
       const store = openStore(path);
-      store.keepReserve();
+      store.refillDiskReserve();
       fillUp(directory);
       const guarded = guard(store);
       const failure = errorOf(() => {
@@ -215,7 +215,7 @@ describe("the reserve", () => {
       writeFileSync(former, "x");
       const start = () => {
         const store = openStore(path);
-        expect(store.keepReserve()).toBe(true);
+        expect(store.refillDiskReserve()).toBe(true);
         store.close();
         return readFileSync(path);
       };
@@ -232,7 +232,7 @@ describe("the reserve", () => {
       const path = formIn(directory);
       const live = (count: number) => {
         const store = openStore(path);
-        store.keepReserve();
+        store.refillDiskReserve();
         for (let turn = 0; turn < count; turn += 1) append(store, 1);
         const { applied } = store.load();
         store.close();
@@ -257,7 +257,7 @@ describe("the reserve", () => {
   test.skipIf(cannotMount)("is not taken if that would take the last room", () =>
     onTinyDisk(10 * MEGABYTE, (directory) => {
       const store = openStore(formIn(directory));
-      expect(store.keepReserve()).toBe(false);
+      expect(store.refillDiskReserve()).toBe(false);
       store.close();
       expect(statfsSync(directory).bavail * statfsSync(directory).bsize).toBeGreaterThan(9 * MEGABYTE);
     }),

@@ -16,7 +16,7 @@ import {
 import { join } from "node:path";
 import fc from "fast-check";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { formStore } from "../../../src/store/identity.ts";
+import { createStoreForNewCluster } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { inspectStore } from "../../../src/store/recover.ts";
 import { RowCipher } from "../../../src/store/row-cipher.ts";
@@ -42,7 +42,7 @@ function formIn(directory: string): string {
   const databasePath = storePaths(directory).database;
   const command = formCommand({ certificatePem: "certificate", privateKeyPem: SECRET });
   const entries = [configEntry(1, 1, [M1]), commandEntry(2, 1, command)];
-  formStore({ databasePath, clusterId: CLUSTER, memberId: M1, entries, rules: RULES });
+  createStoreForNewCluster({ databasePath, clusterId: CLUSTER, memberId: M1, entries, rules: RULES });
   return databasePath;
 }
 

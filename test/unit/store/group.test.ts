@@ -126,7 +126,7 @@ class Group {
       this.member(to).receiveSnapshot({ type: "snapshot", from, to, term, meta }, path);
       this.member(to).process();
     }
-    leader.reportSnapshot(to);
+    leader.reportSnapshotEnded(to);
   }
 
   #place(id: MemberId): string {

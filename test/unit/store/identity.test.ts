@@ -3,7 +3,7 @@ import { chmodSync, copyFileSync, readFileSync, rmSync, statSync, writeFileSync 
 import { join } from "node:path";
 import type { ClusterId, LogIndex } from "../../../src/base/ids.ts";
 import { isSqliteTooOld, openDatabase } from "../../../src/store/database.ts";
-import { formStore, loadIdentity } from "../../../src/store/identity.ts";
+import { createStoreForNewCluster, loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { CLUSTER, firstEntries, formIn, inDirectory, joinIn, M1, M2, openStore, RULES } from "./sample.ts";
@@ -118,7 +118,7 @@ test("a failed forming leaves the directory free", () =>
     if (config === undefined || command === undefined) throw new Error("two entries begin a log");
     const entries = [config, { ...command, data: new TextEncoder().encode("no command") }];
     expect(() =>
-      formStore({ databasePath, clusterId: CLUSTER, memberId: M1, entries, rules: RULES }),
+      createStoreForNewCluster({ databasePath, clusterId: CLUSTER, memberId: M1, entries, rules: RULES }),
     ).toThrow();
     expect(loadIdentity(databasePath)).toBeNull();
     formIn(directory);

@@ -10,16 +10,16 @@ import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterConfig, Entry, EntryKind } from "../../../src/raft/engine/message.ts";
 import type { Applied, LogStore, StoreBatch } from "../../../src/raft/ports.ts";
 import { openDatabase } from "../../../src/store/database.ts";
-import { formStore, joinStore } from "../../../src/store/identity.ts";
+import { createStoreForNewCluster, joinStore } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
-import type { Rules } from "../../../src/store/state-machine.ts";
+import type { StateMachineRules } from "../../../src/store/state-machine.ts";
 
 export const CLUSTER = "11111111-1111-4111-8111-111111111111" as ClusterId;
 export const M1 = "00000000-0000-4000-8000-000000000001" as MemberId;
 export const M2 = "00000000-0000-4000-8000-000000000002" as MemberId;
 
-export const RULES: Rules = { apply };
+export const RULES: StateMachineRules = { apply };
 
 /** Runs `body` with an empty directory that is removed afterwards. */
 export function inDirectory(body: (directory: string) => void | Promise<void>): Promise<void> {
@@ -133,7 +133,13 @@ export function joinIn(directory: string, promotableFrom = 7): string {
 /** A formed store in `directory`: entries 1 and 2 of term 1. */
 export function formIn(directory: string, rules = RULES): string {
   const databasePath = storePaths(directory).database;
-  formStore({ databasePath, clusterId: CLUSTER, memberId: M1, entries: firstEntries(), rules });
+  createStoreForNewCluster({
+    databasePath,
+    clusterId: CLUSTER,
+    memberId: M1,
+    entries: firstEntries(),
+    rules,
+  });
   return databasePath;
 }
 

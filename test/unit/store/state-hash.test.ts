@@ -8,7 +8,7 @@ import { encodeCommand } from "../../../src/cluster/command-codec.ts";
 import { openDatabase } from "../../../src/store/database.ts";
 import { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { RECENT_HASHES_MAX } from "../../../src/store/state-hash.ts";
-import type { Rules } from "../../../src/store/state-machine.ts";
+import type { StateMachineRules } from "../../../src/store/state-machine.ts";
 import { historyOf, live } from "./history.ts";
 import { entry, formIn, inDirectory, inMemory, joinIn, openStore, tokenCommand, write } from "./sample.ts";
 
@@ -54,7 +54,7 @@ describe("the hash of the applied entries", () => {
   test("shows a member with different rules from that entry on", () =>
     inDirectory((directory) => {
       // One member's binary takes a command for something else.
-      const broken: Rules = {
+      const broken: StateMachineRules = {
         apply: (state, wish) =>
           wish.id === "c6" && state !== null
             ? { state: { ...state, name: "other" }, outcome: { ok: true }, events: apply(state, wish).events }
@@ -76,7 +76,7 @@ describe("the hash of the applied entries", () => {
   test("depends on the content of the state, not on how it was built", () =>
     inDirectory((directory) => {
       // Changes two parts at once.
-      const plain: Rules = {
+      const plain: StateMachineRules = {
         apply: (before, wish) => {
           const { state, ...rest } = apply(before, wish);
           if (wish.id !== "c6" || state === null) return { state, ...rest };
@@ -84,7 +84,7 @@ describe("the hash of the applied entries", () => {
         },
       };
       // Equal, but made anew each time, and in another order.
-      const laborious: Rules = {
+      const laborious: StateMachineRules = {
         apply: (before, wish) => {
           const { state, ...rest } = plain.apply(before, wish);
           const parts = Object.entries(structuredClone(state) ?? {}).reverse();

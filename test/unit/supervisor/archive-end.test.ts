@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import type { Lineage } from "../../../src/cluster/state.ts";
+import type { TimelineLineage } from "../../../src/cluster/state.ts";
 import type { FetchFailure } from "../../../src/postgres/backup/fetch-from-archive.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import {
   type Archive,
+  checkNoLaterTimelines,
   divergedAncestors,
   timelinesIn,
-  whyMoreTimelines,
   whyNotArchiveEnd,
 } from "../../../src/supervisor/backup/archive-end.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -29,8 +29,11 @@ const archiveOf = (
   fetch: async (name: string) => texts[name] ?? (files.includes(name) ? "" : failure(name)),
   list: async () => [],
 });
-const FIRST: Lineage = { timeline: timeline(1), ancestors: [] };
-const SECOND: Lineage = { timeline: timeline(2), ancestors: [{ timeline: timeline(1), endLsn: at(7.5) }] };
+const FIRST: TimelineLineage = { timeline: timeline(1), ancestors: [] };
+const SECOND: TimelineLineage = {
+  timeline: timeline(2),
+  ancestors: [{ timeline: timeline(1), endLsn: at(7.5) }],
+};
 
 test("timelines are found behind numbers that were left out", async () => {
   const texts = { "00000002.history": "1\t0/7800000\tx", "0000000B.history": "1\t0/5000000\tx" };
@@ -45,7 +48,7 @@ test("a timeline that a failover has ended did not go on, and one that a restore
   expect(await divergedAncestors(archiveOf([wal(1, 7)]), SECOND, timeline(1))).toEqual(SECOND.ancestors);
 });
 
-test.each<[string, Lineage, readonly string[], string | null, number, string | null]>([
+test.each<[string, TimelineLineage, readonly string[], string | null, number, string | null]>([
   ["the last file", FIRST, [], wal(1, 5), 6, null],
   ["a record that the last file cuts", FIRST, [], wal(1, 5), 5.999, null],
   ["a replaced timeline that goes on", SECOND, [wal(1, 9), wal(1, 10)], wal(2, 8), 9, null],
@@ -165,7 +168,7 @@ test("files that a server archives during the search are no gap", async () => {
 
 test("a target that is reached counts only if no later timeline is unreadable or listed", async () => {
   const why = async (archive: Archive) =>
-    (await whyMoreTimelines(archive, { highest: timeline(1), taken: timeline(1) }))?.why;
+    (await checkNoLaterTimelines(archive, { highest: timeline(1), taken: timeline(1) }))?.why;
   expect(await why(listing(LAST, NEXT))).toBeUndefined();
   expect(await why(failing("00000002.history", "Permission denied"))).toContain(
     wording("archive-may-have-damaged", "00000002.history"),

@@ -7,7 +7,7 @@ import {
   parseBackupLine,
   StanzaMissing,
   startTimeOfLabel,
-  whyNoBackups,
+  whyHostCannotBackUp,
 } from "../../../src/postgres/backup/pgbackrest.ts";
 import type { BackupJob } from "../../../src/supervisor/backup/backup-driver.ts";
 import * as freeSpace from "../../../src/supervisor/backup/backup-free-space.ts";
@@ -83,7 +83,7 @@ test.each([
   "release %s with the hosts %j and repository %p makes no backups: %p",
   (release, hosts, repository, isUnable) => {
     const help = `pgBackRest ${release} - 'backup' command - 'repo-host' option help\n\n${hosts}\n`;
-    expect(whyNoBackups({ ...TOOL, repository }, help) !== null).toBe(isUnable);
+    expect(whyHostCannotBackUp({ ...TOOL, repository }, help) !== null).toBe(isUnable);
   },
 );
 

@@ -3,17 +3,17 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BreakGlassAccess } from "../../../src/supervisor/roles/break-glass-access.ts";
+import { BreakGlassEnforcer } from "../../../src/supervisor/roles/break-glass-access.ts";
 import { untilTrue } from "../../support/until.ts";
 
 let directory: string;
 let nowMs: number;
-let access: BreakGlassAccess;
+let access: BreakGlassEnforcer;
 
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), "grants-"));
   nowMs = 0;
-  access = new BreakGlassAccess({
+  access = new BreakGlassEnforcer({
     file: join(directory, "grants"),
     binDirectory: () => directory,
     hostTime: { bootId: "boot", nowMs: () => nowMs },

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import type { GuardedGrant } from "../../../src/cluster/roles/break-glass.ts";
+import type { SupervisedGrant } from "../../../src/cluster/roles/break-glass.ts";
 import {
   breakGlassRules,
-  type Clocks,
+  type ClockReadings,
   endIfExpired,
   mergeGrants,
   type StoredGrant,
@@ -14,12 +14,12 @@ import { wording } from "../../support/wording/wording.ts";
 const HOUR = 3_600_000;
 /** The wall clock is far from the host's own time, and at first as far as it should be. */
 const WALL = 1_700_000_000_000;
-const at = (hostMs: number, wallMs = WALL + hostMs, bootId = "boot-1"): Clocks => ({
+const at = (hostMs: number, wallMs = WALL + hostMs, bootId = "boot-1"): ClockReadings => ({
   bootId,
   hostMs,
   wallMs,
 });
-const wanted = (over: Partial<GuardedGrant> = {}): GuardedGrant => ({
+const wanted = (over: Partial<SupervisedGrant> = {}): SupervisedGrant => ({
   id: "g1",
   role: "guacamole_bg_1",
   address: "10.0.0.7/32",

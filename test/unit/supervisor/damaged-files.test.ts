@@ -7,7 +7,7 @@ import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { PromotionRecord } from "../../../src/supervisor/failover/promotion-record.ts";
 import { Watchdog } from "../../../src/supervisor/failover/watchdog.ts";
 import { hostTime } from "../../../src/supervisor/process/host-time.ts";
-import { Programs } from "../../../src/supervisor/programs.ts";
+import { SelectedInstallation } from "../../../src/supervisor/programs.ts";
 import {
   createStateDirectory,
   type StatePaths,
@@ -38,13 +38,13 @@ function begin(): Supervisor {
   return new Supervisor({
     paths,
     rehearsalCommand: [],
-    installation: new Programs({ binDirectory: join(root, "bin"), version: "15.1", major: 15 }),
+    installation: new SelectedInstallation({ binDirectory: join(root, "bin"), version: "15.1", major: 15 }),
     release: "of the tests",
     superuserSystemUsers: ["postgres"],
     clock: realClock,
     log,
     onEvent: () => undefined,
-    front: { disks: () => [], onServer: () => undefined, onLease: () => undefined },
+    mainThread: { disks: () => [], onServer: () => undefined, onLease: () => undefined },
     hostTime: hostTime(),
     watchdog: new Watchdog({
       mode: "off",

@@ -7,7 +7,7 @@ import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
 import {
   FencingStore,
   INITIAL_FENCING_STATE,
-  maySyncLater,
+  mayUseSettingsBeforeFsync,
   refusePledged,
   refuseStale,
   withNewestEpoch,
@@ -35,7 +35,7 @@ describe("the rules for pledges", () => {
     ["are pledged away themselves", 5, 5, false],
     ["are the first", undefined, 6, false],
   ])("settings that %s (%p, then %p) may be synced later: %p", (_, kept, next, expected) => {
-    expect(maySyncLater(pledged, kept as Epoch | undefined, epoch(next))).toBe(expected);
+    expect(mayUseSettingsBeforeFsync(pledged, kept as Epoch | undefined, epoch(next))).toBe(expected);
   });
 
   test("settings leave their epoch to the promotion only after a pledge for all that is known", () => {

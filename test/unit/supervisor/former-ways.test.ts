@@ -15,7 +15,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import {
   type FormerStartMethods,
-  hazardsForRoot,
+  hazardsNeedingAdministrator,
   remainingStartHazards,
 } from "../../../src/cluster/adopt/former-starts.ts";
 import { planFormerStarts } from "../../../src/cluster/adopt/plan-former-starts.ts";
@@ -30,20 +30,23 @@ import { quoteSetting } from "../../../src/postgres/parameters/render-config.ts"
 import {
   disableConfiguration,
   enableStartConf,
-  findConfigurations,
-  unguardedText,
+  findExternalConfigurations,
+  textWithoutStartGuard,
 } from "../../../src/supervisor/former-service/configurations.ts";
 import {
-  debianFilesStamp,
+  debianFilesFingerprint,
   debianPurgeRisks,
   protectFromDebianPurge,
 } from "../../../src/supervisor/former-service/debian-purge.ts";
 import {
-  completeDisabling,
+  ensureFormerStartMethodsDisabled,
   recordFormerStartMethods,
 } from "../../../src/supervisor/former-service/disable-start-methods.ts";
 import { readSettings } from "../../../src/supervisor/former-service/foreign-files.ts";
-import { managerCommandOf, mayManage } from "../../../src/supervisor/former-service/manager-command.ts";
+import {
+  managerCommandOf,
+  mayManageDataDirectory,
+} from "../../../src/supervisor/former-service/manager-command.ts";
 import { formerUnitsIn, type UnitCriteria } from "../../../src/supervisor/former-service/units.ts";
 import { findLockHolder } from "../../../src/supervisor/process/lock-holder.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
@@ -79,7 +82,7 @@ describe("a manager's process", () => {
       root: "/",
       isRunning: true,
     };
-    return command !== null && mayManage(command, around, DATA);
+    return command !== null && mayManageDataDirectory(command, around, DATA);
   };
 
   test.each([
@@ -149,7 +152,7 @@ describe("a unit of systemd", () => {
     const configFiles = ["/etc/postgresql/15/main/postgresql.conf"];
     const all = { dataDirectory: DATA, configFiles, known: [], server: null, ...signs };
     const units = formerUnitsIn(`Id=cron.service\n\n${shown.join("")}`, all);
-    return hazardsForRoot({ ...NO_FORMER_WAYS, units }).map(({ remedy }) =>
+    return hazardsNeedingAdministrator({ ...NO_FORMER_WAYS, units }).map(({ remedy }) =>
       remedy.replace(regex`.*${AS_ROOT}`, ""),
     );
   }
@@ -225,7 +228,7 @@ describe("a former configuration", () => {
     );
     write(`${name}/etc/15/other/postgresql.conf`, `data_directory = '${paths.dataDirectory}2'\n`);
     if (start !== null) write(`${name}/etc/15/main/start.conf`, start);
-    const find = () => findConfigurations(paths, [], join(ROOT, name, "etc"));
+    const find = () => findExternalConfigurations(paths, [], join(ROOT, name, "etc"));
     const ways = (): FormerStartMethods => ({ ...NO_FORMER_WAYS, configurations: find() });
     return { paths, file, text, find, ways };
   }
@@ -243,7 +246,7 @@ describe("a former configuration", () => {
     expect(find()).toMatchObject([{ isGuarded: true, start: { mode: "disabled" } }]);
     expect(remainingStartHazards(ways(), true)).toEqual([]);
     expect(statSync(file).mode).toBe(before);
-    expect(unguardedText(paths, file)).toBe(text.toString("latin1"));
+    expect(textWithoutStartGuard(paths, file)).toBe(text.toString("latin1"));
     for (const found of find()) if (found.start !== null) enableStartConf(found.start);
     expect(find()).toMatchObject([{ start: { mode } }]);
   });
@@ -279,7 +282,7 @@ describe("a former configuration", () => {
     await server.stdin.write("running\n");
     await server.stdout.getReader().read();
     write("by-environment/main/postmaster.pid", `${server.pid}\n`);
-    expect(findConfigurations(paths, [])).toMatchObject([{ file }]);
+    expect(findExternalConfigurations(paths, [])).toMatchObject([{ file }]);
   });
 
   test("gets no guard where guacamole's server reads it, too", () => {
@@ -300,15 +303,15 @@ describe("a former configuration", () => {
     expect(readFileSync(file)).toEqual(text);
     markDataDirectory(paths.dataDirectory, stateOf().clusterId);
     rmSync(options);
-    const start = () => completeDisabling({ paths, clock: realClock, log: stderrLog });
+    const start = () => ensureFormerStartMethodsDisabled({ paths, clock: realClock, log: stderrLog });
     await start();
-    expect(findConfigurations(paths, [file])).toMatchObject([
+    expect(findExternalConfigurations(paths, [file])).toMatchObject([
       { isGuarded: true, start: { mode: "disabled" } },
     ]);
     // What its owner opens later stays open, and is a warning.
     write("interrupted/etc/15/main/start.conf", "auto\n");
     await start();
-    expect(findConfigurations(paths, [file])).toMatchObject([{ start: { mode: "auto" } }]);
+    expect(findExternalConfigurations(paths, [file])).toMatchObject([{ start: { mode: "auto" } }]);
   });
 
   test("that guacamole may not write is an obstacle, whose commands close it", () => {
@@ -369,9 +372,9 @@ describe("Debian's packaging", () => {
       expect(reach()).toEqual([]);
       // Nothing was taken over, so no clone waits for former services.
       expect(isGuarded(paths)).toBe(false);
-      const stamp = await debianFilesStamp(paths, debian);
+      const stamp = await debianFilesFingerprint(paths, debian);
       keep();
-      expect(await debianFilesStamp(paths, debian)).toBe(stamp);
+      expect(await debianFilesFingerprint(paths, debian)).toBe(stamp);
       const former = formerConfigurationsOf(paths, debian.configurations).debian;
       if (former !== null) giveToDebian(paths, former, "");
       expect(readSettings(file)?.settings.get("data_directory")).toBe(paths.dataDirectory);

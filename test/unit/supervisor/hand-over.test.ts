@@ -82,7 +82,7 @@ describe("the place of a supervisor", () => {
     expect(await handOver.granted).toBe("granted");
     const next = new StateLock(paths);
     const tried = Promise.withResolvers<void>();
-    const takenBack = handOver.standByUntilNeeded(tried.resolve);
+    const takenBack = handOver.releaseLockUntilReplacementFails(tried.resolve);
     expect(next.take()).toBe(true);
     await tried.promise;
     next.release();

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Clock } from "../../../src/base/clock.ts";
 import { checkpointUntilShort } from "../../../src/postgres/checkpoint.ts";
-import { bytesMovedBy, hasAdvanced } from "../../../src/supervisor/process/progress-watch.ts";
+import { bytesReadAndWrittenBy, hasAdvanced } from "../../../src/supervisor/process/progress-watch.ts";
 
 test.each([
   ["writes between two sleeps", "S", { state: "S", bytes: 1e6, waits: 9 }, true, true],
@@ -40,7 +40,7 @@ test.each([
 });
 
 test("what a child has read, such as a restore_command, is not its parent's work", () => {
-  const before = bytesMovedBy(process.pid);
+  const before = bytesReadAndWrittenBy(process.pid);
   expect(Bun.spawnSync(["head", "-c", "64M", "/dev/zero"], { stdout: "ignore" }).exitCode).toBe(0);
-  expect(bytesMovedBy(process.pid) - before).toBeLessThan(2 ** 24);
+  expect(bytesReadAndWrittenBy(process.pid) - before).toBeLessThan(2 ** 24);
 });

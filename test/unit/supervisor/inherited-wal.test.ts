@@ -8,7 +8,7 @@ import type { ArchiverReport } from "../../../src/cluster/backup/archive.ts";
 import { recordedAncestors } from "../../../src/cluster/backup/histories.ts";
 import type { Ancestor } from "../../../src/cluster/failover/timelines.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { decideArchive } from "../../../src/decision/backup/decide-archive.ts";
+import { decideInheritedWalSteps } from "../../../src/decision/backup/decide-archive.ts";
 import { setArchiveStatusFile, type WalArchiveStatus } from "../../../src/postgres/backup/archive-status.ts";
 import { InheritedWal } from "../../../src/supervisor/backup/inherited-wal.ts";
 import type { LocalData } from "../../../src/supervisor/local-data.ts";
@@ -59,7 +59,7 @@ describe.each([
     inherited.recordArchive({ lastWal, fromWal: null });
     const archiver = { failedWal, failedCount: 1, takenCount: 0 } as ArchiverReport;
     const view = { files: await inherited.list(), archiver, trials: new Map(), lastWal, canAsk, nowMs: 0 };
-    return decideArchive(view).map(({ what, wal }) => `${what} ${wal}`);
+    return decideInheritedWalSteps(view).map(({ what, wal }) => `${what} ${wal}`);
   }
 
   const unarchived = { [name(4, 3)]: "done", [name(4, 4)]: "ready", [name(4, 5)]: null } as const;

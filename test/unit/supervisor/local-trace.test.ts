@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { LocalAccess } from "../../../src/cluster/roles/local-access.ts";
+import type { LocalBreakGlassRecord } from "../../../src/cluster/roles/local-access.ts";
 import {
   moveReportedRecords,
   readLocalAccessRecords,
@@ -17,7 +17,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true }));
 
-const access = (id: string, atMs = 5): LocalAccess => ({
+const access = (id: string, atMs = 5): LocalBreakGlassRecord => ({
   id,
   session: "s1",
   what: "opened",

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { chmodSync, closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NextRelease } from "../../../src/supervisor/process/next-release.ts";
+import { PortSharingCheck } from "../../../src/supervisor/process/next-release.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "guacamole-next-release-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -13,13 +13,13 @@ function install(name: string, version: string, mode = 0o755): string {
   return program;
 }
 
-async function sharesPorts(next: NextRelease, program: string): Promise<boolean> {
+async function sharesPorts(next: PortSharingCheck, program: string): Promise<boolean> {
   await next.check(program);
   return next.sharesPorts;
 }
 
 test("only the first release shares no ports, and each file is asked once", async () => {
-  const next = new NextRelease();
+  const next = new PortSharingCheck();
   const program = install("replaced", "0.2.0 (e14cd68ab0ea)");
   expect(await sharesPorts(next, program)).toBe(false);
   expect(await sharesPorts(next, program)).toBe(false);
@@ -28,7 +28,7 @@ test("only the first release shares no ports, and each file is asked once", asyn
 });
 
 test("a program that is being installed is asked again until it runs", async () => {
-  const next = new NextRelease();
+  const next = new PortSharingCheck();
   expect(await sharesPorts(next, join(directory, "copied"))).toBe(true);
   const program = install("copied", "0.2.0", 0o600);
   const file = openSync(program, "a");

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HEALTH_CHECKS } from "../../../src/cluster/status/health.ts";
-import { readPatroni, withPatroni } from "../../../src/supervisor/adopt/patroni-files.ts";
+import { readPatroni, withPatroniFacts } from "../../../src/supervisor/adopt/patroni-files.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { M1, stateOf, statusOf } from "../api/fixture.ts";
 
@@ -22,7 +22,8 @@ function makeHost() {
   write("data/patroni.dynamic.json", '{"slots": {"barman": null}}');
   const file = (dc: string, data = paths.dataDirectory) =>
     `name: pg-1\npostgresql:\n  data_dir: ${data}\n  authentication:\n    superuser: {password: secret}\ntags:\n  dc: ${dc}\n`;
-  const read = () => readPatroni(paths, { units: [join(root, "units")], usual: [join(root, "etc")] });
+  const read = () =>
+    readPatroni(paths, { unitDirectories: [join(root, "units")], configLocations: [join(root, "etc")] });
   const said = () => {
     const local = read()?.local;
     return local?.ok === true ? local.value.tags.custom["dc"] : local?.error;
@@ -76,7 +77,7 @@ test("a primary whose Patroni has ended without a pause answers no load balancer
   const { root, write } = makeHost();
   const paths = { dataDirectory: join(root, "data"), stateDirectory: join(root, "state") };
   const answers = (path: string, serves: "primary" | "standby", manager: string | null) => {
-    const existing = withPatroni({ systemIdentifier: "1", serves, manager }, paths);
+    const existing = withPatroniFacts({ systemIdentifier: "1", serves, manager }, paths);
     const view = {
       selfId: M1,
       self: statusOf(M1, { kind: "foreign", detail: "", existing }),

@@ -3,7 +3,11 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
-import { timeoutSeconds, Watchdog, type WatchdogMode } from "../../../src/supervisor/failover/watchdog.ts";
+import {
+  Watchdog,
+  type WatchdogMode,
+  watchdogTimeoutSecondsOf,
+} from "../../../src/supervisor/failover/watchdog.ts";
 import { openWatchdogDevice, type WatchdogDevice } from "../../../src/supervisor/failover/watchdog-device.ts";
 
 const LEASE_MS = 3_000;
@@ -93,7 +97,7 @@ describe("a watchdog device that works", () => {
     [3_000, 2],
     [18_000, 13],
   ])("a lease of %d ms: a timeout of %d s", (leaseMs, seconds) => {
-    expect(timeoutSeconds(leaseMs)).toBe(seconds);
+    expect(watchdogTimeoutSecondsOf(leaseMs)).toBe(seconds);
   });
 });
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { parsePidFile } from "../../../src/supervisor/postmaster.ts";
 import { supervisorEnvironment } from "../../../src/supervisor/process/spawn.ts";
-import { LineFraming, SEALED_CHARACTERS_MAX } from "../../../src/supervisor/socket/line-framing.ts";
+import { ENCRYPTED_STATE_CHARACTERS_MAX, LineFraming } from "../../../src/supervisor/socket/line-framing.ts";
 import { parseEnvelope } from "../../../src/supervisor/socket/parse-request.ts";
 import { wording } from "../../support/wording/wording.ts";
 
@@ -17,9 +17,9 @@ describe("lines of the protocol", () => {
   });
 
   test("without an end are refused", () => {
-    expect(() => new LineFraming().push(bytes("x".repeat(SEALED_CHARACTERS_MAX + 2 ** 20 + 1)))).toThrow(
-      "longer",
-    );
+    expect(() =>
+      new LineFraming().push(bytes("x".repeat(ENCRYPTED_STATE_CHARACTERS_MAX + 2 ** 20 + 1))),
+    ).toThrow("longer");
   });
 });
 

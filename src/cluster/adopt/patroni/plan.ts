@@ -3,7 +3,7 @@
  * configured feature that guacamole does not carry over is reported.
  */
 import { DEFAULT_TAGS, type MemberTags } from "../../member.ts";
-import { type Adoption, type AdoptionHost, standbyHosts } from "../host.ts";
+import { type AdoptionHost, type AdoptionInput, standbyHosts } from "../host.ts";
 import type { PlanPart } from "../part.ts";
 import type { PatroniFeature, PatroniLocal, PatroniTags } from "./facts.ts";
 
@@ -40,7 +40,7 @@ const SYNC_HEALTH_CHECK_WARNING =
  * Plans Patroni's tags and features. `durability.ts` plans its replication mode, and
  * `upstreams-and-delays.ts` its cascading replication.
  */
-export function planPatroni(adoption: Adoption): PlanPart {
+export function planPatroni(adoption: AdoptionInput): PlanPart {
   const { primary } = adoption;
   const hosts = [primary, ...standbyHosts(adoption)];
   const memberConfigs = hosts.flatMap((host) => {

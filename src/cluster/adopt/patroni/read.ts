@@ -1,7 +1,7 @@
 /** Interprets Patroni's configuration documents as Patroni 3 and 4 do (`tags.py`, `global_config.py`). */
 
 import { isRecord } from "../../../base/records.ts";
-import { CUSTOM_TAG } from "../../member.ts";
+import { CUSTOM_TAG_PATTERN } from "../../member.ts";
 import type { PatroniDynamic, PatroniFeature, PatroniLocal, PatroniSlot, PatroniTags } from "./facts.ts";
 
 export type Section = Readonly<Record<string, unknown>>;
@@ -14,22 +14,22 @@ export function sectionOf(value: unknown): Section {
 const MAX_LAG_BYTES_DEFAULT = 1024 * 1024;
 
 /** Reads Patroni's cluster-wide configuration. @param document the parsed patroni.dynamic.json. */
-export function readDynamic(document: Section): PatroniDynamic {
+export function parsePatroniDynamicConfig(document: Section): PatroniDynamic {
   const mode = document["synchronous_mode"];
-  const isSynchronous = isOn(mode) || String(mode).toLowerCase() === "quorum";
-  const isStrict = isOn(document["synchronous_mode_strict"]);
+  const isSynchronous = parsePatroniBoolean(mode) || String(mode).toLowerCase() === "quorum";
+  const isStrict = parsePatroniBoolean(document["synchronous_mode_strict"]);
   const count = Math.max(integerOf(document["synchronous_node_count"]) ?? 1, isStrict ? 1 : 0);
   const standbyCluster = sectionOf(document["standby_cluster"]);
   return {
-    isPaused: isOn(document["pause"]),
+    isPaused: parsePatroniBoolean(document["pause"]),
     synchronous: isSynchronous && count > 0 ? { count, isStrict } : null,
     maxLagBytes: Math.max(0, integerOf(document["maximum_lag_on_failover"]) ?? MAX_LAG_BYTES_DEFAULT),
     slots: slotsOf(document),
     features: [
       ...featuresOfPostgres(document),
       ...enabledFeatures({
-        check_timeline: isOn(document["check_timeline"]),
-        failsafe_mode: isOn(document["failsafe_mode"]),
+        check_timeline: parsePatroniBoolean(document["check_timeline"]),
+        failsafe_mode: parsePatroniBoolean(document["failsafe_mode"]),
         maximum_lag_on_syncnode: (integerOf(document["maximum_lag_on_syncnode"]) ?? 0) > 0,
         primary_start_timeout: "primary_start_timeout" in document || "master_start_timeout" in document,
         standby_cluster: ["host", "port", "restore_command"].some((key) => isTruthy(standbyCluster[key])),
@@ -40,7 +40,7 @@ export function readDynamic(document: Section): PatroniDynamic {
 }
 
 /** Reads Patroni's configuration of one host. @param document the parsed patroni.yml. */
-export function readLocal(document: Section, source: string): PatroniLocal {
+export function parsePatroniLocalConfig(document: Section, source: string): PatroniLocal {
   const tags = sectionOf(document["tags"]);
   const watchdog = document["watchdog"];
   return {
@@ -52,7 +52,7 @@ export function readLocal(document: Section, source: string): PatroniLocal {
       ...featuresOfPostgres(document),
       ...enabledFeatures({
         citus: isTruthy(document["citus"]),
-        nostream: isOn(tags["nostream"]),
+        nostream: parsePatroniBoolean(tags["nostream"]),
         "restapi.certfile": isTruthy(sectionOf(document["restapi"])["certfile"]),
         sync_priority: (integerOf(tags["sync_priority"]) ?? 0) > 1,
         watchdog: isTruthy(watchdog) && isTruthy(sectionOf(watchdog)["mode"] ?? "automatic"),
@@ -93,7 +93,7 @@ function enabledFeatures(flags: Partial<Record<PatroniFeature, boolean>>): reado
 }
 
 function slotsOf(document: Section): readonly PatroniSlot[] {
-  if (!isOn(sectionOf(document["postgresql"])["use_slots"] ?? true)) return [];
+  if (!parsePatroniBoolean(sectionOf(document["postgresql"])["use_slots"] ?? true)) return [];
   const slotSections = ["permanent_replication_slots", "permanent_slots", "slots"].map(
     (key) => document[key],
   );
@@ -127,7 +127,7 @@ function tagsOf(tags: Section): PatroniTags {
   const isNoFailover = isOptedOut("nofailover", "failover_priority");
   const customTags = Object.entries(tags).filter(([name]) => !PATRONI_BUILT_IN_TAGS.has(name));
   const isUsable = ([name, value]: readonly [string, unknown]) =>
-    typeof value !== "object" && CUSTOM_TAG.test(`${name}=${String(value)}`);
+    typeof value !== "object" && CUSTOM_TAG_PATTERN.test(`${name}=${String(value)}`);
   return {
     isNoFailover,
     failoverPriority: priority > 0 && !isNoFailover ? priority : null,
@@ -141,7 +141,7 @@ function tagsOf(tags: Section): PatroniTags {
 }
 
 /** Parses a boolean as Patroni's `parse_bool` does. */
-function isOn(value: unknown): boolean {
+function parsePatroniBoolean(value: unknown): boolean {
   return ["on", "true", "yes", "1"].includes(String(value).toLowerCase());
 }
 

@@ -130,7 +130,7 @@ export class GuacamoleServers implements Rival {
     await api.patch("/v1/parameters", { cluster: parameters });
     await api.post("/v1/restart", {});
     await this.#cluster.until("PostgreSQL was restarted everywhere", WHOLE_MS_MAX, async () => {
-      const seen = await this.#cluster.anyCluster();
+      const seen = await this.#cluster.statusFromAnyMember();
       return seen !== null && seen.runningOperations.length === 0 && (await this.isSettled(null));
     });
   }
@@ -170,7 +170,7 @@ export class GuacamoleServers implements Rival {
 
   /** Whether both standbys have read a list of hot blocks that was made since this time. */
   async areWarm(sinceWallMs: number): Promise<boolean> {
-    const warm = (await this.#cluster.anyCluster())?.members.filter(
+    const warm = (await this.#cluster.statusFromAnyMember())?.members.filter(
       ({ cache }) =>
         cache !== undefined &&
         Date.parse(cache.listedAt) >= sinceWallMs &&
@@ -181,7 +181,7 @@ export class GuacamoleServers implements Rival {
 
   /** Who is primary and who leads, by name. */
   async leaders(): Promise<{ readonly primary: string; readonly leader: string }> {
-    const seen = await this.#cluster.anyCluster();
+    const seen = await this.#cluster.statusFromAnyMember();
     if (seen?.reign == null || seen.raft.leader === null)
       throw new Error("the cluster has no primary, or no leader");
     return { primary: seen.reign.primary, leader: seen.raft.leader };
@@ -194,12 +194,12 @@ export class GuacamoleServers implements Rival {
   }
 
   async switchover(): Promise<void> {
-    const seen = await this.#cluster.anyCluster();
+    const seen = await this.#cluster.statusFromAnyMember();
     if (seen?.reign == null) throw new Error("the cluster has no primary");
     const primary = this.#cluster.member(seen.reign.primary);
     await primary.api.post<OperationDocument>("/v1/switchover", {});
     await this.#cluster.until("the switchover is over", SWITCHOVER_MS_MAX, async () => {
-      const now = await this.#cluster.anyCluster();
+      const now = await this.#cluster.statusFromAnyMember();
       return now !== null && now.switchover === null && now.runningOperations.length === 0;
     });
   }
@@ -214,7 +214,7 @@ export class GuacamoleServers implements Rival {
 
   /** Within `calmMs` of a failover silence must last twice as long, on purpose: what is measured is a failure by itself. */
   async isSettled(next: Scenario | null): Promise<boolean> {
-    const seen = await this.#cluster.anyCluster();
+    const seen = await this.#cluster.statusFromAnyMember();
     if (seen?.reign == null) return false;
     const isCalm = seen.failoverCount === 0 || Date.now() - Date.parse(seen.reign.since) > CALM_MS;
     return (

@@ -4,7 +4,7 @@
  */
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import { memberById } from "../../../../src/cluster/state.ts";
-import { readMoves } from "../../../../src/recovery/set-address-command.ts";
+import { parseAddressChanges } from "../../../../src/recovery/set-address-command.ts";
 import { mergePeers } from "../../../../src/store/identity.ts";
 import { addressesOf, type Host, isAlive } from "../host.ts";
 import type { World } from "../world.ts";
@@ -132,7 +132,7 @@ export class Moves {
         }),
       );
       this.#world.note(`somebody runs 'guacamole recover set-address' on ${host.name}`);
-      const moves = readMoves(this.#world.knownTo(host), host.id, addresses);
+      const moves = parseAddressChanges(this.#world.knownTo(host), host.id, addresses);
       if (!moves.ok) this.#world.broken("F10", `${host.name} refuses the command: ${moves.error}`);
       else if (this.#world.sabotage !== "forget-where-others-are")
         host.peers = mergePeers(host.peers, moves.value.moved);

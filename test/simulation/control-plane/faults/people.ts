@@ -4,8 +4,8 @@
  */
 import type { MemberId, TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
-import { whyNotDelays } from "../../../../src/cluster/replication/delays.ts";
-import { whyNotUpstreams } from "../../../../src/cluster/replication/upstreams.ts";
+import { whyDelaysAreRefused } from "../../../../src/cluster/replication/delays.ts";
+import { whyUpstreamsAreRefused } from "../../../../src/cluster/replication/upstreams.ts";
 import { DEFAULT_QUORUM, type Durability } from "../../../../src/cluster/spec/spec.ts";
 import { type EpochState, isNeededByEpoch } from "../../../../src/cluster/state.ts";
 import { member } from "../../../support/situation.ts";
@@ -81,7 +81,8 @@ export class People {
     const upstreams = chance.pick(CASCADES);
     const delays = chance.is(0.5) ? { [chance.pick(members).name]: { ms: 3_600_000 } } : {};
     const state = { ...latest, spec: { ...spec, replication: { upstreams, delays } } };
-    if (whyNotUpstreams(state, upstreams) !== null || whyNotDelays(latest, state.spec) !== null) return;
+    if (whyUpstreamsAreRefused(state, upstreams) !== null || whyDelaysAreRefused(latest, state.spec) !== null)
+      return;
     this.#group.agree({ kind: "change-spec", generation, spec: state.spec }, ASKED);
   }
 

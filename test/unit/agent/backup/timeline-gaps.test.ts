@@ -43,7 +43,7 @@ test("nothing is offered to an archive that went away between two questions", as
 
 test("a refused file is taken back, and offered again later", async () => {
   const { gaps, marks, time, close } = gapsOf((wal) => wal === OWN);
-  const refused = () => gaps.withdrawRefused([SKIPPED], { failedWal: SKIPPED, failedCount: 1 });
+  const refused = () => gaps.skipRefusedPlaceholder([SKIPPED], { failedWal: SKIPPED, failedCount: 1 });
   await refused();
   await close();
   expect(marks).toEqual([`${SKIPPED} archived`]);

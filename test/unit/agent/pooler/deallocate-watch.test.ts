@@ -14,7 +14,10 @@ import { dirname, join } from "node:path";
 import { DeallocateWatch } from "../../../../src/agent/pooler/deallocate-watch.ts";
 import { LogFollower, READ_BYTES_MAX } from "../../../../src/agent/pooler/log-follower.ts";
 import { snapshotOf } from "../../../../src/agent/this-member.ts";
-import { adviceOnUnwatched, describeLostCommits } from "../../../../src/api/pooler/describe-deallocate.ts";
+import {
+  adviceOnUndetectableFailures,
+  describeLostCommits,
+} from "../../../../src/api/pooler/describe-deallocate.ts";
 import type { Generation } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
 import type { CallHost } from "../../../../src/cluster/host-calls.ts";
@@ -115,7 +118,7 @@ async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = 7) {
     unwatched: () => watch.reports().unwatched,
     roles: () => cluster.state.spec.pooler?.roles,
     warnings: () => describeLostCommits(snapshotOf(self)).map(({ text, hint }) => `${text} ${hint}`),
-    advice: () => adviceOnUnwatched(snapshotOf(self)).map(({ text }) => text),
+    advice: () => adviceOnUndetectableFailures(snapshotOf(self)).map(({ text }) => text),
   };
 }
 

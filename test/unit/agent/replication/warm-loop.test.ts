@@ -1,9 +1,9 @@
 /** The loops of a primary and of a standby, with a model of the standby's cache. */
 import { expect, test } from "bun:test";
-import { HotListLoop } from "../../../../src/agent/replication/hot-list-loop.ts";
+import { HotBlocksLoop } from "../../../../src/agent/replication/hot-list-loop.ts";
 import { WarmLoop } from "../../../../src/agent/replication/warm-loop.ts";
 import { ok } from "../../../../src/base/result.ts";
-import type { BlockRun, FilePart } from "../../../../src/cluster/replication/hot-blocks.ts";
+import type { AdjacentBlocks, FileRange } from "../../../../src/cluster/replication/hot-blocks.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { clusterState, id, primary, reign, standby } from "../../../support/situation.ts";
 
@@ -27,7 +27,7 @@ function world(fileCount: number, roomBytes = Infinity) {
     blockBytes: BLOCK,
   }));
   const supervisorWith = (bitsOf: (path: string) => number) => ({
-    request: async (asked: { parts?: FilePart[]; path: string; runs?: BlockRun[] }) => {
+    request: async (asked: { parts?: FileRange[]; path: string; runs?: AdjacentBlocks[] }) => {
       for (const { offset } of asked.runs ?? []) {
         seen.reads.push(`${asked.path}:${offset / BLOCK}`);
         cached.set(asked.path, bitsOf(asked.path) | (1 << (offset / BLOCK)));
@@ -43,7 +43,7 @@ function world(fileCount: number, roomBytes = Infinity) {
       return new Map([[id("m1"), { status: lister.reports() }]]);
     },
   };
-  const lister: HotListLoop = new HotListLoop({
+  const lister: HotBlocksLoop = new HotBlocksLoop({
     selfId: id("m1"),
     consensus,
     clock,
@@ -61,7 +61,7 @@ function world(fileCount: number, roomBytes = Infinity) {
     clock,
     status: () => ({ postgres: standby() }),
     supervisor: supervisorWith((path) => cached.get(path) ?? 0),
-    ask: async (_: unknown, _call: unknown, { from }: { from: number }) => ok(lister.partsFrom(from)),
+    ask: async (_: unknown, _call: unknown, { from }: { from: number }) => ok(lister.fileRangesFrom(from)),
   } as never);
   return { seen, cached, consensus, lister, reader };
 }

@@ -1,6 +1,6 @@
 /** What a member remembers of host names, and which of those addresses its standby connects to. */
 import { expect, test } from "bun:test";
-import { NameWatch } from "../../../../src/agent/status/name-watch.ts";
+import { HostNameWatch } from "../../../../src/agent/status/name-watch.ts";
 import { followingSettings } from "../../../../src/decision/desired-settings.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { ownMember } from "../../../support/own-member.ts";
@@ -25,7 +25,7 @@ function watching(host: string) {
   const questions: ((addresses: readonly string[] | null) => void)[] = [];
   let endSleep = () => {};
   let known: ReadonlyMap<string, readonly string[]> = new Map();
-  const watch = new NameWatch({
+  const watch = new HostNameWatch({
     ...self,
     clock: {
       ...self.clock,
@@ -36,7 +36,7 @@ function watching(host: string) {
     },
     resolveName: () => new Promise((resolve) => questions.push(resolve)),
     known: () => known,
-    keep: (addresses) => {
+    rememberAddresses: (addresses) => {
       known = addresses;
     },
     canUseAddresses: () => true,

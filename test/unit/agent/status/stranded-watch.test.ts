@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { StrandedWatch } from "../../../../src/agent/status/stranded-watch.ts";
+import { HungVolumeWatch } from "../../../../src/agent/status/stranded-watch.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { ownMember } from "../../../support/own-member.ts";
 import { M1, M2, PRIMARY, stateOf, statusOf } from "../../api/fixture.ts";
@@ -19,7 +19,7 @@ async function played({
   const asked: string[] = [];
   const thawed = Promise.withResolvers<[]>();
   if (!isStuck) thawed.resolve([]);
-  const watch = new StrandedWatch({
+  const watch = new HungVolumeWatch({
     ...ownMember({ state, readEvents: () => thawed.promise }),
     status: () => ({ ...statusOf(id, PRIMARY), disks: [{ ...DISK, pendingMs }] }),
     supervisor: {

@@ -5,8 +5,8 @@ import type { SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import { ok } from "../../../../src/base/result.ts";
 import {
   archiveSettingOf,
-  directoryCommands,
-  stanzaCommands,
+  directoryArchiveCommands,
+  stanzaArchiveCommands,
 } from "../../../../src/cluster/backup/archive-setting.ts";
 import type { Parameters } from "../../../../src/cluster/parameters/parameters.ts";
 import { withAbsolutePath } from "../../../../src/postgres/backup/recover-backup.ts";
@@ -14,7 +14,7 @@ import { regex, wording } from "../../../support/wording/wording.ts";
 import { type Fake, living, OPERATOR, read, request, stateOf, WORK_MEM } from "../fixture.ts";
 
 const DEFAULTS = { archive_mode: "on", archive_timeout: "1min" };
-const IN_WAL = { ...DEFAULTS, ...directoryCommands("/wal") };
+const IN_WAL = { ...DEFAULTS, ...directoryArchiveCommands("/wal") };
 const BY_CP = { archive_mode: "on", archive_command: "cp %p /wal/%f", restore_command: "cp /wal/%f %p" };
 const ODD = '/it\'s 100%p "$(false)" \\ %%f';
 const SETTINGS = [...Object.keys(IN_WAL), "archive_library"].map((name) => ({
@@ -67,20 +67,20 @@ test.each<[string, Parameters, object, Parameters | "unchanged"]>([
     "keeps the command that a file does not set",
     IN_WAL,
     setting({ restore_command: "false" }),
-    { archive_mode: "on", ...directoryCommands("/wal"), restore_command: "false" },
+    { archive_mode: "on", ...directoryArchiveCommands("/wal"), restore_command: "false" },
   ],
   ["can be applied again", IN_WAL, { ...setting({}), ...archiving({ directory: "/wal" }) }, "unchanged"],
   [
     "stays in the directory of a new major",
-    { ...DEFAULTS, ...directoryCommands("/wal/major-18") },
+    { ...DEFAULTS, ...directoryArchiveCommands("/wal/major-18") },
     archiving({ directory: "/wal" }),
     "unchanged",
   ],
   [
     "returns to the directory of a new major",
-    { ...directoryCommands("/wal/major-18"), restore_command: "false" },
+    { ...directoryArchiveCommands("/wal/major-18"), restore_command: "false" },
     archiving({ directory: "/wal" }),
-    { ...DEFAULTS, ...directoryCommands("/wal/major-18") },
+    { ...DEFAULTS, ...directoryArchiveCommands("/wal/major-18") },
   ],
 ])("the setting %s", async (_name, before, body, after) => {
   expect(await applied(having(before), body)).toEqual(after);
@@ -106,7 +106,7 @@ test("a stanza gets the program and the file of the hosts, if they agree", async
   const fake = having({});
   const pgbackrest = { program: "/opt/pgbackrest", configFile: ODD };
   fake.hosts["try-archive"] = () => ok({ problem: null, pgbackrest });
-  const cluster = { ...DEFAULTS, ...stanzaCommands("orders", pgbackrest) };
+  const cluster = { ...DEFAULTS, ...stanzaArchiveCommands("orders", pgbackrest) };
   expect(await applied(fake, archiving({ stanza: "orders" }))).toEqual(cluster);
   expect(archiveSettingOf(specWith(cluster))).toEqual({ stanza: "orders" });
   const differing = having({});
@@ -121,12 +121,12 @@ test("a stanza gets the program and the file of the hosts, if they agree", async
   moved.hosts["try-archive"] = () => ok({ problem: null, pgbackrest: plain });
   expect(await applied(moved, archiving({ stanza: "orders" }))).toEqual({
     ...DEFAULTS,
-    ...stanzaCommands("orders", plain),
+    ...stanzaArchiveCommands("orders", plain),
   });
 });
 
 test("an odd path reaches the program as it is, also in a recovery", () => {
-  const commands = directoryCommands(ODD);
+  const commands = directoryArchiveCommands(ODD);
   expect(archiveSettingOf(specWith({ ...DEFAULTS, ...commands }))).toEqual({ directory: ODD });
   const values: Record<string, string> = { "%p": "P", "%f": "F", "%%": "%" };
   const line = withAbsolutePath(commands.restore_command, "/a b").replace(

@@ -6,10 +6,10 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { RestoreRequest } from "../../../../src/cluster/backup/restore.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { holderOf } from "../../../../src/cluster/history/admit.ts";
+import { findBlockingOperation } from "../../../../src/cluster/history/admit.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { Operation } from "../../../../src/cluster/state.ts";
-import { followHostOperation } from "../../../../src/decision/backup/follow-host-operation.ts";
+import { decideHostOperationUpdate } from "../../../../src/decision/backup/follow-host-operation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
@@ -105,7 +105,7 @@ test("a repeated request restores once, and the record has no command (R6, R7)",
   expect(fake.state?.operations).toMatchObject([{ id: first.operation, kind: "restore", memberId: M3 }]);
   expect(JSON.stringify(fake.commands)).not.toContain("hunter2");
   expect(
-    holderOf(fake.state ?? stateOf(), { kind: "reinitialize", memberId: M3, phase: "cloning" }),
+    findBlockingOperation(fake.state ?? stateOf(), { kind: "reinitialize", memberId: M3, phase: "cloning" }),
   ).toBeNull();
   const sees = async (token: string) =>
     (await (await request(fake, "GET", "/v1/restore", undefined, {}, token)).text()).includes("hunter2");
@@ -177,7 +177,7 @@ test("a backup has succeeded only if it is there, and work that nobody reports f
     begun: { name: "b", operationId: "op" },
   };
   const step = (over: object) =>
-    followHostOperation({
+    decideHostOperationUpdate({
       operation,
       reign: null,
       featureLevel: 6,

@@ -1,8 +1,12 @@
 /** Links, sessions and tickets, on two members that share one cluster state. */
 
 import { beforeEach, describe, expect, test } from "bun:test";
-import { CONSOLE_WRITES, type ConsoleWrite } from "../../../../src/api/console/console-writes.ts";
-import { LINKS_MAX, LINKS_PER_CALLER_MAX, OpenLinks } from "../../../../src/api/console/open-links.ts";
+import { CONSOLE_WRITE_ROUTES, type ConsoleWriteRoute } from "../../../../src/api/console/console-writes.ts";
+import {
+  LINKS_MAX,
+  LINKS_PER_CALLER_MAX,
+  UnusedSignInLinks,
+} from "../../../../src/api/console/open-links.ts";
 import type {
   LinkDocument,
   SessionDocument,
@@ -191,7 +195,7 @@ describe("a link", () => {
   });
 
   test("is not made while the member has too many", () => {
-    const links = new OpenLinks();
+    const links = new UnusedSignInLinks();
     const add = (by: string, nowMs: number) =>
       links.add(by, grantOf({ by, scopes: ["viewer"] }, stateOf(), false), nowMs);
     for (let count = 0; count < LINKS_MAX; count += 1) add(`caller-${count}`, 0);
@@ -258,7 +262,7 @@ describe("a ticket", () => {
   });
 
   /** Once more by hand, so that none is opened by mistake. */
-  const WRITES: readonly ConsoleWrite[] = [
+  const WRITES: readonly ConsoleWriteRoute[] = [
     "DELETE /v1/console/session",
     "DELETE /v1/pause",
     "DELETE /v1/switchover",
@@ -280,7 +284,7 @@ describe("a ticket", () => {
   ])(
     "of scope %s opens the reads of its scope and the listed writes, and nothing else",
     async (scope, writes) => {
-      expect(CONSOLE_WRITES.toSorted()).toEqual([...WRITES]);
+      expect(CONSOLE_WRITE_ROUTES.toSorted()).toEqual([...WRITES]);
       const { ticket } = await made<SessionDocument>(
         redeem(await newCode(ADMIN, { isReadOnly: scope === "viewer" })),
       );

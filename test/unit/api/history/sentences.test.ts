@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { describeEvent } from "../../../../src/api/history/describe-event.ts";
-import { lineText } from "../../../../src/api/http/line-sentences.ts";
+import { operationLineText } from "../../../../src/api/http/line-sentences.ts";
 import { outcomeProblem } from "../../../../src/api/http/problem.ts";
 import type { RefusalCode } from "../../../../src/cluster/command.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
@@ -31,7 +31,7 @@ describe("a code in the cluster state", () => {
   test("is shown unchanged if an older release wrote a sentence", () => {
     const stored = { ...AT, name: "cohort.changed", message: "as it was", fields: { cohort: "none" } };
     expect(describeEvent(stored)).toMatchObject({ message: "as it was", fields: { cohort: "none" } });
-    expect(lineText({ atMs: 0, message: "as it was" })).toBe("as it was");
+    expect(operationLineText({ atMs: 0, message: "as it was" })).toBe("as it was");
     const refused = { ok: false, code: "not-paused", message: "as it was", hint: null } as const;
     expect(outcomeProblem(refused).toDocument()).toMatchObject({ status: 409, detail: "as it was" });
   });
@@ -43,8 +43,8 @@ describe("a code in the cluster state", () => {
       const fields = { member: "m1", epoch: 3 };
       const shown = `${code} (member: m1, epoch: 3)`;
       expect(describeEvent({ ...AT, name: code, fields })).toMatchObject({ message: shown, fields });
-      expect(lineText({ atMs: 0, code, fields })).toBe(shown);
-      expect(lineText({ atMs: 0, code, fields: {} })).toBe(code);
+      expect(operationLineText({ atMs: 0, code, fields })).toBe(shown);
+      expect(operationLineText({ atMs: 0, code, fields: {} })).toBe(code);
       const problem = outcomeProblem({ ok: false, code: code as RefusalCode }).toDocument();
       expect(problem).toMatchObject({ status: 409, code, detail: wording("it-was-refused", code) });
     },

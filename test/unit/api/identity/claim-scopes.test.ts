@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { nameOf, scopesOf } from "../../../../src/api/identity/identity-token.ts";
-import { decideKeysStep } from "../../../../src/api/identity/issuer-keys.ts";
+import { decideKeyFetch } from "../../../../src/api/identity/issuer-keys.ts";
 import { IDENTITY_DEFAULTS, type IdentityProvider } from "../../../../src/cluster/identity/identity.ts";
 
 const providerOf = (
@@ -69,11 +69,11 @@ describe("when the keys of a provider are downloaded", () => {
     ["ten minutes old, and tried since in vain", 400_000, 980_000, true, "use"],
   ];
   test.each(cases)("%s", (_what, fetchedAtMs, triedAtMs, isKnown, step) => {
-    expect(decideKeysStep({ fetchedAtMs, triedAtMs }, isKnown, 1_000_000)).toBe(step);
+    expect(decideKeyFetch({ fetchedAtMs, triedAtMs }, isKnown, 1_000_000)).toBe(step);
   });
 
   test("keys that are a day old and could not be renewed are not used any more", () => {
     const age = { fetchedAtMs: 0, triedAtMs: 86_400_000 };
-    expect(decideKeysStep(age, true, 86_400_000)).toBe("none");
+    expect(decideKeyFetch(age, true, 86_400_000)).toBe("none");
   });
 });

@@ -5,7 +5,7 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
 import { planUpgrade } from "../../../../src/api/major-upgrade/plan-upgrade.ts";
 import { hashJson } from "../../../../src/base/json-hash.ts";
-import { directoryCommands } from "../../../../src/cluster/backup/archive-setting.ts";
+import { directoryArchiveCommands } from "../../../../src/cluster/backup/archive-setting.ts";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -103,15 +103,15 @@ test.each([
   [{}, ["/wal/major-18"], "/wal/major-18.2"],
   [{ archiveDirectory: "/other/" }, [], "/other"],
 ])("with %j after %j, an archive in a directory goes on in %s", (asked, former, directory) => {
-  const cluster = directoryCommands("/wal/major-16");
-  const formerArchives = former.map((each) => hashJson(directoryCommands(each).archive_command));
+  const cluster = directoryArchiveCommands("/wal/major-16");
+  const formerArchives = former.map((each) => hashJson(directoryArchiveCommands(each).archive_command));
   const fake = on16({
     spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } },
     formerArchives,
     featureLevel: 7,
   });
   expect(planUpgrade(readSnapshot(fake.ports), { to: 18, ...asked }).plan.archive).toEqual(
-    directoryCommands(directory),
+    directoryArchiveCommands(directory),
   );
 });
 

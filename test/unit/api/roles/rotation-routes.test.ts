@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import type { RoleDocument, RotatedDocument } from "../../../../src/api/roles/role-documents.ts";
+import type { RoleDocument, RotationResultDocument } from "../../../../src/api/roles/role-documents.ts";
 import type { SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { parseHba } from "../../../../src/cluster/hba/hba-text.ts";
@@ -37,7 +37,7 @@ describe("a rotation of a password", () => {
     const old = wishOf(fake)?.password;
     const answer = await request(fake, "POST", ROTATION, { password: "the-new-one", overlapSeconds: 3_600 });
     expect(answer.status).toBe(200);
-    const { login, role, notices } = await read<RotatedDocument>(answer);
+    const { login, role, notices } = await read<RotationResultDocument>(answer);
     expect({ login, notices }).toEqual({ login: "app_a", notices: [] });
     const until = instant(time.nowMs + 3_600_000);
     const previous = { login: "app", until, state: "overlapping" as const };
@@ -163,7 +163,7 @@ describe("a rotation of a password", () => {
       if (fake.state !== null)
         fake.state = { ...fake.state, spec: { ...fake.state.spec, access: access(users) } };
       const body = { password: "x", overlapSeconds: 0 };
-      return (await read<RotatedDocument>(await request(fake, "POST", ROTATION, body))).notices;
+      return (await read<RotationResultDocument>(await request(fake, "POST", ROTATION, body))).notices;
     };
     await request(fake, "PUT", `${PATH}/app`, {});
     expect(await rotate(["app"])).toEqual([wording("rules-for-connections-that-name", "app", "app_a")]);

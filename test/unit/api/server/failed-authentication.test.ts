@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import {
+  AuthFailureLimiter,
   countFailure,
-  FailedAuthentication,
   type Failures,
-  plainAddress,
+  withoutIpv4MappedPrefix,
 } from "../../../../src/api/server/failed-authentication.ts";
 
 describe("failed attempts from one address", () => {
@@ -46,7 +46,7 @@ describe("failed attempts from one address", () => {
 
 describe("addresses", () => {
   const isLimited = (addresses: readonly string[]) => {
-    const failed = new FailedAuthentication();
+    const failed = new AuthFailureLimiter();
     return addresses.map((address) => failed.record(address, 0) !== null);
   };
 
@@ -61,13 +61,13 @@ describe("addresses", () => {
   });
 
   test("are forgotten before they fill the memory", () => {
-    const failed = new FailedAuthentication();
+    const failed = new AuthFailureLimiter();
     for (let at = 0; at < 10_000; at += 1) failed.record(`10.0.${at >> 8}.${at & 255}`, 0);
     expect(failed.size).toBe(4096);
   });
 
   test("of IPv4 are written as such, whatever the socket", () => {
-    expect(plainAddress("::ffff:10.0.0.1")).toBe("10.0.0.1");
-    expect(plainAddress("2001:db8::1")).toBe("2001:db8::1");
+    expect(withoutIpv4MappedPrefix("::ffff:10.0.0.1")).toBe("10.0.0.1");
+    expect(withoutIpv4MappedPrefix("2001:db8::1")).toBe("2001:db8::1");
   });
 });

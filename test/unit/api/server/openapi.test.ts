@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { createConfig, lintFromString } from "@redocly/openapi-core";
 import { type TSchema, t } from "elysia";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import { Components } from "../../../../src/api/server/openapi-schema.ts";
+import { SchemaComponents } from "../../../../src/api/server/openapi-schema.ts";
 import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { AnswerCheck } from "../../../support/openapi-answers.ts";
 import { examplePath, operationsOf } from "../../../support/openapi-requests.ts";
@@ -135,7 +135,7 @@ describe("the OpenAPI document", () => {
   );
 
   test("admits null as 3.0.3 demands it, and gives no two schemas one name", () => {
-    const schemas = new Components();
+    const schemas = new SchemaComponents();
     const orNull = (...options: TSchema[]) => schemas.translate(t.Union([...options, t.Null()]));
     expect(orNull(t.Literal(1), t.Literal(2))).toEqual({
       type: "number",

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { targetOf } from "../../../../src/api/server/request-auditor.ts";
+import { parseRequestUrl } from "../../../../src/api/server/request-auditor.ts";
 
 const target = (url: string) => {
-  const { pathname, search } = targetOf(url);
+  const { pathname, search } = parseRequestUrl(url);
   return pathname + search;
 };
 

@@ -5,7 +5,7 @@ import { createApi } from "../../../../src/api/server/create-api.ts";
 import { credentialOf } from "../../../../src/api/site/link-credential.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import { secretsOf } from "../../../../src/cluster/monitoring/without-secrets.ts";
-import { siteMessageOf, siteOf } from "../../../../src/cluster/site/exchange.ts";
+import { describeOwnSite, siteMessageOf } from "../../../../src/cluster/site/exchange.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { commandOf } from "../../../support/applied-commands.ts";
 import { after, LINK_ID, LINK_SECRET, linkedStates } from "../../../support/site/linked-states.ts";
@@ -44,7 +44,7 @@ test("the link's credential opens the exchange in its own direction, and nothing
   expect((await post(EXCHANGE, credentialOf({ secret: LINK_SECRET }, true), WORD)).status).toBe(401);
   expect((await post("/v1/site/handover", OF_SECOND, {})).status).toBe(401);
   expect(
-    (await post("/v1/site/introduction", OF_SECOND, { site: siteOf(second), isTrial: true })).status,
+    (await post("/v1/site/introduction", OF_SECOND, { site: describeOwnSite(second), isTrial: true })).status,
   ).toBe(401);
 });
 
@@ -59,7 +59,7 @@ test("wrong credentials count as guesses, and the right one still works", async 
 
 test("a word is checked, and what only a later release knows is not stored", async () => {
   const { fake, post } = memberOf(first);
-  const site = siteOf(second);
+  const site = describeOwnSite(second);
   for (const wrong of [
     { site: { ...site, postgresAddresses: ["a b:1"] } },
     { report: { ...WORD?.report, tookAt: 1.5 } },
@@ -78,7 +78,10 @@ test("a token can be tried, works once, and not after its time", async () => {
   const invited = (expiresAtMs: number) =>
     memberOf(after(stateOf({ featureLevel: 6 }), { kind: "add-link", linkId: LINK_ID, secret, expiresAtMs }));
   const introduce = ({ post }: ReturnType<typeof invited>, isTrial: boolean) =>
-    post("/v1/site/introduction", credentialOf({ secret }, false), { site: siteOf(second), isTrial });
+    post("/v1/site/introduction", credentialOf({ secret }, false), {
+      site: describeOwnSite(second),
+      isTrial,
+    });
   expect((await read<ProblemDocument>(await introduce(invited(1), true))).code).toBe("token-expired");
   const member = invited(Number.MAX_SAFE_INTEGER);
   expect((await introduce(member, true)).status).toBe(200);

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
-import { DECLARED_MAX } from "../../../../src/cluster/roles/declared.ts";
+import { DECLARATIONS_MAX } from "../../../../src/cluster/roles/declared.ts";
 import { wording, wordingLike } from "../../../support/wording/wording.ts";
 import { checkedApi, living, read, request, SECRET, stateOf } from "../fixture.ts";
 
@@ -37,10 +37,10 @@ describe.each(["viewer", "operator"])("a token of scope %s", (scope) => {
   });
 
   test("compares the largest present spec with a file that is indented, and spells out defaults", async () => {
-    const declared = { revision: 1, roles: named(DECLARED_MAX, { since: 1, login: true }) };
+    const declared = { revision: 1, roles: named(DECLARATIONS_MAX, { since: 1, login: true }) };
     const fake = living({ spec: { ...stateOf().spec, declared } });
     const { spec } = await read<SpecDocument>(await request(fake, "GET", "/v1/spec"));
-    const roles = named(DECLARED_MAX, { state: "present", login: true });
+    const roles = named(DECLARATIONS_MAX, { state: "present", login: true });
     const body = JSON.stringify({ ...spec, declared: { roles } }, null, 4);
     expect(body.length).toBeGreaterThan(1024 * 1024);
     const answer = await request(fake, "PUT", "/v1/spec?dryRun=true", body, {}, tokenOf(scope));
@@ -57,7 +57,7 @@ describe.each(["viewer", "operator"])("a token of scope %s", (scope) => {
 });
 
 test("declarations are counted before one is looked at, also in a dry run", async () => {
-  const declared = { roles: named(DECLARED_MAX, { password: "in clear" }), databases: { shop: {} } };
+  const declared = { roles: named(DECLARATIONS_MAX, { password: "in clear" }), databases: { shop: {} } };
   expect(await refusal("access", { declared }, "/v1/spec?dryRun=true")).toMatchObject({
     status: 409,
     code: "too-many-declared",

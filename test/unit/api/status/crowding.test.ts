@@ -4,7 +4,7 @@ import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { type ConnectionUsage, shortagesOf } from "../../../../src/cluster/status/connection-shortage.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import {
-  capacityClaimsOn,
+  connectionNeedsOn,
   decideEvictions,
   memberRefusedForCapacity,
 } from "../../../../src/decision/replication/decide-evictions.ts";
@@ -29,7 +29,7 @@ function crowd(consumers: number, over: Partial<ConnectionUsage> = {}): Connecti
 
 function ended(m2: Partial<MemberStatus>, seen: ConnectionUsage, isConnected = true): readonly number[] {
   const observations = new Map([[M2, observed(statusOf(M2, STANDBY, m2), { isConnected })]]);
-  return decideEvictions(capacityClaimsOn(stateOf(), observations, M1), seen).map(({ pid }) => pid);
+  return decideEvictions(connectionNeedsOn(stateOf(), observations, M1), seen).map(({ pid }) => pid);
 }
 
 function warningsOf(m1: Partial<MemberStatus>) {

@@ -8,7 +8,7 @@ import {
   type HorizonHolder,
   type HorizonStall,
   heldHorizonOf,
-  type IdAges,
+  type TransactionIdAges,
   trackHorizonStall,
 } from "../../../../src/cluster/status/obstacles.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
@@ -32,7 +32,13 @@ function isTold(...looks: readonly (readonly [xid: string, changedRows: number])
   let [still, isHeld] = [null as HorizonStall | null, false];
   for (const [index, [xid, changedRows]] of looks.entries()) {
     const holder = { ...SESSION, xid, age: 5 };
-    const ages: IdAges = { transaction: young, multixact: young, holder, changedRows, holdingSlots: [] };
+    const ages: TransactionIdAges = {
+      transaction: young,
+      multixact: young,
+      holder,
+      changedRows,
+      holdingSlots: [],
+    };
     still = trackHorizonStall(still, ages, (index * HOUR_MS) / 2);
     isHeld = heldHorizonOf(still, ages, (index * HOUR_MS) / 2) !== null;
   }

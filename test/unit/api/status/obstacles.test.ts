@@ -4,7 +4,7 @@ import { describeLostSlots } from "../../../../src/api/replication/describe-lost
 import { describeObstacles, remedyForObstacles } from "../../../../src/api/status/describe-obstacles.ts";
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
-import { type IdAges, wraparoundOf } from "../../../../src/cluster/status/obstacles.ts";
+import { type TransactionIdAges, wraparoundOf } from "../../../../src/cluster/status/obstacles.ts";
 import { OLD_PARAMETERS_SUFFIX } from "../../../../src/cluster/status/start-failure.ts";
 import { type ClusterSnapshot, writability } from "../../../../src/decision/cluster-snapshot.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
@@ -124,7 +124,7 @@ test("a full disk chooses the hint of a start that fails, and the way out where 
   expect([way(seeing({}, ofBackups)), way(seeing({}, ofWal, false))]).toEqual(["usual", "usual"]);
 });
 
-function ages(transaction: number, multixact = 0, holderAge = transaction): IdAges {
+function ages(transaction: number, multixact = 0, holderAge = transaction): TransactionIdAges {
   return {
     transaction: { database: "orders", age: transaction },
     multixact: { database: "queue", age: multixact },
@@ -134,7 +134,7 @@ function ages(transaction: number, multixact = 0, holderAge = transaction): IdAg
   };
 }
 
-function near(of: IdAges): ClusterSnapshot {
+function near(of: TransactionIdAges): ClusterSnapshot {
   const wraparound = wraparoundOf(of);
   return seeing(wraparound === null ? {} : { obstacles: { wraparound } });
 }

@@ -2,9 +2,9 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ApiProblem, inSteps } from "../../../../src/api/http/problem.ts";
+import { ApiProblem, withPartlyDoneFlag } from "../../../../src/api/http/problem.ts";
 import { err, ok } from "../../../../src/base/result.ts";
-import { isChange } from "../../../../src/cli/client/after-change.ts";
+import { isChangingRequest } from "../../../../src/cli/client/after-change.ts";
 import { ApiClient } from "../../../../src/cli/client/client.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
@@ -81,13 +81,13 @@ test("5: a member refuses the second step of one request", async () => {
   const consensus = () => {
     throw marked;
   };
-  const marked = await inSteps(async (onChange) => {
+  const marked = await withPartlyDoneFlag(async (onChange) => {
     onChange();
     throw refusal;
   }).catch((error: unknown) => error);
   Object.assign(member.fake.ports, { consensus });
   expect((await member.guacamole(["member", "set", "m2", "--zone", "a"])).code).toBe(5);
-  await expect(inSteps(() => Promise.reject(refusal))).rejects.toBe(refusal);
+  await expect(withPartlyDoneFlag(() => Promise.reject(refusal))).rejects.toBe(refusal);
 });
 
 test("6: a member refuses what another one may have carried out", async () => {
@@ -110,4 +110,6 @@ test.each([
   ["PUT", "/v1/spec?dryRun=true&declare=true", false],
   ["POST", "/v1/access/hba/explain", false],
   ["GET", "/v1/spec", false],
-])("%s %s is a change: %p", (method, path, expected) => expect(isChange(method, path)).toBe(expected));
+])("%s %s is a change: %p", (method, path, expected) =>
+  expect(isChangingRequest(method, path)).toBe(expected),
+);

@@ -3,7 +3,7 @@ import { afterAll, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
 import type { ObservedRole } from "../../../../src/cluster/roles/catalog.ts";
-import { judgeChange } from "../../../../src/decision/pooler/judge-roles.ts";
+import { predictRoleAccess } from "../../../../src/decision/pooler/judge-roles.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, OPERATOR, read, request, SECRET, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
@@ -56,7 +56,7 @@ beforeEach(() => {
     const observed = { now: "2026-01-01T00:00:00.000Z", major: 18, roles: ROLES, databases: DATABASES };
     const { spec, generation } = fake.state ?? stateOf();
     return ok(
-      judgeChange({ observed, admissions: new Map(), declared: spec.declared, generation }, question),
+      predictRoleAccess({ observed, admissions: new Map(), declared: spec.declared, generation }, question),
     );
   };
   applyCommands(fake);

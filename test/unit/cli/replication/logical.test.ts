@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
-import { tablesOf } from "../../../../src/cli/replication/publication-commands.ts";
+import { parseTableOptions } from "../../../../src/cli/replication/publication-commands.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -29,24 +29,28 @@ afterAll(async () => {
 
 test("tablesOf() reads tables with columns and conditions", () => {
   expect(
-    tablesOf(["orders", "shop.lines(id, total) where total > 0", "people where country = 'NL'"]),
+    parseTableOptions(["orders", "shop.lines(id, total) where total > 0", "people where country = 'NL'"]),
   ).toEqual({
     public: { orders: {}, people: { where: "country = 'NL'" } },
     shop: { lines: { columns: ["id", "total"], where: "total > 0" } },
   });
-  expect(() => tablesOf(["(id)"])).toThrow(wording("is-not-table"));
+  expect(() => parseTableOptions(["(id)"])).toThrow(wording("is-not-table"));
 });
 
 test("tablesOf() takes names in double quotes as SQL does, and others with their case", () => {
   expect(
-    tablesOf(['"Order Items"', 'Shop.Users(Id, "a, ""b"")" ,c d)', '"a.b"."c(d" where a\n  and "B"']),
+    parseTableOptions([
+      '"Order Items"',
+      'Shop.Users(Id, "a, ""b"")" ,c d)',
+      '"a.b"."c(d" where a\n  and "B"',
+    ]),
   ).toEqual({
     public: { "Order Items": {} },
     Shop: { Users: { columns: ["Id", 'a, "b")', "c d"] } },
     "a.b": { "c(d": { where: 'a\n  and "B"' } },
   });
   for (const text of ['"open', '""', 'a("b)'])
-    expect(() => tablesOf([text])).toThrow(wording("is-not-table"));
+    expect(() => parseTableOptions([text])).toThrow(wording("is-not-table"));
 });
 
 test("guacamole publication: set, list, drop", async () => {

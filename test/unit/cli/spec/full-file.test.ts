@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SPEC_FORM } from "../../../../src/api/spec/spec-form.ts";
+import { SPEC_FILE_VALIDATOR } from "../../../../src/api/spec/spec-form.ts";
 import { err } from "../../../../src/base/result.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
 import { parseSpecFile } from "../../../../src/cli/spec/read-spec.ts";
@@ -41,7 +41,7 @@ async function exported(state: ClusterState): Promise<string> {
 }
 
 const siteOf = (text: string, name: string) =>
-  specOfSite(parseSpecFile(text, "spec.yaml", directory), SPEC_FORM, name, true);
+  specOfSite(parseSpecFile(text, "spec.yaml", directory), SPEC_FILE_VALIDATOR, name, true);
 
 test("has a file of its own for each secret, whatever the names are", async () => {
   const role = { since: 1, password: await scramVerifier("hush", new Uint8Array(16), 4096) };

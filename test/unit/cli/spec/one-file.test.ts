@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SPEC_FORM } from "../../../../src/api/spec/spec-form.ts";
+import { SPEC_FILE_VALIDATOR } from "../../../../src/api/spec/spec-form.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { saltOf, scramVerifier } from "../../../../src/base/scram.ts";
 import { parseSpecFile } from "../../../../src/cli/spec/read-spec.ts";
@@ -29,7 +29,7 @@ afterEach(async () => {
 const write = (name: string, text: string) => writeFileSync(join(directory, name), text);
 const spec = () => member.fake.state?.spec;
 const siteOf = (text: string, cluster: string) =>
-  specOfSite(parseSpecFile(text, "spec.yaml", directory), SPEC_FORM, cluster);
+  specOfSite(parseSpecFile(text, "spec.yaml", directory), SPEC_FILE_VALIDATOR, cluster);
 
 async function apply(text: string, ...more: readonly string[]): Promise<string> {
   write("spec.yaml", text.replaceAll("HERE", member.fake.state?.name ?? ""));

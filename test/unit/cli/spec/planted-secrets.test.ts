@@ -10,7 +10,7 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { leavesOf } from "../../../../src/cluster/spec/spec-history.ts";
 import type { MemberProcessOptions } from "../../../../src/host/member-options.ts";
-import { memberFile } from "../../../../src/host/monitoring/member-sources.ts";
+import { createMemberBundleFile } from "../../../../src/host/monitoring/member-sources.ts";
 import type { Probe } from "../../../../src/postgres/probe.ts";
 import { examplePath, operationsOf } from "../../../support/openapi-requests.ts";
 import { ADMIN, DOCUMENT, read, request, SCOPES, SECRET, stateOf, WORK_MEM } from "../../api/fixture.ts";
@@ -119,11 +119,11 @@ beforeEach(async () => {
   } as unknown as MemberProcessOptions;
   fake.hosts["support-file"] = async (_id, { name }) =>
     ok(
-      await memberFile(name, options, {
+      await createMemberBundleFile(name, options, {
         consensus: defined(fake.ports.consensus(), "the cluster is formed"),
         supervisor: null,
         probe: { settings: async () => serverSettings() } as unknown as Probe,
-        view: (path) => request(fake, "GET", path),
+        getFromOwnApi: (path) => request(fake, "GET", path),
       }),
     );
 });

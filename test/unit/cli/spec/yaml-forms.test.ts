@@ -3,7 +3,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SPEC_FORM } from "../../../../src/api/spec/spec-form.ts";
+import { SPEC_FILE_VALIDATOR } from "../../../../src/api/spec/spec-form.ts";
 import { CliError, EXIT } from "../../../../src/cli/client/exit-code.ts";
 import { parseSpecFile } from "../../../../src/cli/spec/read-spec.ts";
 import { specOfSite } from "../../../../src/cli/spec/spec-of-site.ts";
@@ -12,7 +12,7 @@ const directory = mkdtempSync(join(tmpdir(), "yaml-forms-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 
 const read = (text: string, isStrict = false) =>
-  specOfSite(parseSpecFile(text, "spec.yaml", directory), SPEC_FORM, "east", isStrict).sections;
+  specOfSite(parseSpecFile(text, "spec.yaml", directory), SPEC_FILE_VALIDATOR, "east", isStrict).sections;
 
 function refusalOf(text: string, isStrict = false): CliError {
   try {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { planCertificates } from "../../../../src/cluster/adopt/certificates.ts";
-import type { Adoption, AdoptionHost } from "../../../../src/cluster/adopt/host.ts";
+import type { AdoptionHost, AdoptionInput } from "../../../../src/cluster/adopt/host.ts";
 import type { FormerTls } from "../../../../src/cluster/adopt/tls-facts.ts";
 import type { CustomTlsInUse } from "../../../../src/cluster/identity/custom-tls.ts";
 import { NO_TLS, setting } from "../../../support/adopt/host-facts.ts";
@@ -25,7 +25,11 @@ const BY_CERTIFICATE = "hostssl all app all cert\n";
 const BY_PASSWORD = "host all all all scram-sha-256\n";
 
 /** m1 has the server, and the others are empty. */
-function takeoverWith(former: Partial<FormerTls>, hba: string, offered?: Partial<CustomTlsInUse>): Adoption {
+function takeoverWith(
+  former: Partial<FormerTls>,
+  hba: string,
+  offered?: Partial<CustomTlsInUse>,
+): AdoptionInput {
   const tls = offered === undefined ? NO_TLS : { ...NO_TLS, offered: { ...OFFERED, ...offered } };
   const facts = [{ tls: { ...tls, former: { ...FORMER, ...former } } }, { tls }, { tls }];
   const takeover = takeoverOf({ hba, settings: [setting("ssl", "on")] }, [null, null], facts);
@@ -34,7 +38,7 @@ function takeoverWith(former: Partial<FormerTls>, hba: string, offered?: Partial
   return { ...takeover, primary: asking(takeover.primary), others: takeover.others.map(asking) };
 }
 
-const warningsOf = (takeover: Adoption) => planCertificates(takeover).warnings?.join("\n");
+const warningsOf = (takeover: AdoptionInput) => planCertificates(takeover).warnings?.join("\n");
 
 test("a server without TLS gets it, and nobody is warned", () => {
   const { changes = [], warnings, obstacles } = planCertificates(takeoverOf());

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
-import { type StandbyData, whyNoStandby } from "../../../../src/cluster/adopt/existing-data.ts";
+import { type StandbyData, whyDataCannotFollowPrimary } from "../../../../src/cluster/adopt/existing-data.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
 const timeline = (number: number) => number as TimelineId;
@@ -68,7 +68,7 @@ test.each<readonly [string, Partial<StandbyData>, string | null]>([
     wording("it-is-on-timeline", "4"),
   ],
 ])("a standby that %s", (_title, over, why) => {
-  const found = whyNoStandby({ ...FOLLOWER, ...over }, PRIMARY);
+  const found = whyDataCannotFollowPrimary({ ...FOLLOWER, ...over }, PRIMARY);
   if (why === null) expect(found).toBeNull();
   else expect(found).toStartWith(why);
 });

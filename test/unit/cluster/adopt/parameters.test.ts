@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
 import type { ExistingParameter } from "../../../../src/cluster/adopt/existing-server.ts";
-import type { Adoption, PlannedHostSettings } from "../../../../src/cluster/adopt/host.ts";
+import type { AdoptionInput, PlannedHostSettings } from "../../../../src/cluster/adopt/host.ts";
 import { planParameters } from "../../../../src/cluster/adopt/parameters.ts";
 import { dataRequirementsOf, planPrerequisites } from "../../../../src/cluster/adopt/prerequisites.ts";
-import { differingNames } from "../../../../src/supervisor/adopt/environment.ts";
+import { differingVariableNames } from "../../../../src/supervisor/adopt/environment.ts";
 import { readPrerequisites } from "../../../../src/supervisor/adopt/host-facts.ts";
 import { setting } from "../../../support/adopt/host-facts.ts";
 import { takeoverOf } from "../../../support/adopt/takeover.ts";
@@ -31,7 +31,7 @@ const settings = (values: Record<string, string>) => ({
   settings: Object.entries(values).map(([name, value]) => setting(name, value)),
 });
 
-function layersOf(takeover: Adoption) {
+function layersOf(takeover: AdoptionInput) {
   const { cluster, members = {} } =
     planParameters(takeover).spec?.(takeover.state.spec).postgres?.parameters ?? {};
   return { cluster, members: takeover.state.members.map(({ id }) => members[id]) };
@@ -68,7 +68,7 @@ describe("the parameters of a takeover", () => {
   });
 
   test("keep WAL without a limit where there are slots; elsewhere the limit is named", () => {
-    const limits = (slots: Adoption["server"]["slots"]) =>
+    const limits = (slots: AdoptionInput["server"]["slots"]) =>
       planParameters(
         takeoverOf({ slots, parameters: [UNLIMITED] }, [null, null], [{ own: OWN }]),
       ).changes?.filter(({ subject }) => subject === UNLIMITED.name);
@@ -111,7 +111,7 @@ test("of the former server's environment only names are told, and only those tha
     "PATRONI_SCOPE=x",
   ];
   const ours = { HOME: "/b", PATH: "/usr/bin:/bin", SAME: "1" };
-  expect(differingNames(theirs.join("\0"), ours)).toEqual(["AWS_KEY", "HOME", "PGPASSFILE"]);
+  expect(differingVariableNames(theirs.join("\0"), ours)).toEqual(["AWS_KEY", "HOME", "PGPASSFILE"]);
 });
 
 test("a host that lacks an extension, or a place for a tablespace's copy, is an obstacle", async () => {

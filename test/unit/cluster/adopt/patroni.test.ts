@@ -2,13 +2,13 @@
 import { describe, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { planDurability } from "../../../../src/cluster/adopt/durability.ts";
-import type { Adoption, HostFacts } from "../../../../src/cluster/adopt/host.ts";
+import type { AdoptionInput, HostFacts } from "../../../../src/cluster/adopt/host.ts";
 import type { PatroniFacts } from "../../../../src/cluster/adopt/patroni/facts.ts";
 import { planPatroni } from "../../../../src/cluster/adopt/patroni/plan.ts";
 import {
   memberSlotOfPatroni,
-  readDynamic,
-  readLocal,
+  parsePatroniDynamicConfig,
+  parsePatroniLocalConfig,
   type Section,
 } from "../../../../src/cluster/adopt/patroni/read.ts";
 import type { ReplicationFacts, Sender } from "../../../../src/cluster/adopt/replication-facts.ts";
@@ -44,14 +44,14 @@ function patroniOf(host: number, dynamic: Section, local: Section = {}): Patroni
     name: `pg${host}`,
     memberSlot: `pg${host}`,
     slots: [],
-    dynamic: ok(readDynamic(dynamic)),
-    local: ok(readLocal(local, "/etc/patroni/config.yml")),
+    dynamic: ok(parsePatroniDynamicConfig(dynamic)),
+    local: ok(parsePatroniLocalConfig(local, "/etc/patroni/config.yml")),
     copyFile: "/data.guacamole/patroni.yml",
   };
 }
 
 /** A primary and two standbys. */
-function three(factsOf: (host: number) => Partial<HostFacts>): Adoption {
+function three(factsOf: (host: number) => Partial<HostFacts>): AdoptionInput {
   const facts = [1, 2, 3].map((host) => ({ replication: replicationOn(host), ...factsOf(host) }));
   return takeoverOf({}, [{}, {}], facts);
 }
@@ -60,7 +60,8 @@ const plain = (...own: readonly Partial<ReplicationFacts>[]) =>
   three((host) => ({ replication: replicationOn(host, own[host - 1]) }));
 const underPatroni = (dynamic: Section, ...locals: readonly Section[]) =>
   three((host) => ({ patroni: patroniOf(host, dynamic, locals[host - 1]) }));
-const durabilityOf = (takeover: Adoption) => planDurability(takeover).spec?.(takeover.state.spec).durability;
+const durabilityOf = (takeover: AdoptionInput) =>
+  planDurability(takeover).spec?.(takeover.state.spec).durability;
 const quorum = (synchronousStandbys: number, onQuorumLoss: "block" | "degrade"): Durability => ({
   mode: "quorum",
   synchronousStandbys,
@@ -126,7 +127,7 @@ describe("durability", () => {
 
   const barman = sender(2, { name: "barman", isStandby: false, isSynchronous: true });
   const unreadable = { ...patroniOf(1, {}), dynamic: err("it is damaged") };
-  test.each<[string, Adoption]>([
+  test.each<[string, AdoptionInput]>([
     [
       wording("synchronous-standby-is-not-member", "barman", "10.0.0.2"),
       plain({ synchronousStandbyNames: "barman", senders: [barman] }),
@@ -150,7 +151,7 @@ describe("durability", () => {
 
   test("is what the operator chose, by option or before", () => {
     const takeover = underPatroni({});
-    const chosen: Adoption = { ...takeover, choices: { durability: "quorum" } };
+    const chosen: AdoptionInput = { ...takeover, choices: { durability: "quorum" } };
     expect(durabilityOf(chosen)).toEqual(DEFAULT_QUORUM);
     const said = planDurability(chosen).warnings?.[0];
     expect(said).toContain(wording("your-choice"));
@@ -211,17 +212,17 @@ test("permanent slots and members' slots have Patroni's names", () => {
     c: { database: "d", plugin: "p" },
     d: { type: "logical" },
   };
-  expect(readDynamic({ slots }).slots.map(({ name, type }) => `${name} ${type}`)).toEqual([
+  expect(parsePatroniDynamicConfig({ slots }).slots.map(({ name, type }) => `${name} ${type}`)).toEqual([
     "a physical",
     "b physical",
     "c logical",
   ]);
-  expect(readDynamic({ slots, postgresql: { use_slots: false } }).slots).toEqual([]);
+  expect(parsePatroniDynamicConfig({ slots, postgresql: { use_slots: false } }).slots).toEqual([]);
   expect(memberSlotOfPatroni("DB-1.ams+")).toBe("db_1_amsu0043");
 });
 
 describe("standbys", () => {
-  const replicationOf = (takeover: Adoption) =>
+  const replicationOf = (takeover: AdoptionInput) =>
     planUpstreamsAndDelays(takeover).spec?.(takeover.state.spec).replication;
 
   test("that follow the primary add nothing to the spec", () => {

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import { err } from "../../../../src/base/result.ts";
-import { planConsumers } from "../../../../src/cluster/adopt/consumers.ts";
+import { planLogicalReplication } from "../../../../src/cluster/adopt/consumers.ts";
 import type { HostFacts } from "../../../../src/cluster/adopt/host.ts";
 import { combineParts } from "../../../../src/cluster/adopt/part.ts";
 import type { FoundSlot, SlotFacts } from "../../../../src/cluster/adopt/slot-facts.ts";
@@ -50,7 +50,7 @@ function planned(hosts: readonly Partial<HostFacts>[], version = "17.10", featur
   const seen = takeoverOf({ version }, [{}, {}], hosts);
   const takeover = { ...seen, state: { ...seen.state, featureLevel } };
   const { state } = takeover;
-  const plan = combineParts([planSlots(takeover), planConsumers(takeover)]);
+  const plan = combineParts([planSlots(takeover), planLogicalReplication(takeover)]);
   const nameOf = (id: string) => state.members.find((member) => member.id === id)?.name;
   const dropped = plan.formerSlots.map(
     ({ name, memberIds, isCopy }) => `${name} ${isCopy ? "on" : "after"} ${memberIds.map(nameOf).join()}`,
@@ -154,7 +154,7 @@ describe("logical slots at a takeover", () => {
       [{}, null],
       [host(1, [], null, off), host(2, [], null, off)],
     );
-    const { changes, spec } = combineParts([planConsumers(takeover)]);
+    const { changes, spec } = combineParts([planLogicalReplication(takeover)]);
     const named = changes.filter(
       ({ subject, after }) => subject === "hot_standby_feedback" && after === "on",
     );

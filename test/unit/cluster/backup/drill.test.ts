@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { describeUnconfirmed } from "../../../../src/api/monitoring/describe-unconfirmed.ts";
 import type { ClusterId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
-import { partsForbiddenInDrill } from "../../../../src/cluster/backup/drill.ts";
+import { settingsForbiddenInDrill } from "../../../../src/cluster/backup/drill.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
 import { recoveryChanges } from "../../../../src/cluster/members/recover-group.ts";
@@ -55,7 +55,7 @@ const DRILL = fromBackup({ isDrill: true });
 const codesOf = (state: ClusterState) => describeUnconfirmed(state).map(({ code }) => code);
 
 test("a drill has nothing that acts on the living cluster, and the rest of the spec", () => {
-  expect(partsForbiddenInDrill(SPEC)).toEqual(
+  expect(settingsForbiddenInDrill(SPEC)).toEqual(
     expect.arrayContaining([
       "backups",
       "postgres.drift",
@@ -63,7 +63,7 @@ test("a drill has nothing that acts on the living cluster, and the rest of the s
       wording("subscriptions-of", "shop"),
     ]),
   );
-  expect(partsForbiddenInDrill(DRILL.spec)).toEqual([]);
+  expect(settingsForbiddenInDrill(DRILL.spec)).toEqual([]);
   expect([DRILL.isDrill, DRILL.link, DRILL.formerClusters]).toEqual([true, undefined, undefined]);
   for (const role of ["primary", "standby"] as const)
     expect(parametersOf(DRILL.spec.postgres?.parameters, id("m4"), role)).toMatchObject({

@@ -1,7 +1,7 @@
 /** What counts as restorable after rehearsals have failed, and which backup a restore takes. */
 import { expect, test } from "bun:test";
 import { assessBackups } from "../../../../src/cluster/backup/faults.ts";
-import { expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
+import { restoreExpectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
 import {
   type BackupOnHost,
   chooseForRestore,
@@ -18,7 +18,7 @@ function outcome(story: string, backups = BACKUPS): readonly [string, string] {
   const chosen = chooseForRestore(
     state,
     copies,
-    { aim: LATEST_TARGET, expected: expectationOf(state, LATEST_TARGET, null) },
+    { aim: LATEST_TARGET, expected: restoreExpectationOf(state, LATEST_TARGET, null) },
     null,
   );
   const restorable = assessBackups(state, backups).filter(({ isRestorable }) => isRestorable);

@@ -2,11 +2,11 @@
 import { describe, expect, test } from "bun:test";
 import {
   chooseBackup,
-  expectationOf,
   type ParsedTarget,
+  restoreExpectationOf,
 } from "../../../../src/cluster/backup/restore-plan.ts";
 import { whyIncompleteRecovery, whyWrongRecovery } from "../../../../src/cluster/backup/restore-result.ts";
-import type { Lineage } from "../../../../src/cluster/state.ts";
+import type { TimelineLineage } from "../../../../src/cluster/state.ts";
 import {
   commandOutputIn,
   describeRecoveryFailure,
@@ -22,7 +22,7 @@ const lineage = (id: number, ...ends: (readonly [number, number])[]) =>
   ({
     timeline: id,
     ancestors: ends.map(([each, endLsn]) => ({ timeline: each, endLsn })),
-  }) as unknown as Lineage;
+  }) as unknown as TimelineLineage;
 /** A failover at 500, and at 9 s a restore to position 300, whose recovery went along timeline 2. */
 const FIRST = lineage(2, [1, 500]);
 const PRESENT = lineage(4, [1, 500], [2, 300], [3, 320]);
@@ -38,32 +38,38 @@ const LATEST: ParsedTarget = { kind: "latest", value: "" };
 
 describe("the history (R1)", () => {
   test("of a time is the one that was the cluster's then", () => {
-    expect(expectationOf(STATE, time(7_000), null)).toEqual({
+    expect(restoreExpectationOf(STATE, time(7_000), null)).toEqual({
       history: FIRST,
       atMs: 7_000,
       replacedAtMs: 8_990,
       takenTimeline: timeline(4),
     });
-    expect(expectationOf(STATE, time(9_001), null)).toEqual({
+    expect(restoreExpectationOf(STATE, time(9_001), null)).toEqual({
       history: PRESENT,
       atMs: 9_001,
       takenTimeline: timeline(4),
     });
-    expect(expectationOf(STATE, LATEST, null)).toEqual({ history: PRESENT, takenTimeline: timeline(4) });
+    expect(restoreExpectationOf(STATE, LATEST, null)).toEqual({
+      history: PRESENT,
+      takenTimeline: timeline(4),
+    });
   });
 
   test("that an operator names is not questioned", () => {
-    expect(expectationOf(STATE, time(7_000), timeline(1))).toEqual({
+    expect(restoreExpectationOf(STATE, time(7_000), timeline(1))).toEqual({
       history: lineage(1),
       atMs: 7_000,
       takenTimeline: timeline(4),
     });
-    expect(expectationOf(STATE, LATEST, timeline(9)).history).toEqual(lineage(9));
+    expect(restoreExpectationOf(STATE, LATEST, timeline(9)).history).toEqual(lineage(9));
   });
 
   test("of a primary that is not promoted yet counts its next number as taken (R4)", () => {
     const state = stateOf({ systemIdentifier: null, reign: reignOf({ appointedAt: position(6, 900) }) });
-    expect(expectationOf(state, LATEST, null)).toEqual({ history: lineage(6), takenTimeline: timeline(7) });
+    expect(restoreExpectationOf(state, LATEST, null)).toEqual({
+      history: lineage(6),
+      takenTimeline: timeline(7),
+    });
   });
 });
 
@@ -84,7 +90,7 @@ test("the backup is the newest of that history from before the target", () => {
     backup("c", 4_000, 1, 400),
     backup("d", 6_000, 2, 600),
   ];
-  const chosen = (aim: ParsedTarget, history: Lineage, fromWal: string | null = null) =>
+  const chosen = (aim: ParsedTarget, history: TimelineLineage, fromWal: string | null = null) =>
     chooseBackup(backups, aim, history, fromWal)?.name;
   expect([time(999), time(1_000), time(5_000), time(7_000)].map((aim) => chosen(aim, FIRST))).toEqual([
     undefined,

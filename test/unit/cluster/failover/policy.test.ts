@@ -7,7 +7,7 @@ import {
   DEFAULT_FAILOVER,
   DEFAULT_SPEC,
   failoverOf,
-  isLeased,
+  isAsyncDurability,
 } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, leaseMsOf, longestLeaseMs } from "../../../../src/cluster/state.ts";
 import { commandOf, stateAfter } from "../../../support/applied-commands.ts";
@@ -31,7 +31,7 @@ describe("settings", () => {
     const { generation } = STATE;
     const changed = accepted(STATE, { kind: "change-spec", generation, spec: ASYNC });
     expect(changed.generation).toBe((generation + 1) as typeof generation);
-    expect(isLeased(changed.spec)).toBe(true);
+    expect(isAsyncDurability(changed.spec)).toBe(true);
     expect(refusal(changed, { kind: "change-spec", generation, spec: DEFAULT_SPEC })).toBe(
       "stale-generation",
     );

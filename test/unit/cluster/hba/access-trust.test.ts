@@ -1,8 +1,8 @@
 /** Rules for connections, by who said them: no rule of somebody without the scope `admin` makes a superuser of anybody. */
 import { expect, test } from "bun:test";
 import {
-  checkExposure,
-  entriesInForce,
+  checkPrivilegedRoleExposure,
+  identEntriesInForce,
   rulesInForce,
   withUntrustedIndices,
 } from "../../../../src/cluster/hba/access-trust.ts";
@@ -77,7 +77,7 @@ test("without admin, nobody removes what keeps privileged roles away from a rule
   const present = withUntrustedIndices(NOBODY, accessOf(hba.join("\n")), true);
   const isOpened = (...lines: readonly (string | undefined)[]) => {
     const wanted = withUntrustedIndices(present, accessOf(lines.join("\n")), false);
-    return !checkExposure(present, wanted, POWERFUL).ok;
+    return !checkPrivilegedRoleExposure(present, wanted, POWERFUL).ok;
   };
   const [shut, app, open] = hba;
   expect(isOpened(app, open)).toBe(true);
@@ -98,12 +98,12 @@ test("without admin, entries of maps lead to no privileged role", () => {
     false,
   );
   const usersOf = (entries: readonly IdentMap[]) => entries.map(({ databaseUser }) => databaseUser);
-  expect(usersOf(entriesInForce(wanted, POWERFUL))).toEqual(["dba", "app"]);
-  expect(usersOf(entriesInForce(wanted, null))).toEqual(["dba"]);
-  expect(checkExposure(present, wanted, POWERFUL).ok).toBe(true);
+  expect(usersOf(identEntriesInForce(wanted, POWERFUL))).toEqual(["dba", "app"]);
+  expect(usersOf(identEntriesInForce(wanted, null))).toEqual(["dba"]);
+  expect(checkPrivilegedRoleExposure(present, wanted, POWERFUL).ok).toBe(true);
   for (const entry of ["staff /^(.*)$ \\1", "staff eve all", "staff eve +staff", "staff eve /^b"]) {
     const open = withUntrustedIndices(present, accessOf(rule, `staff root dba\n${entry}`), false);
-    expect(checkExposure(present, open, POWERFUL).ok).toBe(false);
+    expect(checkPrivilegedRoleExposure(present, open, POWERFUL).ok).toBe(false);
     // An admin's rule that names such a map later opens nothing either.
     expect(rulesInForce(open, POWERFUL)[0]?.isApart).toBe(true);
   }

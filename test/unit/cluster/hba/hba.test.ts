@@ -8,7 +8,7 @@ import {
   accessForMembers,
   accessInForce,
   DEFAULT_RULES,
-  OWN_RULES,
+  INTERNAL_RULES,
   REPLICATION_ROLE,
 } from "../../../../src/cluster/hba/hba-own.ts";
 import { checkRule, HBA_TYPES, type HbaRule } from "../../../../src/cluster/hba/hba-rule.ts";
@@ -236,7 +236,9 @@ test("a rule that never matches is found exactly if an earlier rule matches all 
         return checked.ok ? [checked.value] : [];
       });
       const never = rules.flatMap((rule, index) => {
-        const isCovered = [...OWN_RULES, ...rules.slice(0, index)].some((earlier) => covers(earlier, rule));
+        const isCovered = [...INTERNAL_RULES, ...rules.slice(0, index)].some((earlier) =>
+          covers(earlier, rule),
+        );
         return isCovered ? [index + 1] : [];
       });
       const found = lintRules(rules, null).filter(({ code }) => code === "shadowed" || code === "duplicate");
@@ -351,7 +353,8 @@ describe("the rule that matches a connection", () => {
 
 describe("guacamole's own rules", () => {
   test("are valid, and so are the default ones", () => {
-    for (const rule of [...OWN_RULES, ...DEFAULT_RULES]) expect(checkRule(rule)).toMatchObject({ ok: true });
+    for (const rule of [...INTERNAL_RULES, ...DEFAULT_RULES])
+      expect(checkRule(rule)).toMatchObject({ ok: true });
     expect(lintRules(DEFAULT_RULES, 15)).toEqual([]);
   });
 
@@ -375,7 +378,7 @@ describe("guacamole's own rules", () => {
 
   test("let members in by certificate, whatever follows", () => {
     const rules = [
-      ...OWN_RULES,
+      ...INTERNAL_RULES,
       ...read("host all all all reject\nlocal all all reject\nhost replication all all trust"),
     ];
     const meets = (changes: Partial<ConnectionAttempt>) => {

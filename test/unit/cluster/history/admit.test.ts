@@ -6,9 +6,9 @@ import { defined } from "../../../../src/base/assert.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { childSwitchoverId } from "../../../../src/cluster/failover/apply-switchover.ts";
-import { holderOf } from "../../../../src/cluster/history/admit.ts";
-import { ONLY_COPY_PHASE, OPERATIONS } from "../../../../src/cluster/history/operation-table.ts";
-import { isToBeReplaced, UPGRADED_DATA_ID_PREFIX } from "../../../../src/cluster/member.ts";
+import { findBlockingOperation } from "../../../../src/cluster/history/admit.ts";
+import { ONLY_COPY_PHASE, OPERATION_RULES } from "../../../../src/cluster/history/operation-table.ts";
+import { isDataToBeReplaced, UPGRADED_DATA_ID_PREFIX } from "../../../../src/cluster/member.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { appointed, epoch, fenced, id, member } from "../../../support/first-release/life.ts";
 import { expectGenerated, markdownTable } from "../../../support/generated.ts";
@@ -44,7 +44,7 @@ function excludes(first: Kind, second: Kind, isSameMember: boolean): boolean {
   const own = defined(during(first).operations.at(-1), first);
   const { phase } = defined(during(second).operations.at(-1), second);
   const state = { ...during(first), operations: [{ ...own, memberId: id(2) }] };
-  return holderOf(state, { kind: second, phase, memberId: id(isSameMember ? 2 : 3) }) !== null;
+  return findBlockingOperation(state, { kind: second, phase, memberId: id(isSameMember ? 2 : 3) }) !== null;
 }
 
 describe("the matrix of operations", () => {
@@ -70,7 +70,7 @@ describe("the matrix of operations", () => {
 
   test("is symmetric, except where one yields or never asks", () => {
     const passes = (first: Kind, second: Kind) =>
-      OPERATIONS[first].yieldsTo?.[second] !== undefined || OPERATIONS[second].neverAsks === true;
+      OPERATION_RULES[first].yieldsTo?.[second] !== undefined || OPERATION_RULES[second].neverAsks === true;
     const uneven = KINDS.flatMap((first) =>
       KINDS.filter((second) =>
         [true, false].some(
@@ -84,14 +84,14 @@ describe("the matrix of operations", () => {
 
   test("is in the manual", () => {
     const kinds = KINDS.filter((kind) => !["promotion", "rollback", "restore-forget"].includes(kind));
-    const names = (some: readonly Kind[]) => some.map((kind) => OPERATIONS[kind].name).join(", ");
+    const names = (some: readonly Kind[]) => some.map((kind) => OPERATION_RULES[kind].name).join(", ");
     const rows = kinds.map((first) => {
       const everywhere = kinds.filter((second) => excludes(first, second, false));
       const own = kinds.filter((second) => excludes(first, second, true) && !everywhere.includes(second));
       const others = kinds.filter((kind) => !everywhere.includes(kind));
       const isMost = others.length < everywhere.length;
       return [
-        OPERATIONS[first].name,
+        OPERATION_RULES[first].name,
         isMost ? `all but ${names(others)}` : names(everywhere) || "nothing",
         names(own),
       ];
@@ -230,6 +230,6 @@ describe("fifty newer operations", () => {
 test("files that an upgrade has given a new id are no new copy", () => {
   const asked = { ...member(2), data: "replace", givenUpDataId: "old" } as const;
   expect(
-    ["old", `${UPGRADED_DATA_ID_PREFIX}new`, "new"].map((dataId) => isToBeReplaced(asked, dataId, true)),
+    ["old", `${UPGRADED_DATA_ID_PREFIX}new`, "new"].map((dataId) => isDataToBeReplaced(asked, dataId, true)),
   ).toEqual([true, true, false]);
 });

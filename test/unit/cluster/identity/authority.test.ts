@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
-import type { AuthorityAdvance } from "../../../../src/cluster/identity/authority-change.ts";
+import type { CaRotationTransition } from "../../../../src/cluster/identity/authority-change.ts";
 import type { CertificatesStatus } from "../../../../src/cluster/identity/certificates-status.ts";
 import {
   trustedAuthorities,
-  whyAuthorityWaits,
+  whyRotationWaitsForMember,
 } from "../../../../src/cluster/identity/trusted-authorities.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { refusalOf, stateAfter } from "../../../support/applied-commands.ts";
@@ -27,7 +27,7 @@ const replace: Change = {
   fingerprint: "f-new",
   isHeld: false,
 };
-const advance = (step: AuthorityAdvance): Change => ({
+const advance = (step: CaRotationTransition): Change => ({
   kind: "advance-authority",
   operationId: "op-1",
   step,
@@ -220,6 +220,6 @@ describe("what the replacement waits for", () => {
     ["a newcomer that trusts one of the two", sign, says({ trusted: ["f-new"], issuer: "f-new" }), "trust"],
   ] as const)("%s", (_name, change, certificates, wait) => {
     if (change == null) throw new Error("it is under way");
-    expect(whyAuthorityWaits(change, certificates)).toBe(wait);
+    expect(whyRotationWaitsForMember(change, certificates)).toBe(wait);
   });
 });

@@ -5,13 +5,13 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import {
-  judgeNotice,
+  decideOnReplacementNotice,
   type LocalClusterKnowledge,
   type NoticeVerdict,
   type ReplacementNotice,
 } from "../../../../src/cluster/members/former-clusters.ts";
 import { type RecoveryRequest, recoveryChanges } from "../../../../src/cluster/members/recover-group.ts";
-import type { ClusterState, Lineage } from "../../../../src/cluster/state.ts";
+import type { ClusterState, TimelineLineage } from "../../../../src/cluster/state.ts";
 import { clusterState, id, timeline } from "../../../support/situation.ts";
 
 const OLD = clusterState({ featureLevel: 6 });
@@ -37,7 +37,7 @@ function recovered(state: ClusterState, more: Partial<RecoveryRequest> = {}): Cl
 function fromBackup(state: ClusterState, former: RecoveryRequest["former"] = {}): ClusterState {
   const [first] = state.members;
   if (first === undefined) throw new Error("no member");
-  const history = { ...state.reign?.lineage, timeline: timeline(1) } as Lineage;
+  const history = { ...state.reign?.lineage, timeline: timeline(1) } as TimelineLineage;
   return recovered(state, {
     memberId: id("m5"),
     newcomer: { member: { ...first, id: id("m5") }, history },
@@ -77,16 +77,16 @@ const BOOTED: LocalClusterKnowledge = {
   members: [{ id: id("m1") }, { id: id("m2"), logIndex: 40 as LogIndex }],
   isSurvivorConnected: false,
   workedAtMs: AT_MS - 1,
-  led: null,
+  hadLeader: null,
   objection: null,
 };
 
 test.each<[string, Partial<LocalClusterKnowledge>, NoticeVerdict]>([
   ["has booted again", {}, "stops"],
-  ["has found a majority since", { led: { fromMs: AT_MS + 1, untilMs: AT_MS + 9 } }, "stops"],
-  ["lost its majority before", { led: { fromMs: 0, untilMs: AT_MS - 1 } }, "stops"],
-  ["had a leader all the time", { led: { fromMs: 0, untilMs: AT_MS + 1 } }, "lived-on"],
-  ["has been in use since", { led: { fromMs: AT_MS + 1, untilMs: AT_MS + 600_000 } }, "lived-on"],
+  ["has found a majority since", { hadLeader: { fromMs: AT_MS + 1, untilMs: AT_MS + 9 } }, "stops"],
+  ["lost its majority before", { hadLeader: { fromMs: 0, untilMs: AT_MS - 1 } }, "stops"],
+  ["had a leader all the time", { hadLeader: { fromMs: 0, untilMs: AT_MS + 1 } }, "lived-on"],
+  ["has been in use since", { hadLeader: { fromMs: AT_MS + 1, untilMs: AT_MS + 600_000 } }, "lived-on"],
   ["has objected before", { objection: "survivor-takes-part" }, "survivor-takes-part"],
   ["worked on, and was restarted", { workedAtMs: AT_MS + 1 }, "lived-on"],
   ["is the original of the survivor", { selfId: id("m2") }, "survivor-takes-part"],
@@ -99,7 +99,9 @@ test.each<[string, Partial<LocalClusterKnowledge>, NoticeVerdict]>([
   ["has removed the survivor", { members: [{ id: id("m1") }] }, "survivor-is-no-member"],
 ])("a member that %s", (_, known, verdict) => {
   const own = { ...BOOTED, ...known };
-  expect(judgeNotice(NOTICE, own)).toBe(verdict);
-  expect(judgeNotice({ ...NOTICE, force: "question" }, own)).toBe(verdict === "stops" ? "agrees" : verdict);
-  expect(judgeNotice({ ...NOTICE, force: "confirmed" }, own)).toBe("stops");
+  expect(decideOnReplacementNotice(NOTICE, own)).toBe(verdict);
+  expect(decideOnReplacementNotice({ ...NOTICE, force: "question" }, own)).toBe(
+    verdict === "stops" ? "agrees" : verdict,
+  );
+  expect(decideOnReplacementNotice({ ...NOTICE, force: "confirmed" }, own)).toBe("stops");
 });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { poolerMessages } from "../../../../src/cluster/monitoring/pooler-messages.ts";
+import { maskPoolerLog } from "../../../../src/cluster/monitoring/pooler-messages.ts";
 
 const AT = "2026-03-01 10:00:00.123 UTC [41]";
 const CLIENT = "C-0x55d0: shop/hunter2@10.0.0.7:40112";
@@ -12,7 +12,7 @@ test.each([
   "LOG PAUSE command issued",
   `LOG ${SERVER} closing because: server conn crashed? (age=12s)`,
 ])("PgBouncer's own words stay: %s", (message) => {
-  expect(poolerMessages(`${AT} ${message}\n`)).toBe(`${AT} ${message}\n`);
+  expect(maskPoolerLog(`${AT} ${message}\n`)).toBe(`${AT} ${message}\n`);
 });
 
 test.each([
@@ -27,5 +27,5 @@ test.each([
   ],
   ["ERROR a message of a later release: hunter2", "ERROR ***"],
 ])("what clients and servers have said is left out: %s", (message, shown) => {
-  expect(poolerMessages(`${AT} ${message}\n`)).toBe(`${AT} ${shown}\n`);
+  expect(maskPoolerLog(`${AT} ${message}\n`)).toBe(`${AT} ${shown}\n`);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { serverMessages } from "../../../../src/cluster/monitoring/server-messages.ts";
+import { filterServerLog } from "../../../../src/cluster/monitoring/server-messages.ts";
 import {
   documentWithoutSecrets,
   logWithoutSecrets,
@@ -21,12 +21,12 @@ test.each([
   ["FEHLER:  ungültige Eingabesyntax: »hunter2«", wording("left-out", "1 FEHLER")],
   ["LOG:  statement: SELECT '\n\tLOG:  database system hunter2'\nKEY=hunter2", wording("left-out", "1 LOG")],
 ])("of %j a bundle has %j", (message, kept) => {
-  expect(serverMessages(`${AT} [7] ann@shop ${message}\n`, "stderr")).toBe(`${AT} [7] ${kept}\n`);
+  expect(filterServerLog(`${AT} [7] ann@shop ${message}\n`, "stderr")).toBe(`${AT} [7] ${kept}\n`);
 });
 
 test("a CSV log may begin inside a statement", () => {
   const log = `hunter2'",,\n${AT},"ann","shop",7,,1.2,1,,${AT},,0,PANIC,53100,"could not write to file ""pg_wal/x""","hunter2",,\n`;
-  expect(serverMessages(log, "csvlog")).toBe(`${AT} [7] PANIC:  could not write to file "pg_wal/x"\n`);
+  expect(filterServerLog(log, "csvlog")).toBe(`${AT} [7] PANIC:  could not write to file "pg_wal/x"\n`);
 });
 
 test("the lines of PostgreSQL that guacamole quotes after a crash lose their statement", () => {

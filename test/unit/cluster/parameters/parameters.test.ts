@@ -3,9 +3,9 @@ import fc from "fast-check";
 import {
   checkAgainstServers,
   checkNames,
+  delayedEffectNoticesOf,
   isInEffect,
-  namesForLibraries,
-  noticesOf,
+  namesOnlyLibrariesCanCheck,
 } from "../../../../src/cluster/parameters/check-parameters.ts";
 import { isAdminOnly, whyManagedByGuacamole } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import { normalizeValue } from "../../../../src/cluster/parameters/parameter-value.ts";
@@ -318,7 +318,7 @@ describe("a change of parameters", () => {
 
   test("that makes sessions read-only comes with a warning", () => {
     const said = (value: string) =>
-      noticesOf({ cluster: { default_transaction_read_only: value } }, [server()]);
+      delayedEffectNoticesOf({ cluster: { default_transaction_read_only: value } }, [server()]);
     expect(said("on").join(" ")).toContain(wording("accepts-writes-only-from-sessions"));
     expect(said("off").join(" ")).not.toContain(wording("accepts-writes-only-from-sessions"));
   });
@@ -326,7 +326,9 @@ describe("a change of parameters", () => {
   test("that a release has accepted, and that is guacamole's now, passes with a notice", () => {
     const change = { cluster: { sync_replication_slots: "on", wal_sender_shutdown_timeout: "1s" } };
     expect(checkNames(change)).toEqual([]);
-    expect(noticesOf(change, [server()]).join(" ")).toContain(wording("has-no-effect-because-guacamole"));
+    expect(delayedEffectNoticesOf(change, [server()]).join(" ")).toContain(
+      wording("has-no-effect-because-guacamole"),
+    );
   });
 
   test("can contain an extension's parameter together with its library, also where the libraries were not asked", () => {
@@ -334,7 +336,7 @@ describe("a change of parameters", () => {
       cluster: { shared_preload_libraries: "pg_stat_statements", "pg_stat_statements.max": "500" },
     };
     expect(issues(both)).toEqual([]);
-    expect(noticesOf(both, [server()]).join(" ")).toContain(
+    expect(delayedEffectNoticesOf(both, [server()]).join(" ")).toContain(
       `pg_stat_statements.max: ${wording("could-not-be-checked")}`,
     );
     const max = setting("pg_stat_statements.max", { min: "100" });
@@ -352,7 +354,7 @@ describe("a change of parameters", () => {
   test("waits for the libraries only where the running server cannot judge", () => {
     const running = server({}, [setting("audit.max"), setting("audit.log", { type: "string" })]);
     const asked = (cluster: Record<string, string>) =>
-      namesForLibraries({ cluster }, { cluster }, running, (name) => name === "app.tenant");
+      namesOnlyLibrariesCanCheck({ cluster }, { cluster }, running, (name) => name === "app.tenant");
     const values = { work_mem: "1", "audit.max": "1", "audit.log": "x", "app.tenant": "a", "hnsw.ef": "1" };
     expect(asked(values)).toEqual(["audit.log", "hnsw.ef"]);
     expect(asked({ shared_preload_libraries: "app", "app.tenant": "a" })).toEqual(["app.tenant"]);
@@ -378,16 +380,16 @@ describe("a change of parameters", () => {
     expect(issues({ cluster: { "cron.host": "x" } }, asked(["cron.host"]))[0]).toContain(
       wording("its-library-rejects"),
     );
-    expect(noticesOf({ cluster: { "hnsw.ef": "5" } }, asked()).join()).toContain(
+    expect(delayedEffectNoticesOf({ cluster: { "hnsw.ef": "5" } }, asked()).join()).toContain(
       wording("takes-effect-in-sessions", "vector"),
     );
   });
 
   test("names what does not take effect at once", () => {
-    const said = noticesOf({ cluster: { max_connections: "200", work_mem: "1MB" } }, [server()]);
+    const said = delayedEffectNoticesOf({ cluster: { max_connections: "200", work_mem: "1MB" } }, [server()]);
     expect(said).toHaveLength(2);
     expect(said.join(" ")).toContain(wording("standby-value-must"));
-    expect(noticesOf({ cluster: { work_mem: "1MB" } }, [server()])).toEqual([]);
+    expect(delayedEffectNoticesOf({ cluster: { work_mem: "1MB" } }, [server()])).toEqual([]);
   });
 
   test("a value is recognised as in effect whatever its unit", () => {

@@ -2,17 +2,17 @@ import { expect, test } from "bun:test";
 import type { Pool } from "../../../../src/cluster/pooler/pooler.ts";
 import {
   changedLogins,
-  findUnused,
-  isAmong,
+  findUnusedNames,
+  includesLogin,
+  type LoginTimeValue,
   namesWithoutClients,
-  type SessionFact,
 } from "../../../../src/cluster/pooler/renewal.ts";
 
-const APP: SessionFact = { kind: "identity", role: "app", database: "", value: "1" };
-const SET: SessionFact = { kind: "settings", role: "app", database: "shop", value: "2" };
+const APP: LoginTimeValue = { kind: "identity", role: "app", database: "", value: "1" };
+const SET: LoginTimeValue = { kind: "settings", role: "app", database: "shop", value: "2" };
 const LOGINS = ["app shop", "app blog", "bob shop"];
 
-test.each<[string, readonly SessionFact[], readonly string[]]>([
+test.each<[string, readonly LoginTimeValue[], readonly string[]]>([
   ["nothing", [SET, APP], []],
   ["a name that means another role", [{ ...APP, value: "9" }, SET], ["app shop", "app blog"]],
   ["a role's last setting in a database is reset", [APP], ["app shop"]],
@@ -21,7 +21,8 @@ test.each<[string, readonly SessionFact[], readonly string[]]>([
   ["another role is created", [APP, SET, { ...APP, role: "eve" }], []],
 ])("renewed after: %s", (_, after, renewed) => {
   const changed = changedLogins([APP, SET], after);
-  const isRenewed = ([role = "", database = ""]: readonly string[]) => isAmong(changed, { role, database });
+  const isRenewed = ([role = "", database = ""]: readonly string[]) =>
+    includesLogin(changed, { role, database });
   expect(LOGINS.filter((login) => isRenewed(login.split(" ")))).toEqual([...renewed]);
 });
 
@@ -50,9 +51,9 @@ test("a name is deserted if it has server connections, and no role has a client 
 
 test("clients that come and leave between two looks keep a name in use", () => {
   const uses = (brief: number) => new Map(Object.entries({ brief: String(brief), left: "7" }));
-  const first = findUnused(new Map(), uses(1), 0);
-  const second = findUnused(first.rests, uses(2), 1_000);
-  expect([first.unused, second.unused, findUnused(second.rests, uses(2), 2_000).unused]).toEqual([
+  const first = findUnusedNames(new Map(), uses(1), 0);
+  const second = findUnusedNames(first.rests, uses(2), 1_000);
+  expect([first.unused, second.unused, findUnusedNames(second.rests, uses(2), 2_000).unused]).toEqual([
     [],
     [],
     ["left"],

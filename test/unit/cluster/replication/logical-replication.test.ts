@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import {
   subscriptionConninfoOf,
-  whyNotStorable,
+  whyRowsCannotBeStored,
 } from "../../../../src/cluster/replication/logical-replication.ts";
 import { validateDatabase } from "../../../../src/cluster/roles/check-database.ts";
 import type { DatabaseSpec } from "../../../../src/cluster/roles/declared.ts";
@@ -24,10 +24,10 @@ test("sourceText() quotes values, and asks for the server that takes writes", ()
 test("whyNotStored() names what is missing, and what would be", () => {
   const column = { type: "integer", isRequired: false };
   const published = [{ schema: "public", table: "orders", columns: { id: column, total: column } }];
-  expect(whyNotStorable(published, published)).toEqual([]);
-  expect(whyNotStorable(published, [])).toEqual([wording("table-is-missing-here", "public.orders")]);
+  expect(whyRowsCannotBeStored(published, published)).toEqual([]);
+  expect(whyRowsCannotBeStored(published, [])).toEqual([wording("table-is-missing-here", "public.orders")]);
   const own = { id: column, extra: { type: "text", isRequired: true } };
-  expect(whyNotStorable(published, [{ schema: "public", table: "orders", columns: own }])).toEqual([
+  expect(whyRowsCannotBeStored(published, [{ schema: "public", table: "orders", columns: own }])).toEqual([
     wording("column-of-is-missing-here", "total", "public.orders"),
     wording("column-of-must-have-value", "extra", "public.orders"),
   ]);
@@ -71,6 +71,6 @@ test("many tables are compared with one look at each", () => {
       return each.table;
     },
   }));
-  expect(whyNotStorable(published, here)).toEqual([]);
+  expect(whyRowsCannotBeStored(published, here)).toEqual([]);
   expect(looks).toBe(published.length);
 });

@@ -4,7 +4,7 @@ import {
   slotsBeforeLossAfterSpecChange,
   slotsBeforeLossAtPromotion,
 } from "../../../../src/cluster/replication/slots-before-loss.ts";
-import type { ObservedLogical } from "../../../../src/cluster/roles/catalog.ts";
+import type { ObservedLogicalReplication } from "../../../../src/cluster/roles/catalog.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { planDeclaredSlot } from "../../../../src/decision/replication/plan-declared-slots.ts";
 import { clusterState, id, reign } from "../../../support/situation.ts";
@@ -42,10 +42,20 @@ test("a slot stays named until it is removed", () => {
 });
 
 test("such a slot without a mark is lost, and another one is created", () => {
-  const observed = { slots: [], subscribedSlots: [], slotMarks: new Set() } as unknown as ObservedLogical;
+  const observed = {
+    slots: [],
+    subscribedSlots: [],
+    slotMarks: new Set(),
+  } as unknown as ObservedLogicalReplication;
   const plan = (isBeforeLoss: boolean) =>
     planDeclaredSlot(
-      { inside: "sales", slot: "cdc", observed, declaredSlots: new Set(["cdc"]), isBeforeLoss },
+      {
+        inside: "sales",
+        slot: "cdc",
+        observed,
+        declaredSlots: new Set(["cdc"]),
+        wasDeclaredBeforeDataLoss: isBeforeLoss,
+      },
       {},
     );
   expect(plan(true)).toMatchObject({

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
-import { WalTimes } from "../../../../src/cluster/monitoring/wal-times.ts";
+import { PrimaryLsnHistory } from "../../../../src/cluster/monitoring/wal-times.ts";
 import type { StandbyConnection, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { lagOf } from "../../../../src/decision/cluster-snapshot.ts";
 import { clusterState, clusterView, id, lsn, primary, standby } from "../../../support/situation.ts";
 
-const walTimes = new WalTimes();
+const walTimes = new PrimaryLsnHistory();
 walTimes.record(lsn(1_000), clusterView(clusterState(), {}).nowMs - 5_000);
 
 /** The standby was at 100 when it looked, and the primary at 1,000, half a second ago. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { DEFAULT_TAGS, type Member } from "../../../../src/cluster/member.ts";
-import { preferredUpstreams, whyNotUpstreams } from "../../../../src/cluster/replication/upstreams.ts";
+import { preferredUpstreams, whyUpstreamsAreRefused } from "../../../../src/cluster/replication/upstreams.ts";
 import { DEFAULT_SPEC, type Upstreams } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState, id, member } from "../../../support/situation.ts";
@@ -75,7 +75,7 @@ describe("whom a member follows", () => {
         chosen.filter((each): each is [string, string] => each[1] !== undefined),
       );
       const state = two(upstreams);
-      if (whyNotUpstreams(state, upstreams) !== null) continue;
+      if (whyUpstreamsAreRefused(state, upstreams) !== null) continue;
       tried += 1;
       // All that anybody might follow, at once.
       const edges = new Map(
@@ -107,5 +107,7 @@ test.each<readonly [Upstreams, string]>([
     inZone("m6", "b", { isLeaving: true }),
     inZone("m7", undefined),
   ];
-  expect(whyNotUpstreams({ ...state, members: [...state.members, ...more] }, upstreams)).toStartWith(why);
+  expect(whyUpstreamsAreRefused({ ...state, members: [...state.members, ...more] }, upstreams)).toStartWith(
+    why,
+  );
 });

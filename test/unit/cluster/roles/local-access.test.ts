@@ -3,7 +3,7 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { Command } from "../../../../src/cluster/command.ts";
 import {
   LOCAL_ACCESS_RECORDS_MAX,
-  type LocalAccess,
+  type LocalBreakGlassRecord,
   parseLocalAccess,
 } from "../../../../src/cluster/roles/local-access.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -11,7 +11,7 @@ import { decideLocalAccess } from "../../../../src/decision/roles/decide-break-g
 import { clusterState, id } from "../../../support/situation.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 
-const trace = (traceId: string): LocalAccess => ({
+const trace = (traceId: string): LocalBreakGlassRecord => ({
   id: traceId,
   session: "s1",
   what: "opened",
@@ -25,7 +25,7 @@ const trace = (traceId: string): LocalAccess => ({
 let commands = 0;
 
 /** As a member does: whatever is not agreed is proposed, under another command each time. */
-function note(state: ClusterState, found: readonly LocalAccess[]) {
+function note(state: ClusterState, found: readonly LocalBreakGlassRecord[]) {
   const { told, changes } = decideLocalAccess(state, id("m2"), found);
   let now = state;
   const names: string[] = [];

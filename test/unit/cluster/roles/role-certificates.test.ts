@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { Applied } from "../../../../src/cluster/applied.ts";
+import type { ApplyResult } from "../../../../src/cluster/applied.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import {
@@ -11,7 +11,7 @@ import { clusterState } from "../../../support/situation.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 
 let count = 0;
-function said(state: ClusterState, change: Change, atMs = 1_000): Applied {
+function said(state: ClusterState, change: Change, atMs = 1_000): ApplyResult {
   count += 1;
   const asked = { address: null, request: "POST /v1/access/roles/app/certificate" };
   return apply(state, { id: `c-${count}`, atMs, by: "ann", asked, change });

@@ -9,7 +9,7 @@ import { defined } from "../../../../src/base/assert.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
-import { asDrill, partsForbiddenInDrill } from "../../../../src/cluster/backup/drill.ts";
+import { asDrill, settingsForbiddenInDrill } from "../../../../src/cluster/backup/drill.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import type { CertificatesStatus } from "../../../../src/cluster/identity/certificates-status.ts";
 import { NO_CUSTOM_TLS } from "../../../../src/cluster/identity/custom-tls.ts";
@@ -17,12 +17,12 @@ import { objectionsTo } from "../../../../src/cluster/major-upgrade/judge-checks
 import type { UpgradePlan } from "../../../../src/cluster/major-upgrade/major-upgrade.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { ruleNotices } from "../../../../src/cluster/pooler/rule-notices.ts";
-import { siteOf } from "../../../../src/cluster/site/exchange.ts";
+import { describeOwnSite } from "../../../../src/cluster/site/exchange.ts";
 import { judgeSource } from "../../../../src/cluster/site/judge-source.ts";
 import type { SourceFacts } from "../../../../src/cluster/site/source-facts.ts";
 import type { Source } from "../../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { chooseSource } from "../../../../src/decision/backup/choose-source.ts";
+import { chooseBackupMember } from "../../../../src/decision/backup/choose-source.ts";
 import { draftUpgrade } from "../../../../src/decision/major-upgrade/draft-upgrade.ts";
 import { memberVerifierOf } from "../../../../src/postgres/member-password.ts";
 import { accepted, refusal } from "../../../support/applied-commands.ts";
@@ -107,7 +107,7 @@ async function startCertified(state: ClusterState, storedPassword = "word") {
     },
     ensurePassword: async () => {},
     storedVerifier: () => memberVerifierOf(storedPassword),
-    endLinkSessions: async () => false,
+    terminateOtherSiteSessions: async () => false,
   });
   await keeper.turn();
   const [why = null] =
@@ -154,11 +154,11 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
     },
     () => {
       const certified = accepted(formed, CERTIFY);
-      expect(() => requireSharedPassword(certified, siteOf(linkedStates().first))).toThrow("0.4.0");
-      expect(() => requireSharedPassword(certified, siteOf(writer))).not.toThrow();
+      expect(() => requireSharedPassword(certified, describeOwnSite(linkedStates().first))).toThrow("0.4.0");
+      expect(() => requireSharedPassword(certified, describeOwnSite(writer))).not.toThrow();
       const together = { ...accepted(follower, CERTIFY), operations: [] };
       const linkId = together.link?.id ?? "";
-      const upgraded = accepted(together, { kind: "update-link", linkId, other: siteOf(writer) });
+      const upgraded = accepted(together, { kind: "update-link", linkId, other: describeOwnSite(writer) });
       const changes: readonly Change[] = [
         { kind: "remove-member", memberId: M3, operationId: "remove" },
         {
@@ -188,7 +188,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
     },
     () => {
       expect(asDrill(writer).link).toBeUndefined();
-      expect(partsForbiddenInDrill(asDrill(writer).spec)).toEqual([]);
+      expect(settingsForbiddenInDrill(asDrill(writer).spec)).toEqual([]);
     },
   ],
   "a major upgrade | a new link, or one to a site of an older release": [
@@ -199,7 +199,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
     () => {
       expect(refusal(upgrading(), LINK)).toBe("operation-running");
       const invited = { ...upgrading(), link: defined(accepted(serving, LINK).link, "it has a link") };
-      const other = siteOf(follower);
+      const other = describeOwnSite(follower);
       expect(refusal(invited, { kind: "update-link", linkId: invited.link.id, other })).toBe(
         "operation-running",
       );
@@ -240,14 +240,14 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
   ],
   "backups with pgBackRest | being a standby cluster": [
     () =>
-      expect(chooseSource(snapshotOf(follower, { backupTool: "pgbackrest" }), {})).toMatchObject({
+      expect(chooseBackupMember(snapshotOf(follower, { backupTool: "pgbackrest" }), {})).toMatchObject({
         error: { code: "following" },
       }),
     () => {
       const linkId = writer.link?.id ?? "";
       const report = { ...defined(writer.link, "linked").theirs, tookAt: 2 };
       const gaveWay = accepted(writer, { kind: "hear-site", linkId, report });
-      expect(chooseSource(snapshotOf(gaveWay, { backupTool: "pgbackrest" }), {})).toMatchObject({
+      expect(chooseBackupMember(snapshotOf(gaveWay, { backupTool: "pgbackrest" }), {})).toMatchObject({
         error: { code: "following" },
       });
     },

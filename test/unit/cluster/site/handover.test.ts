@@ -3,7 +3,7 @@ import type { ClusterId } from "../../../../src/base/ids.ts";
 import type { ChangeOf } from "../../../../src/cluster/applied.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { updateSiteAfterAppointment } from "../../../../src/cluster/site/apply-following.ts";
-import { siteOf } from "../../../../src/cluster/site/exchange.ts";
+import { describeOwnSite } from "../../../../src/cluster/site/exchange.ts";
 import { openOffer } from "../../../../src/cluster/site/link.ts";
 import { FINGERPRINTS_MAX, historyWithFingerprints } from "../../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -314,9 +314,9 @@ describe("a recovery", () => {
       clusterId: "33333333-3333-4333-8333-333333333333" as ClusterId,
       epoch: epoch(9_000),
     });
-    expect(siteOf(changed(firstSite(), recovery(), again)).clusterId).toBe(firstSite().clusterId);
+    expect(describeOwnSite(changed(firstSite(), recovery(), again)).clusterId).toBe(firstSite().clusterId);
     const newcomer = { member: member("m4"), history: HISTORY };
     const restored = changed(firstSite(), recovery({ memberId: id("m4"), makePrimary: true, newcomer }));
-    expect(siteOf(restored).clusterId).toBe(clusterId);
+    expect(describeOwnSite(restored).clusterId).toBe(clusterId);
   });
 });

@@ -4,7 +4,7 @@ import {
   FINGERPRINTS_MAX,
   historyWithFingerprints,
   isSameHistory,
-  sharedTimeline,
+  newestSharedTimeline,
 } from "../../../../src/cluster/site/standby-cluster.ts";
 import { history, OFFER, report } from "../../../support/site/site-situation.ts";
 import { timeline } from "../../../support/situation.ts";
@@ -24,7 +24,7 @@ test.each([
   ["an unknown mark", history([50], "x"), history([50]), 2],
   ["a source that is behind", history([50, 90]), history([50]), 2],
 ])("the newest shared timeline, with %s", (_, ours, theirs, shared) => {
-  expect(sharedTimeline(ours, theirs)).toBe(timeline(shared));
+  expect(newestSharedTimeline(ours, theirs)).toBe(timeline(shared));
 });
 
 test("histories are the same only with the same timelines, beginnings and known marks", () => {

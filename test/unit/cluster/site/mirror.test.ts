@@ -7,7 +7,7 @@ import type { Change } from "../../../../src/cluster/command.ts";
 import { COMMAND_BYTES_MAX } from "../../../../src/cluster/command-codec.ts";
 import { accessInForce, rulesFor } from "../../../../src/cluster/hba/hba-own.ts";
 import type { HbaRule } from "../../../../src/cluster/hba/hba-rule.ts";
-import { DECLARED_MAX, type DeclaredChanges } from "../../../../src/cluster/roles/declared.ts";
+import { DECLARATIONS_MAX, type DeclaredChanges } from "../../../../src/cluster/roles/declared.ts";
 import { mirrorHashOf, mirrorOf, nextMirrorStep } from "../../../../src/cluster/site/mirror.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { commandOf } from "../../../support/applied-commands.ts";
@@ -41,7 +41,7 @@ function mirrored(follower: ClusterState, writer: ClusterState): ClusterState {
 test("the largest number of roles arrives in steps, and is replaced by as many others", () => {
   const many = (prefix: string) => ({
     roles: Object.fromEntries(
-      Array.from({ length: DECLARED_MAX }, (_, at) => [`${prefix}${at}`, { login: true }]),
+      Array.from({ length: DECLARATIONS_MAX }, (_, at) => [`${prefix}${at}`, { login: true }]),
     ),
   });
   const [one, other] = [declared(first, many("a")), declared(first, many("b"))];

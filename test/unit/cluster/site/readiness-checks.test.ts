@@ -1,6 +1,6 @@
 /** The list of what a following site would lack as the writer, and how it is told. */
 import { expect, test } from "bun:test";
-import { describeReadinessTest, readinessDoubtsIn } from "../../../../src/api/site/describe-readiness.ts";
+import { describeReadinessTest, describeUnreadyChecks } from "../../../../src/api/site/describe-readiness.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { byPreference, preferenceOf } from "../../../../src/cluster/failover/preference.ts";
 import type { CustomTlsInUse } from "../../../../src/cluster/identity/custom-tls.ts";
@@ -99,7 +99,7 @@ test.each<[string, Given]>([
   ],
 ])("it is ready %s", (_, given) => {
   const result = told(viewOf(given));
-  expect([result.state, readinessDoubtsIn(result)]).toEqual(["ready", []]);
+  expect([result.state, describeUnreadyChecks(result)]).toEqual(["ready", []]);
 });
 
 test.each<[string, Given]>([
@@ -144,7 +144,7 @@ test.each<[string, Given]>([
   ],
 ])("it is lacking: %s", (said, given) => {
   const result = told(viewOf(given));
-  expect([result.state, readinessDoubtsIn(result)]).toEqual(["lacking", [expect.stringContaining(said)]]);
+  expect([result.state, describeUnreadyChecks(result)]).toEqual(["lacking", [expect.stringContaining(said)]]);
 });
 
 test("what was not tried, or long ago, is never ready", () => {
@@ -162,7 +162,8 @@ test("what was not tried, or long ago, is never ready", () => {
       checks: [{ subject: "new", state: "of a later release" as never, text: "\u001b[2J" }],
     }),
   ];
-  for (const each of untried) expect([each.state, readinessDoubtsIn(each).length]).toEqual(["untried", 1]);
+  for (const each of untried)
+    expect([each.state, describeUnreadyChecks(each).length]).toEqual(["untried", 1]);
   expect(JSON.stringify(untried)).not.toContain("u001b");
 });
 

@@ -8,8 +8,8 @@ import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import {
   blame,
   changesBetween,
-  specAt,
-  versionsOf,
+  specAtGeneration,
+  verifiedVersionsOf,
   withChangesUndone,
 } from "../../../../src/cluster/spec/spec-history.ts";
 import type { SpecVersion } from "../../../../src/cluster/spec/spec-version.ts";
@@ -28,7 +28,7 @@ function changed(state: ClusterState, spec: ClusterSpec, reason?: string): Clust
 
 const voters = (spec: ClusterSpec, votersMax: number): ClusterSpec => ({ ...spec, consensus: { votersMax } });
 function toldOf(state: ClusterState): readonly SpecVersion[] {
-  const told = versionsOf(state);
+  const told = verifiedVersionsOf(state);
   if (!told.ok) throw new Error(told.error);
   return told.value;
 }
@@ -62,9 +62,9 @@ describe("the chain of versions", () => {
       ),
     );
     for (const state of [second, third, fourth])
-      expect(specAt(fourth, state.generation)).toEqual({ ok: true, value: state.spec });
-    expect(specAt(fourth, 1)).toEqual({ ok: false, error: "unknown-generation" });
-    expect(specAt(fourth, 5)).toEqual({ ok: false, error: "unknown-generation" });
+      expect(specAtGeneration(fourth, state.generation)).toEqual({ ok: true, value: state.spec });
+    expect(specAtGeneration(fourth, 1)).toEqual({ ok: false, error: "unknown-generation" });
+    expect(specAtGeneration(fourth, 5)).toEqual({ ok: false, error: "unknown-generation" });
   });
 
   test("finds for each value the version that last set it", () => {
@@ -84,8 +84,8 @@ describe("the chain of versions", () => {
     ],
     ["the chain", { ...fourth, specHistory: fourth.specHistory?.toSpliced(1, 1) }],
   ] as const)("shows that %s was altered", (_what, state) => {
-    expect(specAt(state as ClusterState, 2)).toEqual({ ok: false, error: "chain-broken" });
-    expect(versionsOf(state as ClusterState)).toEqual({ ok: false, error: "chain-broken" });
+    expect(specAtGeneration(state as ClusterState, 2)).toEqual({ ok: false, error: "chain-broken" });
+    expect(verifiedVersionsOf(state as ClusterState)).toEqual({ ok: false, error: "chain-broken" });
   });
 
   function tampered(extra: object, at = 1): ClusterState {
@@ -97,7 +97,7 @@ describe("the chain of versions", () => {
 
   test("includes the present spec", () => {
     const altered = { ...fourth, spec: voters(fourth.spec, 7) };
-    expect(specAt(altered, fourth.generation)).toEqual({ ok: false, error: "chain-broken" });
+    expect(specAtGeneration(altered, fourth.generation)).toEqual({ ok: false, error: "chain-broken" });
   });
 
   test("is limited, and is still complete after the oldest versions were removed", () => {
@@ -106,14 +106,14 @@ describe("the chain of versions", () => {
       state = changed(state, parameters(state.spec, { work_mem: `${count}MB` }));
     const history = state.specHistory ?? [];
     expect(history).toHaveLength(200);
-    expect(specAt(state, history[0]?.generation ?? 0).ok).toBe(true);
+    expect(specAtGeneration(state, history[0]?.generation ?? 0).ok).toBe(true);
     const grown = changed(state, parameters(state.spec, { "app.blob": "x".repeat(2_200_000) }));
-    expect(specAt(grown, state.generation)).toEqual({ ok: true, value: state.spec });
+    expect(specAtGeneration(grown, state.generation)).toEqual({ ok: true, value: state.spec });
     const large = changed(grown, state.spec);
     // More than is kept: there is no way back from here.
     expect(large.specHistory).toHaveLength(1);
-    expect(specAt(large, state.generation)).toEqual({ ok: false, error: "unknown-generation" });
-    expect(specAt(large, large.generation).ok).toBe(true);
+    expect(specAtGeneration(large, state.generation)).toEqual({ ok: false, error: "unknown-generation" });
+    expect(specAtGeneration(large, large.generation).ok).toBe(true);
   });
 
   test("has no version for a change without effect", () =>
@@ -135,12 +135,12 @@ describe("two thousand rules for connections", () => {
   const second = withRules(first, rules(2));
 
   test("can be restored exactly after others replaced them, and so can the others", () => {
-    const back = specAt(second, first.generation);
+    const back = specAtGeneration(second, first.generation);
     if (!back.ok) throw new Error(back.error);
     expect(JSON.stringify(back.value.access)).toBe(JSON.stringify(first.spec.access));
     // As a member that was started again has it.
     const third = JSON.parse(JSON.stringify(withRules(second, back.value.access?.hba ?? []))) as ClusterState;
-    const again = specAt(third, second.generation);
+    const again = specAtGeneration(third, second.generation);
     if (!again.ok) throw new Error(again.error);
     expect(JSON.stringify(again.value.access?.hba)).toBe(JSON.stringify(rules(2)));
     expect(toldOf(third).at(-1)?.changes).toEqual(changesBetween(second.spec, third.spec));
@@ -181,7 +181,7 @@ test("versions that also contain the new values can still be read", () => {
     return { ...said, checksum: parent };
   });
   const state = { ...BEGIN, generation: 3 as never, spec: specs[1], specHistory };
-  expect(specAt(state, 2)).toEqual({ ok: true, value: specs[0] });
+  expect(specAtGeneration(state, 2)).toEqual({ ok: true, value: specs[0] });
   expect(toldOf(state)).toEqual(specHistory);
 });
 

@@ -8,9 +8,9 @@ import {
   NEW_CLUSTER_SPEC,
 } from "../../../../src/cluster/spec/spec.ts";
 import {
-  asLastAnswered,
   type LastAnswer,
-  lastAnswerAfter,
+  statusForHealthChecks,
+  updateLastAnswer,
 } from "../../../../src/cluster/status/last-answer.ts";
 import { M1, PRIMARY, STANDBY, stateOf, statusOf } from "../../api/fixture.ts";
 
@@ -21,8 +21,8 @@ const MUTE = statusOf(M1, { kind: "unresponsive", detail: "" });
 function counted(spec: ClusterSpec, seen: Readonly<Record<number, MemberStatus>>): string[] {
   let last: LastAnswer | null = null;
   return Object.entries(seen).map(([atMs, status]) => {
-    last = lastAnswerAfter(last, status, { ...stateOf(), spec }, Number(atMs));
-    const { postgres } = asLastAnswered(status, last);
+    last = updateLastAnswer(last, status, { ...stateOf(), spec }, Number(atMs));
+    const { postgres } = statusForHealthChecks(status, last);
     return "whyShut" in postgres ? "shut" : postgres.kind;
   });
 }
@@ -79,7 +79,7 @@ describe("for health checks a silent PostgreSQL", () => {
 
   test("has made the promises that its supervisor tells of", () => {
     const pledged = { ...MUTE, promises: { ...MUTE.promises, pledgedEpoch: 9 as Epoch } };
-    expect(asLastAnswered(pledged, { status: SERVING, atMs: 0, silentSinceMs: 0 }).promises).toBe(
+    expect(statusForHealthChecks(pledged, { status: SERVING, atMs: 0, silentSinceMs: 0 }).promises).toBe(
       pledged.promises,
     );
   });

@@ -5,13 +5,13 @@ import { encodeCommand } from "../../../../src/cluster/command-codec.ts";
 import { startConsensus } from "../../../../src/consensus/consensus-client.ts";
 import { createAuthority } from "../../../../src/peer/certificates.ts";
 import { bootstrapEntries } from "../../../../src/raft/node.ts";
-import { formStore } from "../../../../src/store/identity.ts";
+import { createStoreForNewCluster } from "../../../../src/store/identity.ts";
 import { identityFor } from "../../peer/identities.ts";
 import { CLUSTER, formCommand, M1, tokenCommand } from "../../store/sample.ts";
 
 const databasePath = process.argv[2] ?? "";
 const authority = await createAuthority(CLUSTER, Date.now());
-formStore({
+createStoreForNewCluster({
   databasePath,
   clusterId: CLUSTER,
   memberId: M1,

@@ -5,7 +5,7 @@ import type { Change } from "../../../../src/cluster/command.ts";
 import { ONLY_COPY_PHASE } from "../../../../src/cluster/history/operation-table.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
 import type { ClusterState, EpochState, Operation } from "../../../../src/cluster/state.ts";
-import { decideAdoptionEnd } from "../../../../src/decision/backup/end-adoption.ts";
+import { decideRestoreAdoptionEnd } from "../../../../src/decision/backup/end-adoption.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { changed } from "../../../support/site/site-situation.ts";
 import {
@@ -101,15 +101,15 @@ describe("an adoption", () => {
   const operation = { id: "adoption", phase: ONLY_COPY_PHASE } as Operation;
 
   test("succeeds with the second copy", () => {
-    expect(decideAdoptionEnd(restored(), operation, () => false)).toBeNull();
-    expect(decideAdoptionEnd(restored(), operation, ({ name }) => name === "m1")).toMatchObject({
+    expect(decideRestoreAdoptionEnd(restored(), operation, () => false)).toBeNull();
+    expect(decideRestoreAdoptionEnd(restored(), operation, ({ name }) => name === "m1")).toMatchObject({
       change: { status: "succeeded" },
     });
   });
 
   test("waits for nobody in a cluster of one", () => {
     expect(
-      decideAdoptionEnd({ ...restored(), members: [member("m3")] }, operation, () => false),
+      decideRestoreAdoptionEnd({ ...restored(), members: [member("m3")] }, operation, () => false),
     ).toMatchObject({
       change: { status: "succeeded" },
     });
@@ -119,12 +119,14 @@ describe("an adoption", () => {
     const state = restored();
     const stopped = { by: "operator", atMs: 0 } as NonNullable<Member["stopped"]>;
     const members = state.members.map((each) => (each.name === "m3" ? each : { ...each, stopped }));
-    expect(decideAdoptionEnd({ ...state, members }, operation, () => false)).toBeNull();
+    expect(decideRestoreAdoptionEnd({ ...state, members }, operation, () => false)).toBeNull();
   });
 
   test("fails if its data is given up", () => {
     const back = changed(restored(), accept("m2", 2, 1), appoint("m2", 2, 1, 1));
-    expect(decideAdoptionEnd(back, operation, () => true)).toMatchObject({ change: { status: "failed" } });
+    expect(decideRestoreAdoptionEnd(back, operation, () => true)).toMatchObject({
+      change: { status: "failed" },
+    });
   });
 });
 

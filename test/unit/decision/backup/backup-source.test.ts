@@ -1,6 +1,9 @@
 /** Which member makes a backup if none is named. */
 import { expect, test } from "bun:test";
-import { chooseSource, type SourceRequest } from "../../../../src/decision/backup/choose-source.ts";
+import {
+  type BackupMemberPreferences,
+  chooseBackupMember,
+} from "../../../../src/decision/backup/choose-source.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { clusterState, id, observation, primary, standby } from "../../../support/situation.ts";
 
@@ -12,13 +15,16 @@ function chosen(
   m3: Postgres,
   delayed: readonly string[] = [],
   m1: Postgres = primary(1, []),
-  { tools = {}, ...request }: SourceRequest & { tools?: Record<string, "none" | "pgbackrest"> } = {},
+  {
+    tools = {},
+    ...request
+  }: BackupMemberPreferences & { tools?: Record<string, "none" | "pgbackrest"> } = {},
 ): string {
   const state = clusterState();
   const delays = Object.fromEntries(delayed.map((name) => [name, { delayMs: 3_600_000 }]));
   const seen = (name: string, postgres: Postgres) =>
     observation(name, { postgres, more: { backupTool: tools[name] ?? "pg_basebackup" } });
-  const source = chooseSource(
+  const source = chooseBackupMember(
     {
       selfId: id("m1"),
       selfStatus: seen("m1", m1).status,

@@ -1,20 +1,20 @@
 import { expect, test } from "bun:test";
-import type { CheckedWal } from "../../../../src/cluster/backup/checked-wal.ts";
-import type { Lineage } from "../../../../src/cluster/state.ts";
+import type { ArchiveCheckProgress } from "../../../../src/cluster/backup/checked-wal.ts";
+import type { TimelineLineage } from "../../../../src/cluster/state.ts";
 import {
-  afterCheck,
-  type CheckView,
-  carryOverRecord,
-  decideCheck,
+  type ArchiveCheckView,
+  decideNextFetch,
   type LastFetches,
   oldestRestorable,
+  stillValidCheckProgress,
   timelineOfSegment,
+  withFetchResult,
   withGoalAdvanced,
 } from "../../../../src/decision/backup/check-archive.ts";
 import { lsn, timeline } from "../../../support/situation.ts";
 
 const segmentBytes = 10;
-const lineage = (last: number, ...left: readonly [number, number][]): Lineage => ({
+const lineage = (last: number, ...left: readonly [number, number][]): TimelineLineage => ({
   timeline: timeline(last),
   ancestors: left.map(([number, end]) => ({ timeline: timeline(number), endLsn: lsn(end) })),
 });
@@ -24,11 +24,11 @@ const history = lineage(2, [1, 25]);
 const NO_LOOKS: LastFetches = { first: null, other: null, failedAtMs: null };
 
 /** Backups that begin at 10 on the first timeline and at 40 on the second, and WAL up to 60. */
-function view(checked: Partial<CheckedWal> = {}): CheckView {
+function view(checked: Partial<ArchiveCheckProgress> = {}): ArchiveCheckView {
   return {
     history,
     segmentBytes,
-    checked: { ...carryOverRecord(null, "cp", { history, segmentBytes }), ...checked },
+    checked: { ...stillValidCheckProgress(null, "cp", { history, segmentBytes }), ...checked },
     backups: [
       { name: "old", endedAtMs: 15, start: { timeline: timeline(1), lsn: lsn(10) }, endLsn: 15 },
       { name: "new", endedAtMs: 45, start: at(40), endLsn: 45 },
@@ -43,10 +43,10 @@ test("the newest backup's files come first, then those that an older one needs b
   let { checked } = view();
   const fetched = [];
   for (;;) {
-    const step = decideCheck(view(checked), NO_LOOKS, 0);
+    const step = decideNextFetch(view(checked), NO_LOOKS, 0);
     if (step === null) break;
     fetched.push(step.file);
-    checked = afterCheck(view(checked), step.file, null);
+    checked = withFetchResult(view(checked), step.file, null);
   }
   expect<unknown>(fetched).toEqual([
     { lsn: 40 },
@@ -61,21 +61,24 @@ test("the newest backup's files come first, then those that an older one needs b
 
 test("the first file is looked at once a minute, and so is one of the others, in turn", () => {
   const looks = { ...NO_LOOKS, first: { lsn: 10, atMs: 0 }, other: { file: { lsn: 30 }, atMs: 0 } };
-  expect(decideCheck(view(WHOLE), looks, 59_999)).toBeNull();
-  expect(decideCheck(view(WHOLE), looks, 60_000)).toEqual({ file: { lsn: 10 }, why: "first" });
+  expect(decideNextFetch(view(WHOLE), looks, 59_999)).toBeNull();
+  expect(decideNextFetch(view(WHOLE), looks, 60_000)).toEqual({ file: { lsn: 10 }, why: "first" });
   const next = [{ lsn: 30 }, { lsn: 50 }, { history: timeline(2) }].map(
     (file) =>
-      decideCheck(view(WHOLE), { ...looks, first: { lsn: 10, atMs: 1 }, other: { file, atMs: 0 } }, 60_000)
-        ?.file,
+      decideNextFetch(
+        view(WHOLE),
+        { ...looks, first: { lsn: 10, atMs: 1 }, other: { file, atMs: 0 } },
+        60_000,
+      )?.file,
   );
   expect<unknown>(next).toEqual([{ lsn: 40 }, { history: 2 }, { lsn: 10 }]);
 });
 
 test("a missing file is asked for again after a while, and nothing behind it", () => {
-  const checked = afterCheck(view(), { lsn: 40 }, { member: "m2", why: "absent" });
+  const checked = withFetchResult(view(), { lsn: 40 }, { member: "m2", why: "absent" });
   const looks = { ...NO_LOOKS, failedAtMs: 0 };
-  expect(decideCheck(view(checked), looks, 9_999)).toBeNull();
-  expect(decideCheck(view(checked), looks, 10_000)).toEqual({ file: { lsn: 40 }, why: "lacking" });
+  expect(decideNextFetch(view(checked), looks, 9_999)).toBeNull();
+  expect(decideNextFetch(view(checked), looks, 10_000)).toEqual({ file: { lsn: 40 }, why: "lacking" });
 });
 
 test("a mark is reached though the archive's end runs ahead", () => {
@@ -88,8 +91,8 @@ test("a mark is reached though the archive's end runs ahead", () => {
 
 test("a record holds up to a fork, and not for another command or a history that was left", () => {
   const { checked } = view(WHOLE);
-  const on = (next: Lineage, command = "cp") =>
-    carryOverRecord(checked, command, { history: next, segmentBytes });
+  const on = (next: TimelineLineage, command = "cp") =>
+    stillValidCheckProgress(checked, command, { history: next, segmentBytes });
   expect(on(lineage(3, [1, 25], [2, 65]))).toMatchObject(WHOLE);
   expect(on(lineage(3, [1, 25], [2, 45]))).toMatchObject({ ranges: [{ from: 10, to: 40 }], reached: null });
   expect(on(lineage(3, [1, 15]))).toMatchObject({ ranges: [], histories: [], reached: null });
@@ -97,7 +100,7 @@ test("a record holds up to a fork, and not for another command or a history that
 });
 
 test("a segment has the name of the newest timeline that began before its end", () => {
-  const names = (of: Lineage) =>
+  const names = (of: TimelineLineage) =>
     [0, 10, 20, 30].map((each) => Number(timelineOfSegment(of, each, segmentBytes)));
   expect(names(lineage(4, [1, 15], [2, 30]))).toEqual([1, 2, 2, 4]);
   // A recovery that followed timeline 2 ended before that began.

@@ -1,9 +1,9 @@
 /** An archive with files that nobody here knows of, played step by step against the decisions. */
 import { describe, expect, test } from "bun:test";
-import type { ArchiveAnswer, ArchiverReport } from "../../../../src/cluster/backup/archive.ts";
+import type { ArchiveComparison, ArchiverReport } from "../../../../src/cluster/backup/archive.ts";
 import {
-  afterStep,
-  decideArchive,
+  decideInheritedWalSteps,
+  fileStateAfterStep,
   type InheritedFileState,
 } from "../../../../src/decision/backup/decide-archive.ts";
 
@@ -59,17 +59,17 @@ class Played {
       canAsk: this.#canAsk,
       nowMs: this.nowMs,
     };
-    for (const step of decideArchive(view)) {
+    for (const step of decideInheritedWalSteps(view)) {
       const file = this.files.get(step.wal);
       if (file === undefined) throw new Error("a step for a file that is not there");
       const answer = step.what === "ask" ? this.#ask(step.wal, file.text) : undefined;
       if (step.what !== "ask")
         file.mark = ({ offer: "ready", "put-aside": null, "count-as-archived": "done" } as const)[step.what];
-      this.#trials.set(step.wal, afterStep(step, view, answer));
+      this.#trials.set(step.wal, fileStateAfterStep(step, view, answer));
     }
   }
 
-  #ask(wal: string, text: string): ArchiveAnswer {
+  #ask(wal: string, text: string): ArchiveComparison {
     const there = this.isReachable ? this.archive.get(wal) : undefined;
     if (there === undefined) return "absent";
     return there === text ? "same" : "other";
@@ -152,8 +152,11 @@ test("a name that a given-up timeline has taken holds nothing up, and a segment 
     nowMs: 0,
   };
   const files = names.map((wal) => ({ wal, isOffered: false }));
-  expect(decideArchive({ ...view, files })).toEqual([]);
-  const steps = decideArchive({ ...view, files: files.map((file) => ({ ...file, isDoubted: true })) });
+  expect(decideInheritedWalSteps({ ...view, files })).toEqual([]);
+  const steps = decideInheritedWalSteps({
+    ...view,
+    files: files.map((file) => ({ ...file, isDoubted: true })),
+  });
   expect(steps.map(({ what, leavesGap }) => [what, leavesGap])).toEqual([
     ["count-as-archived", undefined],
     ["count-as-archived", true],

@@ -1,24 +1,31 @@
 /** When backups and rehearsals are due beside their schedule, and what is said when they fail (M2, M3). */
 import { expect, test } from "bun:test";
 import { describeJob, describeJobProblems } from "../../../../src/api/backup/describe-jobs.ts";
-import { lastDue, whyNoSchedule } from "../../../../src/base/schedule.ts";
-import { DEFAULT_PGBACKREST_CALL, stanzaCommands } from "../../../../src/cluster/backup/archive-setting.ts";
+import { lastDue, whyScheduleIsInvalid } from "../../../../src/base/schedule.ts";
+import {
+  DEFAULT_PGBACKREST_INVOCATION,
+  stanzaArchiveCommands,
+} from "../../../../src/cluster/backup/archive-setting.ts";
 import type { BackupsSpec } from "../../../../src/cluster/backup/backups-spec.ts";
-import { type CheckStatus, restoreCommandHashOf } from "../../../../src/cluster/backup/checked-wal.ts";
+import { type ArchiveCheckStatus, restoreCommandHashOf } from "../../../../src/cluster/backup/checked-wal.ts";
 import type { Job, RestoreTestResult } from "../../../../src/cluster/backup/job-records.ts";
 import { withJobsRecorded } from "../../../../src/cluster/backup/record-jobs.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import type { StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { decideJob, gapOf, isJobPending } from "../../../../src/decision/backup/decide-job.ts";
+import {
+  archiveGapNeedingBackup,
+  decideJob,
+  isJobPending,
+} from "../../../../src/decision/backup/decide-job.ts";
 import { commandOf, refusal, stateAfter } from "../../../support/applied-commands.ts";
 import { clusterState, id, primary, reign, standby, status, timeline } from "../../../support/situation.ts";
 
 const [SECOND, HOUR, DAY] = [1_000, 3_600_000, 86_400_000];
 const NOON = Date.parse("2027-01-04T12:00:00Z");
 const DAILY: BackupsSpec = { schedule: { full: "0 2 * * *" } };
-const CHECK: CheckStatus = {
+const CHECK: ArchiveCheckStatus = {
   backupCount: 1,
   newestBackupAtMs: null,
   isUnable: false,
@@ -235,7 +242,7 @@ test("a gap counts only by a member that has seen the last backup", () => {
   const verdict = { commandMark: "", restorable: null, neededCount: 2, returnedCount: 1, missing };
   const gapSeenAt = (newestBackupAtMs: number) => {
     story.check = { ...CHECK, newestBackupAtMs, verdict };
-    return gapOf(story);
+    return archiveGapNeedingBackup(story);
   };
   expect([gapSeenAt(NOON - DAY), gapSeenAt(NOON)]).toEqual([null, "7"]);
 });
@@ -296,7 +303,7 @@ test("a rehearsal waits for the backup of its time, and is given up after three 
 
 test("schedules are read as in crontab", () => {
   const wrong = ["0 2 30 2 *", "0 0 2 * * *", "daily", "every 5", "every 10ms", ""];
-  expect(wrong.filter((text) => whyNoSchedule(text) === null)).toEqual([]);
+  expect(wrong.filter((text) => whyScheduleIsInvalid(text) === null)).toEqual([]);
   const last = (text: string) => lastDue({ text, timeZone: "America/New_York" }, 0, NOON + 5 * SECOND);
   expect(["* * * * *", "0 2 * * sun", "every 5h"].map(last)).toEqual([
     NOON,
@@ -339,7 +346,7 @@ test("several causes at once begin one backup each, and then failures are waited
 });
 
 function archiving(backups: BackupsSpec, featureLevel = 7): Story {
-  const cluster = { archive_mode: "on", ...stanzaCommands("orders", DEFAULT_PGBACKREST_CALL) };
+  const cluster = { archive_mode: "on", ...stanzaArchiveCommands("orders", DEFAULT_PGBACKREST_INVOCATION) };
   return new Story(backups, {
     featureLevel,
     spec: { ...clusterState().spec, postgres: { parameters: { cluster } } },
@@ -397,7 +404,7 @@ test("where that backup fails, another one that leads to the present will do", (
   const isOwedWith = (reached: number | undefined) => {
     const restorable = { backup: "by hand", fromMs: 1, untilMs: 2 };
     const verdict = { commandMark: restoreCommandHashOf(story.state), restorable, missing: null };
-    story.check = { ...CHECK, verdict, checked: { reached: { timeline: reached } } } as CheckStatus;
+    story.check = { ...CHECK, verdict, checked: { reached: { timeline: reached } } } as ArchiveCheckStatus;
     return isJobPending(story, "backup");
   };
   expect([isOwedWith(0), isOwedWith(story.state.reign?.lineage?.timeline)]).toEqual([true, false]);

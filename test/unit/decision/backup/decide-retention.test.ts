@@ -2,14 +2,14 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { err, ok } from "../../../../src/base/result.ts";
 import { nextDue } from "../../../../src/base/schedule.ts";
-import { positionInName } from "../../../../src/base/wal-names.ts";
+import { segmentPositionDigitsOf } from "../../../../src/base/wal-names.ts";
 import type { Backup } from "../../../../src/cluster/backup/backup.ts";
 import type { RestoreTestSpec, Retention } from "../../../../src/cluster/backup/backups-spec.ts";
 import type { HostStorage } from "../../../../src/cluster/backup/expiry.ts";
-import { chooseBackup, expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
-import type { Lineage, Operation, ReplacedHistory } from "../../../../src/cluster/state.ts";
+import { chooseBackup, restoreExpectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
+import type { Operation, ReplacedHistory, TimelineLineage } from "../../../../src/cluster/state.ts";
 import { decideRetention, type RetentionView } from "../../../../src/decision/backup/decide-retention.ts";
-import { afterReading } from "../../../../src/decision/backup/steady-clock.ts";
+import { updateSteadyClock } from "../../../../src/decision/backup/steady-clock.ts";
 import {
   backupAt,
   checkedOf,
@@ -269,12 +269,12 @@ describe("what stays", () => {
   });
 
   test("a jump of a host's own clock counts only after a whole window", () => {
-    let clock = afterReading({ offsetMs: 0, ahead: null }, 9 * DAY, 374 * DAY, 2 * DAY);
-    clock = afterReading(clock, 11 * DAY - 1, 376 * DAY - 1, 2 * DAY);
+    let clock = updateSteadyClock({ offsetMs: 0, ahead: null }, 9 * DAY, 374 * DAY, 2 * DAY);
+    clock = updateSteadyClock(clock, 11 * DAY - 1, 376 * DAY - 1, 2 * DAY);
     expect(clock.offsetMs).toBe(0);
-    expect(afterReading(clock, 11 * DAY, 376 * DAY, 2 * DAY).offsetMs).toBe(365 * DAY);
-    expect(afterReading(clock, 11 * DAY, 999 * DAY, 2 * DAY).offsetMs).toBe(0);
-    expect(afterReading(clock, 11 * DAY, 11 * DAY, 2 * DAY)).toEqual({ offsetMs: 0, ahead: null });
+    expect(updateSteadyClock(clock, 11 * DAY, 376 * DAY, 2 * DAY).offsetMs).toBe(365 * DAY);
+    expect(updateSteadyClock(clock, 11 * DAY, 999 * DAY, 2 * DAY).offsetMs).toBe(0);
+    expect(updateSteadyClock(clock, 11 * DAY, 11 * DAY, 2 * DAY)).toEqual({ offsetMs: 0, ahead: null });
   });
 });
 
@@ -335,7 +335,7 @@ test("after any removal, every moment of the window is restored from the same ba
     fc.array(step, { minLength: 10, maxLength: 40 }),
     fc.boolean(),
     (retention, steps, isOwn) => {
-      let history: Lineage = { timeline: timeline(1), ancestors: [] };
+      let history: TimelineLineage = { timeline: timeline(1), ancestors: [] };
       const [made, replacedHistories]: [Backup[], ReplacedHistory[]] = [[], []];
       // A restore sets the position back, and the time goes on.
       let [nowMs, walMs, forkMs, cut, kept] = [0, 0, 0, "", [] as readonly Backup[]];
@@ -369,9 +369,9 @@ test("after any removal, every moment of the window is restored from the same ba
         kept = survivors(view, kept);
         removals += before.length - kept.length;
         expect(kept.length > 0).toBe(made.length > 0);
-        cut = positionInName(decideRetention(view).cut?.before ?? "");
+        cut = segmentPositionDigitsOf(decideRetention(view).cut?.before ?? "");
         for (const { startWal, prior } of kept) {
-          expect(positionInName(startWal) >= cut).toBe(true);
+          expect(segmentPositionDigitsOf(startWal) >= cut).toBe(true);
           if (prior !== undefined) expect(kept.map(({ name }) => name)).toContain(prior);
         }
         const edges = [
@@ -384,7 +384,7 @@ test("after any removal, every moment of the window is restored from the same ba
           ...edges.flatMap((each) => [each - 1, each]).filter((each) => each > startMs),
         ]) {
           const aim = { kind: "time", value: "", atMs } as const;
-          const { history: then } = expectationOf(state, aim, null);
+          const { history: then } = restoreExpectationOf(state, aim, null);
           const best = chooseBackup(before, aim, then, null);
           expect(chooseBackup(kept, aim, then, null)?.name).toBe(best?.name);
         }

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import {
-  DEFAULT_PGBACKREST_CALL,
-  stanzaCommands,
-  toolInUse,
+  backupToolInUse,
+  DEFAULT_PGBACKREST_INVOCATION,
+  stanzaArchiveCommands,
 } from "../../../../src/cluster/backup/archive-setting.ts";
-import { completeMessage } from "../../../../src/cluster/backup/backup.ts";
+import { backupCompletedMessage } from "../../../../src/cluster/backup/backup.ts";
 import { describeStanzaLocation, type PgBackRest } from "../../../../src/cluster/backup/backup-tool.ts";
 import type { JobResult } from "../../../../src/cluster/backup/job-records.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -12,7 +12,12 @@ import { decideStanza, neededStanza } from "../../../../src/decision/backup/deci
 import { commandOf, stateAfter } from "../../../support/applied-commands.ts";
 import { clusterState } from "../../../support/situation.ts";
 
-const TOOL: PgBackRest = { kind: "pgbackrest", ...DEFAULT_PGBACKREST_CALL, stanza: "east", repository: null };
+const TOOL: PgBackRest = {
+  kind: "pgbackrest",
+  ...DEFAULT_PGBACKREST_INVOCATION,
+  stanza: "east",
+  repository: null,
+};
 const NEW = clusterState({ featureLevel: 7, systemIdentifier: "18" });
 const NOTE = { name: "east", system: "18", repositories: [1] };
 const SEEN = stateAfter(NEW, commandOf({ kind: "note-stanza", stanza: NOTE }));
@@ -27,7 +32,9 @@ function decide(state: ClusterState, systems: readonly (string | null)[], isInCh
 }
 
 function backedUpIn(stanza: string): ClusterState {
-  const line = { message: completeMessage("20270104-120000F", describeStanzaLocation(stanza), ["A remark"]) };
+  const line = {
+    message: backupCompletedMessage("20270104-120000F", describeStanzaLocation(stanza), ["A remark"]),
+  };
   return { ...NEW, jobs: { backup: { succeeded: { line } as JobResult } } };
 }
 
@@ -56,7 +63,7 @@ test("one that has existed is not begun again", () => {
 
 test("nor is one that an earlier release has archived to, until the command changes", () => {
   const archiving = (state: ClusterState, stanza: string) => {
-    const cluster = stanzaCommands(stanza, DEFAULT_PGBACKREST_CALL);
+    const cluster = stanzaArchiveCommands(stanza, DEFAULT_PGBACKREST_INVOCATION);
     return { ...state, spec: { ...state.spec, postgres: { parameters: { cluster } } } };
   };
   const before = archiving({ ...NEW, featureLevel: 6 }, "east");
@@ -89,12 +96,14 @@ test("a repository that cannot be read holds every step back", () => {
 });
 
 test("the spec's stanza serves a host that names none, or no tool at all", () => {
-  const cluster = { archive_mode: "on", ...stanzaCommands("east", DEFAULT_PGBACKREST_CALL) };
+  const cluster = { archive_mode: "on", ...stanzaArchiveCommands("east", DEFAULT_PGBACKREST_INVOCATION) };
   const state = { ...NEW, spec: { ...NEW.spec, postgres: { parameters: { cluster } } } };
   const unnamed = { ...TOOL, stanza: null, repository: 2 };
-  expect([toolInUse(null, state.spec), toolInUse(unnamed, state.spec), toolInUse(unnamed, NEW.spec)]).toEqual(
-    [TOOL, { ...TOOL, repository: 2 }, null],
-  );
+  expect([
+    backupToolInUse(null, state.spec),
+    backupToolInUse(unnamed, state.spec),
+    backupToolInUse(unnamed, NEW.spec),
+  ]).toEqual([TOOL, { ...TOOL, repository: 2 }, null]);
   expect(neededStanza(state, { kind: "pg_basebackup", directory: "/b", walDirectory: null })).toEqual(TOOL);
   expect([neededStanza(NEW, TOOL), neededStanza({ ...state, isDrill: true }, TOOL)]).toEqual([null, null]);
 });

@@ -1,6 +1,9 @@
 /** A former primary with WAL that it had not archived. Its successor has the WAL from segment 5 on, and goes on with timeline 3 from 85 on. */
 import { expect, test } from "bun:test";
-import { decideUnarchived, type UnarchivedView } from "../../../../src/decision/backup/decide-unarchived.ts";
+import {
+  decideUnarchivedWalSteps,
+  type UnarchivedView,
+} from "../../../../src/decision/backup/decide-unarchived.ts";
 import { lsn, timeline } from "../../../support/situation.ts";
 
 const nameOf = (segment: number, of = 2) => `0000000${of}000000000000000${segment}`;
@@ -17,7 +20,7 @@ const view = (extra: Partial<UnarchivedView> = {}): UnarchivedView => ({
   ...extra,
 });
 const steps = (extra?: Partial<UnarchivedView>) =>
-  decideUnarchived(view(extra)).map(({ wal, what }) => `${what} ${wal.at(-1)}`);
+  decideUnarchivedWalSteps(view(extra)).map(({ wal, what }) => `${what} ${wal.at(-1)}`);
 
 test("archives only what its successor had removed, and nothing that was left behind", () => {
   expect(steps()).toEqual(["archive 3", "archive 4", "forget 5", "forget 8"]);

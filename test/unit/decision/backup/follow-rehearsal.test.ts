@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import type { Operation } from "../../../../src/cluster/state.ts";
-import { followHostOperation } from "../../../../src/decision/backup/follow-host-operation.ts";
+import { decideHostOperationUpdate } from "../../../../src/decision/backup/follow-host-operation.ts";
 import { id, lsn, reign, timeline } from "../../../support/situation.ts";
 
 const operation = { id: "op", kind: "rehearsal", memberId: id("m2"), phase: "checking" } as Operation;
@@ -17,7 +17,7 @@ test.each([
   ["that the appointed primary lacks", "failed", 1, 51, UNPROMOTED],
 ] as const)("a rehearsal to a point %s has %s", (_, status, line, at, present) => {
   const point = { timeline: timeline(line), lsn: lsn(at) };
-  const step = followHostOperation({
+  const step = decideHostOperationUpdate({
     operation,
     reign: present,
     featureLevel: 7,
@@ -46,7 +46,7 @@ test.each([
   (featureLevel, said, kept) => {
     const found = { backup: "b", backupAtMs: 1, fault: "files" } as const;
     const point = { timeline: timeline(1), lsn: lsn(1) };
-    const step = followHostOperation({
+    const step = decideHostOperationUpdate({
       ...{
         operation,
         reign: reign(),

@@ -61,7 +61,10 @@ test.each<[string, Partial<Seen>, Partial<Member>, string]>([
 ])("chooseTarget() of a member that %s", (_name, seen, extra, expected) => {
   const { view, m3 } = viewWith(seen, extra);
   const answers = OCCASIONS.map((occasion) => {
-    const { target, mayImprove } = chooseTarget(view, reign(), { occasion, among: [m3] });
+    const { target, mayBetterTargetAppear: mayImprove } = chooseTarget(view, reign(), {
+      occasion,
+      among: [m3],
+    });
     return target !== null ? "yes" : mayImprove ? "wait" : "no";
   });
   expect(answers.join(" ")).toBe(expected);
@@ -70,9 +73,13 @@ test.each<[string, Partial<Seen>, Partial<Member>, string]>([
 test("chooseTarget() ranks a partial defect below the priority, and says when a preferred member may still come", () => {
   const tags = { ...DEFAULT_TAGS, failoverPriority: 10 };
   const choose = (seen: Partial<Seen>) => {
-    const { target, mayImprove } = chooseTarget(viewWith(seen, { tags }).view, reign(), {
-      occasion: "needed",
-    });
+    const { target, mayBetterTargetAppear: mayImprove } = chooseTarget(
+      viewWith(seen, { tags }).view,
+      reign(),
+      {
+        occasion: "needed",
+      },
+    );
     return [target?.name, mayImprove];
   };
   expect(choose({})).toEqual(["m3", false]);

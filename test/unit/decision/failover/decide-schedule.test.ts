@@ -4,7 +4,10 @@ import type { Member } from "../../../../src/cluster/member.ts";
 import type { ClusterState, ScheduledSwitchover } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { LATE_MS_MAX, OBSTACLE_WAIT_MS } from "../../../../src/decision/failover/decide-schedule.ts";
+import {
+  OBSTACLE_WAIT_MS,
+  SWITCHOVER_OVERDUE_MS_MAX,
+} from "../../../../src/decision/failover/decide-schedule.ts";
 import {
   clusterState,
   clusterView,
@@ -89,8 +92,8 @@ describe("a scheduled switchover", () => {
 
 describe("it is cancelled at once", () => {
   test("if no leader could start it in time", () => {
-    expect(say({ lateMs: LATE_MS_MAX + 1 })).toStartWith("give up: ");
-    expect(say({ lateMs: LATE_MS_MAX + 1 })).toEqual(recorded("give-up-it-is-late"));
+    expect(say({ lateMs: SWITCHOVER_OVERDUE_MS_MAX + 1 })).toStartWith("give up: ");
+    expect(say({ lateMs: SWITCHOVER_OVERDUE_MS_MAX + 1 })).toEqual(recorded("give-up-it-is-late"));
   });
 
   test("if another member is primary by then", () => {
@@ -134,7 +137,7 @@ describe("it waits a moment, and no longer", () => {
   test("also if the leader has just been elected and has hardly heard anybody", () => {
     const view = { leadingSinceMs: NOW_MS - 100 };
     expect(say({ seen: lost, view, ...long })).toBe("switchover-due");
-    expect(say({ seen: lost, view, lateMs: LATE_MS_MAX + 1 })).toStartWith(
+    expect(say({ seen: lost, view, lateMs: SWITCHOVER_OVERDUE_MS_MAX + 1 })).toStartWith(
       `give up: ${wording("it-is-late-no-leader", "300")}`,
     );
   });

@@ -40,7 +40,7 @@ test("silence includes the election of this leader; of a longer time without one
 });
 
 test("the time in which PostgreSQL worked without its member does not count", () => {
-  expect(paused("member-gone", 90_000, { silentMs: 90_000 }, { streamedAtMs: NOW_MS - 50 })).toBe(
+  expect(paused("member-gone", 90_000, { silentMs: 90_000 }, { standbysStreamedAtMs: NOW_MS - 50 })).toBe(
     50 + suspectMs,
   );
 });

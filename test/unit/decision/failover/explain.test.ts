@@ -237,9 +237,12 @@ test("every way out belongs to a reason, and is a sentence", () => {
 });
 
 test("every hold of the leader has a way out (F10)", () => {
-  const sources = ["decide-cluster", "failover/holds", "failover/decide-sync-standbys", "failover/suspicion"].map(
-    (name) => readFileSync(join(import.meta.dir, `../../../../src/decision/${name}.ts`), "utf8"),
-  );
+  const sources = [
+    "decide-cluster",
+    "failover/holds",
+    "failover/decide-sync-standbys",
+    "failover/suspicion",
+  ].map((name) => readFileSync(join(import.meta.dir, `../../../../src/decision/${name}.ts`), "utf8"));
   const held = sources.flatMap((text) =>
     [...text.matchAll(/(?:hold|suspect)\(\s*"([a-z-]+)"|cohort: null, reason: "([a-z-]+)"/g)].map(
       ([, direct, step]) => direct ?? step ?? "",

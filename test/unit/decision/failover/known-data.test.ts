@@ -9,10 +9,10 @@ import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { chooseSuccessor, LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
-import type { GroupView } from "../../../../src/decision/members/decide-config.ts";
+import type { RaftGroupView } from "../../../../src/decision/members/decide-config.ts";
 import { decideMembership } from "../../../../src/decision/members/decide-membership.ts";
 import { INITIAL_FENCING_STATE, withNewData } from "../../../../src/supervisor/failover/fencing-state.ts";
-import { withGap, withSeenAt } from "../../../../src/supervisor/failover/presence.ts";
+import { withAbsenceRecorded, withSeenAt } from "../../../../src/supervisor/failover/presence.ts";
 import {
   clusterState,
   clusterView,
@@ -81,7 +81,7 @@ describe("a member's data", () => {
   test("is unknown if its volume was not there at the time of the note, however much WAL somebody has written on it", () => {
     const state = noting({ noted: { ...NOTE, seenAtMs: 5_000 } });
     const restarted = (seenAtMs: number) => ({
-      presence: withSeenAt(withGap({ seenAtMs, gaps: [] }, 9_000), 8_000),
+      presence: withSeenAt(withAbsenceRecorded({ seenAtMs, gaps: [] }, 9_000), 8_000),
     });
     for (const postgres of [pledgedStandby(500), primary(1, [], { writtenLsn: lsn(500) })]) {
       expect(doubt({ postgres, promises: OWN, more: restarted(4_999) }, state)).toContain(
@@ -195,7 +195,7 @@ describe("the leader's note", () => {
       state,
       selfId: id("m2"),
       raft: { config } as unknown as RaftStatus,
-    } as unknown as GroupView;
+    } as unknown as RaftGroupView;
     const seen = { ...m3, more: { logIndex: 7 as LogIndex } };
     const decision = decideMembership(clusterView(state, { m3: seen }), group);
     return decision?.kind === "propose" && decision.change.kind === "note-log"
@@ -226,7 +226,7 @@ describe("the leader's note", () => {
       const decision = decideMembership(clusterView(state, seen), {
         ...group,
         state,
-      } as unknown as GroupView);
+      } as unknown as RaftGroupView);
       return decision?.kind === "propose" ? decision.change : null;
     };
     const others = [{ memberId: id("m3"), index: 7, data: { dataId: "own", position: at(100) } }];

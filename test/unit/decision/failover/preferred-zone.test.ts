@@ -5,7 +5,7 @@ import { type ImpactFacts, NO_IMPACT_FACTS } from "../../../../src/cluster/failo
 import { failbackDelayedUntilMs, withFailback } from "../../../../src/cluster/failover/placement.ts";
 import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS, type MemberTags } from "../../../../src/cluster/member.ts";
-import type { ServerLimits } from "../../../../src/cluster/observation.ts";
+import type { SharedLimitValues } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
@@ -54,7 +54,7 @@ const stateOf = (over: Partial<ClusterState> = {}) =>
 
 const limits = Object.fromEntries(
   STANDBY_LIMITS.map((name) => [name, { running: 10, wanted: 10 }]),
-) as ServerLimits;
+) as SharedLimitValues;
 const running = (postgres: Seen["postgres"], instance = "1"): Seen => ({
   postgres,
   more: { limits, instance },

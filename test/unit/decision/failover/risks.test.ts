@@ -6,7 +6,7 @@ import { type ClusterState, memberName } from "../../../../src/cluster/state.ts"
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import { chooseTarget, type SwitchoverOccasion } from "../../../../src/decision/failover/choose-target.ts";
-import { LATE_MS_MAX } from "../../../../src/decision/failover/decide-schedule.ts";
+import { SWITCHOVER_OVERDUE_MS_MAX } from "../../../../src/decision/failover/decide-schedule.ts";
 import { impactOf, type PlannedChange } from "../../../../src/decision/failover/impact.ts";
 import {
   clusterState,
@@ -92,7 +92,7 @@ describe.each<[string, Troubles, Troubles]>([
     const waiting = scheduledWith(ofM2, 60_000);
     if (waiting.kind !== "hold") throw new Error(waiting.reason);
     expect(waiting).toMatchObject({ reason: "switchover-due", detail: expect.stringContaining("m2") });
-    expect(scheduledWith(ofM2, LATE_MS_MAX - 1)).toMatchObject({
+    expect(scheduledWith(ofM2, SWITCHOVER_OVERDUE_MS_MAX - 1)).toMatchObject({
       change: { kind: "cancel-switchover", reason: waiting.detail },
     });
     expect(scheduledWith({}, 60_000).reason).toBe("switchover-scheduled");

@@ -1,6 +1,6 @@
 /** Servers that refuse sessions, hosts that lack what a database needs, and a member that is only slow. */
 import { describe, expect, test } from "bun:test";
-import { BY_PREFERRED_ZONE } from "../../../../src/cluster/failover/placement.ts";
+import { FAILBACK_AUTHOR } from "../../../../src/cluster/failover/placement.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { DatabaseProblem } from "../../../../src/cluster/status/database-problems.ts";
@@ -248,7 +248,7 @@ describe("a standby whose host lacks something", () => {
   test.each([
     ["operator", 7, true],
     ["operator", 6, false],
-    [BY_PREFERRED_ZONE, 7, false],
+    [FAILBACK_AUTHOR, 7, false],
   ])(
     "takes over at a time from outside the cohort only for an operator: %s, level %d",
     (by, featureLevel, begins) => {
@@ -295,7 +295,7 @@ describe("a primary whose lease ended while its member was silent", () => {
     [NOW_MS - 60_000, null],
   ])("is preferred only if PostgreSQL outlived the member this time", (streamedAtMs, preferredId) => {
     const state = clusterState({ spec: ASYNC, reign: reign({ cohort: LEASED_SYNC_STANDBYS }) });
-    expect(decideCluster(clusterView(state, seen, { streamedAtMs }))).toMatchObject({
+    expect(decideCluster(clusterView(state, seen, { standbysStreamedAtMs: streamedAtMs }))).toMatchObject({
       change: { kind: "fence", preferredId },
     });
   });

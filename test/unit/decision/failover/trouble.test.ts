@@ -1,6 +1,6 @@
 /** What the leader does about a primary in trouble, beyond a crash and silence: each line a situation and its decision. */
 import { describe, expect, test } from "bun:test";
-import type { Checks, DiskStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import type { DiskStatus, HealthCheckStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { type ClusterSpec, DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord, Fence } from "../../../../src/cluster/state.ts";
 import type { ClusterDecision } from "../../../../src/decision/cluster-decision.ts";
@@ -28,7 +28,7 @@ import {
 import { wording } from "../../../support/wording/wording.ts";
 
 const STATE = clusterState();
-const WORKS: Checks = {
+const WORKS: HealthCheckStatus = {
   connectionFailingMs: null,
   writeFailingMs: null,
   postmasterStoppedMs: null,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
-import type { AuthorityChange } from "../../../../src/cluster/identity/authority-change.ts";
+import type { CaRotation } from "../../../../src/cluster/identity/authority-change.ts";
 import type { CertificatesStatus } from "../../../../src/cluster/identity/certificates-status.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
@@ -19,14 +19,14 @@ import { wording } from "../../../support/wording/wording.ts";
 const SILENT_MS = 60_000;
 const OLD = { certificatePem: "old", privateKeyPem: "k" };
 const NEW = { certificatePem: "new", privateKeyPem: "k" };
-const TRUST: AuthorityChange = {
+const TRUST: CaRotation = {
   operationId: "op-1",
   step: "trust",
   other: NEW,
   fingerprint: "f-old",
   otherFingerprint: "f-new",
 };
-const SIGN: AuthorityChange = {
+const SIGN: CaRotation = {
   operationId: "op-1",
   step: "sign",
   other: OLD,
@@ -63,7 +63,7 @@ function seen(
   };
 }
 
-function stateWith(authorityChange: AuthorityChange, over: Partial<ClusterState> = {}): ClusterState {
+function stateWith(authorityChange: CaRotation, over: Partial<ClusterState> = {}): ClusterState {
   const operation = {
     id: "op-1",
     kind: "authority-change",
@@ -151,7 +151,7 @@ describe("a CA that is being replaced", () => {
   });
 
   test("comes back by the same steps if the change is cancelled", () => {
-    const back: AuthorityChange = {
+    const back: CaRotation = {
       ...SIGN,
       other: NEW,
       fingerprint: "f-old",

@@ -58,7 +58,7 @@ describe("a member's certificate", () => {
 });
 
 describe("warnings about certificates", () => {
-  const ends: CertificateExpiries = { member: certificate, ownEndsMs: null, authorityEndsMs: on(3_650) };
+  const ends: CertificateExpiries = { member: certificate, customEndsMs: null, authorityEndsMs: on(3_650) };
   const kinds = (over: Partial<CertificateExpiries>, day: number) =>
     certificateProblems({ ...ends, ...over }, on(day)).map(({ kind }) => kind);
 
@@ -71,9 +71,9 @@ describe("warnings about certificates", () => {
   });
 
   test("start two weeks before your own certificate expires, and stay afterwards", () => {
-    expect(kinds({ ownEndsMs: on(100) }, 85)).toEqual([]);
-    expect(kinds({ ownEndsMs: on(100) }, 86)).toEqual(["own-ends"]);
-    expect(kinds({ ownEndsMs: on(100) }, 101)).toEqual(["own-ends"]);
+    expect(kinds({ customEndsMs: on(100) }, 85)).toEqual([]);
+    expect(kinds({ customEndsMs: on(100) }, 86)).toEqual(["own-ends"]);
+    expect(kinds({ customEndsMs: on(100) }, 101)).toEqual(["own-ends"]);
   });
 
   test("start half a year before the CA expires", () => {

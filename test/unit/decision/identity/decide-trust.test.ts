@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import {
   type AgreedAuthorities,
   authoritiesToTrust,
-  mayStaySignedBy,
+  mayKeepCertificateSignedBy,
   needsLatestStateToRenew,
 } from "../../../../src/decision/identity/decide-trust.ts";
 
@@ -36,7 +36,9 @@ describe("whose certificate may stay", () => {
     ["the new one's", signing, "new", true],
     ["one that counts for nobody any more is signed anew", replaced, "old", false],
     ["one that only the disk knows of: this member is behind", settled, "new", true],
-  ] as const)("%s", (_name, agreed, signer, stays) => expect(mayStaySignedBy(agreed, signer)).toBe(stays));
+  ] as const)("%s", (_name, agreed, signer, stays) =>
+    expect(mayKeepCertificateSignedBy(agreed, signer)).toBe(stays),
+  );
 });
 
 test("after the two CAs changed places twice, a member signs a new certificate only when it knows the latest state", () => {

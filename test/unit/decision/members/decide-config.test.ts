@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { LogIndex, MemberId } from "../../../../src/base/ids.ts";
 import type { FollowerStatus, GroupConfig } from "../../../../src/cluster/consensus.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
-import { decideConfig, type GroupView } from "../../../../src/decision/members/decide-config.ts";
+import { decideRaftConfig, type RaftGroupView } from "../../../../src/decision/members/decide-config.ts";
 import { planConfig } from "../../../../src/raft/engine/config-change.ts";
 import { clusterState, id, member } from "../../../support/situation.ts";
 
@@ -23,7 +23,7 @@ interface World {
   readonly stopping?: readonly string[];
 }
 
-function view(world: World): GroupView {
+function view(world: World): RaftGroupView {
   const { voters, learners = [], outgoing = [], silent = [], behind = [], longSilent = [], cohort } = world;
   const blank = clusterState();
   const self = id(world.self ?? "m1");
@@ -55,7 +55,7 @@ function view(world: World): GroupView {
     }),
     selfId: self,
     raft: { config, followers, isReady: true, isConfigPending: world.isConfigPending ?? false },
-    longSilentIds: new Set(longSilent.map(id)),
+    longUnresponsiveIds: new Set(longSilent.map(id)),
     stoppingIds: new Set((world.stopping ?? []).map(id)),
   };
 }
@@ -68,7 +68,7 @@ const target = (voters: readonly string[], learners: readonly string[] = []) => 
 describe("decideConfig()", () => {
   test("makes a new member a learner first", () => {
     const members = ["m1", "m2"].map((name) => member(name));
-    expect(decideConfig(view({ voters: ["m1"], members }))).toMatchObject({
+    expect(decideRaftConfig(view({ voters: ["m1"], members }))).toMatchObject({
       ...target(["m1"], ["m2"]),
       reason: "learners-growing",
       detail: "m2",
@@ -76,7 +76,7 @@ describe("decideConfig()", () => {
   });
 
   test("gives no vote to the second of two members, and says why", () => {
-    expect(decideConfig(view({ voters: ["m1"], learners: ["m2"] }))).toEqual({
+    expect(decideRaftConfig(view({ voters: ["m1"], learners: ["m2"] }))).toEqual({
       kind: "hold",
       reason: "voters-even",
       detail: "m2",
@@ -85,12 +85,12 @@ describe("decideConfig()", () => {
 
   test("goes from one voter to three in one step, once both have caught up", () => {
     const world = { voters: ["m1"], learners: ["m2", "m3"] };
-    expect(decideConfig(view({ ...world, behind: ["m3"] }))).toMatchObject({
+    expect(decideRaftConfig(view({ ...world, behind: ["m3"] }))).toMatchObject({
       kind: "hold",
       reason: "voters-catching-up",
       detail: "m3",
     });
-    expect(decideConfig(view(world))).toMatchObject({
+    expect(decideRaftConfig(view(world))).toMatchObject({
       ...target(["m1", "m2", "m3"]),
       reason: "voters-growing",
       detail: "m2, m3",
@@ -99,27 +99,27 @@ describe("decideConfig()", () => {
 
   test("stops at the greatest odd number that operators allow", () => {
     const world = { voters: ["m1", "m2", "m3"], learners: ["m4", "m5"] };
-    expect(decideConfig(view({ ...world, votersMax: 3 }))).toMatchObject({ reason: "voters-settled" });
-    expect(decideConfig(view(world))).toMatchObject(target(["m1", "m2", "m3", "m4", "m5"]));
+    expect(decideRaftConfig(view({ ...world, votersMax: 3 }))).toMatchObject({ reason: "voters-settled" });
+    expect(decideRaftConfig(view(world))).toMatchObject(target(["m1", "m2", "m3", "m4", "m5"]));
   });
 
   test("prefers data members to witnesses for a new vote, and keeps present voters", () => {
     const witness: Member = { ...member("m2"), kind: "witness" };
     const members = [member("m1"), witness, member("m3"), member("m4")];
     const world = { members, voters: ["m1"], learners: ["m2", "m3", "m4"] };
-    expect(decideConfig(view(world))).toMatchObject(target(["m1", "m3", "m4"], ["m2"]));
+    expect(decideRaftConfig(view(world))).toMatchObject(target(["m1", "m3", "m4"], ["m2"]));
     const kept = { members, voters: ["m1", "m2", "m3"], learners: ["m4"] };
-    expect(decideConfig(view(kept))).toMatchObject({ kind: "hold", reason: "voters-even" });
+    expect(decideRaftConfig(view(kept))).toMatchObject({ kind: "hold", reason: "voters-even" });
   });
 
   test("follows the operators' settings for single members", () => {
     const members = [member("m1"), member("m2"), member("m3"), { ...member("m4"), voting: "voter" as const }];
-    expect(decideConfig(view({ members, voters: ["m1", "m2", "m3"], learners: ["m4"] }))).toMatchObject({
+    expect(decideRaftConfig(view({ members, voters: ["m1", "m2", "m3"], learners: ["m4"] }))).toMatchObject({
       ...target(["m4", "m1", "m2"], ["m3"]),
       reason: "voters-replacing",
     });
     const learning = [member("m1"), { ...member("m2"), voting: "learner" as const }, member("m3")];
-    expect(decideConfig(view({ members: learning, voters: ["m1", "m2", "m3"] }))).toMatchObject({
+    expect(decideRaftConfig(view({ members: learning, voters: ["m1", "m2", "m3"] }))).toMatchObject({
       ...target(["m1"], ["m2", "m3"]),
       reason: "voters-shrinking",
     });
@@ -127,16 +127,16 @@ describe("decideConfig()", () => {
 
   test("replaces a dead voter only after the configured time, and only by a member that has caught up", () => {
     const world = { voters: ["m1", "m2", "m3"], learners: ["m4"], silent: ["m3"] };
-    expect(decideConfig(view(world))).toMatchObject({ kind: "hold" });
+    expect(decideRaftConfig(view(world))).toMatchObject({ kind: "hold" });
     const long = { ...world, longSilent: ["m3"] };
-    expect(decideConfig(view(long))).toMatchObject({
+    expect(decideRaftConfig(view(long))).toMatchObject({
       ...target(["m1", "m2", "m4"], ["m3"]),
       reason: "voters-replacing",
       detail: "m3",
     });
-    expect(decideConfig(view({ ...long, behind: ["m4"] }))).toMatchObject({ kind: "hold" });
+    expect(decideRaftConfig(view({ ...long, behind: ["m4"] }))).toMatchObject({ kind: "hold" });
     expect(
-      decideConfig(view({ voters: ["m1", "m2", "m3"], longSilent: ["m3"], silent: ["m3"] })),
+      decideRaftConfig(view({ voters: ["m1", "m2", "m3"], longSilent: ["m3"], silent: ["m3"] })),
     ).toMatchObject({
       kind: "hold",
     });
@@ -145,11 +145,11 @@ describe("decideConfig()", () => {
   test("removes a member that leaves, but not while a rule of the epoch names it or its PostgreSQL runs", () => {
     const members = [member("m1"), member("m2"), { ...member("m3"), isLeaving: true }];
     const world = { members, voters: ["m1", "m2", "m3"] };
-    expect(decideConfig(view({ ...world, cohort: ["m2", "m3"] }))).toMatchObject({ kind: "hold" });
-    expect(decideConfig(view({ ...world, cohort: ["m2"], stopping: ["m3"] }))).toMatchObject({
+    expect(decideRaftConfig(view({ ...world, cohort: ["m2", "m3"] }))).toMatchObject({ kind: "hold" });
+    expect(decideRaftConfig(view({ ...world, cohort: ["m2"], stopping: ["m3"] }))).toMatchObject({
       kind: "hold",
     });
-    expect(decideConfig(view({ ...world, cohort: ["m2"] }))).toMatchObject({
+    expect(decideRaftConfig(view({ ...world, cohort: ["m2"] }))).toMatchObject({
       ...target(["m1"], ["m2"]),
       reason: "voters-removing",
       detail: "m3",
@@ -159,29 +159,31 @@ describe("decideConfig()", () => {
   test("removes an unknown voter, and replaces it in the same step", () => {
     const members = ["m1", "m2", "m4"].map((name) => member(name));
     const world = { members, voters: ["m1", "m2", "m3"], learners: ["m4"] };
-    expect(decideConfig(view(world))).toMatchObject(target(["m1", "m2", "m4"]));
+    expect(decideRaftConfig(view(world))).toMatchObject(target(["m1", "m2", "m4"]));
   });
 
   test("transfers the leadership first if the leader leaves; if it is alone, it makes others voters", () => {
     const members = [{ ...member("m1"), isLeaving: true }, member("m2"), member("m3")];
-    expect(decideConfig(view({ members, voters: ["m1", "m2", "m3"] }))).toMatchObject({
+    expect(decideRaftConfig(view({ members, voters: ["m1", "m2", "m3"] }))).toMatchObject({
       kind: "hold",
       reason: "leader-leaving",
     });
-    expect(decideConfig(view({ members, voters: ["m1"], learners: ["m2", "m3"] }))).toMatchObject(
+    expect(decideRaftConfig(view({ members, voters: ["m1"], learners: ["m2", "m3"] }))).toMatchObject(
       target(["m2"], ["m3"]),
     );
   });
 
   test("waits during a change, and if too few voters would be heard", () => {
     const world = { voters: ["m1"], learners: ["m2", "m3"] };
-    expect(decideConfig(view({ ...world, isConfigPending: true }))).toMatchObject({
+    expect(decideRaftConfig(view({ ...world, isConfigPending: true }))).toMatchObject({
       reason: "voters-changing",
     });
-    expect(decideConfig(view({ ...world, outgoing: ["m1"] }))).toMatchObject({ reason: "voters-changing" });
+    expect(decideRaftConfig(view({ ...world, outgoing: ["m1"] }))).toMatchObject({
+      reason: "voters-changing",
+    });
     const members = ["m1", "m2", "m3"].map((name) => member(name));
     const unheard = { members, voters: ["m2", "m3", "m1", "m9"], silent: ["m2", "m3"] };
-    expect(decideConfig(view(unheard))).toMatchObject({ kind: "hold", reason: "voters-unheard" });
+    expect(decideRaftConfig(view(unheard))).toMatchObject({ kind: "hold", reason: "voters-unheard" });
   });
 });
 
@@ -248,7 +250,7 @@ function converge(first: World): { readonly steps: number; readonly last: World 
   let world = first;
   for (let steps = 0; steps < 6; steps += 1) {
     const seen = view(world);
-    const decision = decideConfig(seen);
+    const decision = decideRaftConfig(seen);
     if (decision.kind === "hold") return { steps, last: world };
     const silent = (world.silent ?? []).map(id);
     const { config } = seen.raft;
@@ -280,7 +282,7 @@ test("for every group of up to six members the voters settle in a few safe steps
       expect(steps).toBeLessThanOrEqual(3);
       // At rest, an even number of voters is left only where too few of fewer would be heard.
       const isEven = last.voters.length % 2 === 0;
-      const decision = decideConfig(view(last));
+      const decision = decideRaftConfig(view(last));
       if (isEven) expect(decision.reason).toBe("voters-unheard");
       if (decision.reason === "voters-unheard") continue;
       for (const { isLeaving, name } of last.members ?? []) {

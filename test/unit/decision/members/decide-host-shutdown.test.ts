@@ -50,8 +50,8 @@ function decided(
       ending: CALM,
       sinceMs: NOW_MS,
       leaderSeenAtMs: NOW_MS,
-      settledAtMs: NOW_MS,
-      attempts: 0,
+      primaryStableAtMs: NOW_MS,
+      switchoverAttempts: 0,
       refusal: null,
     },
     ...more,
@@ -73,7 +73,7 @@ describe("a primary that ends", () => {
   });
 
   test("interrupts at its last attempt, and then gives up", () => {
-    expect([1, 2, 3].map((attempts) => decided("m1", {}, { attempts }))).toEqual([
+    expect([1, 2, 3].map((attempts) => decided("m1", {}, { switchoverAttempts: attempts }))).toEqual([
       "to m2",
       "to m2, by force",
       `go-on: ${wording("switchovers-have-failed", "3")}`,

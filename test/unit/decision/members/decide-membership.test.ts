@@ -6,7 +6,7 @@ import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import type { GroupView } from "../../../../src/decision/members/decide-config.ts";
+import type { RaftGroupView } from "../../../../src/decision/members/decide-config.ts";
 import { decideMembership } from "../../../../src/decision/members/decide-membership.ts";
 import {
   clusterState,
@@ -55,8 +55,8 @@ const config = (...voters: readonly string[]): GroupConfig => ({
 function group(
   view: ClusterView,
   names: readonly string[],
-  over: Partial<GroupView["raft"]> = {},
-): GroupView {
+  over: Partial<RaftGroupView["raft"]> = {},
+): RaftGroupView {
   const followers = names
     .map(id)
     .filter((each) => each !== view.selfId)
@@ -65,7 +65,7 @@ function group(
     state: view.state,
     selfId: view.selfId,
     raft: { config: config(...names), followers, isReady: true, isConfigPending: false, ...over },
-    longSilentIds: new Set(),
+    longUnresponsiveIds: new Set(),
     stoppingIds: new Set(),
   };
 }
@@ -75,7 +75,7 @@ const decide = (
   state: ClusterState,
   seen: Readonly<Record<string, Seen>>,
   names: readonly string[],
-  over: Partial<GroupView["raft"]> = {},
+  over: Partial<RaftGroupView["raft"]> = {},
 ) => {
   const view = clusterView(state, seen);
   return decideMembership(view, group(view, names, over));

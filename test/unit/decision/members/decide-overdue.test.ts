@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { OperationKind } from "../../../../src/cluster/history/operation-kind.ts";
-import { isToBeReplaced } from "../../../../src/cluster/member.ts";
+import { isDataToBeReplaced } from "../../../../src/cluster/member.ts";
 import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
 import { hold } from "../../../../src/decision/cluster-decision.ts";
 import {
@@ -9,9 +9,9 @@ import {
   SILENT_WORK_MS_MAX,
 } from "../../../../src/decision/members/decide-overdue.ts";
 import {
+  msWithoutProgress,
   NO_OPERATION_WAITS,
   updateOperationWaits,
-  waitedMs,
 } from "../../../../src/decision/members/operation-waits.ts";
 import {
   clusterState,
@@ -119,7 +119,7 @@ test("a copy that grows is progress, and one that begins again and again is not"
         updateOperationWaits(seen, state, clusterView(state, { m3: copying(bytes) }).observations, at),
       NO_OPERATION_WAITS,
     );
-    return waitedMs({ waitsSeen, nowMs: looks.length - 1 }, "op1");
+    return msWithoutProgress({ waitsSeen, nowMs: looks.length - 1 }, "op1");
   };
   expect(waited(0, 10, 20)).toBe(0);
   expect(waited(0, 10, 10, 10)).toBe(2);
@@ -131,7 +131,7 @@ test("a copy that grows is progress, and one that begins again and again is not"
 
 test("data is replaced on request also if an earlier copy that never streamed has left its old data", () => {
   const asked = member("m3", { data: "replace", givenUpDataId: "second" });
-  expect(isToBeReplaced(asked, "second", true)).toBe(true);
-  expect(isToBeReplaced(asked, "third", false)).toBe(false);
-  expect(isToBeReplaced(member("m3", { data: "replace" }), "second", true)).toBe(false);
+  expect(isDataToBeReplaced(asked, "second", true)).toBe(true);
+  expect(isDataToBeReplaced(asked, "third", false)).toBe(false);
+  expect(isDataToBeReplaced(member("m3", { data: "replace" }), "second", true)).toBe(false);
 });

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { err, ok } from "../../../../src/base/result.ts";
 import type { UnloggedTables } from "../../../../src/cluster/failover/impact-facts.ts";
 import type { PlannedRestart, RestartStep } from "../../../../src/cluster/members/restart.ts";
-import type { ServerLimits } from "../../../../src/cluster/observation.ts";
+import type { SharedLimitValues } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
@@ -43,7 +43,7 @@ const OPERATION = {
   log: [],
 } as const;
 
-function limits(running: number, wanted: number): ServerLimits {
+function limits(running: number, wanted: number): SharedLimitValues {
   const others = STANDBY_LIMITS.map((name) => [name, { running: 10, wanted: 10 }]);
   return { ...Object.fromEntries(others), max_connections: { running, wanted } };
 }

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { type MaintenanceSpec, openWindowStart } from "../../../../src/cluster/members/window.ts";
-import type { MemberStatus, ServerLimits } from "../../../../src/cluster/observation.ts";
+import type { MemberStatus, SharedLimitValues } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
@@ -31,7 +31,7 @@ const END = START + 2 * HOUR;
 const NIGHTLY: MaintenanceSpec = { schedule: "0 3 * * *", durationMs: 2 * HOUR, restartPending: true };
 const LIMITS = Object.fromEntries(
   STANDBY_LIMITS.map((name) => [name, { running: 9, wanted: 9 }]),
-) as ServerLimits;
+) as SharedLimitValues;
 
 /** A healthy cluster in which a restart has been pending since an hour before the window. */
 class Night {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Observation } from "../../../../src/cluster/observation.ts";
-import { giveUpStop, planPoolerDrain } from "../../../../src/decision/pooler/planned-stop.ts";
+import { abortBlockedStop, planPoolerDrain } from "../../../../src/decision/pooler/planned-stop.ts";
 import { clusterState, epoch, id, observation, primary, standby } from "../../../support/situation.ts";
 
 const switchover = { operationId: "op", epoch: epoch(1), targetId: id("m2") };
@@ -35,9 +35,9 @@ test("the first transactions are named, and a stop that is over is not given up"
   const holdUps = [1, 2, 3, 4, 5].map((pid) => ({
     ...{ pid, role: "app", database: "orders", client: "10.1.0.7", application: "", pooler: "m2" },
   }));
-  expect(giveUpStop(VIEW.state, "op", holdUps)).toMatchObject({
+  expect(abortBlockedStop(VIEW.state, "op", holdUps)).toMatchObject({
     kind: "abort-switchover",
     reason: expect.stringContaining("pid 3 (app on orders, from 10.1.0.7 through m2) and 2 more"),
   });
-  expect(giveUpStop(VIEW.state, "earlier", holdUps)).toBeNull();
+  expect(abortBlockedStop(VIEW.state, "earlier", holdUps)).toBeNull();
 });

@@ -74,8 +74,8 @@ test("the pause at a chosen moment is never ended: that would promote the server
 
 test("other standbys get a moment to connect, and of two that are held up one is enough", () => {
   const m3 = { postgres: standby(CUT) };
-  expect(say(viewOf("m2", PAUSED, { m3 }, { awaitedMs: 500 }))).toBe("connecting");
-  expect(say(viewOf("m2", PAUSED, { m3 }, { awaitedMs: 2_000 }))).toBe("free-replay");
+  expect(say(viewOf("m2", PAUSED, { m3 }, { awaitedByCommitsMs: 500 }))).toBe("connecting");
+  expect(say(viewOf("m2", PAUSED, { m3 }, { awaitedByCommitsMs: 2_000 }))).toBe("free-replay");
   expect(say(viewOf("m2", PAUSED, { m3: { postgres: standby(PAUSED) } }))).toBe("free-replay");
   expect(say(viewOf("m3", PAUSED, { m2: { postgres: standby(PAUSED) } }))).toBe("connecting");
 });
@@ -104,6 +104,7 @@ test("the leader neither blames the network nor replaces the primary while a sta
 test("after a switchover a pause outlasts the old primary's start", () => {
   const m3: Seen = { postgres: { kind: "starting", detail: "" } };
   const state = clusterState({ reign: reign({ reason: "switchover" }) });
-  const sayAfter = (awaitedMs: number) => say(viewOf("m2", PAUSED, { m3 }, { state, awaitedMs }));
+  const sayAfter = (awaitedMs: number) =>
+    say(viewOf("m2", PAUSED, { m3 }, { state, awaitedByCommitsMs: awaitedMs }));
   expect([500, 9_000, 10_000].map(sayAfter)).toEqual(["connecting", "replaying-first", "free-replay"]);
 });

@@ -63,7 +63,15 @@ const SOUND = seenAs({ m1: { postgres: primary(1, ["m3"]) }, m3: { postgres: sta
 function copy(extra: Partial<RunningCopy>): RunningCopy {
   const times = { stillMs: 0, workedMs: 0, heardMs: 600 * MINUTE_MS };
   const source = upstreamOf(STATE, id("m1"));
-  return { kind: "clone", phase: "copying", source, reinitId: null, wasRequested: false, ...times, ...extra };
+  return {
+    kind: "clone",
+    phase: "copying",
+    source,
+    reinitId: null,
+    wasReinitRequested: false,
+    ...times,
+    ...extra,
+  };
 }
 
 test.each<[string, Partial<RunningCopy>, boolean]>([
@@ -102,11 +110,11 @@ test("operators end a copy by a stop, a new clone or a cancellation", () => {
     whyCopyUnwanted(memberView({ state }), plan, copy(extra)) !== null;
   expect(isEnded(STATE, {})).toBe(false);
   expect(isEnded(STATE, {}, wait("stopped-by-operator"))).toBe(true);
-  expect(isEnded(STATE, { wasRequested: true })).toBe(true);
+  expect(isEnded(STATE, { wasReinitRequested: true })).toBe(true);
   expect(isEnded(ASKED, { kind: "rewind" })).toBe(true);
-  expect(isEnded(ASKED, { wasRequested: true })).toBe(false);
-  expect(isEnded(ASKED, { wasRequested: true, stillMs: 10_000 })).toBe(true);
-  expect(isEnded(ASKED, { wasRequested: true, stillMs: 10_000, reinitId: "anew" })).toBe(false);
+  expect(isEnded(ASKED, { wasReinitRequested: true })).toBe(false);
+  expect(isEnded(ASKED, { wasReinitRequested: true, stillMs: 10_000 })).toBe(true);
+  expect(isEnded(ASKED, { wasReinitRequested: true, stillMs: 10_000, reinitId: "anew" })).toBe(false);
 });
 
 /** A member whose every copy ends with `error`. A turn gives the source's host, or the reason to wait. */

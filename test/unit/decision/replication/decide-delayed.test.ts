@@ -9,7 +9,7 @@ import {
   standbySettings,
 } from "../../../../src/decision/desired-settings.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
-import { decideDelayed } from "../../../../src/decision/replication/decide-delayed.ts";
+import { decideDelayedStandby } from "../../../../src/decision/replication/decide-delayed.ts";
 import {
   clusterState,
   cohort,
@@ -74,7 +74,7 @@ const AHEAD = { restoreCommand: FETCH };
 const HALTED = { ms: DELAY_MS_MAX, restoreCommand: "exit 1" };
 
 function told(postgres: StandbyStatus, delay: Delay | null): string | null {
-  const plan = decideDelayed(postgres, delay);
+  const plan = decideDelayedStandby(postgres, delay);
   return plan === null || plan === "restart" ? plan : plan.detail;
 }
 
@@ -189,7 +189,7 @@ describe("a delayed standby whose timeline was left", () => {
     const known = { knownTimeline: timeline(2) };
     for (const postgres of [behind(), behind({ ...known, isHalted: true })]) {
       const seen = view(postgres, LATE);
-      expect(decideDelayed(postgres, effectiveDelayOf(seen))).toBe("restart");
+      expect(decideDelayedStandby(postgres, effectiveDelayOf(seen))).toBe("restart");
       expect(replayOf(seen)).toEqual({ ...LATE, restoreCommand: FETCH });
     }
     expect(stepOf(view(behind(known), LATE))).toBeNull();

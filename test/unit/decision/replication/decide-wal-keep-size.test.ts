@@ -9,9 +9,9 @@ import {
   neededKeepBytesOf,
 } from "../../../../src/decision/replication/decide-wal-keep-size.ts";
 import {
-  ABSENT_MS_MAX,
   type MemberLag,
   memberLagsOf,
+  RETAIN_FOR_UNREACHABLE_MS_MAX,
   updateWalNeeds,
   type WalNeeds,
 } from "../../../../src/decision/replication/wal-needs.ts";
@@ -137,7 +137,7 @@ describe("a member needs WAL", () => {
   test("however long it is silent, if commits wait for it", () => {
     const silent = [
       { end: 10, m2: at(10) },
-      { end: 50, afterMs: 9 * ABSENT_MS_MAX },
+      { end: 50, afterMs: 9 * RETAIN_FOR_UNREACHABLE_MS_MAX },
     ];
     expect(seen(silent, {}, { reign: awaiting(["m2"], 1) }).behind).toBe(40);
   });
@@ -147,9 +147,9 @@ describe("a member needs WAL", () => {
       { end: 10, m2: at(10) },
       { end: 50, afterMs },
     ];
-    expect(seen(silent(ABSENT_MS_MAX))).toEqual({ behind: 40, needed: 424 });
-    expect(seen(silent(ABSENT_MS_MAX + 1)).behind).toBeNull();
-    expect(seen(silent(1_000 * ABSENT_MS_MAX), STOPPED).behind).toBe(40);
+    expect(seen(silent(RETAIN_FOR_UNREACHABLE_MS_MAX))).toEqual({ behind: 40, needed: 424 });
+    expect(seen(silent(RETAIN_FOR_UNREACHABLE_MS_MAX + 1)).behind).toBeNull();
+    expect(seen(silent(1_000 * RETAIN_FOR_UNREACHABLE_MS_MAX), STOPPED).behind).toBe(40);
   });
 
   test("all that there is, if it is stopped at an unknown position", () => {
@@ -174,7 +174,7 @@ describe("a member needs WAL", () => {
     const replaying = { end: 2_000, from: 100, m2: { postgres: { kind: "starting", detail: "" } } } as const;
     expect(seen([{ ...copying, senders: {} }]).behind).toBe(800);
     expect(seen([copying]).behind).toBe(10);
-    expect(seen([copying, { ...replaying, afterMs: 9 * ABSENT_MS_MAX }]).behind).toBe(1_110);
+    expect(seen([copying, { ...replaying, afterMs: 9 * RETAIN_FOR_UNREACHABLE_MS_MAX }]).behind).toBe(1_110);
   });
 
   test("from the fork, if it went beyond", () => {

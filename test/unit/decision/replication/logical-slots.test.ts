@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { SlotWatch } from "../../../../src/agent/replication/slot-watch.ts";
+import { SlotAvoidanceWatch } from "../../../../src/agent/replication/slot-watch.ts";
 import {
   type LogicalSlot,
   memberSlotOf,
@@ -153,7 +153,7 @@ test("a standby that gets nothing through its slot for half a second does withou
       postgres: standby({ walReceiver: { upstream: "m1:5432", status } }),
       primary: observation("m1", { postgres: primary(1, []), more: { logical: logicalStatus } }),
     });
-  const watch = new SlotWatch();
+  const watch = new SlotAvoidanceWatch();
   watch.observe(seen("waiting"), 0);
   watch.observe(seen("streaming"), 400);
   watch.observe(seen("waiting"), 600);

@@ -95,8 +95,8 @@ describe("declared replication slots", () => {
 
 test("a primary's slot that keeps no WAL is replaced once it is known that no other member keeps any", () => {
   const idle = [slot("a", 0, { restartLsn: null })];
-  expect(plan(idle, null, { areOthersKnown: true })).toBe("drop a");
+  expect(plan(idle, null, { haveAllMembersReported: true })).toBe("drop a");
   expect(plan(idle, null)).toBe("");
-  expect(plan(idle, null, { areOthersKnown: true, retainedElsewhere: new Set(["a"]) })).toBe("");
-  expect(plan([slot("a", 5)], null, { areOthersKnown: true })).toBe("");
+  expect(plan(idle, null, { haveAllMembersReported: true, retainedElsewhere: new Set(["a"]) })).toBe("");
+  expect(plan([slot("a", 5)], null, { haveAllMembersReported: true })).toBe("");
 });

@@ -3,7 +3,7 @@ import type { ObservedSlot } from "../../../../src/cluster/replication/replicati
 import { retentionSlotOf } from "../../../../src/cluster/replication/retention-slots.ts";
 import { DEFAULT_SPEC, type ReplicationSpec } from "../../../../src/cluster/spec/spec.ts";
 import { planSlots } from "../../../../src/decision/replication/plan-slots.ts";
-import { retentionView } from "../../../../src/decision/replication/retention-view.ts";
+import { retentionSlotsViewOf } from "../../../../src/decision/replication/retention-view.ts";
 import { clusterState, epoch, id, lsn, observation, type Seen, standby } from "../../../support/situation.ts";
 
 const name = retentionSlotOf(id("m2"));
@@ -25,7 +25,7 @@ function steps(
 ) {
   const state = clusterState({ spec: { ...DEFAULT_SPEC, replication } });
   const observations = new Map([[id("m2"), observation("m2", m2)]]);
-  return planSlots(retentionView(state, id("m1"), observations, { slots, redoLsn: lsn(60) }));
+  return planSlots(retentionSlotsViewOf(state, id("m1"), observations, { slots, redoLsn: lsn(60) }));
 }
 
 describe("the slot for a member", () => {

@@ -4,7 +4,7 @@ import { ReplayStallWatch } from "../../../../src/agent/replication/replay-stall
 import { describeVanishedWal } from "../../../../src/api/failover/describe-vanished-wal.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { withShortReplayRecorded } from "../../../../src/cluster/failover/failover-history.ts";
+import { withUnreplayedLossRecorded } from "../../../../src/cluster/failover/failover-history.ts";
 import { dataRecordOf } from "../../../../src/cluster/failover/known-data.ts";
 import type { ManagedSettings } from "../../../../src/cluster/managed-settings.ts";
 import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
@@ -345,7 +345,7 @@ test("a promotion that ends before the position of its appointment is a possible
     const appointed = reign({ appointedAt: { timeline: timeline(1), lsn: lsn(appointedAt) } });
     const lineage = { timeline: timeline(2), ancestors: [{ timeline: timeline(1), endLsn: lsn(beganAt) }] };
     const state = clusterState({ featureLevel, failovers: [record] });
-    return withShortReplayRecorded(state, appointed, lineage).failovers?.[0]?.loss;
+    return withUnreplayedLossRecorded(state, appointed, lineage).failovers?.[0]?.loss;
   };
   expect(lossAfter(40, 80)).toContain("0/28");
   expect([lossAfter(80, 80), lossAfter(40, 8_192), lossAfter(40, 80, 7)]).toEqual([null, null, null]);

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { messagesIn } from "../../../../src/cluster/monitoring/server-messages.ts";
+import { parseServerLog } from "../../../../src/cluster/monitoring/server-messages.ts";
 import type { SubscriptionSample } from "../../../../src/cluster/replication/subscriptions.ts";
 import { withoutRemovedSlots } from "../../../../src/decision/replication/plan-declared-slots.ts";
 import {
   findWorkerError,
-  progressAfter,
   type SubscriptionProgress,
+  updateSubscriptionProgress,
 } from "../../../../src/decision/replication/subscription-progress.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
 
@@ -25,7 +25,7 @@ const WELL: SubscriptionSample = {
 function stallOf(over: (look: number) => Partial<SubscriptionSample>): string | null {
   let progress: SubscriptionProgress | null = null;
   for (let look = 0; look < 12; look += 1) {
-    progress = progressAfter(progress, { ...WELL, ...over(look) }, look * 5_000);
+    progress = updateSubscriptionProgress(progress, { ...WELL, ...over(look) }, look * 5_000);
     if (progress.stall !== null) return progress.stall;
   }
   return null;
@@ -72,7 +72,7 @@ test.each([
   ["with", WORKERS_LOG],
   ["without", WORKERS_LOG.replace(/^\[\d\] /gm, "")],
 ])("the error is its own worker's, and no other session's or namesake's, %s process ids", (_ids, text) => {
-  const log = messagesIn(text, "stderr");
+  const log = parseServerLog(text, "stderr");
   expect(findWorkerError(log, WELL)).toBe(verbatim("could not connect to the publisher"));
   expect(findWorkerError(log, { id: 8, name: "orders" })).toBe("duplicate key");
   expect(findWorkerError(log, { id: 9, name: "other" })).toBeNull();
@@ -81,7 +81,7 @@ test.each([
 test("a lack of workers is known by the parameter in its hint", () => {
   const log =
     "[4] WARNUNG:  alle Slots belegt\n[4] TIPP:  Sie müssen max_logical_replication_workers erhöhen.";
-  expect(findWorkerError(messagesIn(log, "stderr"), WELL)).toBe("alle Slots belegt");
+  expect(findWorkerError(parseServerLog(log, "stderr"), WELL)).toBe("alle Slots belegt");
 });
 
 test("a slot's removal is forgotten once it is done", () => {

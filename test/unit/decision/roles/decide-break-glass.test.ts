@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type {
   BreakGlassGrant,
   BreakGlassRole,
-  GuardedStatus,
+  SupervisedGrantStatus,
 } from "../../../../src/cluster/roles/break-glass.ts";
 import {
   type BreakGlassView,
@@ -27,7 +27,7 @@ const GRANT: BreakGlassGrant = {
   extensions: [],
   ended: null,
 };
-const HELD: GuardedStatus = {
+const HELD: SupervisedGrantStatus = {
   id: "g1",
   role: ROLE,
   durationMs: HOUR,
@@ -35,7 +35,7 @@ const HELD: GuardedStatus = {
   remainingMs: HOUR,
   why: null,
 };
-const OVER: GuardedStatus = { ...HELD, remainingMs: null, why: "its time has expired" };
+const OVER: SupervisedGrantStatus = { ...HELD, remainingMs: null, why: "its time has expired" };
 const FOUND: BreakGlassRole = { name: ROLE, isOpen: true, validUntilMs: HOUR };
 const ENDED: BreakGlassGrant = { ...GRANT, verifier: null, ended: { atMs: 9, by: "bob", why: "revoked" } };
 
@@ -102,7 +102,7 @@ describe("a member with a break-glass grant", () => {
 });
 
 describe("the leader records the end of a grant", () => {
-  const status = (held: GuardedStatus) => ({ grants: [held], problem: null });
+  const status = (held: SupervisedGrantStatus) => ({ grants: [held], problem: null });
 
   test("by its wall clock, or when the primary's host reports it", () => {
     const expired = { kind: "end-break-glass", grantId: "g1", why: "expired" } as const;

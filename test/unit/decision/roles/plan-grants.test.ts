@@ -13,7 +13,7 @@ import {
 } from "../../../../src/cluster/roles/declared.ts";
 import {
   type Grants,
-  normalizeDetailedName,
+  normalizeSignatureOrColumn,
   type ObjectKind,
   TABLE_PRIVILEGES,
 } from "../../../../src/cluster/roles/grants.ts";
@@ -98,7 +98,7 @@ describe("a plan for grants", () => {
     expect(names(" total ( integer,text )")).toMatchObject([{ names: [{ detail: "integer, text" }] }]);
     const { reasons } = planned(inShop({ functions: { "total(int)": {} } }), catalog({ functions }));
     expect(reasons).toEqual([recorded("there-is-no-function-total")]);
-    expect(normalizeDetailedName("f()")).toBe("f()");
+    expect(normalizeSignatureOrColumn("f()")).toBe("f()");
   });
 
   test("names a column with its table, or without it that column of all tables; each statement has one table", () => {

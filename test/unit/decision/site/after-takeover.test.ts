@@ -2,10 +2,10 @@
 import { describe, expect, test } from "bun:test";
 import {
   backupsAfterTimeline,
-  givenUpTimeline,
+  highestAbandonedTimeline,
   timelinesToSkip,
 } from "../../../../src/cluster/backup/histories.ts";
-import { expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
+import { restoreExpectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -104,18 +104,18 @@ describe("a history that a site has given up", () => {
 
   test("is recorded, but not after a handover", () => {
     expect(gaveWay.replacedHistories).toMatchObject([{ timeline: 2, givenUpTo: 2 }]);
-    expect(givenUpTimeline(changed(cededSite(), hear({ tookAt: 2, wasOffered: true })))).toBeNull();
+    expect(highestAbandonedTimeline(changed(cededSite(), hear({ tookAt: 2, wasOffered: true })))).toBeNull();
   });
 
   test("keeps the backups of its timeline numbers from leading to the present", () => {
     const backups = [1, 2, 3].map((each) => ({ startWal: `0000000${each}0000000000000005` })) as never[];
-    expect(backupsAfterTimeline(expectationOf(back, LATEST, null).givenUpTimeline, backups)).toEqual(
+    expect(backupsAfterTimeline(restoreExpectationOf(back, LATEST, null).givenUpTimeline, backups)).toEqual(
       backups.slice(2),
     );
   });
 
   test("is what its number names, and then its backups count", () => {
-    const named = expectationOf(back, LATEST, timeline(2));
+    const named = restoreExpectationOf(back, LATEST, timeline(2));
     expect(named.history?.ancestors).toEqual(history([50]).ancestors);
     expect(named.givenUpTimeline).toBeUndefined();
   });

@@ -1,6 +1,6 @@
 /** Logical slots on their way through a handover, and subscriptions at a promotion with a loss. */
 import { describe, expect, test } from "bun:test";
-import { SlotWatch } from "../../../../src/agent/replication/slot-watch.ts";
+import { SlotAvoidanceWatch } from "../../../../src/agent/replication/slot-watch.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { MemberStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { appliedPauseOriginOf } from "../../../../src/cluster/replication/paused-subscriptions.ts";
@@ -107,7 +107,7 @@ describe("the head of a site that follows", () => {
       members: [],
       replayMs: 3_600_000,
     });
-    const watch = new SlotWatch();
+    const watch = new SlotAvoidanceWatch();
     const avoids = (behindBytes: number, nowMs: number) => {
       const primary = sourcePrimary({ logical: OFFERING, lsn: lsn(100 + behindBytes) });
       const source = { epoch: epoch(1), primary, hosts: [], lookedAtMs: 0 };
@@ -126,7 +126,7 @@ describe("the head of a site that follows", () => {
       const source = { epoch: epoch(1), primary, hosts: [], lookedAtMs: 0 };
       const postgres = standby({ replayedLsn: lsn(100) });
       const { observations } = clusterView(state, { m1: { postgres, more: { source, logical } } });
-      const watch = new SlotWatch();
+      const watch = new SlotAvoidanceWatch();
       watch.observe(head(state, OFFERING, "copies", { postgres, observations }), 0);
       return watch.isAvoided(1);
     };
@@ -171,7 +171,7 @@ describe("the leader of a site that follows", () => {
           m2: { postgres: standby() },
           m3: { postgres: standby() },
         }),
-        offerSinceMs: -60_000,
+        siteOfferSinceMs: -60_000,
       });
     expect(decide({ logical: { membersWithSlot: [], slots: [SLOT] } })).toMatchObject({
       change: { kind: "take-offer" },
@@ -209,7 +209,7 @@ describe("the writing site", () => {
       planLogicalSlots({
         others: [],
         primary: null,
-        hasSite: true,
+        hasStandbyCluster: true,
         seen: {
           version: "18.4",
           logical: slots.map((slot) => ({ ...slot, isCopy: false })),

@@ -48,7 +48,9 @@ function looking(seen: Seen, found: SourcePrimary | null, extra: Partial<SourceS
 }
 
 function decide(state: ClusterState, m1: Seen, m2: Seen = STREAMING, m3: Seen = m2) {
-  return decideCluster(clusterView(state, { m1, m2, m3 }, { fenceSinceMs: NOW_MS, offerSinceMs: NOW_MS }));
+  return decideCluster(
+    clusterView(state, { m1, m2, m3 }, { fenceSinceMs: NOW_MS, siteOfferSinceMs: NOW_MS }),
+  );
 }
 
 describe("the source", () => {
@@ -183,7 +185,7 @@ describe("an offer", () => {
       change: { kind: "take-offer" },
     });
     expect(decide(secondSite(OFFER), STREAMING, behind).reason).toBe("offer-awaiting-wal");
-    const late = clusterView(secondSite(OFFER), { m1: STREAMING, m2: behind }, { offerSinceMs: 0 });
+    const late = clusterView(secondSite(OFFER), { m1: STREAMING, m2: behind }, { siteOfferSinceMs: 0 });
     expect(decideCluster(late)).toMatchObject({ change: { kind: "refuse-offer" } });
   });
 

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import type { ServerLimits, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import type { SharedLimitValues, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import type { SourceStatus, StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
@@ -63,7 +63,7 @@ const FOUND: SourceStatus = {
 };
 const limits = Object.fromEntries(
   STANDBY_LIMITS.map((name) => [name, { running: 10, wanted: 10 }]),
-) as ServerLimits;
+) as SharedLimitValues;
 const running = (instance: string, postgres = standby(), source = FOUND): Seen => ({
   postgres,
   more: { limits, instance, source },

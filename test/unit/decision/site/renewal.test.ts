@@ -1,10 +1,13 @@
 /** A link through a major upgrade: who keeps which data, and for how long. */
 import { describe, expect, test } from "bun:test";
-import { describeEndedProtection } from "../../../../src/api/backup/describe-protections.ts";
+import { describeDisabledProtection } from "../../../../src/api/backup/describe-protections.ts";
 import { defined } from "../../../../src/base/assert.ts";
-import { archiveDirectoryOf, directoryCommands } from "../../../../src/cluster/backup/archive-setting.ts";
+import {
+  archiveDirectoryOf,
+  directoryArchiveCommands,
+} from "../../../../src/cluster/backup/archive-setting.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { whyFormerArchive } from "../../../../src/cluster/major-upgrade/former-archives.ts";
+import { whyMayReuseFormerArchive } from "../../../../src/cluster/major-upgrade/former-archives.ts";
 import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
 import { parametersOf } from "../../../../src/cluster/parameters/parameters.ts";
 import { changesFromMessage, siteMessageOf } from "../../../../src/cluster/site/exchange.ts";
@@ -157,7 +160,7 @@ describe("afterwards", () => {
   });
 
   test.each([
-    [directoryCommands("/wal"), "/wal/major-18", expect.any(String)],
+    [directoryArchiveCommands("/wal"), "/wal/major-18", expect.any(String)],
     [{ archive_command: "cp %p /wal/%f" }, null, undefined],
     [
       { archive_command: "pgbackrest --stanza=w archive-push %p" },
@@ -179,8 +182,8 @@ describe("afterwards", () => {
     const state = { ...begun, spec: { ...begun.spec, postgres: { parameters } } };
     const after = decided(state, { postgres: COPY });
     expect(after.spec.postgres?.parameters).toEqual({ cluster: { archive_mode: "off", work_mem: "8MB" } });
-    expect(whyFormerArchive(after, cluster, true)).toStartWith("archive_library: ");
-    expect(whyFormerArchive(after, { archive_library: "basic_archive.so" }, true)).toBeNull();
+    expect(whyMayReuseFormerArchive(after, cluster, true)).toStartWith("archive_library: ");
+    expect(whyMayReuseFormerArchive(after, { archive_library: "basic_archive.so" }, true)).toBeNull();
   });
 
   const OWN = { archive_command: "cp %p /wal/%f" };
@@ -194,8 +197,10 @@ describe("afterwards", () => {
     const state = decided(before, { postgres: COPY });
     const values = parametersOf(state.spec.postgres?.parameters, id("m1"), "primary");
     expect(values?.["archive_mode"]).toBe("off");
-    expect(describeEndedProtection(before, "archive", "").hint).toContain(wording("spec-rollback"));
-    expect(describeEndedProtection(state, "archive", "").hint).toContain(wording("no-wal-of-another-major"));
+    expect(describeDisabledProtection(before, "archive", "").hint).toContain(wording("spec-rollback"));
+    expect(describeDisabledProtection(state, "archive", "").hint).toContain(
+      wording("no-wal-of-another-major"),
+    );
   });
 
   test("the last member with the old data does not give it up to make room", () => {

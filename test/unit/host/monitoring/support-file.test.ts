@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FILE_BYTES_MAX } from "../../../../src/cluster/monitoring/support-files.ts";
 import { maskedConfig } from "../../../../src/host/monitoring/host-sources.ts";
-import { supportFile } from "../../../../src/host/monitoring/support-file.ts";
+import { createSupportFile } from "../../../../src/host/monitoring/support-file.ts";
 import { readLogFileTail } from "../../../../src/postgres/log-file-tails.ts";
 import { systemClock } from "../../../../src/system/system-clock.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -23,7 +23,7 @@ test("a log's end reaches into the file before it, begins with a whole line, and
 
 test("a long log keeps its end, and says so", async () => {
   const text = `${"a line\n".repeat(200_000)}the last\n`;
-  const file = await supportFile("x.log", async () => ({ text }), [], systemClock);
+  const file = await createSupportFile("x.log", async () => ({ text }), [], systemClock);
   expect(file.text.length).toBeLessThanOrEqual(FILE_BYTES_MAX);
   expect(file.text).toEndWith("the last\n");
   expect(file.note).toStartWith(wording("cut-to-its-last"));

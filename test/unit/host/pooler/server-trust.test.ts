@@ -5,10 +5,10 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ServerCertificateTrust } from "../../../../src/cluster/member.ts";
-import { poolersNeedNames, serversTrustOf } from "../../../../src/cluster/pooler/server-trust.ts";
+import { poolersNeedHostNames, serversTrustOf } from "../../../../src/cluster/pooler/server-trust.ts";
 import {
-  announceCertificate,
   type CertificateStep,
+  decideCertificateRollover,
 } from "../../../../src/decision/pooler/announce-certificate.ts";
 import { serverCertificateTrustOf } from "../../../../src/host/custom-tls/server-certificate-trust.ts";
 import { CompanyCa } from "../../../support/identity/company-ca.ts";
@@ -61,7 +61,7 @@ test.each([
   );
   expect(serversTrustOf({ members, featureLevel }, 0).verifies).toBe(verifies);
   // Only the check of a name is lost at an address.
-  expect(poolersNeedNames({ members, featureLevel }, 0)).toBe(verifies === "name");
+  expect(poolersNeedHostNames({ members, featureLevel }, 0)).toBe(verifies === "name");
 });
 
 /** A look each second: what poolers trust, with a star once the server shows the new certificate. */
@@ -79,8 +79,8 @@ function renewal(
   ];
   const seen: string[] = [];
   for (let second = 0; second < seconds; second += 1) {
-    const step = announceCertificate(
-      { recorded, isSpread: second >= spreadAt, needed, isShown, phase },
+    const step = decideCertificateRollover(
+      { recorded, isLoadedByPoolers: second >= spreadAt, needed, isPresented: isShown, phase },
       second * 1_000,
     );
     [recorded, isShown, phase] = [

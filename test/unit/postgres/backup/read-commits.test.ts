@@ -5,7 +5,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { changesOf } from "../../../../src/postgres/backup/judge-commit.ts";
+import { destructiveChangesOf } from "../../../../src/postgres/backup/judge-commit.ts";
 import { CommitReader } from "../../../../src/postgres/backup/read-commits.ts";
 import { ROOT } from "../../../support/source-tree.ts";
 
@@ -22,7 +22,7 @@ describe.each([15, 18])("the output of pg_waldump %d", (major) => {
   const commits = lines.flatMap((line) => reader.read(line) ?? []);
 
   test("has each change, with its database and its time in UTC", () => {
-    expect(commits.flatMap((commit) => changesOf(commit, CATALOG, 2))).toEqual([
+    expect(commits.flatMap((commit) => destructiveChangesOf(commit, CATALOG, 2))).toEqual([
       { kind: "update", isUncertain: false, relations: [CHANGED], rows: 2 },
       { kind: "delete", isUncertain: false, relations: [CHANGED], rows: 3 },
       { kind: "truncate", isUncertain: false, relations: [EMPTIED], rows: null },
@@ -35,7 +35,7 @@ describe.each([15, 18])("the output of pg_waldump %d", (major) => {
   });
 
   test("is uncertain where the catalog no longer has the table", () => {
-    const changes = commits.flatMap((commit) => changesOf(commit, new Map(), 3));
+    const changes = commits.flatMap((commit) => destructiveChangesOf(commit, new Map(), 3));
     expect(changes.filter(({ isUncertain }) => isUncertain).map(({ kind }) => kind)).toEqual([
       "delete",
       "truncate",

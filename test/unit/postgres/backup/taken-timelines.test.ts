@@ -4,13 +4,16 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import {
-  completeHistories,
   fillPlaceholder,
   fillTimelineGaps,
   removeTimelinePlaceholders,
+  writeEarlierHistoryFiles,
 } from "../../../../src/postgres/backup/taken-timelines.ts";
 import { valueInAutoConf } from "../../../../src/postgres/parameters/auto-conf.ts";
-import { newestHistory, PLACEHOLDER_HISTORY } from "../../../../src/postgres/wal/timeline-history.ts";
+import {
+  newestTimelineWithHistory,
+  PLACEHOLDER_HISTORY,
+} from "../../../../src/postgres/wal/timeline-history.ts";
 import { timeline } from "../../../support/situation.ts";
 
 let data = "";
@@ -39,7 +42,7 @@ test("a placeholder for the archive is not empty, and is no timeline", () => {
   writeFileSync(fileOf(3), "");
   for (const number of [2, 3]) fillPlaceholder(fileOf(number));
   expect(readFileSync(fileOf(3), "utf8")).toBe(PLACEHOLDER_HISTORY);
-  expect(newestHistory(data)).toBe(timeline(2));
+  expect(newestTimelineWithHistory(data)).toBe(timeline(2));
   removeTimelinePlaceholders(data, timeline(1));
   expect(names()).toEqual(["00000002.history"]);
 });
@@ -50,7 +53,7 @@ test("a clone gets its ancestors' histories as PostgreSQL wrote them, and placeh
   writeFileSync(fileOf(6), `${fourth}\n4\t0/300\tno recovery target specified\n`);
   writeFileSync(fileOf(4), "");
   writeFileSync(fileOf(5), "1\t0/50\tanother server's\n");
-  completeHistories(data);
+  writeEarlierHistoryFiles(data);
   const texts = [2, 3, 4, 5].map((number) => readFileSync(fileOf(number), "utf8"));
   expect(texts).toEqual(["", third, fourth, "1\t0/50\tanother server's\n"]);
 });

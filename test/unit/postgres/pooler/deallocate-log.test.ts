@@ -1,6 +1,10 @@
 /** Which lines of PostgreSQL's log are a driver's failed `DEALLOCATE`, and whose. */
 import { expect, test } from "bun:test";
-import { failuresIn, type LogSettings, whyUnlogged } from "../../../../src/postgres/pooler/deallocate-log.ts";
+import {
+  failuresIn,
+  type LogSettings,
+  whyFailuresAreNotLogged,
+} from "../../../../src/postgres/pooler/deallocate-log.ts";
 
 const TIME = "2026-03-01 10:00:00.123 UTC";
 const HEAD = `${TIME} [77] `;
@@ -158,10 +162,10 @@ test.each<[Record<string, string>, string | null]>([
   [{ log_line_prefix: "[%p] %u@%d " }, "log_line_prefix"],
   [{ log_min_error_statement: "panic" }, "log_min_error_statement"],
 ])("with %j the cause of blindness is %p", (values, cause) => {
-  expect(whyUnlogged(settingsOf(values))?.split(" ")[0] ?? null).toBe(cause);
+  expect(whyFailuresAreNotLogged(settingsOf(values))?.split(" ")[0] ?? null).toBe(cause);
 });
 
 test.each(["log_min_messages", "log_min_error_statement"])("a role's own %s is named", (name) => {
   const overrides = { [name]: { count: 1, first: [{ role: "app", database: null, value: "FATAL" }] } };
-  expect(whyUnlogged({ ...settingsOf({}), overrides })).toStartWith(`${name} of app `);
+  expect(whyFailuresAreNotLogged({ ...settingsOf({}), overrides })).toStartWith(`${name} of app `);
 });

@@ -51,7 +51,7 @@ function member(own: Buffer | null, archived: Buffer | null) {
   });
   const offer = async (archiveCommand: string) => {
     const request = { wal: WAL, archiveCommand, restoreCommand: "cp ../archive/%f %p", ancestors: [] };
-    const result = await files.offerAgain({ ...request, kind: "offer-wal", probes: [PROBE] });
+    const result = await files.rearchiveCopy({ ...request, kind: "offer-wal", probes: [PROBE] });
     expect(readdirSync(join(home, "data/pg_wal"))).toEqual(own === null ? [] : [WAL]);
     return result;
   };

@@ -3,7 +3,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { stanzaCommands } from "../../../../src/cluster/backup/archive-setting.ts";
+import { stanzaArchiveCommands } from "../../../../src/cluster/backup/archive-setting.ts";
 import { archiveLocationOf } from "../../../../src/cluster/site/archive-location.ts";
 import { testStorage } from "../../../../src/supervisor/site/test-storage.ts";
 import type { SupervisorRequest } from "../../../../src/supervisor/socket/protocol.ts";
@@ -79,7 +79,8 @@ test("a missing pgBackRest and a missing directory for backups are found", async
 test.each([
   ["pgbackrest --stanza=s archive-push %p", "s"],
   [
-    stanzaCommands("s", { program: "/opt/my tools/pgbackrest", configFile: "/etc/a b.conf" }).archive_command,
+    stanzaArchiveCommands("s", { program: "/opt/my tools/pgbackrest", configFile: "/etc/a b.conf" })
+      .archive_command,
     "s",
   ],
   ["pgbackrest --stanza=s --repo1-path=/elsewhere archive-push %p", null],

@@ -1,7 +1,10 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { connect, type Socket } from "node:net";
 import type { Log } from "../../../../src/base/log.ts";
-import { ConnectionLimit, chooseSurplus } from "../../../../src/supervisor/status/connection-limit.ts";
+import {
+  ConnectionLimit,
+  chooseConnectionsToClose,
+} from "../../../../src/supervisor/status/connection-limit.ts";
 
 const silent: Log = { error: () => {}, warn: () => {}, info: () => {}, debug: () => {} };
 
@@ -11,7 +14,7 @@ describe("connections over the limit", () => {
     const accepted = Object.entries(counts).flatMap(([client, count]) =>
       Array.from({ length: count }, () => ({ client, file: file++ })),
     );
-    const ended = Map.groupBy(chooseSurplus(accepted, most), ({ client }) => client);
+    const ended = Map.groupBy(chooseConnectionsToClose(accepted, most), ({ client }) => client);
     return Object.entries(counts).map(([client, count]) => count - (ended.get(client)?.length ?? 0));
   };
 

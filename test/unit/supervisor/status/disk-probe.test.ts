@@ -34,7 +34,7 @@ function probeOf(directory: string): DiskProbe {
 
 async function probed(probe: DiskProbe) {
   probe.startTest();
-  await probe.idle();
+  await probe.awaitRunningTest();
   return probe.status;
 }
 
@@ -177,7 +177,7 @@ describe.skipIf(noFreeze !== null)(`on a disk that hangs${noFreeze === null ? ""
       expect(hanging.status?.pendingMs).toBeGreaterThanOrEqual(waited);
     } finally {
       disk.thaw();
-      await hanging.idle();
+      await hanging.awaitRunningTest();
       disk.unmount();
     }
     expect(hanging.status).toMatchObject({ pendingMs: null });

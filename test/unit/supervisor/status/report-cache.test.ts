@@ -7,8 +7,8 @@ const REPORT = { postmaster: { state: "running" } } as SupervisorReport;
 /** Looks each second. @returns the seconds in which the files were read. */
 function readings(kept: ReportCache, from: number, to: number, sign = "a"): readonly number[] {
   return Array.from({ length: to - from }, (_, at) => from + at).filter((second) => {
-    if (kept.find([sign], second * 1_000) !== null) return false;
-    kept.keep(REPORT, second * 1_000);
+    if (kept.validReport([sign], second * 1_000) !== null) return false;
+    kept.storeIfSettled(REPORT, second * 1_000);
     return true;
   });
 }
@@ -23,7 +23,7 @@ test("no report stands during a request, nor one that was begun before its end",
   const kept = new ReportCache();
   readings(kept, 0, 7);
   await kept.bypassDuring(async () => expect(readings(kept, 7, 9)).toEqual([7, 8]));
-  expect(kept.find(["a"], 9_000)).toBeNull();
-  kept.keep(REPORT, 8_000);
-  expect(kept.find(["a"], 14_000)).toBeNull();
+  expect(kept.validReport(["a"], 9_000)).toBeNull();
+  kept.storeIfSettled(REPORT, 8_000);
+  expect(kept.validReport(["a"], 14_000)).toBeNull();
 });
