@@ -22,7 +22,7 @@ import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import { type ClusterState, memberName } from "../cluster/state.ts";
 import { type KnownAddresses, knownAddresses, setKnownAddresses } from "../peer/known-addresses.ts";
 import type { PeerCredentials } from "../peer/transport-options.ts";
-import { applyStateDelta } from "./state-parts.ts";
+import { applyStateDelta } from "./state-delta.ts";
 import { withSharedTimes } from "./status/observation-times.ts";
 import { isSignificantChange, statusContentOf } from "./status/status-content.ts";
 import {

@@ -67,7 +67,7 @@ import {
   createSnapshotTraffic,
   createStatusExchange,
   type WorkerCore,
-} from "./worker-parts.ts";
+} from "./worker-components.ts";
 import {
   EXIT_CONSENSUS_BROKEN,
   EXIT_DISK_FAILED,

@@ -6,7 +6,7 @@ import type { LogIndex } from "../base/ids.ts";
 import type { RaftStatus, StateHash } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { NodeStatus } from "../raft/node.ts";
-import { stateDeltaOf } from "./state-parts.ts";
+import { stateDeltaOf } from "./state-delta.ts";
 import type { ObservationBoard } from "./status/observation-board.ts";
 import { createSharedTimes, type ObservationTimes, writeSharedTimes } from "./status/observation-times.ts";
 import type { FromWorker } from "./worker-protocol.ts";

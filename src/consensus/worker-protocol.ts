@@ -20,7 +20,7 @@ import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { KnownAddresses } from "../peer/known-addresses.ts";
 import type { PeerCredentials } from "../peer/transport-options.ts";
 import type { EngineLimits } from "../raft/engine/limits.ts";
-import type { StateDelta } from "./state-parts.ts";
+import type { StateDelta } from "./state-delta.ts";
 import type { ObservationTimes } from "./status/observation-times.ts";
 
 export interface WorkerStart {

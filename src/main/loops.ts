@@ -19,7 +19,7 @@ import { removeLeftoverPooler } from "../agent/pooler/leftover-pooler.ts";
 import { LogFollower } from "../agent/pooler/log-follower.ts";
 import { PoolerLoop, type Route } from "../agent/pooler/pooler-loop.ts";
 import { PoolerRoleLoop } from "../agent/pooler/pooler-role-loop.ts";
-import { HotBlocksLoop } from "../agent/replication/hot-list-loop.ts";
+import { HotBlocksLoop } from "../agent/replication/hot-blocks-loop.ts";
 import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../agent/replication/slot-loop.ts";
 import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";

@@ -6,7 +6,7 @@
 import type { RetentionHost } from "../agent/backup/retention-host.ts";
 import type { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import type { PoolerLoop } from "../agent/pooler/pooler-loop.ts";
-import type { HotBlocksLoop } from "../agent/replication/hot-list-loop.ts";
+import type { HotBlocksLoop } from "../agent/replication/hot-blocks-loop.ts";
 import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import type { ReadinessTestLoop } from "../agent/site/readiness-test-loop.ts";
 import { sourceProbeRequest } from "../agent/site/source-watch.ts";

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { renderCapacityArguments } from "../postgres/parameters/required-capacity.ts";
 import { renderRaisedLimits, type StandbyLimits } from "../postgres/parameters/standby-limits.ts";
-import type { SupervisorComponents } from "./parts.ts";
+import type { SupervisorComponents } from "./components.ts";
 
 /**
  * Returns the command that starts PostgreSQL with the current configuration. If the files have lower limits

@@ -3,8 +3,8 @@ import { OLD_PARAMETERS_SUFFIX } from "../cluster/status/start-failure.ts";
 import { ensureStandbySignal, removeStandbySignal } from "../postgres/data-directory.ts";
 import { runScratch } from "../postgres/scratch-server.ts";
 import type { JobProgramOptions } from "../system/program.ts";
+import type { SupervisorComponents } from "./components.ts";
 import { sizeWalBuffers } from "./parameters/wal-buffers.ts";
-import type { SupervisorComponents } from "./parts.ts";
 import type { StartFailure } from "./postmaster.ts";
 import { RequestRefused } from "./socket/refused.ts";
 

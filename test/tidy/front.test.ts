@@ -89,7 +89,7 @@ test.each([
   ],
   [
     "a look into a process's directory",
-    'import { signalOwn } from "../system/own-processes.ts"; signalOwn();',
+    'import { signalOwnProcess } from "../system/own-processes.ts"; signalOwn();',
   ],
   ["a write to the log's file", 'console.log("x");'],
 ])("the check finds %s", (_what, text) => {

@@ -11,13 +11,13 @@ import {
 import { readExistingServer, writeCheckpoint } from "../../postgres/adopt/existing-server.ts";
 import { managedDirectoryId, markDataDirectory } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn } from "../../system/own-processes.ts";
+import type { SupervisorComponents } from "../components.ts";
 import {
   disableFormerStartMethods,
   ensureFormerStartMethodsDisabled,
   findFormerStartMethods,
   recordFormerStartMethods,
 } from "../former-service/disable-start-methods.ts";
-import type { SupervisorComponents } from "../parts.ts";
 import { readPidFile } from "../postmaster.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { adoptStandby } from "./existing-standby.ts";

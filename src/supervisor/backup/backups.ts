@@ -3,8 +3,8 @@
 import { messageOf } from "../../base/message-of.ts";
 import type { Backup, BackupReport, DamagedEntry } from "../../cluster/backup/backup.ts";
 import { type BackupTool, backupToolInRequest } from "../../cluster/backup/backup-tool.ts";
+import type { SupervisorComponents } from "../components.ts";
 import type { HostJob } from "../host-jobs.ts";
-import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { notRunning, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";

@@ -14,8 +14,8 @@ import type {
   WalRemovalBoundary,
 } from "../../cluster/backup/expiry.ts";
 import { readControlData } from "../../postgres/control-data.ts";
+import type { SupervisorComponents } from "../components.ts";
 import type { HostJob } from "../host-jobs.ts";
-import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { unavailable } from "../socket/refused.ts";
 import { listBackups } from "./backups.ts";

@@ -24,8 +24,8 @@ import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { parseWalSegment, type WalSegment, type WalSizes } from "../../postgres/wal/wal-segments.ts";
 import type { JobProgramOptions } from "../../system/program.ts";
+import type { SupervisorComponents } from "../components.ts";
 import { refusePledged } from "../failover/fencing-state.ts";
-import type { SupervisorComponents } from "../parts.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 
 export type FetchRequest = Extract<MachineRequest, { kind: "fetch-wal" }>;

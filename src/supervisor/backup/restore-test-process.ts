@@ -8,7 +8,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { type StartedProcess, signalProcess, startedProcessOf } from "../../system/own-processes.ts";
 import { runProgram } from "../../system/program.ts";
-import type { SupervisorComponents } from "../parts.ts";
+import type { SupervisorComponents } from "../components.ts";
 import { recordProgram } from "../process/leftover-program.ts";
 import type { JobUpdate, Progress, RestoreTestJob, WorkResult } from "./restore-test-job.ts";
 

@@ -10,7 +10,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { freeBytesIn, usedBytesIn } from "../../disk/disk-space.ts";
 import { syncPath } from "../../disk/durable-file.ts";
 import { runProgram, runShortProgram } from "../../system/program.ts";
-import type { SupervisorComponents } from "../parts.ts";
+import type { SupervisorComponents } from "../components.ts";
 import { jobProgramOptions } from "../process/leftover-program.ts";
 import { separateWalOf } from "../replication/separate-wal.ts";
 

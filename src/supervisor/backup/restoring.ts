@@ -38,9 +38,9 @@ import { ensureStandbySignal, hasRecoverySignal, markDataDirectory } from "../..
 import { readDataDirectoryState } from "../../postgres/failover/data-trace.ts";
 import { setInAutoConf, valueInAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { newestTimelineWithHistory } from "../../postgres/wal/timeline-history.ts";
+import type { SupervisorComponents } from "../components.ts";
 import { CANCELLED, type HostJob } from "../host-jobs.ts";
 import type { UnexpectedData } from "../local-data.ts";
-import type { SupervisorComponents } from "../parts.ts";
 import { killServersIn } from "../process/leftover-program.ts";
 import { removeData } from "../replication/clone-space.ts";
 import { isWritable } from "../replication/separate-wal.ts";

@@ -15,7 +15,7 @@ import {
 } from "../../postgres/wal/spare-segments.ts";
 import { requireKnownFormat } from "../../postgres/wal/wal-format.ts";
 import { classifySegments, isUnwritten } from "../../postgres/wal/wal-pages.ts";
-import type { SupervisorComponents } from "../parts.ts";
+import type { SupervisorComponents } from "../components.ts";
 
 export interface SpareWalOptions
   extends Pick<SupervisorComponents, "paths" | "data" | "task" | "postmaster" | "clock" | "log"> {

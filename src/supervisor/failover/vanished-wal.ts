@@ -15,7 +15,7 @@ import { readRedoPosition, walSizesOf } from "../../postgres/control-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { ancestorsIn } from "../../postgres/wal/timeline-history.ts";
 import { hasPageAt, openIfExists, segmentName, type WalSizes } from "../../postgres/wal/wal-segments.ts";
-import type { SupervisorComponents } from "../parts.ts";
+import type { SupervisorComponents } from "../components.ts";
 import type { SupervisorReport } from "../socket/protocol.ts";
 
 /**

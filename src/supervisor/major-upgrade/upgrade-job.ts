@@ -11,7 +11,7 @@ import { isWithin, tablespacesOf } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import type { JobProgramOptions } from "../../system/program.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
-import type { SupervisorComponents } from "../parts.ts";
+import type { SupervisorComponents } from "../components.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { upgradePathsOf } from "./upgrade-paths.ts";
 

@@ -7,7 +7,7 @@
 import { readFileSync } from "node:fs";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { runShortProgram } from "../../system/program.ts";
-import type { SupervisorComponents } from "../parts.ts";
+import type { SupervisorComponents } from "../components.ts";
 
 const BLOCK_BYTES = 8 * 1024;
 const BLOCKS_MAX = (16 * 1024 * 1024) / BLOCK_BYTES;

@@ -12,7 +12,7 @@ import type { WalDiskSpace } from "../../cluster/replication/retained-wal.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { autoConfOf, ownedSettingsIn } from "../../postgres/parameters/auto-conf.ts";
 import { RAISED_VALUE_PREFIX, WAL_KEEP_RAISING_LINE } from "../../postgres/parameters/wal-keep-size-query.ts";
-import type { SupervisorComponents } from "../parts.ts";
+import type { SupervisorComponents } from "../components.ts";
 
 const SEGMENT_NAME = /^[0-9A-F]{24}$/;
 const COMMENT = "# Written by guacamole while another member needs more WAL than is configured.";

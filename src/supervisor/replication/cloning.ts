@@ -29,11 +29,11 @@ import {
   tablespacesOf,
 } from "../../postgres/tablespaces.ts";
 import type { JobProgramOptions } from "../../system/program.ts";
+import type { SupervisorComponents } from "../components.ts";
 import { requireSuccess } from "../current-task.ts";
 import { refusePledged, withNewData, withNewestEpoch, withWalEpoch } from "../failover/fencing-state.ts";
 import type { HostJob } from "../host-jobs.ts";
 import { readJson } from "../json-file.ts";
-import type { SupervisorComponents } from "../parts.ts";
 import { prepareCloneOfNewMajor } from "../site/check-major.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";

@@ -16,7 +16,7 @@ import type { ControlData } from "../../postgres/control-data.ts";
 import { type ReplayStop, replayStopArguments } from "../../postgres/replication/stop-setting.ts";
 import { willAcceptSessionsBy } from "../../postgres/wal/admits-sessions.ts";
 import { forecastRecovery, type RecoveryForecast, type WalSource } from "../../postgres/wal/read-ahead.ts";
-import type { SupervisorComponents } from "../parts.ts";
+import type { SupervisorComponents } from "../components.ts";
 import { unavailable } from "../socket/refused.ts";
 
 /**

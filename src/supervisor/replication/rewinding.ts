@@ -25,11 +25,11 @@ import {
 import { mayWorkInOtherDatabase, runRewind } from "../../postgres/replication/rewind.ts";
 import { saveLocalConfigFiles } from "../../postgres/site/source-files.ts";
 import type { JobProgramOptions, ProgramFailure } from "../../system/program.ts";
+import type { SupervisorComponents } from "../components.ts";
 import { requireSuccess } from "../current-task.ts";
 import { refusePledged, withNewestEpoch, withWalEpoch } from "../failover/fencing-state.ts";
 import type { SpareWal } from "../failover/spare-wal.ts";
 import type { HostJob } from "../host-jobs.ts";
-import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";

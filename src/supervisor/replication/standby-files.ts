@@ -25,7 +25,7 @@ import {
 import { missingContinuationPageLsn, terminateTornRecord } from "../../postgres/wal/torn-record.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { processStat } from "../../system/own-processes.ts";
-import type { SupervisorComponents } from "../parts.ts";
+import type { SupervisorComponents } from "../components.ts";
 import type { RunningPostmaster } from "../postmaster.ts";
 import { processTitle } from "../process/process-table.ts";
 import { WORKER_TITLES } from "../process/progress-watch.ts";

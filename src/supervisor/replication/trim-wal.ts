@@ -13,8 +13,8 @@ import { isStandby } from "../../postgres/data-directory.ts";
 import { oldSegments } from "../../postgres/wal/old-segments.ts";
 import { endOfWalPages } from "../../postgres/wal/wal-pages.ts";
 import { runShortProgram } from "../../system/program.ts";
+import type { SupervisorComponents } from "../components.ts";
 import { walSpaceOf } from "../parameters/wal-keep-size.ts";
-import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { unavailable } from "../socket/refused.ts";
 

@@ -9,7 +9,7 @@ import { walSizesOf } from "../../postgres/control-data.ts";
 import { compareWithSource, readLastWalSamples } from "../../postgres/site/compare-with-source.ts";
 import { probeSource } from "../../postgres/site/probe-source.ts";
 import { surveyPrimary } from "../../postgres/site/survey-primary.ts";
-import type { SupervisorComponents } from "../parts.ts";
+import type { SupervisorComponents } from "../components.ts";
 import type { Answer, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 

@@ -5,9 +5,9 @@
 import { messageOf } from "../../base/message-of.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import { surveyServer } from "../../postgres/major-upgrade/survey-server.ts";
+import type { SupervisorComponents } from "../components.ts";
 import { createArchiveForMajorVersion } from "../major-upgrade/check-archive.ts";
 import { serverOf } from "../major-upgrade/upgrade-job.ts";
-import type { SupervisorComponents } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 

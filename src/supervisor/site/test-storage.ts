@@ -33,7 +33,7 @@ import { runProgram, serverEnvironment } from "../../system/program.ts";
 import { requireMounted } from "../backup/backup-mount.ts";
 import { searchPathOfServer, whyCannotArchiveInto } from "../backup/check-archive-directory.ts";
 import { whyPgbackrestCannotBackUp } from "../backup/pgbackrest-driver.ts";
-import type { SupervisorComponents } from "../parts.ts";
+import type { SupervisorComponents } from "../components.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 
 type Request = SupervisorRequest<"try-storage">;

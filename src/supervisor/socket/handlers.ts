@@ -28,6 +28,7 @@ import {
 } from "../backup/pgbackrest-driver.ts";
 import type { RestoreTestManager } from "../backup/restore-test-manager.ts";
 import type { RestoreManager } from "../backup/restoring.ts";
+import type { SupervisorComponents } from "../components.ts";
 import type { DataWatch } from "../failover/data-watch.ts";
 import { refusePledged } from "../failover/fencing-state.ts";
 import type { LeaseManager } from "../failover/lease-manager.ts";
@@ -35,7 +36,6 @@ import type { AccessRules } from "../hba/access-rules.ts";
 import type { HostUpgrade } from "../major-upgrade/host-upgrade.ts";
 import { machineFacts, pageCacheCapacityBytes } from "../parameters/machine.ts";
 import { setRaisedWalKeepSize, walSpaceOf } from "../parameters/wal-keep-size.ts";
-import type { SupervisorComponents } from "../parts.ts";
 import type { PoolerManager } from "../pooler/pooler-manager.ts";
 import type { MemberGuard } from "../process/member-guard.ts";
 import type { Cloning } from "../replication/cloning.ts";

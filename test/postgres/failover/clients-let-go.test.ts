@@ -45,12 +45,12 @@ describePrimary((primary) => {
       return Object.entries(sessions).flatMap(([name, { pid }]) => (pids.has(String(pid)) ? [name] : []));
     };
     try {
-      expect(await server.probe.endClients("spared", WAIT_MS_MAX)).toEqual([]);
+      expect(await server.probe.terminateClients("spared", WAIT_MS_MAX)).toEqual([]);
       await untilTrue("the clients' sessions have ended", () => left().length <= 4);
       expect(left()).toEqual(["dbaOnHost", "breakGlass", "idle", "later"]);
       // Others must get in, to learn that this server is read-only.
       server.sql("ALTER ROLE app CONNECTION LIMIT 2");
-      await server.probe.endClients("spared", WAIT_MS_MAX);
+      await server.probe.terminateClients("spared", WAIT_MS_MAX);
       await untilTrue("the idle session has made room", () => left().length <= 3);
       expect(left()).toEqual(["dbaOnHost", "breakGlass", "later"]);
     } finally {

@@ -46,9 +46,9 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: ENGINE,
-        find: "    replicate(state, role);\n    beatForReads(state, role);",
+        find: "    replicate(state, role);\n    sendHeartbeatsForReads(state, role);",
         replace:
-          "    advanceCommit(state, role);\n    replicate(state, role);\n    beatForReads(state, role);",
+          "    advanceCommit(state, role);\n    replicate(state, role);\n    sendHeartbeatsForReads(state, role);",
       },
       { file: REPLICATION, find: "? state.log.stableIndex :", replace: "? state.log.last.index :" },
     ],
@@ -61,8 +61,8 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: ENGINE,
-        find: "mustSync: entries.length > 0 || state.staged !== null || hasNewTermOrVote,",
-        replace: "mustSync: state.staged !== null || hasNewTermOrVote,",
+        find: "mustSync: entries.length > 0 || state.stagedSnapshot !== null || hasNewTermOrVote,",
+        replace: "mustSync: state.stagedSnapshot !== null || hasNewTermOrVote,",
       },
     ],
     kind: "safety",
@@ -174,7 +174,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: ELECTION,
-        find: 'return state.role.kind === "leader" || state.quietTicks < state.timing.electionTicksMin;',
+        find: 'return state.role.kind === "leader" || state.ticksSinceLeaderContact < state.timing.electionTicksMin;',
         replace: 'return state.role.kind === "leader";',
       },
     ],
@@ -184,7 +184,9 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
   {
     name: "no-loyalty-after-restart",
     was: "a member that has just started owes nobody anything (braft's lease, etcd's hole)",
-    changes: [{ file: STATE, find: "quietTicks = 0;", replace: "quietTicks = 1_000;" }],
+    changes: [
+      { file: STATE, find: "ticksSinceLeaderContact = 0;", replace: "ticksSinceLeaderContact = 1_000;" },
+    ],
     kind: "liveness",
     expect: /was deposed/,
   },
@@ -274,7 +276,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: REPLICATION,
-        find: "if (!log.holds(message.previous)) {",
+        find: "if (!log.hasEntry(message.previous)) {",
         replace: "if (message.previous.index > log.last.index) {",
       },
     ],
@@ -366,9 +368,9 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: LOG,
-        find: "    this.#last = this.#floor;\n    this.#tail = [];\n    this.#tailFirst = next(index);\n    this.#stable = index;",
+        find: "    this.#last = this.#floor;\n    this.#tail = [];\n    this.#tailFirst = indexAfter(index);\n    this.#stable = index;",
         replace:
-          "    if (this.#last.index <= index) this.#last = this.#floor;\n    this.#tail = [];\n    this.#tailFirst = next(this.#last.index);\n    this.#stable = this.#last.index;",
+          "    if (this.#last.index <= index) this.#last = this.#floor;\n    this.#tail = [];\n    this.#tailFirst = indexAfter(this.#last.index);\n    this.#stable = this.#last.index;",
       },
     ],
     kind: "safety",
@@ -385,8 +387,9 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       },
       {
         file: RESTORE,
-        find: "  if (log.holds(meta)) {\n    state.commitTo(meta.index);",
-        replace: "  if (log.holds(meta) && meta.index > log.commitIndex) {\n    state.commitTo(meta.index);",
+        find: "  if (log.hasEntry(meta)) {\n    state.commitTo(meta.index);",
+        replace:
+          "  if (log.hasEntry(meta) && meta.index > log.commitIndex) {\n    state.commitTo(meta.index);",
       },
       {
         file: LOG,
@@ -424,7 +427,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: QUORUM,
-        find: "const indexes = halves(config).map(",
+        find: "const indexes = voterSetsOf(config).map(",
         replace: "const indexes = [config.voters].map(",
       },
     ],
@@ -437,7 +440,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
     changes: [
       {
         file: QUORUM,
-        find: "return halves(config).every(",
+        find: "return voterSetsOf(config).every(",
         replace: "return [config.voters].every(",
       },
     ],

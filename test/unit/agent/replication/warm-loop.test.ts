@@ -1,6 +1,6 @@
 /** The loops of a primary and of a standby, with a model of the standby's cache. */
 import { expect, test } from "bun:test";
-import { HotBlocksLoop } from "../../../../src/agent/replication/hot-list-loop.ts";
+import { HotBlocksLoop } from "../../../../src/agent/replication/hot-blocks-loop.ts";
 import { WarmLoop } from "../../../../src/agent/replication/warm-loop.ts";
 import { ok } from "../../../../src/base/result.ts";
 import type { AdjacentBlocks, FileRange } from "../../../../src/cluster/replication/hot-blocks.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { applyStateDelta, stateDeltaOf } from "../../../src/consensus/state-parts.ts";
+import { applyStateDelta, stateDeltaOf } from "../../../src/consensus/state-delta.ts";
 import { stateOf } from "../api/fixture.ts";
 
 /** As from one thread to the other. */
