@@ -39,7 +39,7 @@ export class RemovedMemberSessionsLoop extends LoopBase<RemovedMemberSessionsOpt
     return this.options.consensus.state.removed?.at(-1)?.id;
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { consensus, server, log } = this.options;
     const { removed = [] } = consensus.state;
     if (removed.length === 0) return { until: () => this.#newestRemovedId !== undefined };

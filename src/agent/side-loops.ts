@@ -24,7 +24,7 @@ export interface SideLoop {
   /**
    * Runs one iteration, and returns the pause before the next. Absent if the loop only listens or reports.
    */
-  turn?(): Promise<IterationPause> | IterationPause;
+  iterate?(): Promise<IterationPause> | IterationPause;
   /** Called at each change in consensus, including each new status of this member. */
   onChange?(): void;
   /**
@@ -257,7 +257,7 @@ export class LoopDriver implements LoopControl {
   async #iterate(): Promise<IterationPause> {
     let pause: IterationPause | null = null;
     try {
-      pause = await (this.loop.turn?.() ?? IDLE_FOREVER);
+      pause = await (this.loop.iterate?.() ?? IDLE_FOREVER);
       // The condition that ends the idle state is tested once here, so that the iteration fails if the
       // condition throws.
       if (typeof pause !== "number") pause.until();

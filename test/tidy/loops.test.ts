@@ -27,7 +27,7 @@ test.each([
   // Nearly all of its work is on certificates, which `agent` may not read.
   [
     "has a loop above the agent",
-    /wakeable-loop\.ts|\bturn(?:\(|:)/,
+    /wakeable-loop\.ts|\biterate(?:\(|:)/,
     /^(?:config|doctor|host|logging|main|recovery)\//,
     ["host/identity/certificate-manager.ts"],
   ],

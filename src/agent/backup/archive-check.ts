@@ -130,7 +130,7 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     return this.#status;
   }
 
-  turn(): IterationPause {
+  iterate(): IterationPause {
     const delayMs = this.runIteration();
     const hasArchive = () => this.options.segmentBytes() !== null;
     return hasArchive() ? delayMs : { until: hasArchive };

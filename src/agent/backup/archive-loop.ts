@@ -143,7 +143,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     return this.#status === null || check === null ? this.#status : { ...this.#status, check };
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { status } = this.options;
     const { postgres, instance } = status() ?? {};
     const hasServerChanged = () =>

@@ -82,7 +82,7 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
     if (!answer.ok) throw new Error(answer.message);
   }
 
-  async turn(): Promise<number> {
+  async iterate(): Promise<number> {
     for (const operation of this.#cancelledOperations())
       await this.driver.trackBackgroundWork(this.#cancel(operation));
     const running = this.#runningOperations();

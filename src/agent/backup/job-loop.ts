@@ -75,7 +75,7 @@ export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
     return state.members.flatMap(({ id }) => currentStatusOf(contactView, id) ?? []);
   }
 
-  turn(): IterationPause {
+  iterate(): IterationPause {
     if (!this.#shouldSchedule()) return { until: () => this.#shouldSchedule() };
     const { consensus, clock } = this.options;
     const [{ state }, statuses] = [consensus, this.#statuses()];

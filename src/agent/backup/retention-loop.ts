@@ -120,7 +120,7 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
     return `${generation} ${reign?.lineage?.timeline} ${operations.at(-1)?.id} ${running} ${unconfirmed?.length}`;
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     if (this.#isActive()) return this.#runOrJoinRound();
     [this.#status, this.#failures, this.#archiveLookupProblems] = [[], [], []];
     this.#blockedSinceMs.clear();

@@ -81,7 +81,7 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
     return task === null ? "" : JSON.stringify([task, recordedStanza(state, task.tool.stanza)]);
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const task = this.#currentTask();
     const key = JSON.stringify(task);
     const untilTaskChanges = { until: () => JSON.stringify(this.#currentTask()) !== key };

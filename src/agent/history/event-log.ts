@@ -65,7 +65,7 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
    */
   #leaderless: { readonly sinceMs: number; isLogged: boolean } | null = null;
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { consensus, selfId, lineOfEvent, linesOfChange } = this.options;
     const { appliedIndex } = consensus;
     const events = await consensus.readEvents(this.#lastEventId, EVENTS_PER_READ);

@@ -126,7 +126,7 @@ export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements
     this.#connection?.close();
   }
 
-  async turn(): Promise<number> {
+  async iterate(): Promise<number> {
     try {
       await this.#sendLostCount();
       await this.#sendQueued();

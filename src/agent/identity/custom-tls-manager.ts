@@ -223,7 +223,7 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
     return (this.#isPasswordNeeded && this.#whyPasswordIsDeferred === null) || sharedSecretOf(state) !== null;
   }
 
-  async turn(): Promise<number> {
+  async iterate(): Promise<number> {
     this.#whyPasswordIsDeferred = await this.#whyNotRequirePassword();
     await this.#sendToSupervisor();
     // The password is set first, because the standbys reconnect as soon as the cluster state says that this

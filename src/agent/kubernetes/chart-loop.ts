@@ -78,7 +78,7 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
       : [];
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     if (!isReadyLeader(this.options)) {
       [this.#problems, this.#failedAttempt, this.#unrecordedSections] = [[], null, []];
       return { until: () => isReadyLeader(this.options) };

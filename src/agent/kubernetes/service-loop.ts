@@ -89,7 +89,7 @@ export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoo
     return { ...snapshot, term: snapshot.raft.term, isWritable: writability(snapshot).isWritable };
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     if (!isReadyLeader(this.options)) {
       [this.#lastSlice, this.#failures, this.#problem] = [null, 0, null];
       return { until: () => isReadyLeader(this.options) };

@@ -51,7 +51,7 @@ export function addressLoop(
       ? addresses
       : null;
   };
-  const turn = async (): Promise<IterationPause> => {
+  const iterate = async (): Promise<IterationPause> => {
     const addresses = addressesToReport();
     if (addresses === null) return { until: () => addressesToReport() !== null };
     if (consensus.raft.leaderId === null) {
@@ -65,7 +65,7 @@ export function addressLoop(
     log.info("member.moved", { ...addresses });
     return 0;
   };
-  return { name: "addresses", retryMs: RETRY_MS, iterationOnStop: "leave", turn };
+  return { name: "addresses", retryMs: RETRY_MS, iterationOnStop: "leave", iterate };
 }
 
 /**

@@ -63,7 +63,7 @@ export class ShutdownLoop extends LoopBase<ShutdownLoopOptions> implements SideL
       : ({ ending: { step: this.#shutdown.step }, isNoLoadBalance: true } as const);
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     if (!this.#isShutdownAnnounced) return IDLE_FOREVER;
     const before = this.#shutdown;
     const needsMemberDecision = before?.step === "handing-over" || before?.step === "in-turn";

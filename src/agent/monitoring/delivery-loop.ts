@@ -39,7 +39,7 @@ export class DeliveryLoop extends LoopBase<DeliveryLoopOptions> implements SideL
     this.#stop.abort();
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { receiver, events, majority, log } = this.options;
     const { id, kind } = receiver;
     const pending = this.#nextMajorityNotification() ?? (await events.next());

@@ -53,7 +53,7 @@ export class MajorityWatch extends LoopBase<MajorityWatchOptions> implements Sid
     this.#save({ ...this.#saved, waiting });
   }
 
-  turn(): IterationPause {
+  iterate(): IterationPause {
     const { consensus, clock } = this.options;
     const isLeaderless = () => consensus.raft.leaderId === null;
     const snapshot = snapshotOf(this.options);

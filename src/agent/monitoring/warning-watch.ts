@@ -38,7 +38,7 @@ export class WarningWatch extends LoopBase<WarningWatchOptions> implements SideL
     return isReadyLeader(this.options) && this.options.consensus.state.featureLevel >= NOTIFYING_LEVEL;
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     if (!this.#shouldRecordWarnings()) {
       this.#differsSinceMs = new Map();
       return { until: () => this.#shouldRecordWarnings() };

@@ -145,7 +145,7 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     );
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     if (!this.#hasWork) return { until: () => this.#hasWork };
     const { serverLog, clock } = this.options;
     if (this.#position === undefined) this.#position = serverLog.storedPosition();

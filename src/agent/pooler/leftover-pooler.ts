@@ -13,5 +13,5 @@ export function removeLeftoverPooler(supervisor: SupervisorPort): SideLoop {
     await supervisor.request({ kind: "end-pooler" });
     return IDLE_FOREVER;
   };
-  return { name: "left-pooler", needsPostgres: true, turn: iterate };
+  return { name: "left-pooler", needsPostgres: true, iterate };
 }

@@ -201,7 +201,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     });
   }
 
-  async turn(): Promise<number> {
+  async iterate(): Promise<number> {
     const previousSettingsId = this.#report?.settingsId;
     const problem = await this.#configureSupervisor().catch(
       (error: unknown) => `the supervisor did not report the pooler's state: ${messageOf(error)}`,

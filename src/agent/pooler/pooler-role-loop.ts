@@ -75,7 +75,7 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
     return this.#mayRoleExist && servesWrites(this.options);
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { consensus, role } = this.options;
     // This is also checked before the change is proposed, because the change may remove the cluster's last
     // pooler.

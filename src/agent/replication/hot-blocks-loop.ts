@@ -68,7 +68,7 @@ export class HotBlocksLoop extends LoopBase<HotBlocksLoopOptions> implements Sid
     return this.#list?.parts.slice(index, index + FILE_RANGES_PER_BATCH_MAX) ?? [];
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { supervisor, probe, listBuffers, clock } = this.options;
     if (!this.#shouldList) {
       this.#list = null;

@@ -59,7 +59,7 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
     return `${generation} ${reign?.epoch} ${reign?.fence === null} ${reign?.lineage?.timeline}`;
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const isLogicalEnabled = wantsLogicalSlots(this.options.consensus.state);
     const primary = this.#primarySlots();
     const mayHaveUnsyncedSlots = this.#mayHaveUnsyncedSlots();

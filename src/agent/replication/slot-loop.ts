@@ -68,7 +68,7 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
     return String(this.options.consensus.state.generation);
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { state } = this.options.consensus;
     const names = slotNames(state);
     if (membersWithRetentionSlots(state).length > 0) this.#mayHaveRetentionSlots = true;

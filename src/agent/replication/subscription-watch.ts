@@ -117,7 +117,7 @@ export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implem
     return this.options.catalog.close();
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { consensus, clock } = this.options;
     const isPrimary = () => servesWrites(this.options);
     if (!isPrimary()) {

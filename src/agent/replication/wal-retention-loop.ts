@@ -163,7 +163,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
     return this.#mayTrim() && this.#walOnDiskBytes > mostBytes;
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const settings = await this.#askSettings();
     if (settings === null) {
       this.#status = null;

@@ -90,7 +90,7 @@ export class WarmLoop extends LoopBase<WarmLoopOptions> implements SideLoop {
     return this.#primaryHotBlockList?.listedAt ?? "";
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const offeredList = this.#primaryHotBlockList;
     if (offeredList === null) {
       this.#cacheStatus = null;

@@ -99,7 +99,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
       if (!breakGlass.some((grant) => grant.id === id)) this.#grantKnownOpenSinceMs.delete(id);
   }
 
-  async turn(): Promise<number> {
+  async iterate(): Promise<number> {
     this.#trackOpenGrants();
     const { breakGlass = [] } = this.options.consensus.state;
     const [changeKey, nowMs] = [this.#changeKey(), this.options.clock.nowMs()];

@@ -232,7 +232,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     return this.options.catalog.close();
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { consensus } = this.options;
     if (!servesWrites(this.options)) {
       this.#pausedSubscriptions = null;

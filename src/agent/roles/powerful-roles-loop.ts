@@ -42,7 +42,7 @@ export class PowerfulRolesLoop extends LoopBase<PowerfulRolesLoopOptions> implem
     return this.options.catalog.close();
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { consensus, catalog } = this.options;
     const shouldRun = () =>
       servesWrites(this.options) &&

@@ -54,7 +54,7 @@ export class LimitsLoop extends LoopBase<LimitsLoopOptions> implements SideLoop 
     );
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { asOwner: callOwnApi, clock, consensus } = this.options;
     const step = this.#nextStep;
     if (step === null || step.kind === "wait") {

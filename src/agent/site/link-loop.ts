@@ -160,7 +160,7 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
       : null;
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { consensus, clock } = this.options;
     const link = this.#link;
     const message = link === null ? null : siteMessageOf(consensus);

@@ -51,7 +51,7 @@ export class LinkRoleLoop extends LoopBase<LinkRoleLoopOptions> implements SideL
     return `${reign?.epoch} ${link?.secret}`;
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { consensus, role, log } = this.options;
     const isLinked = consensus.state.link != null;
     if (isLinked) this.#pendingSessionChecks = SESSION_CHECKS_AFTER_UNLINK;

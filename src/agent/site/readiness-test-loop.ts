@@ -116,7 +116,7 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
     return JSON.stringify([state.generation, this.#isPrimarySiteResponsive, hosts]);
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     if (!this.#isActive) {
       [this.#requirements, this.#lastStorageTest, this.#lastChecks] = [null, null, null];
       return { until: () => this.#isActive };

@@ -100,7 +100,7 @@ export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoo
     return canWait || isStandbyLeaderCloning ? "calm" : "helping";
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { state } = this.options.consensus;
     const source = sourceOf(state);
     if (state.following == null || source === null || this.#probeMode() === null) {

@@ -50,7 +50,7 @@ export class UnlinkedSitesLoop extends LoopBase<LinkLoopOptions> implements Side
     return isReadyLeader(this.options) ? removedLinksOf(this.options.consensus.state) : [];
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const removedLinks = this.#removedLinks;
     if (removedLinks.length === 0) {
       this.#writingUnlinkedSites.clear();

@@ -108,7 +108,7 @@ export class ConnectionShortageWatch extends LoopBase<ConnectionShortageWatchOpt
       : claims;
   }
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { selfId, consensus, status, server, log } = this.options;
     const isPrimary = () => status()?.postgres.kind === "primary";
     const claims = () => this.#capacityAwaitedByMembers();

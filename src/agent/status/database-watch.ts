@@ -75,7 +75,7 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
     return this.#failingDatabases().join("\n");
   }
 
-  async turn(): Promise<number> {
+  async iterate(): Promise<number> {
     const { server, clock, status } = this.options;
     if (!acceptsSessions(status()?.postgres)) return BASE_INTERVAL_MS;
     if (clock.nowMs() - this.#listedAtMs >= LIST_INTERVAL_MS) await this.#listDatabases();

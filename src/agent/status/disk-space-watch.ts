@@ -111,7 +111,7 @@ export class DiskSpaceWatch extends LoopBase<DiskSpaceWatchOptions> implements S
     return this.options.consensus.raft.isDiskFull === true ? "full" : "";
   }
 
-  turn(): number {
+  iterate(): number {
     for (const lane of this.#directoryGroups)
       if (!lane.isBusy) void this.driver.trackBackgroundWork(this.#checkDirectoryGroup(lane));
     return this.#lowDisks.size === 0 ? CHECK_INTERVAL_MS : LOW_DISK_INTERVAL_MS;

@@ -70,7 +70,7 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     if (this.#hasNoticeInputChanged) this.#wake();
   }
 
-  turn(): number {
+  iterate(): number {
     const { supervisor, clock, state } = this.options;
     const nowMs = clock.nowMs();
     const { timing } = state().spec;

@@ -61,7 +61,7 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
   #lastStream: { readonly stream: string; areSlotsClear: boolean } | null = null;
   #idleSince: IdleSinceBySlot = new Map();
 
-  async turn(): Promise<IterationPause> {
+  async iterate(): Promise<IterationPause> {
     const { local } = this.options;
     if (local === null) return IDLE_FOREVER;
     if (this.#isPrimary()) return this.#watchPrimary(local);

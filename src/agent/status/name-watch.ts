@@ -93,7 +93,7 @@ export class HostNameWatch extends LoopBase<HostNameWatchOptions> implements Sid
   }
 
   /** Starts the look-ups without waiting for them, so a name that hangs delays no other. */
-  turn(): IterationPause {
+  iterate(): IterationPause {
     const { selfId, consensus, known, rememberAddresses: keep } = this.options;
     const { members, following, link } = consensus.state;
     const hasData = members.some(({ id, kind }) => id === selfId && kind === "data");

@@ -27,7 +27,7 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
    */
   readonly loops: readonly SideLoop[] = [
     this.options.names,
-    { name: "upstream-trial", iterationOnStop: "leave", turn: () => this.#testUpstream() },
+    { name: "upstream-trial", iterationOnStop: "leave", iterate: () => this.#testUpstream() },
     this.#horizon,
     { name: "obstacles", reports: () => ({ obstacles: this.status }) },
   ];

@@ -143,7 +143,7 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
   }
 
   /** @returns the milliseconds until the next check. */
-  async turn(): Promise<number> {
+  async iterate(): Promise<number> {
     await this.check();
     return this.options.cluster().authorityChange == null ? CHECK_INTERVAL_MS : ROTATION_CHECK_INTERVAL_MS;
   }

@@ -273,7 +273,7 @@ export const HANDLERS = {
 
   "cancel-work": ({ jobs }, { operationId }) => jobs.cancel(operationId),
 
-  "begin-rehearsal": async ({ restoreTests: restoreTests }, { rehearsal: restoreTest, place }) => {
+  "begin-rehearsal": async ({ restoreTests }, { rehearsal: restoreTest, place }) => {
     const { operationId, backup, point } = restoreTest;
     const reportFields = { operationId, backup: backup.name, backupAtMs: backup.endedAtMs };
     restoreTests.begin(
@@ -283,15 +283,15 @@ export const HANDLERS = {
     );
     return { rehearsal: restoreTests.report };
   },
-  "describe-rehearsal": async ({ restoreTests: restoreTests }) => ({ rehearsal: restoreTests.report }),
+  "describe-rehearsal": async ({ restoreTests }) => ({ rehearsal: restoreTests.report }),
 
-  "begin-look-back": ({ temporaryCopies: temporaryCopies }, { operationId, place, ...work }) => {
+  "begin-look-back": ({ temporaryCopies }, { operationId, place, ...work }) => {
     const target = work.copy && `${work.copy.target.kind} ${work.copy.target.value}`.trim();
     temporaryCopies.begin(work, { operationId, ...(target && { target }) }, place);
     return { report: temporaryCopies.report };
   },
-  "describe-look-back": ({ temporaryCopies: temporaryCopies }) => ({ report: temporaryCopies.report }),
-  "close-look-back": ({ temporaryCopies: temporaryCopies }) =>
+  "describe-look-back": ({ temporaryCopies }) => ({ report: temporaryCopies.report }),
+  "close-look-back": ({ temporaryCopies }) =>
     temporaryCopies.close().then(() => ({ report: temporaryCopies.report })),
 
   "begin-upgrade-step": ({ upgrading }, request) => upgrading.begin(request),

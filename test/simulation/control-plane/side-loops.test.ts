@@ -9,10 +9,10 @@ test("failovers complete, and the cluster heals, while side loops fail on every 
     throw new Error("planted");
   };
   using _ = spyOn(MemberProcess, "moreLoops").mockImplementation(() => [
-    { name: "turns", turn: fail },
+    { name: "turns", iterate: fail },
     { name: "listens", onChange: fail },
     { name: "reports", reports: fail },
-    { name: "rests", turn: () => ({ until: fail }) },
+    { name: "rests", iterate: () => ({ until: fail }) },
   ]);
   let failovers = 0;
   for (let seed = 1; seed <= 4; seed += 1) {

@@ -86,7 +86,7 @@ class Host {
   }
 
   /** Turns once more, as after the time that the loop asked for. */
-  async turn(): Promise<void> {
+  async iterate(): Promise<void> {
     const wake = this.#wake;
     this.#wake = null;
     if (wake === null) this.driver.start(this.fake.ports.consensus());
@@ -118,9 +118,9 @@ afterEach(async () => {
 });
 
 test("the supervisor guards the grant before the role is created", async () => {
-  await host.turn();
+  await host.iterate();
   expect(host.done).toEqual(["guard"]);
-  await host.turn();
+  await host.iterate();
   expect(host.done).toEqual(["guard", "open guacamole_bg_1"]);
   expect(host.loop.reports().breakGlass).toMatchObject({ grants: [{ id: "g1" }], problem: null });
 });
@@ -128,8 +128,8 @@ test("the supervisor guards the grant before the role is created", async () => {
 test("a role that cannot be removed does not prevent a new grant, and is reported", async () => {
   host.roles = [{ name: "guacamole_bg_old", isOpen: true, validUntilMs: null }];
   host.failing = "close guacamole_bg_old";
-  await host.turn();
-  await host.turn();
+  await host.iterate();
+  await host.iterate();
   expect(host.done).toEqual([
     "guard",
     "close guacamole_bg_old",
@@ -143,7 +143,7 @@ test("roles that gained superuser power meanwhile are reported once, however oft
   host.roles = [{ name: "guacamole_bg_old", isOpen: true, validUntilMs: null }];
   host.leftBehind = ["evil"];
   host.failing = "close guacamole_bg_old";
-  for (let turns = 0; turns < 3; turns += 1) await host.turn();
+  for (let turns = 0; turns < 3; turns += 1) await host.iterate();
   const noted = host.fake.commands.map(({ id, change }) => [id, change.kind]);
   expect(new Set(noted.map(String)).size).toBe(1);
   expect(host.fake.commands[0]).toMatchObject({
@@ -155,8 +155,8 @@ test("roles that gained superuser power meanwhile are reported once, however oft
 
 test("no role is created if the supervisor is too old to guard it, and the member says why", async () => {
   host.guarded = null;
-  await host.turn();
-  await host.turn();
+  await host.iterate();
+  await host.iterate();
   expect(host.done).toEqual([]);
   expect(host.loop.reports().breakGlass?.problem).toContain(wording("older-release"));
 });

@@ -43,7 +43,7 @@ function started(clock: CountingClock, eventIdAtStart: number, record: FailoverR
   /** The lines of one turn. */
   const turn = async (now = record) => {
     cluster.state = { ...cluster.state, failovers: [now] };
-    await loop.turn();
+    await loop.iterate();
     return lines.splice(0);
   };
   return { cluster, turn };

@@ -45,7 +45,7 @@ function standbyWith(slots: Record<string, number>, isHeeded = true) {
     },
   } as unknown as HorizonWatchOptions);
   const turns = async (count: number) => {
-    for (let turn = 0; turn < count; turn += 1) await watch.turn();
+    for (let turn = 0; turn < count; turn += 1) await watch.iterate();
   };
   return { world, observations, watch, turns };
 }

@@ -36,15 +36,15 @@ function running(clock: CountingClock, loop: SideLoop) {
 }
 
 test.each<[string, (mayFail: () => void) => Omit<SideLoop, "name">]>([
-  ["a turn", (mayFail) => ({ turn: () => mayFail() ?? IDLE_FOREVER })],
+  ["a turn", (mayFail) => ({ iterate: () => mayFail() ?? IDLE_FOREVER })],
   ["a listener", (mayFail) => ({ onChange: mayFail })],
   ["the text that wakes it", (mayFail) => ({ wakeKey: () => mayFail() ?? "" })],
-  ["the end of its rest", (mayFail) => ({ turn: () => ({ until: () => mayFail() ?? false }) })],
+  ["the end of its rest", (mayFail) => ({ iterate: () => ({ until: () => mayFail() ?? false }) })],
   ["its report", (mayFail) => ({ reports: () => mayFail() ?? {} })],
   [
     "work beside a turn",
     (mayFail) => ({
-      turn() {
+      iterate() {
         void this.driver?.trackBackgroundWork(Promise.resolve().then(mayFail));
         return 1_000;
       },
@@ -56,7 +56,7 @@ test.each<[string, (mayFail: () => void) => Omit<SideLoop, "name">]>([
       let finish: (() => void) | null = null;
       let turns = 0;
       return {
-        turn() {
+        iterate() {
           turns += 1;
           const isDue = turns % 3 === 2;
           if (isDue) finish?.();
@@ -92,7 +92,7 @@ test("the pause doubles up to its limit, and begins anew after a success", async
   using clock = new CountingClock(0);
   const times: number[] = [];
   const turn = () => (times.push(clock.nowMs() / 1_000) === 6 ? 1_000 : fail());
-  const { logged, pass } = running(clock, { name: "odd", turn });
+  const { logged, pass } = running(clock, { name: "odd", iterate: turn });
   await pass(21);
   expect(times).toEqual([0, 1, 3, 7, 12, 17, 18, 19, 21]);
   // The same problem so soon is no news.
@@ -102,7 +102,7 @@ test("the pause doubles up to its limit, and begins anew after a success", async
 test("a loop that needs PostgreSQL leaves it to the warnings of PostgreSQL, and shows no password", async () => {
   using clock = new CountingClock(0);
   const turn = () => fail("host=db password=secret");
-  const { failing, pass } = running(clock, { name: "odd", needsPostgres: true, turn });
+  const { failing, pass } = running(clock, { name: "odd", needsPostgres: true, iterate: turn });
   await pass(11);
   expect(failing(status("m1", { postgres: { kind: "absent" } }))).toEqual([]);
   expect(failing({ ...WELL, entry: { why: "locked out", remedy: "" } })).toEqual([]);
@@ -119,7 +119,7 @@ test.each([
   const { logged, stop } = running(clock, {
     name: "odd",
     ...(atStop === undefined ? {} : { iterationOnStop: atStop }),
-    turn: async () => {
+    iterate: async () => {
       await clock.sleep(1_000);
       steps.push("turned");
       return fail("its connection is closed");

@@ -56,7 +56,7 @@ test("a member that finds no leader has its addresses reported by one that has o
     reports.push(report);
     return report;
   });
-  await addressLoop({ ...ownMember(alone.consensus), selfId: id("m2") }, () => MOVED).turn?.();
+  await addressLoop({ ...ownMember(alone.consensus), selfId: id("m2") }, () => MOVED).iterate?.();
   await Promise.all(reports);
   expect(reports).toHaveLength(1);
   expect(alone.proposed).toEqual([]);

@@ -66,7 +66,7 @@ test.each([
     });
     let isBroken = true;
     for (const loop of loops)
-      loop.turn = () => (isBroken ? Promise.reject(new Error(`planted in ${loop.name}.`)) : IDLE_FOREVER);
+      loop.iterate = () => (isBroken ? Promise.reject(new Error(`planted in ${loop.name}.`)) : IDLE_FOREVER);
     const told = () => {
       const snapshot = snapshotOf({ ...common, newId: never, status: () => memberLoop.status });
       return findWarnings(snapshot, new Date(NOW_MS).toISOString()).filter(({ text }) =>

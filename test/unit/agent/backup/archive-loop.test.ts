@@ -34,7 +34,7 @@ async function turns(known: { readonly lastWal?: string | null }, ...archivers: 
     backupTool: null,
     checkedStore: { read: () => null, write: () => {} },
   });
-  while (archivers.length > 0) await loop.turn();
+  while (archivers.length > 0) await loop.iterate();
   return { notes, askCount };
 }
 

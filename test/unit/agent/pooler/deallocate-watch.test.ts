@@ -107,7 +107,7 @@ async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = 7) {
   const look = (text = "", afterMs = 1_000, path = file) => {
     appendFileSync(path, text);
     given.nowMs += afterMs;
-    return watch.turn();
+    return watch.iterate();
   };
   await look();
   return {

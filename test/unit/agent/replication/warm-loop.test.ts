@@ -70,30 +70,30 @@ test("an idle primary lists once, and a standby that has everything reads nothin
   const { seen, lister, reader } = world(128);
   for (const turnover of [0, 5, 9]) {
     seen.turnover = turnover;
-    await lister.turn();
-    await reader.turn();
+    await lister.iterate();
+    await reader.iterate();
     seen.nowMs += 60_000;
   }
   expect([seen.lists, seen.reads.length]).toEqual([1, 3 * 128]);
   seen.turnover = 1_000;
-  await lister.turn();
+  await lister.iterate();
   expect(seen.lists).toBe(2);
 });
 
 test("a standby reads the hottest blocks first, at its pace and within its memory", async () => {
   const { seen, lister, reader } = world(2, 4 * BLOCK);
-  await lister.turn();
-  await reader.turn();
+  await lister.iterate();
+  await reader.iterate();
   expect([seen.reads, seen.nowMs]).toEqual([["f0:0", "f1:0", "f0:1"], 3]);
   expect(reader.reports().cache).toMatchObject({ cachedBytes: 3 * BLOCK, isMemoryShort: true });
 });
 
 test("after an eviction, cached blocks are read again only now and then", async () => {
   const { seen, cached, lister, reader } = world(1);
-  await lister.turn();
+  await lister.iterate();
   const readsAfterEviction = async () => {
     cached.set("f0", 3);
-    await reader.turn();
+    await reader.iterate();
     return seen.reads.splice(0);
   };
   expect(await readsAfterEviction()).toEqual(["f0:0", "f0:1", "f0:2"]);
@@ -102,10 +102,10 @@ test("after an eviction, cached blocks are read again only now and then", async 
 
 test("a promoted standby finishes only the hottest tier", async () => {
   const { seen, consensus, lister, reader } = world(2);
-  await lister.turn();
+  await lister.iterate();
   seen.onRead = () => {
     consensus.state = { ...STATE, reign: reign({ primaryId: id("m2") }) };
   };
-  await reader.turn();
+  await reader.iterate();
   expect([seen.reads, reader.reports().cache]).toEqual([["f0:0", "f1:0"], null]);
 });

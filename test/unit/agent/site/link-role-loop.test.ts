@@ -16,9 +16,9 @@ test("a standby's member that starts after an unlink ends the other site's sessi
     status: () => status,
     role: { ensure: unused, drop: unused, close: unused, terminateSessions: async () => ++looks === 1 },
   });
-  for (let turn = 0; turn < 5; turn += 1) await loop.turn();
+  for (let turn = 0; turn < 5; turn += 1) await loop.iterate();
   status = statusOf(M2, STANDBY);
-  for (let turn = 0; turn < 5; turn += 1) await loop.turn();
+  for (let turn = 0; turn < 5; turn += 1) await loop.iterate();
   // One finds a session, two find none, and then it rests.
   expect(looks).toBe(3);
 });

@@ -42,7 +42,7 @@ function watching(host: string) {
     canUseAddresses: () => true,
   });
   const answer = (addresses: readonly string[] | null) => {
-    watch.turn();
+    watch.iterate();
     questions.shift()?.(addresses);
     return settled();
   };
@@ -55,7 +55,7 @@ function watching(host: string) {
 
 test.each(["10.0.0.2", "[fd00::2]"])("the address %s is not looked up, and sets no timer", (host) => {
   const { watch, questions } = watching(host);
-  expect(watch.turn()).not.toHaveProperty("atMostMs");
+  expect(watch.iterate()).not.toHaveProperty("atMostMs");
   expect(questions).toEqual([]);
 });
 
@@ -74,7 +74,7 @@ test("a name keeps its addresses when it fails, and their order when it rotates"
 test("a look-up that hangs is not repeated, the pooler stops waiting first, and a late answer counts", async () => {
   const { watch, questions, answer, wait } = watching("db2");
   await answer(["10.0.0.2"]);
-  watch.turn();
+  watch.iterate();
   expect(watch.fallbackAddressesOf("db2")).toBeUndefined();
   await wait();
   expect([watch.fallbackAddressesOf("db2"), watch.unresolved]).toEqual([["10.0.0.2"], []]);

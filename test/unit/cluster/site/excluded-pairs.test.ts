@@ -109,7 +109,7 @@ async function startCertified(state: ClusterState, storedPassword = "word") {
     storedVerifier: () => memberVerifierOf(storedPassword),
     terminateOtherSiteSessions: async () => false,
   });
-  await keeper.turn();
+  await keeper.iterate();
   const [why = null] =
     keeper.addTo({ problems: [] as readonly string[] } as CertificatesStatus)?.problems ?? [];
   return { isUsed: consensus.state.members.some(({ asksPassword }) => asksPassword), why };

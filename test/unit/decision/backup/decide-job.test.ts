@@ -70,7 +70,7 @@ class Story {
   }
 
   /** Begins what is due. @returns its cause and type, or why nothing is begun. */
-  turn(afterMs = 0, job: Job = "backup"): string {
+  iterate(afterMs = 0, job: Job = "backup"): string {
     this.nowMs += afterMs;
     const { state, statuses, lastingGap, nowMs: nowWallMs } = this;
     const decision = decideJob({ state, statuses, lastingGap, nowWallMs }, job);
@@ -144,15 +144,15 @@ class Story {
 
 function backedUp(backups = DAILY): Story {
   const story = new Story(backups);
-  expect(story.turn()).toBe("first full");
+  expect(story.iterate()).toBe("first full");
   return story.end();
 }
 
 test("the first backup begins at once, unless a member sees one", () => {
-  expect(backedUp().turn(HOUR)).toBe("not-due");
+  expect(backedUp().iterate(HOUR)).toBe("not-due");
   const story = new Story();
   story.check = { ...CHECK, newestBackupAtMs: NOON - DAY };
-  expect([story.turn(), story.turn(14 * HOUR), story.turn()]).toEqual([
+  expect([story.iterate(), story.iterate(14 * HOUR), story.iterate()]).toEqual([
     "not-due",
     "schedule full",
     "not-due",
@@ -163,16 +163,20 @@ test("a backup follows a change of the major without a schedule, until one has s
   const story = backedUp();
   story.set({});
   expect(story.changeMajor().state.jobs?.backup?.succeeded).toBeUndefined();
-  expect([story.turn(), story.end("failed").turn(), story.warnings]).toEqual([
+  expect([story.iterate(), story.end("failed").iterate(), story.warnings]).toEqual([
     "major full",
     "not-due",
     ["backup-failed"],
   ]);
-  expect([story.turn(HOUR), story.end().turn(DAY), story.warnings]).toEqual(["major full 2", "not-due", []]);
+  expect([story.iterate(HOUR), story.end().iterate(DAY), story.warnings]).toEqual([
+    "major full 2",
+    "not-due",
+    [],
+  ]);
 });
 
 test("none follows it in a cluster that had none", () => {
-  expect(new Story({}).changeMajor().turn()).toBe("not-due");
+  expect(new Story({}).changeMajor().iterate()).toBe("not-due");
 });
 
 test("what was checked of one major's archive says nothing of the next, under the same command", () => {
@@ -183,7 +187,7 @@ test("what was checked of one major's archive says nothing of the next, under th
 
 test("a time that passes during a backup gets its own afterwards", () => {
   const story = new Story();
-  expect([story.turn(), story.turn(DAY), story.end().turn()]).toEqual([
+  expect([story.iterate(), story.iterate(DAY), story.end().iterate()]).toEqual([
     "first full",
     "running",
     "schedule full",
@@ -194,46 +198,52 @@ test("a new schedule makes up no time from before it", () => {
   const story = backedUp();
   story.nowMs += 5 * HOUR;
   story.set({ schedule: { full: "0 14 * * *" } });
-  expect(story.turn()).toBe("not-due");
+  expect(story.iterate()).toBe("not-due");
 });
 
 test("a failed backup is tried again ever more rarely, and its type is not forgotten", () => {
   const story = backedUp({ schedule: { full: "0 2 * * *", incremental: "0 3 * * *" } });
-  expect(story.turn(14 * HOUR)).toBe("schedule full");
-  expect([story.end("failed").turn(9 * SECOND), story.turn(SECOND)]).toEqual(["not-due", "schedule full 2"]);
-  expect([story.end("failed").turn(39 * SECOND), story.turn(SECOND)]).toEqual(["not-due", "schedule full 3"]);
+  expect(story.iterate(14 * HOUR)).toBe("schedule full");
+  expect([story.end("failed").iterate(9 * SECOND), story.iterate(SECOND)]).toEqual([
+    "not-due",
+    "schedule full 2",
+  ]);
+  expect([story.end("failed").iterate(39 * SECOND), story.iterate(SECOND)]).toEqual([
+    "not-due",
+    "schedule full 3",
+  ]);
   expect(story.end("failed").warnings).toEqual(["backup-failed"]);
   story.nowMs += HOUR;
-  expect([story.warnings, story.turn()]).toEqual([["backup-failed", "backup-overdue"], "schedule full"]);
-  expect([story.end().warnings, story.turn(HOUR)]).toEqual([[], "not-due"]);
+  expect([story.warnings, story.iterate()]).toEqual([["backup-failed", "backup-overdue"], "schedule full"]);
+  expect([story.end().warnings, story.iterate(HOUR)]).toEqual([[], "not-due"]);
 });
 
 test("a backup that an operator has cancelled is no failure, and is not begun again", () => {
   const story = new Story();
-  story.turn();
+  story.iterate();
   story.commit({ kind: "cancel-host-operation", operationId: "backup-1" });
-  expect([story.end("failed").warnings, story.turn(HOUR)]).toEqual([[], "not-due"]);
+  expect([story.end("failed").warnings, story.iterate(HOUR)]).toEqual([[], "not-due"]);
 });
 
 test("each restore is followed by one backup that began after it", () => {
   const story = backedUp();
-  expect([story.restore().turn(), story.restore().end().turn(), story.end().turn()]).toEqual([
+  expect([story.restore().iterate(), story.restore().end().iterate(), story.end().iterate()]).toEqual([
     "restore full",
     "restore full",
     "not-due",
   ]);
-  expect(story.restore().turn()).toBe("restore full");
+  expect(story.restore().iterate()).toBe("restore full");
 });
 
 test("a gap and a new tablespace each cost one backup, also if that does not help", () => {
   const story = backedUp();
   story.lastingGap = "000000010000000000000007";
-  expect([story.turn(), story.end().turn()]).toEqual(["gap full", "not-due"]);
+  expect([story.iterate(), story.end().iterate()]).toEqual(["gap full", "not-due"]);
   story.lastingGap = null;
   story.check = { ...CHECK, lacksTablespace: true };
-  expect([story.turn(), story.end().turn()]).toEqual(["tablespace full", "not-due"]);
+  expect([story.iterate(), story.end().iterate()]).toEqual(["tablespace full", "not-due"]);
   story.check = { ...CHECK, lacksTablespace: true, tablespaceMark: "with a second one" };
-  expect([story.turn(), story.end().turn()]).toEqual(["tablespace full", "not-due"]);
+  expect([story.iterate(), story.end().iterate()]).toEqual(["tablespace full", "not-due"]);
 });
 
 test("a gap counts only by a member that has seen the last backup", () => {
@@ -249,9 +259,9 @@ test("a gap counts only by a member that has seen the last backup", () => {
 
 test("a clock that was a year ahead keeps no backup off", () => {
   const story = backedUp();
-  expect(story.turn(365 * DAY)).toBe("schedule full");
+  expect(story.iterate(365 * DAY)).toBe("schedule full");
   story.end().nowMs = NOON + HOUR;
-  expect([story.turn(13 * HOUR), story.end().turn(), story.turn(DAY)]).toEqual([
+  expect([story.iterate(13 * HOUR), story.end().iterate(), story.iterate(DAY)]).toEqual([
     "schedule full",
     "not-due",
     "schedule full",
@@ -293,8 +303,8 @@ test.each([
 
 test("a rehearsal waits for the backup of its time, and is given up after three failures", () => {
   const story = backedUp({ ...DAILY, rehearsal: { schedule: "0 2 * * *" } });
-  const rehearse = (afterMs: number) => story.turn(afterMs, "rehearsal");
-  expect([story.turn(14 * HOUR), rehearse(0)]).toEqual(["schedule full", "backup-first"]);
+  const rehearse = (afterMs: number) => story.iterate(afterMs, "rehearsal");
+  expect([story.iterate(14 * HOUR), rehearse(0)]).toEqual(["schedule full", "backup-first"]);
   story.end();
   const attempts = [1, 2, 3].map(() => [rehearse(60 * SECOND), story.end("failed", "rehearsal")][0]);
   expect([...attempts, rehearse(HOUR)]).toEqual(["schedule", "schedule 2", "schedule 3", "not-due"]);
@@ -315,9 +325,11 @@ test("schedules are read as in crontab", () => {
 test("a backup that a rehearsal could not recover is marked until it passes one, and one new backup follows", () => {
   const story = backedUp({ ...DAILY, rehearsal: { schedule: "@weekly" } });
   const marked = () => story.state.jobs?.rehearsal?.faults?.map(({ backup }) => backup);
-  expect(story.rehearse({ backup: "a", backupAtMs: 1, fault: "contents" }).turn(SECOND)).toBe("not-due");
-  expect(story.rehearse({ backup: "b", backupAtMs: 2, fault: "files" }).turn(SECOND)).toBe("rehearsal full");
-  expect(story.end().turn(SECOND)).toBe("not-due");
+  expect(story.rehearse({ backup: "a", backupAtMs: 1, fault: "contents" }).iterate(SECOND)).toBe("not-due");
+  expect(story.rehearse({ backup: "b", backupAtMs: 2, fault: "files" }).iterate(SECOND)).toBe(
+    "rehearsal full",
+  );
+  expect(story.end().iterate(SECOND)).toBe("not-due");
   story.rehearse({ backup: "c", backupAtMs: 3 });
   expect(marked()).toEqual(["a", "b"]);
   story.rehearse({ backup: "a", backupAtMs: 1 });
@@ -337,12 +349,12 @@ test("several causes at once begin one backup each, and then failures are waited
   story.lastingGap = "000000010000000000000007";
   story.rehearse({ backup: "a", backupAtMs: 1, fault: "wal" }).restore();
   for (const cause of ["restore", "gap", "rehearsal", "tablespace"]) {
-    expect(story.turn(1)).toBe(`${cause} full`);
+    expect(story.iterate(1)).toBe(`${cause} full`);
     story.end("failed");
   }
-  expect(story.turn(1)).toBe("not-due");
-  expect(story.turn(10 * SECOND)).toBe("tablespace full 2");
-  expect(story.end("failed").turn(1)).toBe("not-due");
+  expect(story.iterate(1)).toBe("not-due");
+  expect(story.iterate(10 * SECOND)).toBe("tablespace full 2");
+  expect(story.end("failed").iterate(1)).toBe("not-due");
 });
 
 function archiving(backups: BackupsSpec, featureLevel = 7): Story {
@@ -355,51 +367,51 @@ function archiving(backups: BackupsSpec, featureLevel = 7): Story {
 
 test("the first backup is rehearsed at once, and later ones by the schedule", () => {
   const story = archiving(DAILY);
-  expect([story.turn(), story.turn(0, "rehearsal")]).toEqual(["first full", "not-due"]);
-  expect(story.end().turn(0, "rehearsal")).toBe("set-up-first");
+  expect([story.iterate(), story.iterate(0, "rehearsal")]).toEqual(["first full", "not-due"]);
+  expect(story.end().iterate(0, "rehearsal")).toBe("set-up-first");
   story.standbys = [status("m2", { postgres: standby() })];
-  expect(story.turn(0, "rehearsal")).toBe("first");
-  expect(story.end("failed", "rehearsal").turn(10 * SECOND, "rehearsal")).toBe("first 2");
+  expect(story.iterate(0, "rehearsal")).toBe("first");
+  expect(story.end("failed", "rehearsal").iterate(10 * SECOND, "rehearsal")).toBe("first 2");
   story.end("succeeded", "rehearsal");
-  expect([story.turn(DAY), story.end().turn(0, "rehearsal")]).toEqual(["schedule full", "not-due"]);
+  expect([story.iterate(DAY), story.end().iterate(0, "rehearsal")]).toEqual(["schedule full", "not-due"]);
 });
 
 test("a cluster that had backups under an earlier release gets no rehearsal unasked", () => {
   const story = archiving(DAILY, 6);
-  expect([story.turn(), story.end().turn(0, "rehearsal")]).toEqual(["first full", "not-due"]);
+  expect([story.iterate(), story.end().iterate(0, "rehearsal")]).toEqual(["first full", "not-due"]);
   story.state = { ...story.state, featureLevel: 7 };
-  expect([story.turn(DAY), story.end().turn(0, "rehearsal")]).toEqual(["schedule full", "not-due"]);
+  expect([story.iterate(DAY), story.end().iterate(0, "rehearsal")]).toEqual(["schedule full", "not-due"]);
 });
 
 test("the first backup waits for the stanza, and a time of the schedule does not", () => {
   const story = archiving(DAILY);
   story.more = { stanza: { name: "orders", state: "pending" } };
-  expect([story.turn(), story.turn(DAY)]).toEqual(["archive-first", "first full"]);
+  expect([story.iterate(), story.iterate(DAY)]).toEqual(["archive-first", "first full"]);
 });
 
 test("each promotion of a site with an archive is followed by a full backup, also without a schedule", () => {
   const story = archiving({ timeZone: "UTC" });
-  expect([story.turn(), story.promote().turn()]).toEqual(["not-due", "promotion full"]);
-  expect(story.end("failed").turn()).toBe("not-due");
-  expect(story.promote().turn()).toBe("promotion full");
-  expect([story.end().turn(DAY), story.turn(0, "rehearsal")]).toEqual(["not-due", "not-due"]);
-  expect(story.changeMajor().turn()).toBe("major full");
+  expect([story.iterate(), story.promote().iterate()]).toEqual(["not-due", "promotion full"]);
+  expect(story.end("failed").iterate()).toBe("not-due");
+  expect(story.promote().iterate()).toBe("promotion full");
+  expect([story.end().iterate(DAY), story.iterate(0, "rehearsal")]).toEqual(["not-due", "not-due"]);
+  expect(story.changeMajor().iterate()).toBe("major full");
 });
 
 test("a promoted site rehearses no backup from the time in which it followed", () => {
   const story = archiving(DAILY);
   story.standbys = [status("m2", { postgres: standby() })];
-  story.turn();
-  expect([story.end().promote().turn(), story.turn(0, "rehearsal")]).toEqual([
+  story.iterate();
+  expect([story.end().promote().iterate(), story.iterate(0, "rehearsal")]).toEqual([
     "promotion full",
     "set-up-first",
   ]);
-  expect(story.end().turn(0, "rehearsal")).toBe("first");
+  expect(story.end().iterate(0, "rehearsal")).toBe("first");
 });
 
 test("where that backup fails, another one that leads to the present will do", () => {
   const story = archiving({ timeZone: "UTC" });
-  story.promote().turn();
+  story.promote().iterate();
   story.end("failed");
   const isOwedWith = (reached: number | undefined) => {
     const restorable = { backup: "by hand", fromMs: 1, untilMs: 2 };
@@ -408,12 +420,12 @@ test("where that backup fails, another one that leads to the present will do", (
     return isJobPending(story, "backup");
   };
   expect([isOwedWith(0), isOwedWith(story.state.reign?.lineage?.timeline)]).toEqual([true, false]);
-  expect(story.turn(DAY)).toBe("not-due");
+  expect(story.iterate(DAY)).toBe("not-due");
 });
 
 test("but not without a place for backups, without an archive, or at level 6", () => {
   const placeless = archiving({ timeZone: "UTC" });
   placeless.more = { backupTool: "none" };
   const others = [new Story({ timeZone: "UTC" }, { featureLevel: 7 }), archiving({ timeZone: "UTC" }, 6)];
-  for (const story of [placeless, ...others]) expect(story.promote().turn()).toBe("not-due");
+  for (const story of [placeless, ...others]) expect(story.promote().iterate()).toBe("not-due");
 });

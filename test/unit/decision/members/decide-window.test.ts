@@ -42,7 +42,7 @@ class Night {
   constructor(over: Partial<ClusterState> = {}, maintenance = NIGHTLY) {
     this.state = clusterState({ featureLevel: 6, ...over });
     this.set(maintenance, START - 2 * HOUR);
-    this.turn(START - HOUR);
+    this.iterate(START - HOUR);
   }
 
   set(maintenance: MaintenanceSpec | null, atMs: number): void {
@@ -70,7 +70,7 @@ class Night {
   }
 
   /** Commits what the leader decides. @returns its reason. */
-  turn(nowWallMs: number): string {
+  iterate(nowWallMs: number): string {
     const decision = this.decide(nowWallMs);
     if (decision.kind === "propose")
       expect(this.commit(decision.change, nowWallMs)).toBe(decision.change.kind);
@@ -79,9 +79,9 @@ class Night {
 
   /** The next standby is restarted, and comes back. */
   restart(name: string, nowWallMs: number): void {
-    expect(this.turn(nowWallMs)).toBe("restart-member");
+    expect(this.iterate(nowWallMs)).toBe("restart-member");
     this.restarted.add(name);
-    expect(this.turn(nowWallMs)).toBe("restart-member-back");
+    expect(this.iterate(nowWallMs)).toBe("restart-member-back");
   }
 
   get pending() {
@@ -104,22 +104,22 @@ function running(kind: Operation["kind"]): Partial<ClusterState> {
 
 describe("a maintenance window", () => {
   test("begins a pending restart from its start up to its end, as its author", () => {
-    expect([START - 1, START, END - 1].map((nowMs) => new Night().turn(nowMs))).toEqual([
+    expect([START - 1, START, END - 1].map((nowMs) => new Night().iterate(nowMs))).toEqual([
       "steady",
       "window-open",
       "window-open",
     ]);
     const night = new Night();
-    night.turn(START);
+    night.iterate(START);
     expect(night.state.restart).toMatchObject({ isPendingOnly: true, mayStall: false, strategy: "auto" });
     expect(night.state.operations).toMatchObject([{ kind: "restart", by: "maintenance window" }]);
   });
 
   test("does nothing without its switch, or without a pending restart", () => {
-    expect(new Night({}, { ...NIGHTLY, restartPending: false }).turn(START)).toBe("steady");
+    expect(new Night({}, { ...NIGHTLY, restartPending: false }).iterate(START)).toBe("steady");
     const night = new Night();
     for (const name of ["m1", "m2", "m3"]) night.restarted.add(name);
-    expect([START, START, END].map((nowMs) => night.turn(nowMs))).toEqual([
+    expect([START, START, END].map((nowMs) => night.iterate(nowMs))).toEqual([
       "window-needless",
       "steady",
       "steady",
@@ -133,14 +133,14 @@ describe("a maintenance window", () => {
     for (const more of [{ m2: lacking("m1") }, { m1: lacking("m2", "m3") }]) {
       const night = new Night();
       night.more = more;
-      expect(night.turn(START)).toBe("window-waiting");
+      expect(night.iterate(START)).toBe("window-waiting");
       const why = night.pending?.waited?.why ?? "a reason";
       night.more = {};
-      expect(night.turn(START + 1)).toBe("window-open");
+      expect(night.iterate(START + 1)).toBe("window-open");
       night.restart("m2", START + 2);
       night.restart("m3", START + 3);
       night.more = more;
-      night.turn(START + 4);
+      night.iterate(START + 4);
       expect([night.state.switchover, night.lastLine]).toEqual([null, expect.stringContaining(why)]);
     }
   });
@@ -149,14 +149,14 @@ describe("a maintenance window", () => {
     const night = new Night();
     night.restarted.add("m1");
     night.more = { m1: { obstacles: { names: ["m2", "m3"].map((host) => ({ host, why: "no" })) } } };
-    expect(night.turn(START)).toBe("window-open");
+    expect(night.iterate(START)).toBe("window-open");
   });
 
   test("gives the other members time to report theirs", () => {
     const night = new Night();
     night.commit({ kind: "note-window", generation: night.state.generation, pending: null }, START);
     const turns = [0, PENDING_REPORT_WAIT_MS - 1, PENDING_REPORT_WAIT_MS].map((laterMs) =>
-      night.turn(START + laterMs),
+      night.iterate(START + laterMs),
     );
     expect(turns).toEqual(["window-awaited", "steady", "window-open"]);
   });
@@ -165,11 +165,11 @@ describe("a maintenance window", () => {
     const night = new Night();
     const decision = night.decide(START);
     if (decision.kind !== "propose") throw new Error(decision.reason);
-    night.turn(START);
+    night.iterate(START);
     const operationId = night.state.restart?.operationId ?? "";
     night.commit({ kind: "steer-restart", operationId, wish: "cancel" }, START + 1);
     expect(night.commit(decision.change, START + 2)).toBe("time-passed");
-    expect([START + HOUR, START - DAY, END].map((nowMs) => night.turn(nowMs))).toEqual([
+    expect([START + HOUR, START - DAY, END].map((nowMs) => night.iterate(nowMs))).toEqual([
       "steady",
       "steady",
       "window-missed",
@@ -177,12 +177,18 @@ describe("a maintenance window", () => {
     expect(night.pending?.missed?.why).toEndWith(
       wording("its-restart-operation-did", `: ${wording("operator-cancelled-it")}`),
     );
-    expect([START + HOUR, START + DAY].map((nowMs) => night.turn(nowMs))).toEqual(["steady", "window-open"]);
+    expect([START + HOUR, START + DAY].map((nowMs) => night.iterate(nowMs))).toEqual([
+      "steady",
+      "window-open",
+    ]);
   });
 
   test("that was missed is noted once, and not made up", () => {
     const night = new Night();
-    expect([END, END + 1].map((nowMs) => night.turn(nowMs + 3 * DAY))).toEqual(["window-missed", "steady"]);
+    expect([END, END + 1].map((nowMs) => night.iterate(nowMs + 3 * DAY))).toEqual([
+      "window-missed",
+      "steady",
+    ]);
     expect(night.pending?.missed).toEqual({
       startMs: START + 3 * DAY,
       why: expect.stringContaining(wording("no-raft-leader")),
@@ -192,14 +198,14 @@ describe("a maintenance window", () => {
   test("that is open when it is set is neither used nor missed", () => {
     const night = new Night();
     night.set({ ...NIGHTLY, timeZone: "Europe/London" }, START + 1);
-    const turns = [START + 2, START + HOUR, END, START + DAY].map((nowMs) => night.turn(nowMs));
+    const turns = [START + 2, START + HOUR, END, START + DAY].map((nowMs) => night.iterate(nowMs));
     expect(turns).toEqual(["window-awaited", "steady", "steady", "window-open"]);
   });
 
   test("stays usable when another section changes, and is unknown below feature level 6", () => {
     const night = new Night();
     night.set({ ...NIGHTLY }, START + 1);
-    expect(night.turn(START + 2)).toBe("window-open");
+    expect(night.iterate(START + 2)).toBe("window-open");
     night.state = clusterState({ featureLevel: 5 });
     const spec = { ...DEFAULT_SPEC, maintenance: NIGHTLY };
     expect(night.commit({ kind: "change-spec", generation: night.state.generation, spec }, 0)).toBe(
@@ -227,7 +233,7 @@ describe("a maintenance window", () => {
   ])("waits, and has the reason afterwards: %s", (why, state, m3 = {}) => {
     const night = new Night(state);
     night.more = { m3 };
-    const turns = [START, START + OBSTACLE_RECORD_INTERVAL_MS, END].map((nowMs) => night.turn(nowMs));
+    const turns = [START, START + OBSTACLE_RECORD_INTERVAL_MS, END].map((nowMs) => night.iterate(nowMs));
     expect(turns).toEqual(["window-waiting", "steady", "window-missed"]);
     expect(night.pending?.missed?.why).toContain(why);
     expect(night.state.restart ?? null).toBeNull();
@@ -236,30 +242,30 @@ describe("a maintenance window", () => {
   test("begins when the obstacle is gone, and holds the next member while there is another", () => {
     const night = new Night();
     night.commit({ kind: "pause", reason: "work" }, START);
-    night.turn(START);
+    night.iterate(START);
     night.commit({ kind: "resume", reason: null }, START);
-    expect(night.turn(START + 1)).toBe("window-open");
+    expect(night.iterate(START + 1)).toBe("window-open");
     night.restart("m2", START + 2);
     night.commit({ kind: "pause", reason: "work" }, START + 3);
-    expect([4, 5].map((laterMs) => night.turn(START + laterMs))).toEqual([
+    expect([4, 5].map((laterMs) => night.iterate(START + laterMs))).toEqual([
       "operation-progress",
       "restart-waiting",
     ]);
-    expect(night.turn(END)).toBe("restart-ended");
+    expect(night.iterate(END)).toBe("restart-ended");
     expect(night.lastLine).toEqual(recorded("maintenance-window-ended-before-turn"));
   });
 
   test("lets the member in progress come back after its end, and leaves the switchover to the next", () => {
     const night = new Night();
-    night.turn(START);
+    night.iterate(START);
     night.restart("m2", START);
-    expect(night.turn(END - 1)).toBe("restart-member");
-    expect(night.turn(END)).toBe("restart-under-way");
+    expect(night.iterate(END - 1)).toBe("restart-member");
+    expect(night.iterate(END)).toBe("restart-under-way");
     night.restarted.add("m3");
-    const turns = [1, 2, 3, 4].map((laterMs) => night.turn(END + laterMs));
+    const turns = [1, 2, 3, 4].map((laterMs) => night.iterate(END + laterMs));
     expect(turns).toEqual(["restart-member-back", "restart-ended", "window-missed", "steady"]);
     expect(night.pending?.missed?.why).toEndWith(wording("maintenance-window-ended-before-turn", "m1"));
-    expect([0, 1].map((laterMs) => night.turn(START + DAY + laterMs))).toEqual([
+    expect([0, 1].map((laterMs) => night.iterate(START + DAY + laterMs))).toEqual([
       "window-open",
       "restart-pricing",
     ]);
@@ -269,9 +275,9 @@ describe("a maintenance window", () => {
     "ends its restart when it becomes %j",
     (changed) => {
       const night = new Night();
-      night.turn(START);
+      night.iterate(START);
       night.set(changed, START + 1);
-      expect(night.turn(START + 2)).toBe("restart-ended");
+      expect(night.iterate(START + 2)).toBe("restart-ended");
     },
   );
 
