@@ -74,9 +74,9 @@ const IDLE_AFTER_MS = 5_000;
  */
 const IDLE_SLEEP_MS_MAX = 500;
 /**
- * While the Raft group is idle, routine statuses do not wake the loop for this many of the member's check
- * intervals. So every second check of the member starts an iteration, and the loop's own timer
- * (`IDLE_SLEEP_INTERVALS_MAX` intervals) would fire only after that.
+ * While the Raft group is idle, a member's status with no important change does not wake the leader's loop
+ * for this number of idle check intervals. So every second status starts an iteration, before the loop's own
+ * timer (`IDLE_SLEEP_INTERVALS_MAX` intervals) would fire.
  */
 const ROUTINE_STATUS_IGNORED_INTERVALS = 1.5;
 const IDLE_SLEEP_INTERVALS_MAX = 2.5;

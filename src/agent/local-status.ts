@@ -71,8 +71,8 @@ export interface LocalStatus {
    */
   readonly access?: SupervisorReport["access"];
   /**
-   * Whether the supervisor supports, in this order, the list of admitted members, the members' password, and
-   * other sites. See the same fields of `MemberView`.
+   * Whether the supervisor supports the list of admitted members (`takesMembers`), the members' password
+   * (`takesPassword`), and other sites (`takesSites`). See the same fields of `MemberView`.
    */
   readonly takesMembers?: boolean;
   readonly takesPassword?: boolean;
@@ -152,8 +152,8 @@ export interface LocalStatusOptions {
   /** Whether to also read `neededLimits`. This is optional because it runs a program. */
   readonly wantsLimits?: boolean;
   /**
-   * Lists the standbys that report streaming from this member. It is used if the primary admits its member to
-   * no database. If absent, such a primary is reported as unresponsive.
+   * Lists the standbys that report streaming from this member. The list is used if the member cannot log in
+   * to any database of its primary server. If absent, such a primary is reported as unresponsive.
    */
   readonly witnesses?: ReportedSenders;
   /**

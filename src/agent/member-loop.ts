@@ -192,7 +192,7 @@ export class MemberLoop {
   #status: MemberStatus | null = null;
   #iteratedAtMs: number | null = null;
   /**
-   * The view on which the last decision was based. Null if a plan or an event of the supervisor may have
+   * The input of the last call of `decideMember`. Null if a plan or an event of the supervisor may have
    * changed PostgreSQL since.
    */
   #lastView: MemberView | null = null;
@@ -242,8 +242,8 @@ export class MemberLoop {
   }
 
   /**
-   * Passes a lease that the leader has granted on to the supervisor, which enforces it. The grant contains
-   * this member's own timestamp, which the leader has confirmed.
+   * Passes a lease that the leader has granted on to the supervisor, which enforces it. The lease counts from
+   * `stampMs`, a time that this member sent with its status and that the leader has confirmed.
    */
   async takeLease({ epoch, stampMs, durationMs }: LeaseGrant): Promise<void> {
     const { local, log } = this.#options;
@@ -321,8 +321,9 @@ export class MemberLoop {
   }
 
   /**
-   * Starts a standby's step of a failover from the last view, without waiting for another check. That is safe
-   * because a check is always older than its plan, so no guarantee depends on the age of the check.
+   * Starts a standby's step of a failover from the last check of PostgreSQL and the current cluster state,
+   * without waiting for another check. That is safe because a check is always older than its plan, so no
+   * guarantee depends on the age of the check.
    * @returns whether a plan was started.
    */
   #actOnLastView(): boolean {

@@ -28,7 +28,8 @@ export class RetryBackoff {
   #doneAtMs = 0;
 
   /**
-   * Returns the milliseconds until the plan with this key may be carried out again, or 0 if it may run now.
+   * Returns the milliseconds until a plan may be carried out again, or 0 if it may run now.
+   * @param key identifies the plan by its actions (`planKeyOf`).
    */
   delayMs(key: string, nowMs: number): number {
     const failureDelayMs = Math.max(0, (this.#failures.get(key)?.untilMs ?? 0) - nowMs);

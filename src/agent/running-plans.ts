@@ -15,7 +15,9 @@ import type { Action, Plan } from "../decision/plan.ts";
  */
 const SHUTDOWN_GRACE_MS = 300;
 
-/** Returns a key that is equal for plans with the same actions, so that a repeated plan can be recognized. */
+/**
+ * Returns a string that is equal for plans with the same actions, so that a repeated plan can be recognized.
+ */
 export function planKeyOf({ actions }: Plan): string {
   return actions.length === 0 ? "" : JSON.stringify(actions);
 }
@@ -72,8 +74,8 @@ export function workToWatch(
 }
 
 /**
- * Returns a key for the step of a failover that the cluster is at. The key changes with each fence and each
- * new epoch.
+ * Returns a string that identifies the step of a failover that the cluster is at. The string changes with
+ * each fence and each new epoch.
  */
 export function failoverStepOf(state: ClusterState | undefined): string {
   const reign = state === undefined ? null : followedEpochStateOf(state);

@@ -28,13 +28,15 @@ export interface SideLoop {
   /** Called at each change in consensus, including each new status of this member. */
   onChange?(): void;
   /**
-   * Called at the same changes as `onChange`. A result that differs from the previous one starts an
-   * iteration.
+   * Returns a summary of the state that the loop depends on, and is called whenever `onChange` would be. A
+   * result that differs from the previous one starts an iteration.
    */
   wakeKey?(): string;
   /** Returns the fields that the loop contributes to the member's status. */
   reports?(): StatusFields;
-  /** Releases the loop's resources. Called after the last iteration, unless `atStop` says otherwise. */
+  /**
+   * Releases the loop's resources. Called after the last iteration, unless `iterationOnStop` says otherwise.
+   */
   close?(): Promise<void> | void;
   /**
    * What happens to an iteration that is running when the loop is stopped: an early call of `close`
@@ -180,8 +182,8 @@ export class LoopDriver implements LoopControl {
   /** Whether any function of the loop has failed since the end of the last iteration. */
   #hasFailed = false;
   /**
-   * How many promises that were passed to `trackBackgroundWork` are pending, and whether the last one that settled was
-   * rejected.
+   * How many promises that were passed to `trackBackgroundWork` are pending, and whether the last one that
+   * settled was rejected.
    */
   #backgroundWorkCount = 0;
   #isBackgroundWorkFailing = false;

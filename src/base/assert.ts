@@ -2,7 +2,8 @@ import { shortenMessage } from "./shortened.ts";
 
 /**
  * A failed assertion, which means a bug in guacamole's own code. The process normally exits and prints the
- * message. Only code that isolates failures, such as the runner of the side loops, catches this error.
+ * message. Only code that isolates failures, such as the runner of a member's background loops, catches this
+ * error.
  */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";

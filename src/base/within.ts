@@ -2,8 +2,8 @@
 import type { Clock } from "./clock.ts";
 
 /**
- * The reason with which the timer of a deadline is aborted. Without an explicit reason, each abort would
- * create an error object with a stack trace.
+ * The value that is passed to `abort()` to cancel the timer of a deadline. Without an explicit reason, each
+ * abort would create an error object with a stack trace.
  */
 export const TIMER_ABORT_REASON = "answered in time";
 

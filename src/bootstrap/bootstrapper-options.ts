@@ -69,8 +69,9 @@ export interface BootstrapperOptions {
 }
 
 /**
- * How much of the spec file is read. With `links`, only the `follow` sections are read and checked. That
- * costs the same for a spec of any size, and an error in the settings cannot block a link.
+ * How much of the spec file is read. With `links`, only the `follow` sections, which link a standby cluster
+ * to its primary site, are read and checked. That costs the same for a spec of any size, and an error in the
+ * other settings cannot block a link.
  */
 export type SpecReadScope = "all" | "links";
 
@@ -81,7 +82,10 @@ export type SpecReadScope = "all" | "links";
 export interface BootstrapHold {
   readonly kind: "wait" | "ask";
   readonly why: string;
-  /** The verdict on the spec file. Absent if this hold implies none. */
+  /**
+   * Whether this reason for waiting means that the spec file is refused or accepted. Absent if it means
+   * neither.
+   */
   readonly spec?: "refused" | "accepted";
 }
 
@@ -96,7 +100,7 @@ export interface LocalApiRefusal {
 
 /** The part of a spec file that applies to one cluster, with the secrets that it refers to already read. */
 export interface ResolvedSiteSpec {
-  /** A hash of the plan, which is equal on two hosts if their plans are equal. */
+  /** A hash of this resolved spec, which is equal on two hosts if their resolved specs are equal. */
   readonly mark: string;
   /**
    * `sections` is the body of `PUT /v1/spec`, and `initialize` is the body of `POST /v1/cluster/initialize`.
@@ -119,7 +123,9 @@ export interface ResolvedSiteSpec {
   readonly followers: readonly SiteSecret[];
   /** The paths of the files from which the spec's secrets are read. */
   readonly files: readonly string[];
-  /** Formats the API's refusal of one part of the plan, with that part's location in the spec file. */
+  /**
+   * Formats the API's refusal of one part of this resolved spec, with that part's location in the spec file.
+   */
   readonly explainRefusal: (part: "sections" | "initialize" | "follow", refusal: LocalApiRefusal) => string;
 }
 

@@ -3,8 +3,8 @@
  * the work of `guacamole form`, `member add`, `join`, `apply` and `init`, through the member's own API
  * (roadmap/0015-automatic-initialization.md).
  *
- * The decisions are pure functions in the `decide-*` files of this folder. This class asks the other hosts,
- * answers their questions, and carries out the decisions.
+ * The decisions are pure functions in the `decide-*` files of this folder. This class queries the other
+ * hosts, answers their bootstrap requests, and carries out the decisions.
  */
 import { ok, type Result } from "../base/result.ts";
 import { memberById } from "../cluster/state.ts";
@@ -27,13 +27,13 @@ import { answerEncryptedQuestion, askMember, resolveAddresses } from "./sealed-q
 
 const ITERATION_INTERVAL_MS = 500;
 /**
- * How long a plan is cached. Anybody can send a question, and without the cache each answer could read the
- * spec file or the chart's Secret.
+ * How long the contents of the spec file are cached. Anybody can send a bootstrap request, and without the
+ * cache each answer could read the spec file or the Helm chart's Secret.
  */
 const PLAN_CACHE_MS = 2_000;
 /**
- * An unchanged verdict is reported again at this interval, because Helm's hook treats only a repeated refusal
- * as final.
+ * An unchanged verdict on the spec file (accepted or refused) is reported again at this interval, because
+ * Helm's hook treats only a repeated refusal as final.
  */
 const VERDICT_REPEAT_MS = 10_000;
 const TOKEN_TTL_SECONDS = 60;
@@ -78,8 +78,8 @@ export class Bootstrapper {
   }
 
   /**
-   * Answers an encrypted question from another host, or from a future standby cluster. Returns null if the
-   * sender's secret is unknown.
+   * Answers an encrypted bootstrap request from another host, or from a future standby cluster. Returns null
+   * if the sender's secret is unknown.
    */
   async answer(sealedQuestion: string): Promise<string | null> {
     const answer = await answerEncryptedQuestion(this.#seal, sealedQuestion, (question) =>

@@ -13,8 +13,8 @@ export interface Newcomer {
 
 /**
  * Decides whether the newcomer may join, and whether it replaces a member.
- * @param hostAtAddress the presence of the host that answers at the newcomer's address, or the reason why
- * none answers.
+ * @param hostAtAddress what the host at the newcomer's address reports about itself, or the reason why no
+ * host answers there.
  * @returns the name of the member that the newcomer replaces, or null if it becomes an additional member. The
  * error says why the newcomer is refused.
  */

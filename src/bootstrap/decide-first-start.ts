@@ -10,12 +10,12 @@ import type { HostSelfReport } from "./presence.ts";
 
 /** What the Raft leader knows when it decides. */
 export interface FirstStartView {
-  /** The plan from the leader's own spec file. Its value is null if the leader has no spec file. */
+  /** This cluster's part of the leader's own spec file. The value is null if the leader has no spec file. */
   readonly plan: Result<ResolvedSiteSpec | null, string>;
   readonly own: HostSelfReport;
   readonly hostAnswers: readonly HostAnswer[];
   readonly size: number;
-  /** The hash of the plan that this leader has applied, or null if it has applied none. */
+  /** The hash of the resolved spec file that this leader has applied, or null if it has applied none. */
   readonly appliedPlanHash: string | null;
 }
 

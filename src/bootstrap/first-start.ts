@@ -225,7 +225,10 @@ export class ClusterInitializer {
   }
 }
 
-/** Converts a refusal by the member's own API to a hold. Only a status below 500 is a refusal of the spec. */
+/**
+ * Converts a refusal by the member's own API into a reason why the bootstrap cannot continue. Only a status
+ * below 500 is a refusal of the spec.
+ */
 function holdForRefusal(
   plan: ResolvedSiteSpec | null,
   part: Parameters<ResolvedSiteSpec["explainRefusal"]>[0],

@@ -1,6 +1,6 @@
 /**
- * The primary site's side of a link that is set up by the spec file. It answers only questions about links,
- * and only from the sites that this host's copy of the spec file names.
+ * The primary site's side of a link to a standby cluster that is set up by the spec file. It answers only
+ * requests for a link token, and only from the sites that this host's copy of the spec file names.
  */
 import type { Result } from "../base/result.ts";
 import type { BootstrapperOptions, ResolvedSiteSpec, SiteSecret } from "./bootstrapper-options.ts";
@@ -33,7 +33,10 @@ export class LinkResponder {
     return [...this.#emptySites];
   }
 
-  /** Answers an encrypted question. Returns null if the spec file has no site with the sender's secret. */
+  /**
+   * Answers an encrypted request from another site. Returns null if the spec file has no site with the
+   * sender's secret.
+   */
   async answer(
     sealedQuestion: string,
     plan: Result<ResolvedSiteSpec | null, string>,
@@ -82,9 +85,7 @@ export class LinkResponder {
     return { kind: "refused", why };
   }
 
-  /**
-   * Logs a reason only when it changes, because the other site repeats its question until it gets a token.
-   */
+  /** Logs a reason only when it changes, because the other site repeats its request until it gets a token. */
   #log(event: string, why: string): void {
     if (this.#lastLoggedReason !== why) this.#options.log.warn(event, { why });
     this.#lastLoggedReason = why;

@@ -38,7 +38,7 @@ export interface LinkQuestion {
   readonly fromId: string;
   readonly to: string;
   /**
-   * The cluster id from the other site's last answer, or null. It proves that the question is not a replay of
+   * The cluster id from the other site's last answer, or null. It proves that the request is not a replay of
    * one that was sent to an earlier cluster.
    */
   readonly toId: string | null;
@@ -78,15 +78,15 @@ export type Answer =
   | { readonly kind: "join-token"; readonly token: string }
   | { readonly kind: "link-token"; readonly token: string }
   /**
-   * The site has no primary yet, so the question should be repeated. `clusterId` is null if the answering
-   * host belongs to no cluster.
+   * The site has no primary yet, so the request for a link token should be repeated. `clusterId` is null if
+   * the answering host belongs to no cluster.
    */
   | { readonly kind: "link-later"; readonly why: string; readonly clusterId: string | null }
   | { readonly kind: "refused"; readonly why: string };
 
 /**
- * Parses a decrypted question. It is validated because the sender knows the secret, but may run another
- * release.
+ * Parses a decrypted bootstrap request. It is validated because the sender knows the secret, but may run
+ * another release.
  */
 export function parseQuestion(text: string): Result<Question, string> {
   const message = parseObject(text);

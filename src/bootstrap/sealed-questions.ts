@@ -1,6 +1,6 @@
 /**
- * Sends encrypted questions between hosts over the API, and answers them, before the hosts have certificates
- * that they could trust.
+ * Sends encrypted bootstrap requests between hosts over the API, and answers them, before the hosts have
+ * certificates that they could trust.
  */
 
 import { lookup } from "node:dns/promises";
@@ -14,14 +14,14 @@ import type { SharedSecretCipher } from "./sealed.ts";
 const DEADLINE_MS = 5_000;
 const BOOTSTRAP_QUESTION_PATH = "/v1/members/meet";
 /**
- * The authenticated context with which questions are encrypted. The context of an answer is the encrypted
- * question itself, so an answer is valid for only that question.
+ * The additional authenticated data (AES-GCM) with which requests are encrypted. For an answer that data is
+ * the encrypted request itself, so an answer is valid for only that request.
  */
 const QUESTION_CONTEXT = "question";
 
 /**
- * Sends a question to another host, and decrypts the answer. The error says why there is no answer, worded to
- * follow the address in a sentence.
+ * Sends an encrypted bootstrap request to another host, and decrypts the answer. The error says why there is
+ * no answer, worded to follow the address in a sentence.
  * @param address the host:port of the other host's API.
  */
 export async function askMember(
@@ -55,7 +55,10 @@ export async function askMember(
     : parseAnswer(decrypted);
 }
 
-/** Decrypts a question, and returns the encrypted answer. Returns null if the sender has another secret. */
+/**
+ * Decrypts a bootstrap request, and returns the encrypted answer. Returns null if the sender has another
+ * secret.
+ */
 export async function answerEncryptedQuestion(
   seal: SharedSecretCipher,
   sealedQuestion: string,

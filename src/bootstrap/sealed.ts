@@ -14,7 +14,7 @@ export class SharedSecretCipher {
 
   /**
    * @param purpose gives each use its own key, so that the secret of a link between sites cannot decrypt a
-   * question between members. `founding` is the bootstrap.
+   * request between members. `founding` is the bootstrap.
    */
   constructor(secret: string, purpose: "founding" | "link" = "founding") {
     // A slow key derivation would not help, because the secret is random and the configuration refuses short
@@ -25,7 +25,7 @@ export class SharedSecretCipher {
   /**
    * Encrypts a text.
    * @param context authenticated data that is not sent, and must be the same for decryption. It binds an
-   * answer to one question.
+   * answer to one request.
    */
   encrypt(text: string, context: string): string {
     const nonce = randomBytes(NONCE_BYTES);

@@ -203,8 +203,8 @@ export type Change =
        */
       readonly newcomer?: { readonly member: Member; readonly history: TimelineLineage };
       /**
-       * Makes the new cluster remember the former cluster, so that it can stop that cluster's members
-       * (`cluster/members/former-clusters.ts`). Absent before feature level 7.
+       * Makes the new cluster remember the cluster from which it was recovered, so that it can stop the
+       * former cluster's members (`cluster/members/former-clusters.ts`). Absent before feature level 7.
        */
       readonly former?: { readonly logIndex?: LogIndex; readonly isConfirmed?: true };
       /**
@@ -332,8 +332,8 @@ export type Change =
   /** Records that all declared objects up to this revision were in effect on the primary. */
   | { readonly kind: "note-declared"; readonly revision: number }
   /**
-   * Records the OID of the object to which each declared drop refers. `dropped` lists the roles that were
-   * dropped because the spec declares them absent.
+   * Records, for each object that the spec declares to be dropped, the OID to which the drop applies.
+   * `dropped` lists the roles that were dropped because the spec declares them absent.
    */
   | { readonly kind: "note-drops"; readonly targets: DropTargets; readonly dropped?: DroppedRoles }
   /** Pauses automatic failover for this reason. The pause lasts until every reason has been removed. */

@@ -20,8 +20,10 @@ export interface Consensus {
   /**
    * Registers a listener that is called after any change of `state`, `raft` or `observations`, and whenever
    * this member publishes its status.
-   * @param listener receives `isSignificant`, which is false if nothing has changed except positions and times.
-   * @param includesPositionChanges if true, the listener is also called when only another member's positions have changed.
+   * @param listener receives `isSignificant`, which is false if nothing has changed except positions (such as
+   * LSNs) and times.
+   * @param includesPositionChanges if true, the listener is also called when only another member's positions
+   * have changed.
    * @returns a function that removes the listener.
    */
   onChange(listener: (isSignificant?: boolean) => void, includesPositionChanges?: boolean): () => void;

@@ -75,7 +75,10 @@ export interface MemberStatus
   /** An index that the Raft log on the member's disk has reached at least. Older releases omit it. */
   readonly logIndex?: LogIndex;
   readonly postgres: PostgresStatus;
-  /** The supervisor's fencing state, including its pledge. */
+  /**
+   * The supervisor's fencing state, including its pledge, which is its record on disk that it accepts no more
+   * WAL of a former primary.
+   */
   readonly promises: FencingState;
   /** True if a clone has replaced the data directory, and the old data is still retained. */
   readonly isRebuilt: boolean;
@@ -218,8 +221,8 @@ export interface MemberStatus
    */
   readonly instance?: string;
   /**
-   * The present values of the limits that standbys share with their primary, such as `max_connections`, and
-   * their values after a restart.
+   * The present values of the parameters that must be at least as high on a standby as on its primary, such
+   * as `max_connections`, and their values after a restart.
    */
   readonly limits?: SharedLimitValues;
   /**
@@ -402,9 +405,9 @@ export interface AppliedSpecVersion {
 }
 
 /**
- * The value of each limit that standbys share with their primary: `running` at present, and `wanted` after a
- * restart. `MemberStatus` has the limits only once the running server has reported them, which shows that
- * `pendingRestart` comes from the same server.
+ * The value of each parameter that must be at least as high on a standby as on its primary, such as
+ * `max_connections`: `running` at present, and `wanted` after a restart. `MemberStatus` has these values only
+ * once the running server has reported them, which shows that `pendingRestart` comes from the same server.
  */
 export type SharedLimitValues = Readonly<
   Record<

@@ -102,7 +102,10 @@ export interface CheckResult {
   readonly detail: string | null;
   /** The parameters with a pending restart. Absent if this check did not read the parameters. */
   readonly pendingRestart?: readonly string[];
-  /** The limits that standbys share with their primary. They are reported together with `pendingRestart`. */
+  /**
+   * The parameters that must be at least as high on a standby as on its primary, such as `max_connections`.
+   * They are reported together with `pendingRestart`.
+   */
   readonly limits?: SharedLimitValues;
   /** The unused slots that retain WAL. They are reported together with `pendingRestart`. */
   readonly idleSlots?: readonly IdleSlot[];

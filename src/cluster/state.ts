@@ -66,8 +66,8 @@ export interface ClusterState {
    */
   readonly formerAuthorities?: readonly string[];
   /**
-   * If true, clients on other hosts must use TLS (`DEFAULT_TLS_RULES`) unless somebody has set access rules. The
-   * field is absent in every cluster that the first release created.
+   * If true, clients on other hosts must use TLS (`DEFAULT_TLS_RULES`) unless somebody has set access rules.
+   * The field is absent in every cluster that the first release created.
    */
   readonly requiresTls?: true;
   /**
@@ -189,7 +189,8 @@ export interface ClusterState {
    */
   readonly declaredInForce?: number;
   /**
-   * For each drop that is or was declared, the object to which the drop applies. Absent if none is recorded.
+   * For each object that the spec declares or once declared to be dropped, the actual object to which the
+   * drop applies. Absent if none is recorded.
    */
   readonly dropTargets?: DropTargets;
   /**
@@ -469,8 +470,8 @@ export interface SyncStandbys {
    */
   readonly isLeased?: boolean;
   /**
-   * True if this set is inherited from an earlier epoch. Any member that has all WAL up to the start of the
-   * present epoch also has the commits that were acknowledged under this set.
+   * True if this set of synchronous standbys is inherited from an earlier epoch. Any member that has all WAL
+   * up to the start of the present epoch also has the commits that were acknowledged under this set.
    */
   readonly isOfBefore?: boolean;
 }
@@ -492,7 +493,10 @@ export interface EpochState {
   readonly appointedAt: Position | null;
   readonly appointedAtWallMs: number;
   readonly reason: string;
-  /** The settled synchronous standbys of this epoch. */
+  /**
+   * The synchronous standbys that are recorded as being in effect in this epoch, as opposed to an announced
+   * change of them (`pendingCohort`).
+   */
   readonly cohort: SyncStandbys;
   /**
    * The synchronous standbys that have been announced but are not settled yet. While this is set, the primary

@@ -122,8 +122,8 @@ class ConsensusClient implements MemberConsensus {
   readonly #options: ConsensusOptions;
   readonly #worker: Worker;
   /**
-   * Maps each listener to whether it also wants to be called when only other members' positions have
-   * advanced.
+   * Maps each listener to whether it also wants to be called when only other members' progress, such as their
+   * LSNs, has changed.
    */
   readonly #listeners = new Map<(isSignificant: boolean) => void, boolean>();
   readonly #pendingRequests = new Map<RequestId, (message: FromWorker) => void>();
@@ -141,7 +141,7 @@ class ConsensusClient implements MemberConsensus {
   /**
    * The kinds of change of which the listeners have not been notified yet. `news` is a significant change.
    * `own` is a status of this member without a significant change. `move` means that only other members'
-   * positions have advanced.
+   * progress, such as their LSNs, has changed.
    */
   readonly #pendingChanges = new Set<"news" | "own" | "move">();
   #ownStatusContent = "";
@@ -426,8 +426,9 @@ class ConsensusClient implements MemberConsensus {
   }
 
   /**
-   * Updates the observations with the latest times in shared memory. New times notify no listener, so a
-   * caller with a deadline must read the observations again when the deadline is reached.
+   * Updates each observation's time of last contact and time of status from the memory that is shared with
+   * the worker. New times notify no listener, so a caller with a deadline must read the observations again
+   * when the deadline is reached.
    */
   #refreshObservationTimes(): void {
     if (this.#observationsMessage === null) return;

@@ -231,8 +231,8 @@ export class ConsensusWorker {
   }
 
   /**
-   * Advances Raft's clock by the time that the thread has slept so far. Otherwise that time would be charged
-   * to timeouts that the interrupting event starts.
+   * Advances Raft's clock by the time that the thread has slept so far, before the event that woke the thread
+   * is handled. Otherwise a timeout that this event starts would count the sleep as elapsed time.
    */
   #tickElapsedTime(): void {
     const ticks = this.#tickTimer.takeElapsedTicks();
@@ -520,8 +520,8 @@ export class ConsensusWorker {
   #connectPeers(): void {
     const { state, appliedIndex } = this.#store;
     const removedMembers = state?.removed ?? [];
-    // `setRemovedMembers` must come first, because it notifies removed members over the connections that `setPeers`
-    // closes.
+    // `setRemovedMembers` must come first, because it notifies removed members over the connections that
+    // `setPeers` closes.
     this.#transport.setRemovedMembers(new Map(removedMembers.map(({ id }) => [id, appliedIndex])));
     this.#transport.setPeers(peersOf(this.#identity, state, appliedIndex));
     if (removedMembers.some(({ id }) => id === this.#identity.memberId)) this.#onRemoved(appliedIndex);

@@ -148,8 +148,8 @@ export class TickSchedule {
   }
 
   /**
-   * Moves the delay of an overdue wake-up to `#overdueMs`, exactly once. Every caller that changes the plan does
-   * this first, because a message may change the plan before the next tick.
+   * Moves the delay of an overdue wake-up to `#overdueMs`, exactly once. Every method that changes the
+   * planned wake-up calls this first, because a message may change the planned wake-up before the next tick.
    */
   #accountForDelay(nowMs: number): void {
     if (!this.isLate(nowMs)) return;

@@ -9,7 +9,7 @@ export type ClusterDecision =
   | { readonly kind: "transfer-leadership"; readonly to: MemberId; readonly reason: Reason }
   /**
    * The `before-switchover` hook on the primary's host must approve first. The leader does not block on the
-   * hook, whose answer arrives in a later view.
+   * hook: a later decision finds the hook's answer in its `ClusterView`.
    */
   | { readonly kind: "ask-hand-over"; readonly question: SwitchoverHookRequest; readonly reason: Reason }
   /**

@@ -39,8 +39,8 @@ export interface ClusterSnapshot {
   readonly nowMs: number;
   readonly nowWallMs: number;
   /**
-   * The highest LSN that this member, as leader, has seen the primary write. A leader that holds a failover
-   * because of this position needs it to explain the hold.
+   * The highest LSN that this member, as leader, has seen the primary write. A leader that delays a failover
+   * because of this LSN needs it to explain the delay.
    */
   readonly seenLsn?: Lsn | null;
   /**
@@ -58,8 +58,8 @@ export interface ClusterSnapshot {
 }
 
 /**
- * Returns the view that this member would have as the leader. Facts that only a leader knows get their most
- * cautious value.
+ * Returns the input for the leader's decisions (`ClusterView`) as this member would have it if it were the
+ * leader. Facts that only a leader knows get their most cautious value.
  */
 export function leaderViewOf(snapshot: ClusterSnapshot): ClusterView {
   const { state, selfId, observations, raft, nowMs, nowWallMs, seenLsn = null } = snapshot;

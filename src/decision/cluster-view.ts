@@ -78,8 +78,8 @@ export interface ClusterView extends Pick<FitnessView, "lastReports"> {
   /** The members in the preferred zone to which the primary could fail back. Absent if none was observed. */
   readonly failbackCandidates?: readonly FailbackCandidate[];
   /**
-   * This leader's latest lookups of the facts that determine the impact of a change of primary. Absent if
-   * there are none.
+   * This leader's latest lookups of what a change of primary would cost, such as the rows of unlogged tables.
+   * Absent if there are none.
    */
   readonly priceLooks?: readonly ImpactLookup[];
   /** The last statuses of this epoch's primary and of the previous primary. Absent if none was received. */
@@ -90,8 +90,8 @@ export interface ClusterView extends Pick<FitnessView, "lastReports"> {
 export interface FailbackCandidate {
   readonly memberId: MemberId;
   /**
-   * A key made of the epoch and the member's server instance. When the key changes, the member's time starts
-   * again.
+   * The epoch and the id of the member's running PostgreSQL server, joined into one value. When the value
+   * changes, `sinceMs` starts again.
    */
   readonly stage: string;
   readonly sinceMs: number;
@@ -100,9 +100,9 @@ export interface FailbackCandidate {
 }
 
 /**
- * One lookup of the facts that determine the impact of a change of primary. Each purpose (`key`) has its own
- * lookup, because tables that were empty when they were checked for the failover history may have rows a
- * second later.
+ * One lookup of what a change of primary would cost, such as the rows of unlogged tables. Each purpose
+ * (`key`) has its own lookup, because tables that were empty when they were checked for the failover history
+ * may have rows a second later.
  */
 export interface ImpactLookup {
   readonly key: string;

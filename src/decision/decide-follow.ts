@@ -268,8 +268,8 @@ function configureAndReload(
 }
 
 /**
- * Waits for the standby to replay the WAL that it has. A failover waits for this replay, so a query or a
- * pause that blocks it is ended.
+ * Waits for the standby to replay the WAL that it has. A failover waits for this replay, so if a query or a
+ * pause blocks the replay, the plan unblocks it.
  */
 export function decideOwnWalReplay(postgres: StandbyStatus): Plan {
   const { replayedLsn } = postgres;

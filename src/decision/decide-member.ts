@@ -214,9 +214,10 @@ function stopFencedPrimary(reign: EpochState): Action {
 }
 
 /**
- * Checks whether this standby should delay its pledge. Under a lease it is the primary's stop that ends the
- * epoch, and not the pledges. So standbys keep receiving until that stop, for a limited time, and fewer
- * commits are lost.
+ * Checks whether this standby should delay its pledge to accept no more WAL of the fenced epoch. If the
+ * primary acknowledges commits under a lease, the epoch ends when the primary stops, and not through the
+ * standbys' pledges. So standbys keep receiving WAL until that stop, for a limited time, and fewer commits
+ * are lost.
  */
 function shouldDelayPledge({ primary, fenceKnownMs, postgres }: MemberView, reign: EpochState): boolean {
   if (!isLeasedEpoch(reign) || primary === null) return false;
@@ -443,7 +444,10 @@ function whyDataNeedsClone(view: MemberView): string | null {
   return isUntrustedAndNotChosen ? CLONE_REASONS.notAdopted : null;
 }
 
-/** The reasons with which a following standby has nothing left to do but wait for PostgreSQL. */
+/**
+ * The reason codes of plans in which a standby is set up to follow its upstream, and only has to wait for
+ * PostgreSQL.
+ */
 const FOLLOWING_REASONS: readonly Reason[] = ["configuring", "connecting", "streaming"];
 
 function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {

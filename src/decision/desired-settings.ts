@@ -122,8 +122,9 @@ function upstreamWithAddresses(view: MemberView, id: MemberId): Upstream {
 }
 
 /**
- * Adds the settings with which a standby leader synchronizes the other site's logical slots. While the member
- * cannot see the remote primary, it keeps its present choice.
+ * Adds the settings with which the member of a standby cluster that streams from the other site synchronizes
+ * that site's logical slots. While the member cannot see the remote primary, it keeps these settings if it
+ * already has them.
  */
 function withRemoteSlotSync(view: MemberView, settings: ManagedSettings): ManagedSettings {
   if (!isSlotSynchronizer(view)) return settings;
@@ -160,9 +161,9 @@ function withUsableSlot(view: MemberView, upstream: Upstream): Upstream {
 }
 
 /**
- * Checks whether a delayed standby can stop streaming. It streams until it has a commit to wait at, because
- * PostgreSQL delays only commit records. If the next commit were that of a DROP TABLE, all WAL before it
- * would be replayed at once, and would lock the table.
+ * Checks whether a delayed standby can stop streaming. The standby streams until its replay is waiting at a
+ * commit record, because PostgreSQL delays only commit records. If the next commit were that of a DROP TABLE,
+ * all WAL before it would be replayed at once, and would lock the table.
  */
 function canDelayedStandbyStopStreaming(postgres: PostgresStatus): boolean {
   if (postgres.kind !== "standby") return false;

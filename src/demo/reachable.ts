@@ -69,7 +69,7 @@ function tryCreateDirectory(
 
 /**
  * Returns a form of `command` that `user` can run: with the original program, or with a copy of the program
- * in `place`.
+ * in `copyDirectory`.
  */
 export function reachableCommand(
   user: PostgresUser,
@@ -90,7 +90,7 @@ export function reachableCommand(
 
 /**
  * Returns a directory with PostgreSQL's programs that `user` can run: the original, or that of a copy of the
- * whole installation in `place`.
+ * whole installation in `copyDirectory`.
  */
 export function reachableBinDirectory(
   user: PostgresUser,
@@ -118,8 +118,8 @@ export function reachableBinDirectory(
 }
 
 /**
- * Returns a path of PgBouncer that `user` can run: the original, or a copy in `place`. A `lib` directory
- * beside the program is copied, too.
+ * Returns a path of PgBouncer that `user` can run: the original, or a copy in `copyDirectory`. A `lib`
+ * directory beside the program is copied, too.
  */
 export function reachablePgBouncer(user: PostgresUser, program: string, copyDirectory: string): string {
   if (isCurrentUser(user) || succeedsAs(user, [program, "--version"])) return program;

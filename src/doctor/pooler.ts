@@ -25,7 +25,7 @@ const NON_CLIENT_OPEN_FILES = 200;
 
 /**
  * Checks PgBouncer's program, its port and its limit on open files.
- * @param path the `PATH` in which PgBouncer is searched for.
+ * @param searchPath the `PATH` in which PgBouncer is searched for.
  */
 export async function examinePooler(
   host: PoolerHost,

@@ -34,7 +34,8 @@ interface LockHolder {
 }
 
 /**
- * How long to wait for a stand-in to release the lock. A member exits within a second or two after SIGTERM.
+ * How long to wait for a member process that the supervisor has started (a stand-in) to release the lock. A
+ * member exits within a second or two after SIGTERM.
  */
 const STAND_IN_EXIT_MS_MAX = 10_000;
 const POLL_MS = 20;
@@ -85,8 +86,8 @@ export async function lockDataDirectory(options: DataLockOptions): Promise<Resul
 }
 
 /**
- * Returns the process that holds the lock, if it is a stand-in. Returns null if the holder is no stand-in, or
- * has not written the lock file yet.
+ * Returns the process that holds the lock, if it is a member that the supervisor has started (a stand-in).
+ * Returns null for any other holder, or if the holder has not written the lock file yet.
  */
 function standInHoldingLock(path: string): StartedProcess | null {
   let holder: Partial<LockHolder> | null;

@@ -57,7 +57,7 @@ export interface SupervisorLinkOptions {
   readonly tls: () => MemberTls;
   /**
    * Returns the key of the member's database if its file may disappear when this process exits, and otherwise
-   * null. The supervisor needs the key to start a stand-in member.
+   * null. The supervisor needs the key to start a member process in place of this one.
    */
   readonly storeKey: () => string | null;
   readonly environment: Readonly<Record<string, string | undefined>>;
@@ -116,7 +116,7 @@ export class SupervisorLink implements SupervisorPort {
   } | null = null;
   /** Whether the supervisor uses the `addresses` of an upstream. Older releases ignore them. */
   supportsAddresses = false;
-  /** Called whenever a `look` request without options has been sent. */
+  /** Called whenever a status request (`look`) without options has been sent to the supervisor. */
   onStatusRequest: () => void = () => undefined;
   #connecting: Promise<SupervisorClient> | null = null;
   readonly #release: SupervisorReplacer;
@@ -233,9 +233,10 @@ export class SupervisorLink implements SupervisorPort {
   }
 
   /**
-   * Asks the supervisor to answer load balancers at `place` whenever this member does not, and sends it the
-   * latest `notice`, on which its answers are based.
-   * @param calmMs the interval of the member's `look` requests, as in `share-health`.
+   * Asks the supervisor to answer load balancers at `healthListeners` whenever this member does not, and
+   * sends it the latest `notice`, on which its answers are based.
+   * @param idleIntervalMs the interval of the member's status requests (`look`), which is sent as `calmMs` in
+   * `share-health`.
    */
   shareHealth(healthListeners: HealthEndpoints, notice: HealthNotice, idleIntervalMs?: number): void {
     const client = this.#client;

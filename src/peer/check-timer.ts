@@ -1,9 +1,12 @@
-/** Runs the check of the connections about once a second, if possible when the thread is awake anyway. */
+/**
+ * Runs the liveness check of the connections between members about once a second, if possible when the thread
+ * is awake anyway.
+ */
 import { CONNECTION_CHECK_INTERVAL_MS } from "./connection.ts";
 
 /**
- * A check may run this much early. The timer fires this much late, so that another wake-up of the thread
- * usually comes first.
+ * A connection check may run early by this margin. The timer fires late by the same margin, so that another
+ * wake-up of the thread usually runs the check first.
  */
 const LEEWAY_MS = 40;
 

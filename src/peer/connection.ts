@@ -35,19 +35,23 @@ export const DEFAULT_CONNECTION_LIMITS: ConnectionLimits = {
 };
 
 export const CONNECTION_CHECK_INTERVAL_MS = 1000;
-/** A ping is sent after this number of checks in which nothing has arrived. */
+/**
+ * A ping is sent after this number of liveness checks (about one per second) in which nothing has arrived
+ * from the peer.
+ */
 const CHECKS_BEFORE_PING = 2;
 /**
- * The number of silent checks before a ping while the Raft group is idle. It is higher because each ping
- * wakes two hosts. The heartbeats still show which members are running, and a connection that is in use and
- * does not answer is pinged immediately.
+ * The number of liveness checks without data from the peer before a ping is sent, while the Raft group is
+ * idle. It is higher than `CHECKS_BEFORE_PING` because each ping wakes two hosts. The heartbeats still show
+ * which members are running, and a connection that is in use and does not answer is pinged immediately.
  */
 const CHECKS_BEFORE_IDLE_PING = 10;
 const CHECKS_BEFORE_CLOSE_MIN = 5;
 
 /**
- * Returns the number of silent checks after which a connection is closed. It exceeds the heartbeat timeout,
- * because an unused connection has already been silent for some checks when an outage starts.
+ * Returns the number of liveness checks without data from the peer after which a connection is closed. Their
+ * duration exceeds the heartbeat timeout, because an unused connection has already been silent for some
+ * checks when an outage starts.
  */
 export function silentChecksBeforeClose(heartbeatTimeoutMs: number): number {
   return Math.max(
@@ -153,7 +157,10 @@ export class Connection {
     } else this.#send("raft", payload, { kind: isUrgent ? "urgent" : "repeated" });
   }
 
-  /** Sends a status or a digest, best effort. A newer value replaces a queued value of the same kind. */
+  /**
+   * Sends a member's status, or the leader's list of all statuses (`digest`), best effort. A newer value
+   * replaces a queued value of the same kind.
+   */
   sendLatest(kind: "status" | "digest", value: unknown): void {
     this.#send(kind, jsonBytes(value), { kind: "latest", topic: kind });
   }

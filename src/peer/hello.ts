@@ -33,8 +33,8 @@ export interface Hello {
    */
   readonly isErased?: true;
   /**
-   * The sender understands frames of the kind `ages`, which carry only the ages of unchanged statuses.
-   * Releases before 0.5.0 do not send this field.
+   * The sender understands frames of the kind `ages`, which replace an unchanged member status with the time
+   * since that status was current. Releases before 0.5.0 do not send this field.
    */
   readonly takesAges?: true;
 }

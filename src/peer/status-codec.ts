@@ -41,8 +41,9 @@ export interface DigestEntry {
 }
 
 /**
- * Stands in for an unchanged status, and carries only its age. All statuses of the process `bootId` with the
- * sequence numbers from `since` to `sequence` have the same content.
+ * The short form in which an unchanged member status is sent again: it carries the status's age, but not its
+ * content. All statuses of the process `bootId` with the sequence numbers from `since` to `sequence` have the
+ * same content.
  */
 export interface RepeatedStatus {
   readonly memberId: MemberId;

@@ -79,8 +79,8 @@ export interface TransportOptions {
   /** Receives each socket whose peer is a member of another cluster. If absent, such sockets are closed. */
   readonly onStranger?: (socket: SecureSocket, foreignMember: ForeignMember) => void;
   /**
-   * Returns the heartbeat timeout, for which a silent connection stays open at least. If absent, a silent
-   * connection is closed after a few seconds.
+   * Returns the heartbeat timeout, which is the shortest time for which a silent connection stays open. If
+   * absent, a silent connection is closed after a few seconds.
    */
   readonly patienceMs?: () => number;
   /**

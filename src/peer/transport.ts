@@ -227,7 +227,9 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * @param ages status ages to send with the message. Allowed only if `takesAges` is true for the receiver.
+   * Sends a Raft message, best effort.
+   * @param ages the ages of unchanged member statuses, which are sent with the message instead of the full
+   * statuses. Allowed only if `takesAges` is true for the receiver.
    */
   send(message: Message, ages: StatusAges | null = null): void {
     this.#connectionTo(message.to)?.sendRaft(
@@ -242,6 +244,10 @@ export class PeerTransport implements Transport {
     if (nowMs - link.unansweredSinceMs >= UNANSWERED_BEFORE_PING_MS) this.#pingOrRedial(link);
   }
 
+  /**
+   * Checks whether the connected member's release accepts the age of an unchanged status instead of the full
+   * status.
+   */
   takesAges(id: MemberId): boolean {
     return this.#connectionTo(id)?.hello?.takesAges === true;
   }

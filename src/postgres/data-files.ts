@@ -14,8 +14,8 @@ const OTHERS_READ_BIT = 0o004;
 /**
  * Writes a file in a data directory durably.
  *
- * @param from the file that the contents come from, or whose contents they replace. The contents may be
- * secret, so the group may read the new file only if it could read `from`.
+ * @param sourcePath the file that the contents come from, or whose contents they replace. The contents may be
+ * secret, so if that file exists, the group may read the new file only if it could read `sourcePath`.
  */
 export function writeDataFile(path: string, contents: Contents, sourcePath?: string): void {
   const directory = statSync(dirname(path));

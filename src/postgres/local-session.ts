@@ -88,15 +88,16 @@ export interface SuperuserServer extends Pick<SessionTarget, "socketDirectory" |
 }
 
 /**
- * For callers that open sessions repeatedly. `home` is a function because its result may change between two
- * sessions.
+ * What a caller needs to open superuser sessions repeatedly. `home` returns the database and the major
+ * version for the login. It is a function because they may change between two sessions.
  */
 export interface SuperuserAccess extends SuperuserServer {
   readonly home: () => SuperuserLoginInfo;
 }
 
 /**
- * Opens a superuser session with the settings of `superuserSessionSettings`, overridden by `options.settings`.
+ * Opens a superuser session with the settings of `superuserSessionSettings`, overridden by
+ * `options.settings`.
  * @throws {Error} while logins are blocked (see `requireLoginsUnblocked`).
  */
 export function openAsSuperuser(

@@ -108,8 +108,9 @@ export class LoginFallbacks {
   }
 
   /**
-   * A refusal that affects other clients too, or null if there is none. A `fault` is reported only if no
-   * login works, because it may be limited to one database.
+   * A refusal that affects other clients too, or null if there is none. A refusal with the cause `fault`
+   * (something that the server needs is missing or damaged) is reported only if no login works, because it
+   * may be limited to one database.
    */
   get refusal(): Refusal | null {
     const refusals = [...this.#refusals.values()].flatMap(({ refusal }) => refusal ?? []);

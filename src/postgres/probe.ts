@@ -261,7 +261,7 @@ export class Probe {
 
   /**
    * Closes the member's sessions in a database that is being dropped. A script of `pg_dumpall --clean` drops
-   * the database `postgres`, and PostgreSQL gives the sessions there five seconds to exit.
+   * the database `postgres`, and PostgreSQL gives the sessions in that database five seconds to exit.
    */
   async #leaveDatabase({ sql }: ProbeSession, untilMs: number): Promise<void> {
     this.#logins.skipFirstLogin();
@@ -448,8 +448,9 @@ export class Probe {
   }
 
   /**
-   * Returns why applications cannot log in, or null if they can. A `fault` may be limited to the databases
-   * that the member uses, so it is reported only if some of the applications' databases have it too.
+   * Returns why applications cannot log in, or null if they can. A refusal with the cause `fault` (something
+   * that the server needs is missing or damaged) may be limited to the databases that the member uses, so it
+   * is reported only if logins to a sample of the applications' databases fail too.
    */
   async #findRefusal(untilMs: number): Promise<Refusal | null> {
     const loginRefusal = this.#logins.refusal;
@@ -556,8 +557,7 @@ export class Probe {
   }
 
   /**
-   * Opens a separate connection as a client would, and runs the tests that `question` asks for. It never
-   * rejects.
+   * Opens a separate connection as a client would, and runs the requested tests. It never rejects.
    *
    * A server that answers with an error does not hang, so an error is no failure, although it may be reported
    * as a refusal. A wait for a lock is no failure either.

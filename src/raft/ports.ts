@@ -10,9 +10,12 @@ export interface StoredRaft {
    * compacted.
    */
   readonly floor: EntryId;
-  /** The configuration that was in effect at the floor. Null if none was ever stored. */
+  /**
+   * The Raft configuration that was in effect at the last entry that was compacted away (`floor`). Null if
+   * none was ever stored.
+   */
   readonly floorConfig: IndexedConfig | null;
-  /** Every configuration in the log above the floor, committed or not, in ascending order. */
+  /** Every Raft configuration in the log entries after `floor`, committed or not, in ascending order. */
   readonly configs: readonly IndexedConfig[];
   readonly last: EntryId;
   /** The applied index. It is stored in the same transaction as the state machine's changes. */
@@ -37,8 +40,8 @@ export interface LogStore {
    */
   read(first: LogIndex, countMax: number, bytesMax: number): readonly Entry[];
   /**
-   * Returns the term of the entry at `index`, or null if the index is not in the log. The term of the floor
-   * is known too.
+   * Returns the term of the entry at `index`, or null if the index is not in the log. The term of the last
+   * entry that was compacted away is known too.
    */
   termAt(index: LogIndex): Term | null;
   /**
@@ -57,10 +60,10 @@ export interface LogStore {
    */
   commit(batch: StoreBatch): readonly Applied[];
   /**
-   * Removes the applied entries up to `upTo` in one transaction, and stores the configuration that was in
-   * effect at the new floor.
+   * Removes the applied entries up to `upTo` in one transaction, and stores the Raft configuration that was
+   * in effect at the last removed entry.
    *
-   * @returns the new floor.
+   * @returns the log's new floor, which is the last entry that was compacted away.
    */
   compact(upTo: LogIndex): EntryId;
 }

@@ -72,8 +72,8 @@ export class RecoveryFromBackup {
   /** The hash of the request whose recovery is running, or whose result nobody has fetched yet. */
   #requestHash: string | null = null;
   /**
-   * Set while the recovery waits for the operator to answer a question. The answer is a request that matches
-   * `key`, which is a hash that ignores `drill` and `confirm`.
+   * Set while the recovery waits for the operator to answer a prompt. The operator answers by repeating the
+   * request, which is recognised by `key`: a hash of the request without `drill` and `confirm`.
    */
   #question: { readonly key: string; readonly answer: (body: FromBackupBody) => void } | null = null;
 
@@ -90,8 +90,8 @@ export class RecoveryFromBackup {
 
   /**
    * Starts a recovery, or returns the status of the recovery that the same request has already started.
-   * @param canAsk whether somebody would answer a question. If a question is pending, the same request
-   * without `canAsk`, or with `drill`, is the answer to continue.
+   * @param canAsk whether an operator is there to answer a prompt. If a prompt is pending, repeating the
+   * request without `canAsk`, or with `drill`, answers the prompt, and the recovery continues.
    */
   begin(body: FromBackupBody, target: ParsedTarget, canAsk: boolean): Result<FromBackupDocument, Refusal> {
     const key = requestHashOf(body);

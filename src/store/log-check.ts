@@ -24,8 +24,8 @@ export interface VerifiedLog {
 /**
  * Verifies the log's hash chain and its consistency with the hard state and the applied index, and returns
  * what is stored.
- * @param expectedContents `beginning` only while a new database's first entries are being written, and otherwise
- * `history`.
+ * @param expectedContents `beginning` also accepts an empty log, and is used only while a new database's
+ * first entries are being written. Otherwise pass `history`.
  * @throws {StoreError} with the first error that was found.
  */
 export function verifyLog(
@@ -86,7 +86,10 @@ interface LogWalkResult {
   readonly flaw: string | null;
 }
 
-/** Follows the hash chain from the floor to the end of the log, or to the first damaged entry. */
+/**
+ * Follows the hash chain from the last entry that was compacted away (`floor`) to the end of the log, or to
+ * the first damaged entry.
+ */
 export function walkLog(
   database: StoreDatabase,
   statements: LogStatements,

@@ -71,8 +71,8 @@ export class SqliteLogStore implements LogStore {
 
   /**
    * Verifies the database and loads its state.
-   * @param expectedContents `beginning` only while a new database's first entries are being written, and
-   * otherwise `history`.
+   * @param expectedContents `beginning` also accepts an empty log, and is used only while a new database's
+   * first entries are being written. Otherwise pass `history`.
    * @throws {StoreError} if the database has no identity, or is damaged.
    */
   constructor(

@@ -1,4 +1,7 @@
-/** Reads Raft configurations from stored log entries, and from the row of the log's floor. */
+/**
+ * Reads Raft configurations from stored log entries, and from the table `raft_floor`, which describes the
+ * last entry that was compacted away.
+ */
 import type { LogIndex } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
 import type { ClusterConfig, Entry, IndexedConfig } from "../raft/engine/message.ts";
@@ -9,12 +12,12 @@ export function configOf(entry: Entry): IndexedConfig | null {
   return { index: entry.index, config: parseConfig(new TextDecoder().decode(entry.data)) };
 }
 
-/** Parses the JSON of a configuration that is stored in a log entry or in the floor's row. */
+/** Parses the JSON of a Raft configuration that is stored in a log entry or in the table `raft_floor`. */
 export function parseConfig(json: string): ClusterConfig {
   return parseJson(json) as ClusterConfig;
 }
 
-/** Returns the configuration in the floor's row, or null if none was ever stored. */
+/** Returns the Raft configuration in the row of `raft_floor`, or null if none was ever stored. */
 export function floorConfigOf(row: {
   readonly index: number;
   readonly config: string | null;

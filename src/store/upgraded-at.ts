@@ -19,8 +19,8 @@ interface UpgradeRecord {
    */
   readonly atMs: number;
   /**
-   * The incarnation number of the member's latest process with this feature level. If another process has
-   * started since, that process ran an older release.
+   * The incarnation number (which rises with each start) of the member's latest process with this feature
+   * level. If another process has started since, that process ran an older release.
    */
   readonly life: number;
 }
@@ -45,8 +45,8 @@ export function recordUpgradeTime(
 }
 
 /**
- * Returns an empty record if the file is missing or unreadable. The upgrade is then dated to this start, so
- * the return to the older release remains possible for longer.
+ * Reads `upgraded.json`. Returns an empty record if the file is missing or unreadable. The upgrade is then
+ * dated to this start of the process, so a downgrade to the older release remains possible for longer.
  */
 function readUpgradeRecord(path: string): Partial<UpgradeRecord> {
   if (!existsSync(path)) return {};

@@ -178,7 +178,10 @@ export class Configuration {
     return { refusesRevoked: this.#tls.refusesRevoked, ownTls: this.#tls.inUse };
   }
 
-  /** The user's own certificates that would be in use if the rules asked members for their password. */
+  /**
+   * The user's own certificates that would be in use if the rules in `pg_hba.conf` asked members for their
+   * password.
+   */
   get offeredTls(): CustomTlsInUse {
     return this.#tls.offered;
   }

@@ -33,8 +33,8 @@ export interface JobRules {
   readonly isExpendable?: true;
   /**
    * The job's record file, which is `KIND.json` by default. If the file is damaged and `fatal` is set, the
-   * supervisor does not start, and gives `fatal` as the reason. Otherwise it logs the damage, with `taken` as
-   * what it assumes instead.
+   * supervisor does not start, and gives the text of `fatal` as the reason. Otherwise the supervisor logs the
+   * damage, together with the text of `taken`, which says what it assumes instead.
    */
   readonly record?: { readonly file: string; readonly taken?: string; readonly fatal?: string };
   /**

@@ -21,7 +21,7 @@ export function readJson(file: string): Result<unknown, string> {
 
 /**
  * Like `readJson`, but logs a damaged file and treats it as missing.
- * @param taken what is assumed if the file is damaged, for the log.
+ * @param assumption what is assumed if the file is damaged, for the log.
  */
 export function readJsonOrWarn<Contents>(file: string, log: Log, assumption: string): Contents | null {
   const read = readJson(file);

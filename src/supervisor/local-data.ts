@@ -268,9 +268,9 @@ export class LocalData {
   }
 
   /**
-   * Records in the data's own marker file why it is not the member's data, if a start could erase the
-   * evidence. So the reason moves and disappears together with the data. Call it before such data is started
-   * or moved aside.
+   * Writes into the data directory's marker file why the data is not what the member had, if a start could
+   * erase the evidence. The reason then moves and disappears together with the data. Call it before
+   * unexpected data is started or moved aside.
    */
   recordUnexpectedInMarker(): void {
     const { other } = this;

@@ -4,8 +4,9 @@ import { renderRaisedLimits, type StandbyLimits } from "../postgres/parameters/s
 import type { SupervisorComponents } from "./components.ts";
 
 /**
- * Returns the command that starts PostgreSQL with the current configuration. If the files have lower limits
- * than `needed`, or than the capacity that the data requires, the command raises them.
+ * Returns the command that starts PostgreSQL with the current configuration. If the configuration files set
+ * limits such as `max_connections` lower than `minimumLimits`, or lower than the data requires, the command
+ * raises those limits.
  *
  * @throws {RequestRefused} if nothing was configured yet.
  */

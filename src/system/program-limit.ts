@@ -7,7 +7,7 @@ interface Limits {
   readonly signal?: AbortSignal | undefined;
   /**
    * The maximum running time. Never use it for work that grows with the database. Such work gets its job's
-   * `signal`, or `stillMs`.
+   * `signal`, or a limit on the time without progress (`stillMs`).
    */
   readonly deadlineMs?: number;
   /**
@@ -33,7 +33,7 @@ export interface ReachedLimit {
  * has left the process group holds its pipes open.
  */
 const KILL_WAIT_MS_MAX = 1_000;
-/** How many times the program's activity is checked within `stillMs`. */
+/** How many times the program's activity is checked within its maximum time without progress (`stillMs`). */
 const ACTIVITY_CHECK_COUNT = 4;
 
 export function exceededDeadline(deadlineMs: number): ReachedLimit {

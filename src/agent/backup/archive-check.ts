@@ -3,8 +3,9 @@
  * through `restore_command`, file by file and in the background. Only WAL that the command has returned is
  * reported as restorable.
  *
- * The checker publishes its progress as a `ArchiveCheckProgress` record. The other members keep a copy of that record,
- * and continue from it if they become the checker. The decisions are in `decision/backup/check-archive.ts`.
+ * The checker publishes its progress as a `ArchiveCheckProgress` record. The other members keep a copy of
+ * that record, and continue from it if they become the checker. The decisions are in
+ * `decision/backup/check-archive.ts`.
  */
 
 import { isSameJson } from "../../base/json-hash.ts";
@@ -101,8 +102,8 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
   #storedRecord = this.#checkedWal;
   #lastFetches = NO_FETCHES;
   /**
-   * Tracks how long ago the newest segments were fetched. Null until this process has started to work on the
-   * record as the checker.
+   * Tracks how long ago the newest segments were fetched. Null until this process has started to run the
+   * archive check itself.
    */
   #segmentAges: SegmentAgeing | null = null;
   readonly #rearchiver = new WalRearchiver(this.options);
@@ -118,7 +119,7 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
   /** The id of the last backup operation that succeeded. */
   #lastBackupOperationId: string | undefined;
   #isListStale = false;
-  /** The id of the last expiry that had ended when the listing was requested. */
+  /** The id of the last removal of expired backups that had ended when the list of backups was requested. */
   #listedAfterExpiryId: string | undefined;
   /** The fingerprint of the tablespaces with which the last listing compared the backups. */
   #listedTablespaces = "";
@@ -153,8 +154,8 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     const lastBackupOperation = consensus.state.operations.findLast(
       ({ kind, status }) => kind === "backup" && status === "succeeded",
     );
-    // While an expiry runs, `isBackupOfCluster` leaves out the backups that it removes. After it has ended, an older
-    // listing may still contain backups that are gone together with their WAL.
+    // While an expiry runs, `isBackupOfCluster` leaves out the backups that it removes. After it has ended,
+    // an older listing may still contain backups that are gone together with their WAL.
     const { expiry } = consensus.state;
     const isListedBeforeExpiry =
       this.#backups !== null && expiry?.backups === null && expiry.id !== this.#listedAfterExpiryId;
@@ -211,9 +212,9 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
   }
 
   /**
-   * Updates the record, starts the next fetch if one is due, and returns what can be restored. Returns null
-   * if there is no `restore_command`, or if the record comes from other processes and this process has not
-   * had a response from the archive yet.
+   * Updates the archive check's progress, starts the next fetch if one is due, and returns what can be
+   * restored. Returns null if there is no `restore_command`, or if the progress was recorded by other
+   * processes and this process has not had a response from the archive yet.
    */
   #advanceCheck(
     ownStatus: MemberStatus,

@@ -30,8 +30,8 @@ export class ForeignTimelineWatch {
 
   /**
    * Starts a lookup in the archive if one is due, and does not wait for it.
-   * @returns the `foreignFrom` of `ArchiveStatus`, according to the last answer. Null if no file of another
-   * server is known.
+   * @returns the name of a WAL file that another server has archived, according to the last lookup
+   * (`ArchiveStatus.foreignFrom`). Null if no such file is known.
    */
   check(
     timeline: TimelineId,

@@ -45,8 +45,8 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
    */
   #blockedSinceMs = new Map<string, number>();
   /**
-   * The last result of `wakeKey`, and when it changed on the monotonic clock. The backoff is measured from
-   * that time.
+   * The last result of `wakeKey`, a text whose change wakes this loop, and when it changed on the monotonic
+   * clock. The backoff is measured from that time.
    */
   #lastWakeKey = { text: "", atMs: 0 };
   #status: readonly RetentionWarning[] = [];
@@ -110,8 +110,9 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
   }
 
   /**
-   * The result changes with the spec, with the primary's timeline, with a confirmation, and whenever an
-   * operation starts or finishes.
+   * Returns a text whose change wakes this loop. It changes with the spec, with the primary's timeline, with
+   * the number of warnings that await an operator's confirmation, and whenever an operation starts or
+   * finishes.
    */
   wakeKey(): string {
     if (!this.#isActive()) return "";

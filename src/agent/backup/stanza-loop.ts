@@ -58,7 +58,7 @@ const [FIRST_RETRY_MS, RETRY_MS_MAX] = [1_000, 30_000];
 export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop {
   readonly name = "stanza";
   readonly iterationOnStop = "leave";
-  /** The result of the last check. `key` is the JSON of the task that was checked. */
+  /** The result of the last stanza check. `key` is the JSON of that check's inputs (`StanzaTask`). */
   #lastCheck: { readonly key: string; readonly status: StanzaStatus | null } | null = null;
   #retryMs = 0;
 
@@ -72,8 +72,8 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
   }
 
   /**
-   * A waiting member checks again when the member that manages the stanza has recorded it in the cluster
-   * state.
+   * Returns a text whose change wakes this loop. It includes the cluster state's record of the stanza, so
+   * that a waiting member checks again once the member that creates the stanza has recorded it.
    */
   wakeKey(): string {
     const task = this.#currentTask();
@@ -103,7 +103,8 @@ export class StanzaLoop extends LoopBase<StanzaLoopOptions> implements SideLoop 
   }
 
   /**
-   * Returns null if no stanza is needed, or if no server with the cluster's current data runs on this host.
+   * Returns the inputs for a stanza check on this host. Returns null if no stanza is needed, or if no server
+   * with the cluster's current data runs on this host.
    */
   #currentTask(): StanzaTask | null {
     const { consensus, selfId, backupTool, status } = this.options;

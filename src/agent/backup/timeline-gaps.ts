@@ -25,8 +25,8 @@ type ArchiverFailure = Pick<ArchiverReport, "failedWal" | "failedCount">;
 
 const RETRY_MS = 2_000;
 /**
- * The wait after the archive has refused a placeholder. It is long because each refusal briefly blocks
- * PostgreSQL's archiver.
+ * The wait after the archive has refused a placeholder timeline history file. It is long because each refusal
+ * briefly blocks PostgreSQL's archiver.
  */
 const RETRY_AFTER_REFUSAL_MS = 60_000;
 

@@ -30,8 +30,8 @@ export class WalRearchiver {
   }
 
   /**
-   * Returns the `refused` field of a `ArchiveCheckVerdict`: the member whose copy of this file the archive did not
-   * accept in the last round, and why. Returns an empty object if there was no such refusal.
+   * Returns the `refused` field of a `ArchiveCheckVerdict`: the member whose copy of this file the archive
+   * did not accept in the last round, and why. Returns an empty object if there was no such refusal.
    */
   refusalOf(wal: string): Pick<NonNullable<ArchiveCheckVerdict["missing"]>, "refused"> {
     if (this.#lastRound?.wal !== wal || this.#lastRound.memberId === null) return {};
@@ -41,7 +41,8 @@ export class WalRearchiver {
   }
 
   /**
-   * Starts a round of offers if one is due. The call blocks for as long as the archive hangs.
+   * Asks one member after another to archive the missing WAL file again, if that is due. The call blocks for
+   * as long as the archive hangs.
    * @param holders the members that may have the complete file.
    * @returns whether the archive has the file afterwards.
    */

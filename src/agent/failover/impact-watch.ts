@@ -32,8 +32,8 @@ export class ImpactWatch {
   }
 
   /**
-   * Starts an impact check if a decision needs one and no check is running. Call it at each iteration of the
-   * leader's loop.
+   * Starts a lookup of the servers' unlogged tables, sessions and slots, if a decision needs one and none is
+   * running. Call it at each iteration of the leader's loop.
    */
   checkIfNeeded(
     view: ClusterView,

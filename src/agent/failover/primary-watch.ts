@@ -173,8 +173,8 @@ export class PrimaryWatch {
   }
 
   /**
-   * Records which standbys are slow. A standby is slow if it makes no progress for `COMMIT_STALL_MS`, and also if it
-   * makes progress but stays that far behind.
+   * Records which standbys are slow. A standby is slow if it makes no progress for `COMMIT_STALL_MS`, and
+   * also if it makes progress but stays that far behind.
    */
   #recordSlowStandbys(writtenLsn: Lsn, standbys: readonly WalSender[], nowMs: number): void {
     const streaming = standbys.filter(({ state }) => state === "streaming");

@@ -20,7 +20,7 @@ export interface EventLogOptions extends ThisMember {
    */
   readonly eventIdAtStart: number;
   /**
-   * Words an event as a log line. This function and the next two come from the API layer, so that the log
+   * Formats an event as a log line. This function and the next two come from the API layer, so that the log
    * uses the API's sentences.
    */
   readonly lineOfEvent: (

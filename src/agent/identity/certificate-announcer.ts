@@ -35,14 +35,15 @@ export interface CustomTlsObservation {
 }
 
 /**
- * How long a result of `FindCertificateTrust` is cached. The root may be added to the operating system's CAs later, so
- * they are read again after this time.
+ * How long a result of `FindCertificateTrust` is cached. The root may be added to the operating system's CAs
+ * later, so they are read again after this time.
  */
 const TRUST_CACHE_MS = 600_000;
 
 export class CertificateAnnouncer {
   /**
-   * The value to propose for this member's `shows` in the cluster state. Null if nothing is to be recorded.
+   * What poolers need to verify this host's certificate, to be proposed as the member's field `shows` in the
+   * cluster state. Null if nothing is to be recorded.
    */
   record: ServerCertificateTrust | null = null;
   readonly #self: ThisMember;

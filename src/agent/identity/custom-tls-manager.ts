@@ -112,7 +112,10 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
    */
   readonly #testResults = new Map<string, { readonly text: string; readonly refusal: string | null }>();
   #credentials: { readonly password: string; readonly verifier: string } | null = null;
-  /** Why this host does not start to ask for the password, as a clause. Null if nothing prevents it. */
+  /**
+   * Why this host's PostgreSQL does not yet start to ask members for the replication password, as a clause.
+   * Null if nothing prevents it.
+   */
   #whyPasswordIsDeferred: string | null = null;
   /** Whether the replication role's last password was derived from the secret of a link between two sites. */
   #wasPasswordShared = false;
@@ -197,8 +200,8 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
   }
 
   /**
-   * Whether this host is a member, and all members understand the `ask-password` change. Members of older
-   * releases know no password.
+   * Whether this host is a member, and all members understand the Raft command `ask-password`. Members of
+   * older releases do not know the replication password.
    */
   get #isPasswordSupported(): boolean {
     const { consensus, selfId } = this.options;
@@ -208,7 +211,10 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
     );
   }
 
-  /** Whether a server of this cluster asks for the password, or this host is configured to do so. */
+  /**
+   * Whether a server of this cluster asks members for the replication password, or this host is configured to
+   * do so.
+   */
   get #isPasswordNeeded(): boolean {
     const { files, consensus } = this.options;
     return isReplicationPasswordRequired(consensus.state) || (files !== null && this.#isPasswordSupported);
@@ -239,9 +245,10 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
   }
 
   /**
-   * Returns why this host must not start to ask for the password, or null. The first server that asks for a
-   * password that the data lacks would lock out its standbys. Once a server asks, nothing is held back,
-   * because a change of its certificate would lock out its clients.
+   * Returns why this host's PostgreSQL must not start to ask members for the replication password, or null.
+   * The first server to ask would lock out its standbys if the replication role did not have that password
+   * yet. Once any server asks, the result is null, because holding back would change a server's certificate
+   * and lock out its clients.
    */
   async #whyNotRequirePassword(): Promise<string | null> {
     const { files, consensus, status, storedVerifier } = this.options;
@@ -363,7 +370,8 @@ export class CustomTlsManager extends LoopBase<CustomTlsManagerOptions> implemen
   }
 
   /**
-   * Proposes this host's `asksPassword` and `shows` if the cluster state differs.
+   * Proposes to record in the cluster state whether this host asks for the replication password
+   * (`asksPassword`) and what verifies its certificate (`shows`), if the state differs.
    * @returns true if the state matches already, or cannot hold these fields yet.
    */
   async #recordInClusterState(): Promise<boolean> {

@@ -19,8 +19,9 @@ export interface PendingNotification {
 
 const EVENTS_PER_READ = 500;
 /**
- * Events that are skipped instead of sent are not worth a Raft log entry each. The position is recorded only
- * after more than this number of them, before it could point to events that have expired from the history.
+ * The most skipped events after which the receiver's position is still not recorded, because a skipped event
+ * is not worth a Raft log entry. Beyond this number the position is recorded, before it could point to events
+ * that have expired from the history.
  */
 const UNRECORDED_SKIPS_MAX = 1_000;
 
@@ -29,8 +30,8 @@ export class EventQueue {
   readonly #receiverId: string;
   readonly #wording: NotificationBuilder;
   /**
-   * `#lastSentEventId` is the id of the last event that this member has sent. `#lastHandledEventId` is the id of the last event
-   * that was sent or skipped.
+   * `#lastSentEventId` is the id of the last event that this member has sent. `#lastHandledEventId` is the id
+   * of the last event that was sent or skipped.
    */
   #lastSentEventId = 0;
   #lastHandledEventId = 0;

@@ -160,7 +160,10 @@ async function askPooler(
   );
 }
 
-/** Logs a problem of the drain, and adds it to the operation's log. The stop does not wait for that entry. */
+/**
+ * Logs a problem of the drain, and proposes to add it to the operation's log. The server's stop does not wait
+ * for that proposal to commit.
+ */
 function reportProblem(parts: DrainDependencies, message: string): void {
   const { selfId, consensus, log } = parts;
   log.warn("pooler.not-drained", { message });

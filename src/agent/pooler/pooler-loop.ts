@@ -65,9 +65,9 @@ export type Route = Pick<PoolerDecision, "primaryId" | "standbyId">;
  */
 const SEND_INTERVAL_MS = 1_000;
 /**
- * How long the loop waits to catch up with the Raft log: `first` if PgBouncer's start is waiting, and
- * `running` if PgBouncer runs already. A running PgBouncer gets no settings until the barrier is reached, so
- * a slow cluster gets more time in that case.
+ * How long the loop waits to catch up with the Raft log: `first` if PgBouncer is waiting to be started, and
+ * `running` if PgBouncer runs already. A running PgBouncer gets no settings until this member has caught up,
+ * so a slow cluster gets more time in that case.
  */
 const BARRIER_TIMEOUT_MS = { first: 1_000, running: 3_000 };
 /**

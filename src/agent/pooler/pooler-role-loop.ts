@@ -91,8 +91,9 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
   }
 
   /**
-   * Records whether this host has a pooler. If the first pool mode has to be set, that change is proposed
-   * instead, and a later iteration finds the mode chosen and records the pooler.
+   * Records in the cluster state whether this host has a pooler. If this is the cluster's first pooler and
+   * `firstMode` has to become the cluster's pool mode, the mode is proposed instead, and a later iteration
+   * records the pooler.
    */
   async #recordPooler(): Promise<void> {
     const { consensus, hasPooler, firstMode } = this.options;

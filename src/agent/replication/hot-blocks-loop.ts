@@ -25,8 +25,8 @@ export interface HotBlocksLoopOptions extends ThisMember {
 const INTERVAL_MS = 10_000;
 const DEADLINE_MS = 5_000;
 /**
- * The least change of `BUFFER_ACTIVITY_QUERY` that leads to a new list. Creating a list causes a smaller change, so
- * an idle primary creates no second list.
+ * The least change of `BUFFER_ACTIVITY_QUERY` that leads to a new list. Creating a list causes a smaller
+ * change, so an idle primary creates no second list.
  */
 const BUFFER_ACTIVITY_MIN = 100;
 /**
@@ -55,7 +55,10 @@ export class HotBlocksLoop extends LoopBase<HotBlocksLoopOptions> implements Sid
     return isActivePrimary(this.options) && postgres?.kind === "primary" && postgres.isEstablished === true;
   }
 
-  /** A switchover starts an iteration, but does not wait for it. */
+  /**
+   * Returns a value whose change wakes the loop. The start of a switchover changes the value, but the
+   * switchover does not wait for the loop.
+   */
   wakeKey(): string {
     return this.#shouldList ? `listing ${this.options.consensus.state.switchover?.operationId}` : "";
   }

@@ -122,7 +122,8 @@ export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements
 
   /**
    * Checks whether a member of a standby cluster has to update its status even without any slot. The status
-   * shows whether this server can synchronize slots at all, and when it stops being `overdue`.
+   * shows whether this server can synchronize slots at all, and when its oldest transaction or last replayed
+   * commit stops being too old (`overdue`).
    */
   #isStatusPending(): boolean {
     const isUnknownOrOverdue = this.#status === null || this.#status.overdue !== undefined;

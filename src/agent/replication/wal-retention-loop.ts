@@ -83,7 +83,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
   #wasRaised = false;
   /** True if the raised value was removed from the configuration files of a server that does not answer. */
   #isRaiseRemoved = false;
-  /** True if the value was lowered since the last checkpoint that this loop requested. */
+  /** True if `wal_keep_size` was lowered since the last checkpoint that this loop requested. */
   #isLowered = false;
   #isCheckpointing = false;
 
@@ -99,7 +99,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
   }
 
   /**
-   * Returns a key whose change starts an iteration. So the loop reacts at the first observation that shows a
+   * Returns a value whose change wakes the loop. So the loop reacts at the first observation that shows a
    * member falling behind.
    */
   wakeKey(): string {
@@ -118,8 +118,9 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
   }
 
   /**
-   * Checks whether the loop may query the server and change its setting. From a fence until the next primary
-   * has its timeline, the loop does not disturb the promotion, unless the WAL disk is low on space.
+   * Checks whether the loop may query the server and change its `wal_keep_size`. From the fencing of the old
+   * primary until the next primary has its timeline, the loop does not disturb the promotion, unless the WAL
+   * disk is low on space.
    */
   #mayAdjust(): boolean {
     const { reign, following } = this.options.consensus.state;

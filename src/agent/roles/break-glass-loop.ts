@@ -46,8 +46,9 @@ export interface BreakGlassLoopOptions extends ThisMember {
  */
 const ACTIVE_INTERVAL_MS = 500;
 /**
- * The interval at all other times. A break-glass role can arrive with a clone, from a backup, or by hand, so
- * the member checks this often if WAL was written.
+ * The interval between checks while no grant is active and nothing is pending. A break-glass role can arrive
+ * with a clone, from a backup, or by hand, so the member reads the roles again at this interval if WAL was
+ * written.
  */
 const IDLE_INTERVAL_MS = 10_000;
 /** The wait after a failed step, so that the step is not repeated at the short interval. */
@@ -185,7 +186,8 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
 
   /**
    * Returns the supervisor's unreported records of local access.
-   * @param told the ids of records that the cluster state has, which the supervisor moves away.
+   * @param recordedIds the ids of the records that are already in the cluster state. The supervisor moves
+   * their files out of the unreported ones.
    */
   async #listLocalAccess(recordedIds: readonly string[]): Promise<readonly LocalBreakGlassRecord[]> {
     return (await ask(this.options.supervisor, { kind: "list-local-access", told: recordedIds })).localAccess;

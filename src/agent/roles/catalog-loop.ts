@@ -87,8 +87,8 @@ const CORRECTIONS_LISTED_MAX = 20;
 const NAMES_LOGGED_MAX = 10;
 
 /**
- * What a check saw that had nothing left to do. `atMs` is its time by the monotonic clock, and `now` by
- * PostgreSQL's clock.
+ * The state of the catalogs at a check that found nothing left to do. `atMs` is the time of the check by the
+ * monotonic clock, and `now` is its time by PostgreSQL's clock.
  */
 interface InSyncCheck {
   readonly revision: number;
@@ -104,7 +104,10 @@ interface FailedStep extends CatalogFailure {
   readonly retryAtMs: number;
 }
 
-/** The failure of a step that PostgreSQL accepts, but that is due again afterwards. */
+/**
+ * The failure that is recorded for a statement that PostgreSQL accepts, but that has no effect, so that the
+ * next plan contains it again.
+ */
 const NO_EFFECT_FAILURE: CatalogFailure = {
   isPassing: false,
   message:
@@ -367,8 +370,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
   }
 
   /**
-   * Shortens the waits of the impossible steps. Somebody has changed the catalogs, which may have removed the
-   * obstacle.
+   * Shortens the wait before permanently failed statements are tried again. Somebody has changed the
+   * catalogs, which may have removed the cause of the failure.
    */
   #shortenRetries(): void {
     for (const [key, failed] of this.#failedSteps) {

@@ -17,7 +17,10 @@ export interface PowerfulRolesLoopOptions extends ThisMember {
   readonly catalog: Pick<CatalogPort, "readFingerprint" | "read" | "close">;
 }
 
-/** The interval while a rule that was set without the scope `admin` depends on the list. */
+/**
+ * The interval between checks while a `pg_hba.conf` rule or map entry that was set without the scope `admin`
+ * exists, because it depends on the recorded list of privileged roles.
+ */
 const ACTIVE_INTERVAL_MS = 1_000;
 const IDLE_INTERVAL_MS = 60_000;
 

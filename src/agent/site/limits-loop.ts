@@ -1,6 +1,7 @@
 /**
- * On the Raft leader of a standby cluster, raises the standby limits (`STANDBY_LIMITS`) to those of the
- * primary site. It sends the same API requests that an operator would.
+ * On the Raft leader of a standby cluster, raises the parameters that must be at least as high on a standby
+ * as on its primary (`STANDBY_LIMITS`) to the primary site's values. It sends the same API requests that an
+ * operator would.
  */
 import type { Result } from "../../base/result.ts";
 import { otherSiteLimitsOf, siteLimitsOf } from "../../cluster/site/site-limits.ts";

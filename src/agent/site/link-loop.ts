@@ -90,8 +90,8 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
   #isStopped = false;
 
   /**
-   * The returned text also changes when this member becomes the leader. That starts an iteration at once,
-   * whereas an idle loop would first wait for half a second.
+   * Returns a text whose change starts an iteration at once. The text also changes when this member becomes
+   * the leader, because an idle loop would otherwise first wait for half a second.
    */
   wakeKey(): string {
     const link = this.#link;
@@ -251,8 +251,8 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
   }
 
   /**
-   * Fetches the primary site's `Mirror` if its hash differs from this site's, and commits the differences
-   * step by step.
+   * Fetches the primary site's declared roles, databases and access rules (`Mirror`) if their hash differs
+   * from this site's, and commits the differences step by step.
    */
   async #copyMirror(contact: ExchangeState, address: string, hash: string | null): Promise<void> {
     const { consensus } = this.options;

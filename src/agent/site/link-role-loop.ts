@@ -32,7 +32,7 @@ export class LinkRoleLoop extends LoopBase<LinkRoleLoopOptions> implements SideL
   readonly needsPostgres = true;
   /** A stop interrupts the iteration, which may be waiting for a server that hangs. */
   readonly iterationOnStop = "interrupt";
-  /** The value of `#desiredRoleKey` for which the role was last brought up to date. */
+  /** The epoch and the link's secret (`#desiredRoleKey`) for which the role was last brought up to date. */
   #appliedRoleKey = "";
   /**
    * How many more checks on a standby must find no session of the role, once the link is gone. Checks are

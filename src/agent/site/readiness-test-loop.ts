@@ -201,7 +201,7 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
     this.#lastChecks = { checks: readinessChecksOf(view), atMs: storage.atMs };
   }
 
-  /** Returns a key that changes with anything that may move either site's archive. */
+  /** Returns a hash that changes with anything that may change the location of either site's WAL archive. */
   #storageKey(): string {
     const { state, observations } = this.options.consensus;
     const hosts = state.members.map(({ id }) => {

@@ -95,7 +95,7 @@ export class ConnectionShortageWatch extends LoopBase<ConnectionShortageWatchOpt
 
   /**
    * Returns the WAL senders and connections that members are waiting for. It is also called at each change in
-   * consensus, so that no claim is missed.
+   * consensus, so that no member's brief need is missed.
    */
   #capacityAwaitedByMembers(): readonly ConnectionNeed[] {
     const { selfId, consensus, clock } = this.options;

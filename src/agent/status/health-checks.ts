@@ -59,8 +59,8 @@ const PROBES_PER_LOGIN = { primary: 4, standby: 8 };
  */
 const PARAMETERS_INTERVAL_MS = 300_000;
 /**
- * The same interval on a primary that archives. It is shorter, because an archiver that hangs changes no
- * indicator.
+ * The interval at which the parameters of an idle primary that archives are read. It is shorter than
+ * `PARAMETERS_INTERVAL_MS`, because an archiver that hangs changes nothing that the quick probe reads.
  */
 const ARCHIVER_INTERVAL_MS = 30_000;
 

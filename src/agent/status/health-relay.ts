@@ -25,9 +25,9 @@ export interface HealthRelayOptions {
 }
 
 /**
- * The interval of notices if the supervisor does not take `look` requests as evidence of life. Several
- * notices may be lost before the supervisor takes the member as unresponsive (`UNRESPONSIVE_MARGIN_MS` in
- * `health-responder.ts`).
+ * The interval of health notices if the supervisor does not take the member's requests for a report as
+ * evidence of life. Several notices may be lost before the supervisor takes the member as unresponsive
+ * (`UNRESPONSIVE_MARGIN_MS` in `health-responder.ts`).
  */
 const NOTICE_INTERVAL_MS = 200;
 /**
@@ -60,7 +60,7 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
   /** True if the next iteration comes within `NOTICE_INTERVAL_MS`. */
   #isNextIterationSoon = true;
 
-  /** Records that the member has sent a `look` request to the supervisor. */
+  /** Records that the member has requested a report from the supervisor. */
   recordObservationRequest(): void {
     if (this.options.supervisor.livenessSource === "looks") this.#lastContactMs = this.options.clock.nowMs();
     this.#wake();

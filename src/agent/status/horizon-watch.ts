@@ -55,8 +55,8 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
   findings: Pick<Obstacles, "wraparound" | "horizon" | "holder"> = {};
   #horizonStall: HorizonStall | null = null;
   /**
-   * The last result of `#streamKey`, and whether a check since that stream began has found no slot with a
-   * horizon remaining.
+   * The server instance and timeline with which this standby last streamed, and whether a check since that
+   * stream began has found no slot with an xmin horizon remaining.
    */
   #lastStream: { readonly stream: string; areSlotsClear: boolean } | null = null;
   #idleSince: IdleSinceBySlot = new Map();
@@ -129,7 +129,7 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
   }
 
   /**
-   * Returns a key that identifies the server and its timeline. Returns null if the server is not a streaming
+   * Returns the server instance and its timeline as one text. Returns null if the server is not a streaming
    * standby that accepts sessions. A standby that does not stream sends no feedback, and may become primary
    * in a moment.
    */

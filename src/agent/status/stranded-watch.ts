@@ -24,8 +24,9 @@ export interface HungVolumeWatchOptions extends ThisMember {
 }
 
 /**
- * How long a stranded primary waits in case the stall is shared. It receives nothing from the other members
- * meanwhile. Their storage may be stalled as well, and a failover would then only terminate sessions.
+ * How long a primary whose volume hangs waits before it is stopped, in case the other members' storage hangs
+ * too. A failover would then only terminate sessions. The primary's member receives nothing from the others
+ * meanwhile.
  */
 const SHARED_STALL_MS_MAX = 15_000;
 /** The stop request is repeated at this interval, because it may have failed. */
@@ -43,8 +44,8 @@ export class HungVolumeWatch extends LoopBase<HungVolumeWatchOptions> implements
   #isStopPending = false;
 
   /**
-   * True if this primary's disk is stalled and its Raft worker hangs, so that it would not learn of a
-   * successor.
+   * True if this primary's disk is stalled and its Raft worker hangs, so that it would not learn that another
+   * member was promoted.
    */
   get isStranded(): boolean {
     const { consensus, clock } = this.options;

@@ -59,8 +59,8 @@ export function describeMissingArchive(snapshot: ClusterSnapshot): Warning[] {
 }
 
 /**
- * Returns null if there is an archive, or if that is unknown. It also returns null without a primary, as in a
- * standby cluster, which archives nothing.
+ * Returns why the cluster has no usable WAL archive, as a clause. Returns null if there is an archive, or if
+ * that is unknown. It also returns null without a primary, as in a standby cluster, which archives nothing.
  */
 function whyNoArchive(snapshot: ClusterSnapshot): string | null {
   const { state } = snapshot;

@@ -66,8 +66,8 @@ export function describeRestorable(
 }
 
 /**
- * Returns a sentence if there is evidence that the storage has become unreadable. The verdict does not show
- * that, because a failure does not cause verified files to be fetched again.
+ * Returns a sentence if there is evidence that the backup storage has become unreadable. The result of the
+ * archive check does not show that, because a failure does not cause verified files to be fetched again.
  */
 function describeStorageDoubts(snapshot: ClusterSnapshot, hasListingFailed: boolean): readonly string[] {
   const { reign, jobs } = snapshot.state;

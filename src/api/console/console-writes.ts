@@ -1,6 +1,6 @@
 /**
- * The only writes that accept a console ticket. The browser's code imports this file, so this file must
- * import nothing.
+ * The only write routes that accept the bearer token of a console session (a ticket). The browser's code
+ * imports this file, so this file must import nothing.
  */
 export const CONSOLE_WRITE_ROUTES = [
   "POST /v1/switchover",

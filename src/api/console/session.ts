@@ -1,6 +1,6 @@
 /**
- * Defines what a console session may do, and when it ends. No member stores a session: its tickets contain
- * it.
+ * Defines what a console session may do, and when it ends. No member stores a session: the session's signed
+ * bearer tokens (tickets) contain it.
  */
 import { hashJson } from "../../base/json-hash.ts";
 import { isExpired } from "../../cluster/identity/apply-tokens.ts";
@@ -69,8 +69,8 @@ export function authorityHashOf({ authority }: ClusterState): string {
 }
 
 /**
- * Checks whether the spec's `identity` section has changed since a generation. Even a change that was undone
- * afterwards ends the session.
+ * Checks whether the spec's `identity` section has changed since a generation of the spec. A change that was
+ * undone afterwards counts too, and so also ends the console session.
  */
 function wasIdentityChanged({ specHistory = [] }: ClusterState, sinceGeneration: number): boolean {
   return specHistory.some(

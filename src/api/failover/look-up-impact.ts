@@ -130,8 +130,8 @@ export async function announceUnattendedChanges(
 }
 
 /**
- * Returns a key for the automatic failback. The key changes when the preferred zone changes, and when the
- * primary leaves or enters that zone.
+ * Returns a string that changes when the preferred zone changes, and when the primary leaves or enters that
+ * zone.
  * @returns null if automatic failback is off.
  */
 function failbackKeyOf(state: ClusterState): string | null {

@@ -91,8 +91,9 @@ function parseSince(since: string): number {
 }
 
 /**
- * Merges the changes and the attempts by time, up to `limit` records. `nextChanged` and `nextRefused` are the
- * cursors of the two lists. Each is null if all entries of its list are on the page.
+ * Merges the committed changes and this member's local audit entries (`attempts`, such as refused requests)
+ * by time, up to `limit` records. `nextChanged` and `nextRefused` are the cursors of the two lists. Each is
+ * null if all entries of its list are on the page.
  */
 function mergeIntoAuditPage(
   changeEvents: readonly StoredEvent[],

@@ -26,7 +26,10 @@ export interface LocalAuditEntry {
 
 const LOCAL_ENTRIES_MAX = 1000;
 
-/** The latest attempts since this member started. The member's log has all of them. */
+/**
+ * The latest audit entries that only this member knows, such as refused requests, since this member started.
+ * The member's log has all of them.
+ */
 export class LocalAuditEntries {
   readonly #attempts: LocalAuditEntry[] = [];
   #lastId = 0;

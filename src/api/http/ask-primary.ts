@@ -28,7 +28,7 @@ export async function askPrimary<Request, Answer>(
   return report.ok ? report : err(`the primary ${name} does not report it: ${report.error}`);
 }
 
-/** Asks the primary whether the poolers admit or refuse the roles in the question. */
+/** Asks the primary whether the poolers admit or refuse the given PostgreSQL roles. */
 export function askPoolerAdmission(ports: ApiPorts, snapshot: ClusterSnapshot, question: RolesQuestion) {
   return askPrimary(ports, snapshot, JUDGE_ROLES, question);
 }

@@ -51,8 +51,8 @@ interface SpecChangeOutcome<Result> {
   /** The state that the change would produce. It is set only for a dry run. */
   readonly tried?: ClusterState;
   /**
-   * The `result` of the prepared change. Absent if an earlier request with the same key has committed the
-   * change.
+   * The `result` of the prepared change. Absent if an earlier request with the same Idempotency-Key has
+   * committed the change.
    */
   readonly result?: Result | undefined;
 }
@@ -173,8 +173,8 @@ function requestForAttempt(changeRequest: ChangeRequest, attempt: number): Chang
 }
 
 /**
- * Returns the number of the next attempt, from 1, after the attempts of earlier requests with the same key.
- * Returns null if one of those attempts was committed.
+ * Returns the number of the next attempt, from 1, after the attempts of earlier requests with the same
+ * Idempotency-Key. Returns null if one of those attempts was committed.
  * @throws {ApiProblem} 409 if the earlier request was refused, with the same problem as then.
  */
 async function nextAttempt(

@@ -103,8 +103,9 @@ export interface Reply {
 }
 
 /**
- * The functions that describe the impact of a change. The router supplies them, because they belong to
- * subjects such as failover and backup, which this folder must not import.
+ * The functions that describe the impact of a planned change: its downtime, and the sessions, unlogged rows
+ * and slots that are lost. The router supplies them, because they belong to areas such as failover and
+ * backup, which this folder must not import.
  */
 export interface ImpactPorts {
   /** Queries the members, and returns the impact that the change would have. */
@@ -114,8 +115,8 @@ export interface ImpactPorts {
     requestedChange: RequestedChange,
   ): Promise<ImpactDocument>;
   /**
-   * Starts the same lookup without holding up the change. The returned function gives the impact for the
-   * answer.
+   * Starts `lookUpImpact` without holding up the requested change. The returned function gives the impact for
+   * the answer.
    */
   startImpactLookup(
     ports: ApiPorts,
@@ -217,9 +218,9 @@ type DeclaredEndpoint<
 interface IdempotentDeclaration<P extends Fields, Q extends Fields, B extends TSchema>
   extends Declaration<P, Q, B> {
   /**
-   * The text that replaces the method and URL in the command's id. An Idempotency-Key is valid for one
-   * caller, method and URL. A released endpoint keeps its text, so that members of that release recognize a
-   * repeated request. A new endpoint needs none.
+   * The id of the Raft command is derived from the Idempotency-Key, the caller, and the method and URL. This
+   * text replaces the method and URL in that id. A released endpoint keeps its text, so that members of that
+   * release recognize a repeated request. A new endpoint needs none.
    */
   readonly repeatAs?: string | ((call: NoInfer<Call<P, Q, B>>) => string);
 }

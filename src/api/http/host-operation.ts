@@ -39,8 +39,8 @@ export interface HostWork<Answer> {
 }
 
 /**
- * Returns the operation that an earlier request with the same key started, or null if there was no such
- * request.
+ * Returns the operation that an earlier request with the same Idempotency-Key started, or null if there was
+ * no such request.
  * @throws {ApiProblem} 409 if that operation has failed, or is not stored any more.
  */
 export async function findEarlierOperation(

@@ -49,7 +49,7 @@ export interface ApiPorts {
   stalledReason(): string | null;
   /**
    * Checks whether this member is a primary whose stalled disk also holds the Raft log, so that the member
-   * would not learn that a successor was promoted. If the method is absent, the member is never stranded.
+   * would not learn that a successor was promoted. An absent method means false.
    */
   isStranded?(): boolean;
   /** Returns the reason why `form` or `join` stopped halfway, or null if neither did. */

@@ -68,7 +68,7 @@ interface ProblemFields {
   readonly isPartlyDone?: true;
   readonly headers?: Readonly<Record<string, string>>;
   /**
-   * The caller's authenticated identity. It goes only into the audit trail, and is not sent to the client.
+   * The caller's authenticated identity, for the audit trail and the log. It is not sent to the client.
    */
   readonly by?: string | null;
   /** Details for the audit trail and the log. They are not sent to the client. */

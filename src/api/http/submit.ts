@@ -154,8 +154,8 @@ async function checkedCommandOf(
 }
 
 /**
- * Below the feature level `OPERATION_CLAIMS_LEVEL`, `apply()` must follow the rules of older releases. So the API
- * itself enforces two newer rules: the table of operations that exclude each other, and the guard of the
+ * Below the feature level `OPERATION_CLAIMS_LEVEL`, `apply()` must follow the rules of older releases. So the
+ * API itself enforces two newer rules: the table of operations that exclude each other, and the guard of the
  * members' password (`password-unshared`).
  * @throws {ApiProblem} 409
  */

@@ -93,7 +93,10 @@ export async function checkLinkedSite(
   ];
 }
 
-/** Returns the standby cluster's answer to that request, with each objection and notice as a clause. */
+/**
+ * Checks on a standby cluster whether it is ready for the major version to which its primary site wants to
+ * upgrade. Each objection and notice in the answer is a clause.
+ */
 export async function readinessForMajor(ports: ApiPorts, major: number): Promise<Partial<Readiness>> {
   const snapshot = readSnapshot(ports);
   const { state } = snapshot;

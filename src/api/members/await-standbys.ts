@@ -1,6 +1,7 @@
 /**
- * A request that takes a standby out of service waits briefly for another standby that is about to
- * acknowledge commits. The former primary is such a standby just after a switchover.
+ * Before a request takes a standby out of service, it waits briefly if commits still need that standby and
+ * another standby is about to start acknowledging them. For example, the former primary needs a moment after
+ * a switchover until it acknowledges commits.
  */
 
 import { whyNotSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
@@ -15,8 +16,8 @@ import type { ApiPorts } from "../http/ports.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 
 /**
- * Waits until commits need none of `members`, or no other standby is expected to replace them, or the time is
- * over.
+ * Waits until none of `members` is both needed for commits and expected to be relieved by another standby, or
+ * until the time limit has passed.
  * @returns the snapshot of the cluster at that moment.
  */
 export async function awaitStandbys(

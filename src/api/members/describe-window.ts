@@ -13,8 +13,8 @@ import type { RestartWindowDocument, WindowDocument } from "./window-documents.t
 
 const WINDOWS_SHOWN = 3;
 /**
- * How far in the future `windows.afterMs` may lie before a wrong clock is reported. The clocks of healthy
- * hosts differ by less.
+ * Only a maintenance window that opens after `windows.afterMs` may be used. If that time lies further in the
+ * future than this limit, a wrong clock is reported. The clocks of healthy hosts differ by less.
  */
 const CLOCK_AHEAD_MS_MAX = 5 * 60_000;
 

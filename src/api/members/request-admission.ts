@@ -127,7 +127,8 @@ async function sendWithRetries(request: HttpRequest): Promise<Result<HttpAnswer,
 }
 
 /**
- * Converts an error response to a refusal. If guacamole sent the response, the refusal is the other member's.
+ * Converts an HTTP error response to a refusal. If guacamole sent the response, its code, message and hint
+ * are passed on. Otherwise the refusal is `peer-unreachable`.
  */
 function readRefusal({ status: httpStatus, text }: HttpAnswer, address: string): Refusal {
   const problem = parseJsonObject<ProblemDocument>(text);

@@ -16,8 +16,8 @@ import type { ClusterCall } from "../http/endpoint.ts";
 type Reader = Pick<ClusterCall, "caller" | "state">;
 
 /**
- * Returns the hiding rule for answers that a program may send back, as `config rollback` does. `admin` sees
- * everything except passwords.
+ * Returns the rule that decides which parameter values are masked in an API answer that a program may send
+ * back, as `config rollback` does. `admin` sees everything except passwords.
  */
 export function hidingRuleForCaller({ caller, state }: Reader, asExport?: string): HidingRule {
   if (asExport === "true") return hidingRuleForExport({ caller, state });
@@ -25,8 +25,9 @@ export function hidingRuleForCaller({ caller, state }: Reader, asExport?: string
 }
 
 /**
- * Returns the hiding rule for exports and the spec history, which people store and pass on. `admin` sees the
- * commands and connection strings that do not appear to contain a key, but no secrets.
+ * Returns the rule that decides which parameter values are masked in exports and the spec history, which
+ * people store and pass on. `admin` sees the commands and connection strings that do not appear to contain a
+ * key or a password, but no secrets.
  */
 export function hidingRuleForExport({ caller, state }: Reader): HidingRule {
   if (!includesScope(caller.scopes, "admin")) return defaultHidingRule(state);

@@ -40,8 +40,8 @@ export function describeLostCommits(snapshot: ClusterSnapshot): Warning[] {
 }
 
 /**
- * Describes whether the failure can happen again, according to the spec and to the modes that the poolers
- * report, and what the remedy is.
+ * Describes whether a failed `DEALLOCATE` can happen again for this role, according to the spec and to the
+ * pool modes that the poolers report, and what the remedy is.
  */
 function describeCurrentRisk(snapshot: ClusterSnapshot, { role, excess, isMoved }: FailedDeallocate) {
   const { spec, members } = snapshot.state;

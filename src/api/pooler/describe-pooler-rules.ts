@@ -32,9 +32,9 @@ export function describePoolerRules(state: ClusterState): Warning[] {
 }
 
 /**
- * Returns the start of a hint to remove a leftover rule, or null if there is none. A rule of the form that
- * `addRuleCommandsFor` suggests stays when its host is removed. Only the last such rule is named, because removing a
- * rule renumbers those after it.
+ * Returns the start of a hint to remove a `pg_hba.conf` rule that may be left over from a removed pooler, or
+ * null if there is none. The rules that `addRuleCommandsFor` suggests stay when their host is removed. Only
+ * the last such rule is named, because removing a rule renumbers those after it.
  */
 function leftoverRuleHint(state: ClusterState, unenforced: readonly RuleNotice[]): string | null {
   const { hba } = accessInForce(state);
@@ -47,7 +47,10 @@ function leftoverRuleHint(state: ClusterState, unenforced: readonly RuleNotice[]
     : `If rule ${last.rule} was for a pooler that has gone from that address, run 'guacamole hba remove ${last.rule}'. Otherwise let`;
 }
 
-/** Returns the same warnings in the form for the endpoints that show and change the rules. */
+/**
+ * Returns the warnings about clients that a pooler refuses although the `pg_hba.conf` rules admit them, for
+ * the endpoints that show and change those rules.
+ */
 export function poolerRuleWarnings(state: ClusterState): HbaDocument["warnings"] {
   const { unenforced, refusedHosts } = ruleNotices(state);
   const [first] = refusedHosts;

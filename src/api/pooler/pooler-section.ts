@@ -102,9 +102,9 @@ export function changedPoolerSpec(change: PoolerChange, state: PooledCluster): P
 }
 
 /**
- * Checks whether the sender chooses the pool mode. Naming a mode chooses it, unless the sender only repeats
- * what it was shown. Exports, and programs that write back what they have read, are recognized by having all
- * four fields of release 0.4.0.
+ * Checks whether a request deliberately chooses the pool mode. A request that names a mode does, unless it
+ * only repeats what the API has shown. Exports, and programs that write back what they have read, are
+ * recognized by having all four fields of release 0.4.0: `mode`, `poolSize`, `maxClients` and `pauseTimeout`.
  *
  * @param isChoiceIfComplete whether a section with all four fields is a choice, if it has no `isModeChosen`.
  */

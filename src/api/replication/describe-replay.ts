@@ -84,8 +84,8 @@ function isReceiving({ walReceiver }: StandbyStatus): boolean {
 }
 
 /**
- * Returns a parameter of `STANDBY_LIMITS` that is lower on the standby than on the primary. PostgreSQL pauses
- * replay by itself when it reaches WAL from a primary with a higher value.
+ * Returns a parameter of `STANDBY_LIMITS`, such as `max_connections`, that is lower on the standby than on
+ * the primary. PostgreSQL pauses replay by itself when it reaches WAL from a primary with a higher value.
  */
 function parameterLowerThanOnPrimary(
   { limits }: MemberStatus,

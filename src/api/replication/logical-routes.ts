@@ -212,7 +212,8 @@ export const consumerRoutes = [
 // ---- changes --------------------------------------------------------------------------------------------------
 
 /**
- * Returns the part of an endpoint's declaration that sets an entry to the request's body, or drops the entry.
+ * Returns the handlers of an endpoint that sets a publication, subscription or logical slot to the request's
+ * body, or drops it.
  */
 function entryChangeEndpoint(field: EntryField, action: "set" | "drop") {
   return {
@@ -277,8 +278,8 @@ function resumeSubscription({
 }
 
 /**
- * Throws unless the database exists on the primary. Declaring an entry also declares its database, which
- * guacamole would then create. A mistyped name must not create a database.
+ * Throws unless the database exists on the primary. Declaring a publication, subscription or logical slot
+ * also declares its database, which guacamole would then create. A mistyped name must not create a database.
  */
 async function requireDatabase(ports: ApiPorts, snapshot: ClusterSnapshot, database: string): Promise<void> {
   const report = await fetchReplicationReport(ports, snapshot);

@@ -48,7 +48,8 @@ export interface Api {
    * Answers one request.
    * @param addressOf returns the client's IP address, or null over a Unix socket. It is called only for some
    * requests.
-   * @param shown the connection's verified client certificate, or null or absent if there is none.
+   * @param clientCertificate the connection's verified client certificate, or null or absent if there is
+   * none.
    */
   handle(
     request: Request,

@@ -1,6 +1,6 @@
 /**
- * Combines the functions with which the API's subjects describe the consequences of a change, so that every
- * endpoint can use them.
+ * Combines the functions with which the different areas of the API describe the consequences of a requested
+ * change, such as its downtime, so that every endpoint can use them.
  */
 import { announceDisabledProtections } from "../backup/announce-ended-protections.ts";
 import { announceUnattendedChanges, lookUpImpact, startImpactLookup } from "../failover/look-up-impact.ts";

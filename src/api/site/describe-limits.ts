@@ -1,6 +1,6 @@
 /**
- * Describes what raising a standby limit (`STANDBY_LIMITS`) on the primary site means for its standby
- * cluster.
+ * Describes what it means for a standby cluster when the primary site raises a parameter that must be at
+ * least as high on a standby as on its primary (`STANDBY_LIMITS`, such as `max_connections`).
  */
 import type { ParameterLayersChange } from "../../cluster/parameters/parameters.ts";
 import { limitsBelow, otherSiteLimitsOf, siteLimitsOf } from "../../cluster/site/site-limits.ts";

@@ -164,7 +164,8 @@ export const IntroductionSchema = t.Object({
 });
 
 /**
- * The primary site's answer to an introduction. Unless that was a dry run, `secret` is the link's new secret.
+ * The primary site's answer to the first request of a new standby cluster. Unless that request was a dry run,
+ * `secret` is the link's new secret.
  */
 export const IntroductionAnswerSchema = t.Object({ site, report, secret: identifier, ...searchResultFields });
 

@@ -126,8 +126,8 @@ function withKnownFields<Body>(schema: TSchema, body: unknown): Body {
 }
 
 /**
- * Commits what is new in the other site's message. A failure is ignored: the answer's `heard` shows the other
- * site whether its report was committed, and that site sends it again if not.
+ * Commits what is new in the other site's message. A failure is ignored: the field `heard` of the answer
+ * tells the other site whether its report was committed, and that site sends the report again if not.
  */
 async function commitMessage(ports: ApiPorts, link: Link, message: SiteRequest): Promise<void> {
   const consensus = requireConsensus(ports);
@@ -138,7 +138,7 @@ async function commitMessage(ports: ApiPorts, link: Link, message: SiteRequest):
     );
 }
 
-// The functions below answer the other site's questions about a site switchover, and about its readiness
+// The functions below answer the other site's requests about a site switchover, and about its readiness
 // tests.
 
 /**

@@ -23,7 +23,8 @@ import { describeLastReadinessTest, describeUnreadyChecks } from "./describe-rea
 
 export interface PromotionPlan {
   /**
-   * The number of the epoch that the promotion would end, or the term of the offer that it would withdraw.
+   * The number of the epoch that the promotion would end. If this site has offered the primary role to the
+   * other site, it is the term of the offer that the promotion would withdraw.
    */
   readonly number: number;
   readonly position: EpochPosition;
@@ -36,7 +37,8 @@ export interface PromotionPlan {
 }
 
 /**
- * Plans the promotion of a standby cluster, or of a site that waits for the answer to its offer.
+ * Plans the promotion of a standby cluster, or of a site that has offered the primary role to the other site
+ * and waits for the answer.
  * @throws {ApiProblem} 409 if the site has a primary of its own, or no member could become one.
  */
 export async function planPromotion(ports: ApiPorts, snapshot: ClusterSnapshot): Promise<PromotionPlan> {

@@ -1,7 +1,8 @@
 /**
  * Defines how a section of the spec is declared for the API. Each section has one declaration in its
  * subject's folder, and one line in `spec-body.ts`. That makes the section part of the export, of `PUT
- * /v1/spec` and of a rollback. The section's own routes get the same checks by calling `prepareSectionChange`.
+ * /v1/spec` and of a rollback. The section's own routes get the same checks by calling
+ * `prepareSectionChange`.
  */
 import type { Static, TSchema } from "@sinclair/typebox";
 import type { HidingRule } from "../../cluster/spec/secrets.ts";
@@ -19,13 +20,13 @@ export const SECTION_SCOPES = ["operator", "access", "admin"] as const;
 /** A request to change the spec. */
 export interface SpecCall extends Pick<ClusterCall, "ports" | "caller" | "snapshot" | "state"> {
   /**
-   * If true, a parameter of an unknown library is accepted as a custom setting. See `declares` of
+   * If true, a parameter of an unknown library is accepted as a custom setting. See `allowsCustomSettings` of
    * `validateParameters`.
    */
   readonly declaresSettings?: boolean;
   /**
-   * If true, plain-text passwords of subscriptions are accepted, because the sender has not taken them from
-   * the spec file itself.
+   * If true, plain-text passwords of subscriptions are accepted. The sender sets `?passwords=true` to state
+   * that it has read them from separate files, and not from the spec file itself.
    */
   readonly hasPasswords?: boolean;
   /**

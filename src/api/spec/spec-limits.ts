@@ -1,6 +1,6 @@
 /**
- * Limits the size of a spec in a request. Everything in such a spec is either part of the present spec or a
- * change, and the amount that a caller may change is limited. So a far larger spec is refused by its size,
+ * Limits the size of a request that contains a spec. Such a request repeats the present spec and adds a
+ * limited amount of changes. So a request that is far larger than the present spec is refused by its size,
  * before any work is spent on it.
  */
 import { countJsonEntries } from "../../base/nesting.ts";
@@ -14,14 +14,15 @@ import { describeSpec } from "./spec-body.ts";
 import { SPEC_BYTES_MAX } from "./spec-size.ts";
 
 /**
- * How many times larger than in the API's answer the present spec may be in a request. A request may spell
- * out defaults, have verifiers in place of masks, and be indented.
+ * The factors by which the present spec may be larger in a request than in the API's answer, in bytes and in
+ * JSON entries. A request may spell out defaults, have SCRAM verifiers in place of masked passwords, and be
+ * indented.
  */
 const EXPANSION_FACTORS = { bytes: 10, entries: 4 } as const;
 
 /**
- * Caches the allowance for each spec. Measuring takes as long as describing the spec, and a refused request
- * must not cost that time again and again.
+ * Caches the result of `allowanceForPresentSpec` for each spec. Measuring takes as long as describing the
+ * spec, and a refused request must not cost that time again and again.
  */
 const cachedAllowances = new WeakMap<ClusterSpec, BodyLimits>();
 

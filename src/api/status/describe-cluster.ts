@@ -133,8 +133,9 @@ export function describeScheduledSwitchover(state: ClusterState): ScheduledSwitc
 }
 
 /**
- * How long a hold must last before a remedy is shown. An ordinary failover is over by then, and an operator
- * who acted earlier would only disturb it. The leader's `heldMs` stops counting at this value.
+ * How long the leader must have been waiting (a *hold*) before a remedy is shown. An ordinary failover is
+ * over by then, and an operator who acted earlier would only disturb it. The leader's `heldMs` stops counting
+ * at this value.
  */
 const ADVICE_AFTER_MS = 5_000;
 
@@ -149,8 +150,9 @@ function describeDecision(snapshot: ClusterSnapshot): ClusterDocument["decision"
 }
 
 /**
- * Returns the remedy for the leader's current hold, or null if there is none. Whether it suggests accepting
- * data loss depends on the same explanation that `guacamole failover --accept-loss` requests.
+ * Returns the remedy for the reason why the leader is waiting, or null if there is none. Whether the remedy
+ * suggests accepting data loss depends on the same explanation that `guacamole failover --accept-loss`
+ * requests.
  */
 export function remedyForHold(snapshot: ClusterSnapshot, reason: string): string | null {
   if (reason === "not-initialized") return `${adviceWithoutPrimary(snapshot)}.`;

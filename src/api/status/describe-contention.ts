@@ -7,7 +7,10 @@ import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
 
-/** Checks only the primary, because its standbys replay the same locks. */
+/**
+ * Warns of locked catalogs, and of too few WAL senders or connections for the members. Only the primary is
+ * checked, because its standbys replay the same locks.
+ */
 export function describeResourceContention(snapshot: ClusterSnapshot): Warning[] {
   const id = snapshot.state.reign?.primaryId;
   if (id === undefined || isUnreachable(snapshot, id)) return [];

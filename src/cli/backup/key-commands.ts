@@ -16,7 +16,7 @@ interface BackupKeyUsage {
     readonly isInSpec: boolean;
     /** The backups whose cluster state this key decrypts, oldest first. */
     readonly backups: readonly string[];
-    /** The backups of this key that no key in the spec can decrypt. */
+    /** The backups whose cluster state this key decrypts, and that no key in the spec can decrypt. */
     readonly stranded: readonly string[];
   }[];
   /** The reasons why the list of backups may be incomplete. */

@@ -26,7 +26,10 @@ export const YES_TO_UNKNOWN_NAMES = [
   "do not ask on a terminal about an unknown name, or before this locks a role out of the poolers",
 ] as const;
 
-/** The `--yes` option of a command that can turn off a protection, and has no other use for `--yes`. */
+/**
+ * The `--yes` option of a command that can turn off a data protection such as archiving, and has no other use
+ * for `--yes`.
+ */
 export const YES_TO_DISABLING_PROTECTION = [
   "--yes",
   "do not ask on a terminal before this turns off a data protection, such as archiving",
@@ -35,8 +38,8 @@ export const YES_TO_DISABLING_PROTECTION = [
 /**
  * Returns the function that sends a write and, if the member objects to its consequences, asks the user and
  * sends it again. Returns undefined with `--yes` or without a terminal, in which case nobody is asked.
- * `--yes` may be meant for another question, so it confirms nothing, and the warning in `guacamole status`
- * remains.
+ * `--yes` may be meant for another prompt, so it does not record that a data protection was turned off on
+ * purpose, and the warning in `guacamole status` remains.
  */
 export function consequencePromptOf(
   ports: CliPorts,
@@ -75,8 +78,8 @@ export async function askToContinue(ports: CliPorts, warningText: string): Promi
 }
 
 /**
- * Like `warnWithCountdown`, but for a command that destroys the only copy of some data. A countdown is not consent to
- * that, so on a terminal the user must answer a question.
+ * Like `warnWithCountdown`, but for a command that destroys the only copy of some data. A countdown is not
+ * consent to that, so on a terminal the user must answer a question.
  */
 export const confirmDataLoss: typeof warnWithCountdown = async (ports, options, what, loss = "") => {
   await (shouldAskUser(ports, options)
@@ -85,7 +88,8 @@ export const confirmDataLoss: typeof warnWithCountdown = async (ports, options, 
 };
 
 /**
- * Reports that the confirmation could not be recorded. The change itself was made, so the command continues.
+ * Reports a failure to record that the user turned off a data protection on purpose. The protection was
+ * turned off all the same, so the command continues.
  */
 function reportUnconfirmed({ terminal }: CliPorts, error: unknown): void {
   if (!(error instanceof CliError)) throw error;

@@ -66,7 +66,8 @@ interface AnyRequest extends WriteFields, AnyRequestInputs {
 
 /**
  * Sends a write, and asks the user before a harmful one:
- * 1. The write is sent with `keepsProtections`, so the member refuses it if it would turn off a protection.
+ * 1. The write is sent with `keepsProtections`, so the member refuses it if it would turn off a data
+ *    protection such as archiving.
  * 2. After such a refusal the user is asked, and the write is sent again without that flag.
  * 3. If the user has said yes, `confirm` records that the protections were turned off on purpose.
  *

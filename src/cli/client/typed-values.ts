@@ -16,7 +16,7 @@ export function parseSeconds(text: string): number {
 }
 
 /**
- * Like `seconds`, but also accepts a number without a unit as seconds, for options whose help names that
+ * Like `parseSeconds`, but also accepts a number without a unit as seconds, for options whose help names that
  * unit.
  * @throws {InvalidArgumentError}
  */
@@ -78,7 +78,7 @@ export function parseCommaList(text: string): readonly string[] {
 /**
  * Parses `name=value` texts into a record.
  *
- * @param missing the value of a name that is given without one. If undefined, each name needs a value.
+ * @param defaultValue the value of a name that is given without one. If undefined, each name needs a value.
  * @throws {CliError}
  */
 export function parseNameValuePairs(

@@ -59,8 +59,8 @@ export async function readImpact(
  * Prints the impact on standard error. On a terminal the user is asked to confirm a change that loses rows or
  * slots. Scripts are never asked.
  *
- * @param what the announcement of the change in whole sentences, after which a terminal gives the user time
- * to cancel. Null if the change is only being scheduled.
+ * @param announcement describes the change in whole sentences, after which a terminal gives the user time to
+ * cancel. Null if the change is only being scheduled.
  * @throws {CliError} `refused` if the user declines.
  */
 export async function showImpact(

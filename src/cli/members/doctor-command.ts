@@ -35,14 +35,14 @@ export function doctorCommand(ports: CliPorts) {
 
 const ANSWER_DEADLINE_MS = 5_000;
 /**
- * The suggested `shared_buffers` from which PostgreSQL's default is reported as too small. This size is
- * suggested for hosts with 4 GB of memory or more.
+ * PostgreSQL's default `shared_buffers` is reported as too small if guacamole would suggest at least this
+ * size, which it does for hosts with 4 GB of memory or more.
  */
 const LARGE_SHARED_BUFFERS_MB = 1024;
 
 /**
- * Returns what the cluster lacks for production, and asks only this host's member. There are no findings if
- * no cluster exists yet, as when a new configuration file is validated.
+ * Asks this host's member, and no other, what the cluster's setup lacks for use in production. There are no
+ * findings if no cluster exists yet, as when a new configuration file is validated.
  */
 async function checkProductionReadiness(
   ports: CliPorts,

@@ -41,7 +41,10 @@ export interface AlertRule extends Condition {
 }
 
 const CLUSTER_INFO = "guacamole_cluster_info";
-/** A recorded series with the targets whose view of the cluster is trusted. See `trustedTargetsOf`. */
+/**
+ * The name of the recording rule that lists the scrape targets whose metrics about the cluster are trusted:
+ * the members with a Raft leader, or all members if none has one. See `trustedTargetsOf`.
+ */
 const TRUSTED_TARGETS = "guacamole:believed";
 /**
  * A recorded series with the time at which each target last reported its cluster. The rule feeds on its own

@@ -266,8 +266,8 @@ function renderPoolers(document: PoolerDocument): string {
 }
 
 /**
- * Returns the fields of the request that make the choice. `isModeChosen` is sent only to a member that has
- * shown that field, because other members do not know it.
+ * Returns the request's fields that set the chosen pool mode. `isModeChosen` is sent only to a member that
+ * has shown that field, because other members do not know it.
  */
 function bodyOfChoice({ mode, role }: ModeChoice, { isModeChosen }: Settings) {
   if (role !== undefined) return { roles: { [role]: { mode } } };
@@ -275,8 +275,8 @@ function bodyOfChoice({ mode, role }: ModeChoice, { isModeChosen }: Settings) {
 }
 
 /**
- * Predicts the notices for the choice before it is sent. The API's response has the same notices, computed
- * from the cluster as it is then.
+ * Predicts the notices for a change of the pool mode before the request is sent. The API's response has the
+ * same notices, computed from the cluster as it is then.
  */
 function predictModeNotices({ mode, role }: ModeChoice, { settings, hosts }: PoolerDocument): string[] {
   const before = modesOf(settings);

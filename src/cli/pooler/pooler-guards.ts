@@ -69,8 +69,8 @@ export async function warnOfDisabledSafeguards(
 }
 
 /**
- * Checks whether the reset is off while some role has transaction pooling. With session pooling, a server
- * connection is reset in any case.
+ * Checks whether server connections are not reset between clients (`--reset no`) while some role has
+ * transaction pooling. With session pooling, a server connection is reset in any case.
  */
 export function lacksConnectionReset({ reset, mode, roles = {} }: PoolerDocument["settings"]): boolean {
   return reset === false && [{ mode }, ...Object.values(roles)].some((each) => each.mode === "transaction");

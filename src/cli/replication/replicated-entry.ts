@@ -50,9 +50,10 @@ export function renderOutcome(
 }
 
 /**
- * Waits until the primary has dropped an entry, so that the same name can be declared again.
+ * Waits until the primary has dropped a publication or subscription, so that the same name can be declared
+ * again.
  *
- * @param remainingEntries the entries that the API returned for the drop request.
+ * @param remainingEntries the publications or subscriptions that the API returned for the drop request.
  */
 export async function awaitDropped<SomeEntry extends Entry>(
   ports: CliPorts,
@@ -67,7 +68,7 @@ export async function awaitDropped<SomeEntry extends Entry>(
     : waitUntil(ports, DECLARED_WAIT_MS_MAX, list, isDropped);
 }
 
-/** Renders the entries as a table, with the reason for each entry that is not as declared. */
+/** Renders publications or subscriptions as a table, with the reason for each one that is not as declared. */
 export function renderEntries<SomeEntry extends Entry>(
   noun: string,
   headings: readonly string[],

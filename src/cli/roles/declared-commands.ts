@@ -76,8 +76,9 @@ export type CheckedNames = readonly [NameToCheck, ...NameToCheck[]];
 export type SendChange<Request> = (names: CheckedNames, options: WaitOptions, body: Request) => Promise<void>;
 
 /**
- * Like `SendChange`, but the callback `send` makes the request. `doneVerb` is the verb for the result line if
- * the object existed, for a change that the declaration does not show.
+ * Like `SendChange`, but the callback `send` makes the request. If the role or database existed before,
+ * `doneVerb` is the verb of the printed result line. It is for a change that comparing the old and the new
+ * declaration would not show.
  */
 export type SendCustomChange<One> = (
   names: CheckedNames,
@@ -174,8 +175,9 @@ const STATE_PHRASES: Readonly<Record<DeclaredDocument["state"], string>> = {
 };
 
 /**
- * Returns the verb that says what a change has done to an existing role or database. A masked value may have
- * changed invisibly, so with one the verb never claims that nothing changed.
+ * Returns the verb that says what a change has done to an existing role or database, such as "Changed". A
+ * masked secret cannot be compared, so for a declaration that has one the verb is never "Nothing changed
+ * for".
  */
 function changeVerbOf(before: DeclaredItemDocument | null, { wish }: DeclaredItemDocument): string {
   if (before === null) return "Now managing";

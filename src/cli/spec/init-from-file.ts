@@ -13,8 +13,9 @@ import { sendSpec, specForConnectedCluster } from "./send-spec.ts";
 import type { SiteSpec } from "./spec-of-site.ts";
 
 /**
- * The first spec may introduce custom parameters, as with `[cluster] spec-file`. The file may be a full
- * export, which contains the custom parameters of its cluster.
+ * The options for sending a cluster's first spec. `declare` accepts parameters that no library defines as
+ * custom settings, as is done for `[cluster] spec-file` too. The file may be a full export, which contains
+ * the custom parameters of its cluster.
  */
 const FIRST_SPEC_OPTIONS = { declare: true } as const;
 

@@ -98,8 +98,8 @@ function formerTlsOn({ primary }: AdoptionInput, { facts }: AdoptionHost): Forme
 }
 
 /**
- * Returns the operator's own certificates that this host will use. They are used only on a server that asks
- * members for their password.
+ * Returns the operator's own certificates that this host will use. There are none unless the host's server
+ * authenticates the other members by password (`asksPassword`).
  */
 function operatorTlsOn({ member, facts }: AdoptionHost): CustomTlsInUse {
   return member.asksPassword === true ? facts.tls.offered : NO_CUSTOM_TLS;

@@ -27,8 +27,8 @@ import { FORMER_SLOTS_LEVEL, slotOwnersOf } from "./slots.ts";
 import { planUpstreamsAndDelays } from "./upstreams-and-delays.ts";
 
 /**
- * Plans logical replication. This part must come after `planParameters`, because it edits the parameters that
- * `planParameters` puts into the spec.
+ * Plans what the adoption does about logical replication. The result must be combined after that of
+ * `planParameters`, because it edits the parameters that `planParameters` puts into the spec.
  */
 export function planLogicalReplication(adoption: AdoptionInput): PlanPart {
   const facts = adoption.primary.facts.slots;

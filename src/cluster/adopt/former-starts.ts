@@ -104,7 +104,8 @@ export function hazardsNeedingAdministrator(methods: FormerStartMethods): readon
 }
 
 /**
- * Returns every former method that can still start a server on the cluster's data.
+ * Returns the configurations, services and HA managers from before the adoption that can still start a server
+ * on the cluster's data.
  *
  * @param hasGuard whether the file that `guardLine` includes exists. Without that file the line has no
  * effect.
@@ -143,7 +144,10 @@ function configFileHazard(file: string, guardLine: string): HostHazard {
   };
 }
 
-/** Returns the shell command that appends the guard line to a configuration file. */
+/**
+ * Returns the shell command that appends `guardLine` to a configuration file, so that PostgreSQL does not
+ * start with that file.
+ */
 export function guardCommand(file: string, guardLine: string): string {
   return `printf '\\n%s\\n' ${shellQuotePath(guardLine)} >> ${shellQuotePath(file)}`;
 }

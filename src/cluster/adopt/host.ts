@@ -38,7 +38,10 @@ export interface HostFacts {
   readonly history: HistoryFacts | null;
   /** The methods by which PostgreSQL could be started on this host without guacamole. */
   readonly former: FormerStartMethods;
-  /** True if the start guard of an adoption is already installed, so that only guacamole starts this data. */
+  /**
+   * True if an adoption has already installed the settings that make a start without guacamole fail
+   * (`start-guard.ts`).
+   */
   readonly isGuarded: boolean;
   /**
    * Which of the programs, extensions and directories that the primary's data needs are present on this host.
@@ -57,7 +60,10 @@ export interface HostFacts {
 export interface HostPrerequisites {
   /** The installed extensions. Null if not known. */
   readonly extensions: readonly string[] | null;
-  /** The directories of the request in which PostgreSQL's system user cannot create files. */
+  /**
+   * Those of the primary's tablespace directories in which PostgreSQL's system user cannot create files on
+   * this host.
+   */
   readonly closedDirectories: readonly string[];
   /** Why the host has no PostgreSQL programs of the primary's major version. Null if it has them. */
   readonly whyNoPrograms: string | null;

@@ -27,8 +27,8 @@ import {
 } from "./settings.ts";
 
 /**
- * The parameters that other parts of the plan report: the parts for certificates, the replication mode,
- * delayed standbys and slots.
+ * The parameters whose changes this file does not list, because the plans for certificates, the replication
+ * mode, delayed standbys and slots list them.
  */
 const REPORTED_BY_OTHER_PARTS: ReadonlySet<string> = new Set([
   ...["ssl", "ssl_ca_file", "ssl_cert_file", "ssl_key_file", "ssl_crl_file", "ssl_crl_dir"],

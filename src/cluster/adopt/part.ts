@@ -1,6 +1,6 @@
 /**
- * The plan of an adoption is a sum of parts, one for each subject. This file defines a part, and how parts
- * are combined.
+ * The plan of an adoption is combined from parts, one for each topic, such as certificates, roles or slots.
+ * This file defines a part, and how parts are combined.
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberTags } from "../member.ts";
@@ -19,8 +19,8 @@ export interface PlannedChange {
 }
 
 /**
- * What one subject adds to the plan of an adoption. The texts are sentences for people, and contain no
- * secrets.
+ * What one topic, such as certificates or slots, adds to the plan of an adoption. The texts are sentences for
+ * people, and contain no secrets.
  */
 export interface PlanPart {
   readonly changes?: readonly PlannedChange[];

@@ -41,8 +41,8 @@ const PART_PLANNERS: readonly ((adoption: AdoptionInput) => PlanPart)[] = [
 ];
 
 /**
- * Combines the parts of all subjects into one plan.
- * @param extraParts additional parts that a higher layer has computed.
+ * Plans each topic, such as certificates or slots, and combines the results into one plan.
+ * @param extraParts further results that the caller has computed.
  */
 export function planAdoption(adoption: AdoptionInput, ...extraParts: readonly PlanPart[]): AdoptionPlan {
   return combineParts([...PART_PLANNERS.map((plan) => plan(adoption)), ...extraParts]);

@@ -25,8 +25,8 @@ export const FORMER_SERVICE_PARAMETERS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * This command removes WAL from the archive, and runs only on a standby. It stays with the member that has
- * it, because no other server may run it.
+ * `archive_cleanup_command` removes WAL from the archive, and runs only on a standby. It stays with the
+ * member that has it, because no other server may run it.
  */
 const HOST_ONLY_PARAMETER = "archive_cleanup_command";
 
@@ -86,8 +86,8 @@ export function runsWith(server: MemberServer["server"], name: string, value: st
 }
 
 /**
- * Returns the layers of the spec that let each server keep its values, except where all members need the same
- * value.
+ * Returns the spec's cluster-wide and per-member parameters with which each server keeps its values, except
+ * where all members need the same value.
  */
 export function adoptedLayers(primary: MemberServer, standbys: readonly MemberServer[]): ParameterLayers {
   const cluster = clusterLayer(primary, standbys);

@@ -81,8 +81,9 @@ function planFormerMemberSlot(
 }
 
 /**
- * Checks whether only the owners use the slots of this name. Each active connection must match a different
- * owner whose WAL receiver streams through a slot of this name.
+ * Checks whether these slots are used only by `owners`, the standbys that are configured to stream through
+ * them. Each active connection must match a different one of these standbys, whose WAL receiver streams
+ * through a slot of this name.
  */
 function isUsedOnlyBy(owners: readonly AdoptionHost[], hostSlots: readonly SlotOnHost[]): boolean {
   const unmatchedOwners = new Set(owners.map(({ facts }) => facts));

@@ -37,8 +37,9 @@ export function endRetentionGrace({ retentionShortenedAtMs, ...state }: ClusterS
 }
 
 /**
- * Starts a removal. The command is refused if the spec or the epoch has changed since the leader's decision,
- * or if another removal or an operation that reads backups is running.
+ * Starts a removal of expired backups and WAL. The command is refused if the spec or the epoch (a primary's
+ * term of office) has changed since the leader's decision, or if another removal or an operation that reads
+ * backups is running.
  */
 export function beginExpiry(
   state: ClusterState,
@@ -53,8 +54,8 @@ export function beginExpiry(
 }
 
 /**
- * Finishes a removal. No API request stands behind a removal, so this function creates the entry in the audit
- * trail itself.
+ * Finishes a removal of expired backups and WAL. No API request causes a removal, so this function writes to
+ * the audit trail itself.
  */
 export function endExpiry(
   state: ClusterState,

@@ -39,8 +39,8 @@ export interface ArchiveCheckProgress {
    */
   readonly ranges: readonly { readonly from: number; readonly to: number }[];
   /**
-   * The segments from this LSN on were returned only shortly after they were archived, perhaps from a cache
-   * that a power failure would empty. Absent in a record of a release before 0.5.0.
+   * `restore_command` has returned the segments from this LSN on only shortly after they were archived,
+   * perhaps from a cache that a power failure would empty. Absent in a record of a release before 0.5.0.
    */
   readonly youngFromLsn?: number;
   /** The timelines whose history files `restore_command` has returned. */

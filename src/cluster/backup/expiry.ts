@@ -83,15 +83,15 @@ export type RemovalStep =
   | { readonly kind: "look-at-wal" | "remove-wal"; readonly cut: WalRemovalBoundary };
 
 export interface RemovalStepResult {
-  /** Whether WAL from before the cut still exists after the step. */
+  /** Whether WAL from before the removal boundary (`cut`) still exists after the step. */
   readonly hasOldWal?: boolean;
   /** Set if the step has not started because other work came first, or if it has not finished yet. */
   readonly isPutOff?: true;
 }
 
 /**
- * The reasons why a backup is retained. With `unproven` and the reasons after it, the retention policy by
- * itself would let the backup expire.
+ * The reasons why a backup is retained. For `unproven`, `clock`, `standby` and `held`, the retention policy
+ * by itself would let the backup expire.
  */
 export const KEEP_REASONS = [
   "window",

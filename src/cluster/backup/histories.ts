@@ -123,9 +123,10 @@ export function highestTimeline({ reign, replacedHistories = [] }: ClusterState)
 }
 
 /**
- * Returns the `takenTimeline` of the next epoch. Its primary may not know of timelines that other primaries
- * have started, in this cluster or at a standby cluster's source. The field is set only from feature level 7
- * on, and only if it is above the timeline of the successor's position `at`.
+ * Returns the highest timeline number already in use (`takenTimeline`), to be stored for the next primary.
+ * That primary may not know of timelines that other primaries have started, in this cluster or at a standby
+ * cluster's source. The field is set only from feature level 7 on, and only if it is above the timeline of
+ * the successor's position `at`.
  */
 export function takenTimelineForSuccessor(
   state: ClusterState,
@@ -139,8 +140,9 @@ export function takenTimelineForSuccessor(
 }
 
 /**
- * Returns the `takenTimeline` for an epoch whose `appointedAt` is being cleared. With it, `highestTimeline`
- * still allows for that epoch's promotion, which nobody has recorded.
+ * Returns the highest timeline number in use (`takenTimeline`) to store when the WAL position at which a
+ * primary was chosen (`appointedAt`) is cleared. That primary may have been promoted without anybody
+ * recording it, and with this field `highestTimeline` still allows for its new timeline.
  */
 export function takenTimelineWithoutPosition(
   { featureLevel }: ClusterState,

@@ -19,8 +19,8 @@ export type JobRecords = Readonly<Partial<Record<Job, JobRecord>>>;
 
 export interface JobRecord {
   /**
-   * The time at which the job's schedule was last changed. Scheduled times before it are not made up for.
-   * Absent if the job has no schedule.
+   * The time at which the job's schedule was last changed. Runs that were scheduled before this time are not
+   * caught up on. Absent if the job has no schedule.
    */
   readonly sinceMs?: number;
   /** The last run that the schedule started. */
@@ -85,7 +85,7 @@ export interface DueRun {
    * same run.
    */
   readonly number: number;
-  /** This run covers all scheduled times up to this time. */
+  /** Every run that the schedule called for up to this time counts as done by this one run. */
   readonly servesMs: number;
   readonly cause: RunCause;
   /** The type of a backup. Absent for a restore test. */

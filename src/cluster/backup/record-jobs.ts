@@ -119,7 +119,10 @@ function isCancelledOrAbandoned({ status, log, cancelledBy }: Operation): boolea
   return status === "failed" && (cancelledBy !== undefined || log.at(-1)?.code === "operation.left-behind");
 }
 
-/** Updates `sinceMs` when the job's schedule changes or the site is promoted. */
+/**
+ * Resets the time from which the job's schedule applies (`sinceMs`), when the schedule changes or the site is
+ * promoted.
+ */
 function withScheduleStart(
   record: JobRecord,
   before: ClusterState,

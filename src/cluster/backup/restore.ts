@@ -146,7 +146,10 @@ export type RestoreQuestion =
       readonly kind: "adopt-restored";
       readonly epoch: Epoch;
       readonly doubt?: string;
-      /** The id of the data to which `doubt` refers. */
+      /**
+       * The id of the data directory's contents that the cluster regards as unknown, for the reason in
+       * `doubt`.
+       */
       readonly dataId?: string;
       readonly clusterId?: ClusterId;
       readonly isGivenUp?: true;
@@ -187,7 +190,10 @@ export interface RestoreReport {
    * result is not compared with the request.
    */
   readonly timeline?: TimelineId;
-  /** What the recovery did not reach, which the operator has accepted. */
+  /**
+   * A description of the WAL that the recovery should have replayed but did not. The operator has accepted
+   * that loss.
+   */
   readonly missing?: string;
   /** The progress of the copying or the recovery, as a text. */
   readonly progress?: string;
@@ -195,7 +201,10 @@ export interface RestoreReport {
   readonly output?: string;
   /** The directory that holds the copy of the backup, until the copy becomes the member's data. */
   readonly copyIn?: string;
-  /** Set for a request with `loneBackup`. `found` is added once the backup is recovered. */
+  /**
+   * Set if the restore runs on a host that belongs to no cluster (a request with `loneBackup`). `found` is
+   * added once the backup is recovered.
+   */
   readonly lone?: { readonly backup: string; readonly found?: StandaloneRecoveryResult };
 }
 

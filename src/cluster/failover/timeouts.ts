@@ -63,7 +63,10 @@ const RECONNECT_MS = 1_000;
  * timestamp, an election after the outage, and the shutdown that starts before a lease expires.
  */
 const LEASE_MARGIN_MS = 3_000;
-/** Without `isPatient`, a default lease lasts this many heartbeat timeouts. */
+/**
+ * A default lease lasts this many heartbeat timeouts, unless the timing setting `isPatient` extends the
+ * heartbeat timeout to failures other than those of hosts and the network.
+ */
 const HEARTBEAT_TIMEOUTS_PER_LEASE = 4;
 
 /**

@@ -91,9 +91,10 @@ export interface PrivilegedRoleExposure {
 }
 
 /**
- * Checks whether a change by a caller without `admin` makes a trusted rule admit more privileged roles. That
- * happens if an earlier trusted rule that matched these roles is removed or moved behind it, or if the rule's
- * map gets a new entry that can match several roles.
+ * Checks whether a change by a caller without `admin` would let more privileged roles log in without their
+ * password, through a rule that an `admin` has set (a trusted rule). That happens if an earlier trusted rule
+ * that matched these roles is removed or moved behind that rule, or if the rule's user name map gets a new
+ * entry that can match several roles.
  *
  * @param wanted the new rules, as `withUntrustedIndices` returns them.
  */

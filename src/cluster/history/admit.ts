@@ -5,7 +5,8 @@
  * conflict if one of them owns a resource that the other owns or shares. A conflict refuses the new
  * operation, unless the running operation yields to its kind, or the new kind is never refused (`neverAsks`).
  *
- * Below the feature level `OPERATION_CLAIMS_LEVEL`, commands are admitted by the rules of release 0.4.0 instead.
+ * Below the feature level `OPERATION_CLAIMS_LEVEL`, commands are admitted by the rules of release 0.4.0
+ * instead.
  */
 import { err, ok, type Result } from "../../base/result.ts";
 import { type ApplyResult, refuse } from "../applied.ts";
@@ -31,9 +32,9 @@ export interface RequestedOperation extends Pick<Operation, "kind" | "memberId" 
 }
 
 /**
- * Starts the operation if no other operation blocks it.
- * @returns the state in which the operation runs and the conflicting operations that yield to it with `ends`
- * have failed. The error is the refusal of the command.
+ * Starts the requested operation if no running operation blocks it. Conflicting operations whose `yieldsTo`
+ * rule for the requested kind is `ends` are marked as failed.
+ * @returns the new cluster state, or as the error the refusal of the command.
  */
 export function admitOperation(
   state: ClusterState,
@@ -69,7 +70,7 @@ export function refusalIfBlocked(state: ClusterState, requested: RequestedOperat
 
 /**
  * Returns the oldest running operation that blocks the requested one, or null if none does. This function
- * uses the claims at every feature level.
+ * compares the resources that the operations claim, even below the feature level `OPERATION_CLAIMS_LEVEL`.
  */
 export function findBlockingOperation(
   state: ClusterState,
@@ -83,8 +84,8 @@ export function findBlockingOperation(
 }
 
 /**
- * Refuses a command because the operation with this id is running. From `OPERATION_CLAIMS_LEVEL` on, the refusal names
- * that operation.
+ * Refuses a command because the operation with this id is running. From `OPERATION_CLAIMS_LEVEL` on, the
+ * refusal names that operation.
  */
 export function refuseAsBlockedBy(state: ClusterState, operationId: string | undefined): ApplyResult {
   const operation = operationById(state, operationId);

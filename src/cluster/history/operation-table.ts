@@ -60,8 +60,9 @@ interface OperationRules {
 }
 
 /**
- * The phase with which a rolling restart asks to be admitted for its next member. It contains a space,
- * because a stored phase may be a member's name, which has no space.
+ * Before a rolling restart moves on to its next member, it checks for conflicts with other operations under
+ * this phase name. The name contains a space, because a stored phase may be a member's name, which has no
+ * space.
  */
 export const NEXT_STEP_PHASE = "next step";
 

@@ -8,8 +8,9 @@ import type { OperationKind } from "./operation-kind.ts";
 import type { CodedLine, OperationLine } from "./operation-lines.ts";
 
 /**
- * From this feature level on, operations exclude each other by their claims, and a running operation is never
- * removed from the list.
+ * From this feature level on, operations exclude each other by the resources that they claim
+ * (`operation-table.ts`), and a running operation is never removed from the cluster state's list of
+ * operations.
  */
 export const OPERATION_CLAIMS_LEVEL = 7;
 
@@ -32,7 +33,7 @@ export interface NewOperation {
 
 /**
  * Adds a running operation, and removes the oldest finished ones if the list is full. This function does not
- * check for conflicts, so command handlers call `admit` instead.
+ * check for conflicts, so command handlers call `admitOperation` instead.
  */
 export function beginOperation(
   state: ClusterState,

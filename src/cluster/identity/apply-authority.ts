@@ -81,8 +81,8 @@ function dropNonSigningCa(state: ClusterState, command: Command, change: CaRotat
 }
 
 /**
- * Swaps the two CAs, so that the other CA signs from now on. Unused join tokens name the CA that signed
- * before, so they are removed, and `ended` counts them.
+ * Swaps the signing CA and the other trusted CA of a rotation. Unused join tokens name the CA that signed
+ * before, so they are removed. `ended` is the number of removed tokens.
  */
 function swapAuthorities(
   state: ClusterState,

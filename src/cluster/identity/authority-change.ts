@@ -45,8 +45,9 @@ export function caRotationStepOf({ step, cancelledBy }: CaRotation): CaRotationS
 }
 
 /**
- * What follows once every member has completed a step. Each transition has a distinct name, so that a
- * decision from just before a cancellation cannot drop the CA that has signed everybody's certificates.
+ * The transition that follows once every member has completed a step of a CA rotation. Each transition has a
+ * distinct name, so that a decision that the leader made just before a cancellation cannot drop the CA that
+ * has signed the members' certificates.
  */
 const NEXT_TRANSITION = { trust: "sign", sign: "forget", back: "give-up" } as const;
 
@@ -61,7 +62,10 @@ export function nextCaRotationTransition(change: CaRotation): CaRotationTransiti
   return NEXT_TRANSITION[caRotationStepOf(change)];
 }
 
-/** Returns the phase that the operation shows while it waits for no unresponsive member. */
+/**
+ * Returns the phase text of the CA rotation's operation, for the case that the rotation is not waiting for an
+ * unresponsive member.
+ */
 export function caRotationPhaseOf({ isHeld, cancelledBy, step }: CaRotation): string {
   if (isHeld === true) return "held";
   if (cancelledBy !== undefined) return "going-back";

@@ -53,8 +53,9 @@ export function beginUpgrade(
 }
 
 /**
- * Checks whether the link to another site forbids the upgrade. Below `LINKED_UPGRADE_LEVEL` any link does.
- * From that level on, a site that has used the link must be part of the plan.
+ * Checks whether the link to a standby cluster at another site forbids the upgrade. Below the feature level
+ * `LINKED_UPGRADE_LEVEL` any link does. From that level on, the link forbids it if a site has used the link,
+ * and the upgrade's plan has no `siteKeepsForMs` for that site.
  */
 function isBlockedByLink({ link, featureLevel }: ClusterState, plan: UpgradePlan): boolean {
   if (link == null) return false;
@@ -73,7 +74,7 @@ function withLogLines(
   );
 }
 
-/** For each advance, the phases in which the upgrade accepts that advance. */
+/** For each target of an `advance-upgrade` command, the phases from which the upgrade may move there. */
 const ALLOWED_FROM_PHASES: Readonly<Record<UpgradeAdvance["to"], readonly UpgradePhase[]>> = {
   rehearsing: ["checking"],
   stopping: ["checking"],

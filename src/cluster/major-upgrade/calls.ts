@@ -2,7 +2,10 @@
 import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import type { Parameters } from "../parameters/parameters.ts";
 
-/** A position in the upgrade's bundle, or in a file of the upgraded data. */
+/**
+ * A position in a file of the upgraded data, or in the bundle, which is the file from which standbys rebuild
+ * the result of `pg_upgrade`.
+ */
 export interface PiecePosition {
   /** The file's path, relative to the data directory. An empty path means the bundle. */
   readonly path: string;

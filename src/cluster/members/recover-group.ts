@@ -205,8 +205,9 @@ function siteLinkAfterRecovery(
 }
 
 /**
- * Marks the epoch as abandoned if a site switchover was in progress and the survivor knows of no offer. The
- * lost members may have made the offer, and the other site may have accepted it.
+ * Marks the epoch as abandoned if a site switchover was in progress, and the survivor knows of no offer to
+ * hand the primary over to the other site. The lost members may have made that offer, and the other site may
+ * have accepted it.
  */
 function abandonIfSiteSwitchover({ switchover, link }: ClusterState, reign: EpochState): EpochState {
   return switchover?.toSite === undefined || link?.own.offer != null

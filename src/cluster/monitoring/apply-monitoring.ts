@@ -41,8 +41,9 @@ export function recordWarnings(
 const DELIVERIES_MAX = 64;
 
 /**
- * Records up to which event a receiver has been served, or removes the receiver if `eventId` is null. The
- * position never moves back. The change causes no event, because that event would have to be delivered too.
+ * Records the id of the last event that a receiver of notifications does not need any more, or removes the
+ * receiver if `eventId` is null. The recorded id never decreases. This command causes no event, because that
+ * event would have to be delivered too.
  */
 export function recordDelivery(
   state: ClusterState,

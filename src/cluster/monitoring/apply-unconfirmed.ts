@@ -6,8 +6,8 @@ import { withDamageConfirmed } from "../status/damage.ts";
 import type { ConfirmableSubject, UnconfirmedWarning } from "./unconfirmed.ts";
 
 /**
- * Records the subjects as unconfirmed, replacing their earlier entries. Below feature level 7 nothing is
- * recorded.
+ * Records these warnings as waiting for `guacamole confirm`, replacing earlier records of the same subjects.
+ * Below feature level 7 nothing is recorded.
  */
 export function withUnconfirmed(
   state: ClusterState,
@@ -19,7 +19,7 @@ export function withUnconfirmed(
   return { ...state, unconfirmed: [...unconfirmed, ...subjects.map((subject) => ({ subject, atMs, by }))] };
 }
 
-/** Removes the entries of these subjects. Returns the same `state` object if it has none. */
+/** Removes the unconfirmed warnings with these subjects. Returns the same `state` object if it has none. */
 export function withoutUnconfirmed(
   state: ClusterState,
   subjects: readonly ConfirmableSubject[],

@@ -50,8 +50,8 @@ export interface ReceiverTestResult {
 }
 
 /**
- * Returns the id of the event up to which a receiver has been served. Returns null if the cluster state has
- * no position for this receiver.
+ * Returns the id of the last event that was delivered to a receiver, or skipped for it. Returns null if the
+ * cluster state has no such id for this receiver.
  */
 export function deliveredUpTo(
   { deliveries = [] }: { readonly deliveries?: readonly DeliveryPosition[] },

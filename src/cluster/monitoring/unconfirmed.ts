@@ -21,8 +21,8 @@ export const PROTECTIONS = [
 export type Protection = (typeof PROTECTIONS)[number];
 
 /**
- * The names that `guacamole confirm` accepts. A cluster that was recovered from a backup starts with the last
- * two unconfirmed (`members/recover-group.ts`).
+ * The names that `guacamole confirm` accepts. A cluster that was recovered from a backup starts with
+ * `recovered-tokens` and `recovered-retention` unconfirmed (`members/recover-group.ts`).
  */
 export const CONFIRMABLE_SUBJECTS = [
   ...PROTECTIONS,
@@ -38,7 +38,7 @@ export type ConfirmableSubject = (typeof CONFIRMABLE_SUBJECTS)[number];
 export interface UnconfirmedWarning {
   /** Damaged pages are not in this list, because they are recorded with their member (`status/damage.ts`). */
   readonly subject: Exclude<ConfirmableSubject, "damaged-pages">;
-  /** The time of the command that caused the entry. `by` is that command's author. */
+  /** The time of the command that caused the warning. `by` is that command's author. */
   readonly atMs: number;
   readonly by: string;
   /** Present only for `lost-commits`, which has one entry for each role. */

@@ -185,8 +185,9 @@ function checkUnknownParameter(
 }
 
 /**
- * Returns the names that the running server cannot check, so that the libraries must be asked. Asking them
- * costs an `initdb`, for which no other change should have to wait.
+ * Returns the changed extension parameters that the running server cannot validate, so that they must be
+ * looked up on a temporary server that loads the libraries. That lookup costs an `initdb`, for which changes
+ * of other parameters should not have to wait.
  */
 export function namesOnlyLibrariesCanCheck(
   change: ParameterLayersChange,
@@ -299,7 +300,10 @@ export function delayedEffectNoticesOf(
   ];
 }
 
-/** Returns a clause on when a parameter takes effect that no running server knows. */
+/**
+ * For a parameter that no running server knows, returns a clause that says when it takes effect, or that it
+ * could not be checked.
+ */
 function describeWhenLoaded(name: string, servers: readonly ServerAnswer[]): string {
   const server = servers.find((each) => definitionOf(name, each) !== null);
   if (server === undefined) return "could not be checked, because no loaded library defines it";

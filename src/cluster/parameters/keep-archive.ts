@@ -14,8 +14,9 @@ const ARCHIVER_PARAMETERS = ["archive_command", "archive_library"];
 type Layers = Readonly<Record<string, Parameters>>;
 
 /**
- * Returns the `wanted` section, completed with each current parameter of archiving that it does not set in
- * the same layer. A layer that names an archiver gets neither of the current ones.
+ * Returns the `wanted` section with the current WAL archiving parameters added, in each layer where `wanted`
+ * does not set them. A layer of `wanted` that sets `archive_command` or `archive_library` inherits neither of
+ * these two.
  */
 export function withArchiveKept(current: PostgresSpec = {}, wanted: PostgresSpec = {}): PostgresSpec | null {
   const { members: currentMembers = {}, ...currentShared } = current.parameters ?? {};

@@ -214,8 +214,9 @@ function shadowsPgCatalog(name: string, value: string): boolean {
 }
 
 /**
- * The parameters for which a standby refuses to start if its value is lower than its primary's was. guacamole
- * starts every server as a standby.
+ * The "standby limits": the parameters, such as `max_connections`, that must be at least as high on a standby
+ * as they were on its primary, or the standby refuses to start. They concern the primary too, because
+ * guacamole starts every server as a standby.
  */
 export const STANDBY_LIMITS = [
   "max_connections",

@@ -49,7 +49,7 @@ const MAX_WAL_SIZE_BYTES: Readonly<Record<Workload, number>> = {
 /**
  * Returns one member's share of its host. Members on the same host each get an equal part of the memory and
  * of the disk.
- * @param all the hardware of all members, including `facts`.
+ * @param allMachines the hardware of all members, including `facts`.
  */
 export function hostShareOf(facts: MachineFacts, allMachines: readonly MachineFacts[]): MachineFacts {
   const { memoryId, memoryBytes, diskBytes } = facts;
@@ -89,8 +89,8 @@ export function suggestParameters(
 
 /**
  * Returns the suggested parameters for a cluster that has no data yet.
- * @param configured the cluster-wide parameters of the spec, which take precedence over the suggestions. Their
- * `max_connections` is used for the calculation.
+ * @param configured the cluster-wide parameters of the spec, which take precedence over the suggestions.
+ * Their `max_connections` is used for the calculation.
  */
 export function initialParameters(
   facts: MachineFacts,

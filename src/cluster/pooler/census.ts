@@ -15,7 +15,10 @@ export interface CountedPool {
   readonly held: number;
   /** The number of connections that were opened in the last second. */
   readonly young: number;
-  /** True if a connection has been idle for longer than it could be if a transaction were waiting for it. */
+  /**
+   * True if one of the pool's server connections has been idle for so long that no transaction can be waiting
+   * for a connection.
+   */
   readonly hasSpare: boolean;
 }
 

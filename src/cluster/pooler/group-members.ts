@@ -21,7 +21,10 @@ export interface Group {
   readonly isDatabase: boolean;
 }
 
-/** The primary's answer to a `GroupsQuestion`. A group that does not exist is missing from `found`. */
+/**
+ * The groups that were requested from the primary (`asked`), and those that it has, with their members
+ * (`found`). A group that does not exist is missing from `found`.
+ */
 export interface GroupMembers {
   readonly asked: GroupsQuestion;
   readonly found: readonly Group[];

@@ -62,8 +62,9 @@ export interface ListeningView {
   readonly check: PoolerFailure | "passed" | "none-yet";
   readonly others: OtherPoolers;
   /**
-   * When `others` was last `fail` or `wait`, or last became `serve`. The grace period restarts at that time,
-   * because after a failure of all poolers one of them recovers before the rest.
+   * When the other poolers were last seen failing or not yet serving (`others` was `fail` or `wait`), or last
+   * began to serve. The grace period before this pooler closes its port restarts at that time, because after
+   * a failure of all poolers one of them recovers before the rest.
    */
   readonly othersFailedAtMs: number;
   /**

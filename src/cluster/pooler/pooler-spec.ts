@@ -113,8 +113,8 @@ export function roleModeOverridesOf({
 type PooledSpec = { readonly pooler?: PoolerSpec; readonly declared?: DeclaredSpec };
 
 /**
- * Returns the section keyed by the names under which clients log in. The two logins of a role with password
- * rotation inherit that role's mode.
+ * Returns the pooler settings with additional entries in `roles` for the two login names of each role that
+ * has password rotation and a mode of its own. Both logins inherit that role's mode.
  */
 export function poolerSpecByLogin(spec: PooledSpec): PoolerSpec {
   const pooler = poolerOf(spec);
@@ -132,8 +132,8 @@ export function poolerSpecByLogin(spec: PooledSpec): PoolerSpec {
 }
 
 /**
- * Returns the section as it is sent to supervisors, and as they report it back. `isChosen` is left out,
- * because it changes no pooler, and older supervisors would drop it.
+ * Returns the spec's pooler settings as they are sent to supervisors, and as they report them back.
+ * `isChosen` is left out, because it changes no pooler, and older supervisors would drop it.
  */
 export function poolerSpecForSupervisor(spec: PooledSpec): PoolerSpec {
   const { isChosen, ...pooling } = poolerSpecByLogin(spec);

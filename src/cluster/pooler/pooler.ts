@@ -37,7 +37,10 @@ export interface PooledServer extends Upstream {
 export interface PooledDatabase {
   readonly name: string;
   readonly oid: number;
-  /** True if the database allows connections. A database that does not still occupies its name. */
+  /**
+   * True if the database allows connections. A database that allows none is listed too, because its name is
+   * still taken.
+   */
   readonly isOpen: boolean;
 }
 
@@ -77,7 +80,9 @@ export interface PoolerSettings {
   readonly patienceMs?: number;
   /** The servers among which the supervisor searches for the primary while its member is down. */
   readonly servers: readonly PooledServer[];
-  /** Absent if the member runs an older release. */
+  /**
+   * The poolers that forward query cancellations to each other. Absent if the member runs an older release.
+   */
   readonly peers?: PoolerPeers;
   readonly access: PoolerAccess;
   /** The revision of the `pg_hba.conf` rules from which `access` is derived. Null for the default rules. */
@@ -92,8 +97,8 @@ export interface PoolerSettings {
   /** Set if another pooler follows this pooler in the connection string. */
   readonly hasLaterPooler?: true;
   /**
-   * Set if every other pooler has reported that it has had no reader. If absent, another pooler may have had
-   * readers.
+   * Set if every other pooler has reported that no client has asked it for a read-only database name
+   * (`NAME_ro`). If absent, another pooler may have had such clients.
    */
   readonly othersHaveNoReaders?: true;
 }

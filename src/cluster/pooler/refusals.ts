@@ -47,7 +47,10 @@ interface RefusalRule {
 const RESERVED_ROLE_PREFIX = "guacamole_";
 const CONNECT_DIRECTLY = "connect directly to PostgreSQL's port";
 
-/** The SQL condition that the role `asked` is privileged, by itself or through a group. */
+/**
+ * An SQL condition that is true if a role is privileged, by itself or through a group. `asked` is the alias
+ * of the role's row of `pg_authid`.
+ */
 const IS_PRIVILEGED_SQL = `EXISTS (
       WITH RECURSIVE held(id) AS (
         SELECT asked.oid UNION SELECT roleid FROM pg_catalog.pg_auth_members JOIN held ON member = id)
@@ -160,7 +163,10 @@ export interface RoleAccess {
   readonly password: string | null;
   /** The roles of which this role is a direct or indirect member. */
   readonly groups: readonly string[];
-  /** The database names in `RolesQuestion.used` on which the role has no `CONNECT` privilege. */
+  /**
+   * Of the database names that clients ask for (`RolesQuestion.used`), those on which the role has no
+   * `CONNECT` privilege.
+   */
   readonly closed: readonly string[];
 }
 
@@ -190,7 +196,10 @@ export interface RolesQuestion {
    * checked.
    */
   readonly used?: readonly string[];
-  /** The `admittedNames` after the change. If absent, the admissions stay as they are on the server. */
+  /**
+   * The privileged roles and logins that may log in through the poolers after the planned change
+   * (`admittedNames`). If absent, the admissions stay as they are on the server.
+   */
   readonly admitted?: readonly string[];
 }
 

@@ -11,7 +11,7 @@ export interface LoginTimeValue {
    * settings.
    */
   readonly kind: "identity" | "settings";
-  /** An empty `role` or `database` means that the fact applies to all roles or to all databases. */
+  /** The role and the database to which the value applies. An empty name means all roles or all databases. */
   readonly role: string;
   readonly database: string;
   readonly value: string;
@@ -21,8 +21,9 @@ export interface LoginTimeValue {
 export type Login = Pick<LoginTimeValue, "role" | "database">;
 
 /**
- * Returns the logins for which a new session may differ from an earlier session. New facts are included,
- * because between two checks even a new name may have meant two different roles.
+ * Returns the pairs of role and database for which a new session may differ from an earlier session. Values
+ * that are only in `after` count too, because between two checks even a new name may have meant two different
+ * roles.
  */
 export function changedLogins(
   before: readonly LoginTimeValue[],
@@ -53,11 +54,11 @@ export function hasServers({ activeServers, idleServers }: Pool): boolean {
 }
 
 /**
- * Returns the database names that have no client of any role, and have not been renewed yet. Until the
- * renewal, PgBouncer accepts a client without logging in to the server, and answers its first query with the
- * error of the pool's last login, however old that error is.
+ * Returns the database names that have no client of any role, and whose server connections have not been
+ * replaced yet. Until they are, PgBouncer accepts a client without logging in to the server, and answers its
+ * first query with the error of the pool's last login, however old that error is.
  *
- * @param served the names that have had server connections since their last renewal.
+ * @param served the names that have had server connections since the last replacement.
  */
 export function namesWithoutClients(pools: readonly Pool[], served: ReadonlySet<string>): readonly string[] {
   const namesWithClients = new Set(pools.filter(hasClients).map(({ database }) => database));

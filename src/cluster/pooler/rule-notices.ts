@@ -43,8 +43,8 @@ export interface RuleNotices {
 const ANY_NAME = "\0";
 const UNKNOWN_FACTS = { major: null, memberOf: null };
 /**
- * The limit on rules times logins, for each pair of pooler and server. The work is bounded so that it does
- * not delay the renewal of the lease.
+ * The most comparisons of a simulated login with a `pg_hba.conf` rule, for each pair of pooler and server.
+ * The work is bounded so that it does not delay the renewal of the lease.
  */
 const COMPARISONS_MAX = 5_000;
 

@@ -8,7 +8,10 @@ import type { ServerCertificateTrust } from "../member.ts";
 import type { ClusterState } from "../state.ts";
 import { ACCESS_FEATURE_LEVEL, type PoolerAccess } from "./pooler-access.ts";
 
-/** What verifies a server that presents its member's certificate, which the cluster's CA has signed. */
+/**
+ * What a pooler needs to verify a server that presents its member's certificate, which the cluster's CA has
+ * signed.
+ */
 export const MEMBER_CERTIFICATE_TRUST: ServerCertificateTrust = { roots: [], isNamed: true, untilMs: null };
 
 /**

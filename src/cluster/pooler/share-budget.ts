@@ -58,8 +58,8 @@ export interface BudgetShare {
    */
   readonly isBudgetNearlyUsed: boolean;
   /**
-   * True if `isCrowded` is true, and a pool whose clients have all disconnected still has a server
-   * connection.
+   * True if the connection budget is nearly used up, and a pool whose clients have all disconnected still has
+   * a server connection.
    */
   readonly hasLeftovers: boolean;
   /**
@@ -81,11 +81,11 @@ export interface BudgetShare {
  */
 const NEW_POOLS_EXPECTED = 2;
 /**
- * The fraction of the budget that sessions leave to transaction pools, as far as those pools want it. A
- * session's connection cannot be taken back.
+ * The fraction of the connection budget that session pools leave to transaction pools, as far as those pools
+ * want it. It is needed because a session's connection cannot be taken back.
  */
 const TRANSACTIONS_FRACTION = 1 / 4;
-/** A server is crowded when no more than this fraction of the budget is free. */
+/** The connection budget counts as nearly used up when no more than this fraction of it is free. */
 const CROWDED_FREE_FRACTION = 1 / 10;
 
 export function shareBudget(server: ServerDemand, poolSize: number): BudgetShare {

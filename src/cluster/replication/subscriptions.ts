@@ -101,7 +101,10 @@ export interface ObservedPublisher {
   readonly slots: readonly PublisherSlot[];
   /** The end of the publisher's WAL, or its replay position if it is a standby. */
   readonly lsn: number;
-  /** The tables of the declared publications, with the catalog entries that publish them. */
+  /**
+   * The tables of the declared publications, each with the ids of the catalog rows (such as those of
+   * `pg_publication_rel`) that publish it.
+   */
   readonly tables: CatalogEntriesByTable;
   /**
    * Like `tables`, but for the publications that the subscription uses at present. Null if those are the

@@ -5,24 +5,29 @@
  * nobody. When the table is added again PostgreSQL simply continues, and the rows from the time in between
  * are missing.
  *
- * So a subscription records which *entries* of the publisher's catalogs publish each table. As long as one of
- * the recorded entries still exists, the table has no gap. The record is stored as the last line of the
- * subscription's or publication's comment, so it is replicated and restored together with the rows.
+ * So a subscription records which *entries* publish each table. An entry identifies a row of the publisher's
+ * catalogs, such as one of `pg_publication_rel` or `pg_publication_namespace`. As long as one of the recorded
+ * entries still exists, the table has no gap. The record is stored as the last line of the subscription's or
+ * publication's comment, so it is replicated and restored together with the rows.
  */
 import { parseJson } from "../../base/nesting.ts";
 
 /**
- * The catalog entries that publish each table, keyed by `schema.table`. An empty list means that the table
- * has had a gap.
+ * For each `schema.table`, the ids of the catalog rows (such as those of `pg_publication_rel`) that publish
+ * the table. An empty list means that the subscription has missed changes of the table.
  */
 export type CatalogEntriesByTable = Readonly<Record<string, readonly string[]>>;
 
 /**
  * The record that guacamole stores in a subscription's comment. A publication has such a record too, in which
- * `tables` maps each entry to the earlier entries that it replaced in one transaction.
+ * `tables` maps each catalog row that publishes a table to the earlier catalog rows that it replaced in one
+ * transaction.
  */
 export interface TableGapRecord {
-  /** The system identifier of the publisher. The entries have no meaning on any other server. */
+  /**
+   * The system identifier of the publisher. The ids of catalog rows in `tables` have no meaning on any other
+   * server.
+   */
   readonly system: string;
   readonly tables: CatalogEntriesByTable;
   /**
@@ -31,21 +36,23 @@ export interface TableGapRecord {
    */
   readonly isSlotLost?: true;
   /**
-   * A pending switch to other publications, whose entries have the hash `hash`. The subscription switches
-   * once it has confirmed `lsn`, the position at which those entries were observed.
+   * A pending switch of the subscription to other publications. `hash` is the hash of the catalog rows that
+   * publish their tables. The subscription switches once it has confirmed `lsn`, the position at which those
+   * catalog rows were observed.
    */
   readonly awaited?: { readonly hash: string; readonly lsn: number };
   /**
-   * The tables with new entries, and the position at which those entries were first observed. Changes before
-   * that position are published only through the tables' earlier entries.
+   * The tables that new catalog rows (such as those of `pg_publication_rel`) publish, and the WAL position at
+   * which those rows were first observed. Changes before that position are published only through the catalog
+   * rows that existed earlier.
    */
   readonly gained?: { readonly tables: readonly string[]; readonly lsn: number };
 }
 
 const RECORD_PREFIX = "guacamole: ";
 /**
- * The maximum number of replaced entries that are remembered, and thus of row filter changes that may happen
- * between two checks by a subscriber.
+ * How many replaced catalog rows (such as those of `pg_publication_rel`) are remembered. That limits how
+ * often a row filter may change between two checks by a subscriber.
  */
 const REPLACED_ENTRIES_MAX = 20;
 
@@ -85,8 +92,8 @@ function parseRecord(text: string): TableGapRecord | null {
 }
 
 /**
- * Returns the entries of a subscription's tables after a check of the publisher. A table with a gap retains
- * its empty list until the table is no longer subscribed.
+ * Returns the catalog rows that publish each of a subscription's tables, after a check of the publisher. A
+ * table that has missed changes retains its empty list until the table is no longer subscribed.
  */
 export function updatedCatalogEntries(
   record: TableGapRecord | null,
@@ -107,7 +114,10 @@ export function updatedCatalogEntries(
   return Object.fromEntries(entries);
 }
 
-/** Returns the entries of a publication's tables, extended by the earlier entries that they have replaced. */
+/**
+ * Returns the catalog rows that publish each of a publication's tables, extended by the earlier catalog rows
+ * that they have replaced.
+ */
 export function withReplacedEntries(
   tables: CatalogEntriesByTable,
   replaced: readonly CatalogEntriesByTable[],
@@ -122,10 +132,10 @@ export function withReplacedEntries(
 }
 
 /**
- * Returns the `tables` of the record for a publication that was changed in one transaction: for each entry,
- * the earlier entries that it replaces.
+ * Returns the `tables` of the record for a publication that was changed in one transaction: for each catalog
+ * row that publishes a table, the earlier catalog rows that it replaces.
  *
- * @param before the entries before the change, including the entries that they had themselves replaced.
+ * @param before the catalog rows before the change, including those that they had themselves replaced.
  */
 export function replacedEntriesBetween(
   before: CatalogEntriesByTable,

@@ -94,7 +94,11 @@ export interface ObservedLogicalReplication {
    * cluster.
    */
   readonly subscribedSlots: readonly { readonly slot: string; readonly isOwn: boolean }[];
-  /** The replication origins which record that a declared slot was created once (`slotCreationOriginOf`). */
+  /**
+   * The names of the replication origins that guacamole uses as markers. Each records that a declared slot
+   * was once created, so that a lost slot is not recreated without its consumer noticing the gap
+   * (`slotCreationOriginOf`).
+   */
   readonly slotMarks: ReadonlySet<string>;
   /**
    * What each subscription's publisher reported, or why it could not be asked, by the subscription's name.

@@ -241,8 +241,8 @@ export function beginPromotion(
 }
 
 /**
- * Starts the promotion's operation and sets `ending`, which acts as the fence: from this entry on, members
- * pledge.
+ * Starts the promotion's operation and sets `ending`, which acts as the fence: once this command is applied,
+ * members record on disk that they accept no more WAL of the epoch.
  */
 export function fenceStandbyCluster(
   state: ClusterState,
@@ -266,8 +266,8 @@ export function fenceStandbyCluster(
 }
 
 /**
- * Returns the state after a successor is appointed. The appointment updates the link to the other site, and
- * completes the promotion if this was a standby cluster.
+ * Returns the state after a standby is chosen as the next primary. That choice updates the link to the other
+ * site, and completes the promotion if this was a standby cluster.
  */
 export function updateSiteAfterAppointment(
   state: ClusterState,

@@ -308,8 +308,8 @@ export function offerPrimaryRole(
 }
 
 /**
- * Accepts the other site's offer, and starts this site's promotion. The leader proposes this once enough
- * members have the other site's last WAL record.
+ * Accepts the other site's offer of the primary role, and starts this site's promotion. The leader proposes
+ * the command once enough members have the other site's last WAL record.
  */
 export function takeOffer(
   state: ClusterState,
@@ -346,8 +346,9 @@ export function refuseOffer(
 }
 
 /**
- * Lets an operator resume writing on this site without an answer to its offer. The new term is above the
- * offer's, so a site that has taken the offer is demoted when it learns of this.
+ * Lets an operator resume writing on this site, although the other site has not answered the offer of the
+ * primary role. This site takes a term above the offer's, so a site that has accepted the offer is demoted
+ * when it learns of that term.
  */
 export function reclaimPrimaryRole(
   state: ClusterState,

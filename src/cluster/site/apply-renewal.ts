@@ -26,8 +26,8 @@ import { differingSiteDataOf, withReplacedData } from "./site-major.ts";
 import type { MajorReclone, StandbyClusterState } from "./standby-cluster.ts";
 
 /**
- * Lets the standby leader start cloning the new data. Nothing is given up yet: until `renew-site` the cluster
- * has its present data, and can be promoted with it.
+ * Lets the standby leader start cloning the linked site's upgraded data. No data is discarded yet: until the
+ * command `renew-site` the cluster has its present data, and can be promoted with it.
  */
 export function beginMajorReclone(
   state: ClusterState,

@@ -116,8 +116,8 @@ export function positionedSlotsOf(slots: readonly LogicalSlot[]): readonly Posit
 }
 
 /**
- * Returns the slots named in the offer with which this site is being promoted. There are none after a forced
- * promotion.
+ * Returns the logical slots that the other site named in its offer of the primary role, if this site is being
+ * promoted by accepting that offer. There are none after a forced promotion.
  */
 export function slotsOfTakenOffer({ link }: ClusterState): readonly string[] {
   const offer = link?.theirs.offer;

@@ -23,7 +23,10 @@ import { siteReportOf } from "./source-epoch.ts";
 /** The fields that both a request and an answer carry between linked sites. */
 export interface SiteMessage {
   readonly report: SiteReport;
-  /** The receiver's reports, as far as the sender has committed them. It acknowledges those reports. */
+  /**
+   * What the sender has committed of the receiver's reports so far. The receiver reads this field as the
+   * acknowledgement of its reports.
+   */
   readonly heard: SiteReport;
   readonly site: OtherSite;
   /** True if the sender is the Raft leader of its cluster. Any other member's state may be out of date. */
@@ -34,8 +37,8 @@ export interface SiteMessage {
    */
   readonly wal: SiteWal | null;
   /**
-   * The hash of the sender's `Mirror`. Null if the sender has no epoch of its own, as in a standby cluster,
-   * and so has no mirror to offer.
+   * The hash of the sender's `Mirror`, the part of the spec that a standby cluster copies. Null if the sender
+   * has no epoch of its own, as in a standby cluster, and so has nothing to be copied.
    */
   readonly mirrorHash: string | null;
   /**
@@ -46,8 +49,8 @@ export interface SiteMessage {
   /** Set while the sender's primary is stopped for a major upgrade or its rollback. */
   readonly isUpgrading?: true;
   /**
-   * The sender's values of `STANDBY_LIMITS`. Absent if no member has reported them, or the sender runs
-   * release 0.4.0.
+   * The sender's values of the parameters that must be at least as high on a standby as on its primary
+   * (`STANDBY_LIMITS`). Absent if no member has reported them, or the sender runs release 0.4.0.
    */
   readonly limits?: SiteLimits;
   /**

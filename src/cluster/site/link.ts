@@ -75,9 +75,9 @@ export interface SiteDecisions {
    */
   readonly wasOffered: boolean;
   /**
-   * The newest timeline that this site shares with the other site. Its later timelines are not the other
-   * site's, whatever their numbers. Null if it has not chosen a primary in the term `tookAt` yet, or if it
-   * had the data first.
+   * The newest timeline that this site shares with the other site. This site's later timelines differ from
+   * the other site's, even if they have the same numbers. Null if this site has not chosen a primary in the
+   * term `tookAt` yet, or if the data originated on this site.
    */
   readonly tookFrom: TimelineId | null;
   /**
@@ -197,7 +197,10 @@ export interface LinkStatus {
   readonly keptUpTo?: Position;
   /** Set if the other site has stopped its primary for a major upgrade. */
   readonly isUpgrading?: true;
-  /** The other site's values of `STANDBY_LIMITS`, as it last reported them. Absent if it has not. */
+  /**
+   * The other site's values of the parameters that must be at least as high on a standby as on its primary
+   * (`STANDBY_LIMITS`), as it last reported them. Absent if it has not reported them.
+   */
   readonly limits?: SiteLimits;
   /** The result of the other site's last readiness test. */
   readonly trial?: ReadinessTestResult;

@@ -27,7 +27,10 @@ export interface Mirror extends MirroredAccess {
   readonly fromFiles?: readonly string[];
 }
 
-/** Returns this site's mirror. */
+/**
+ * Returns the part of this site's spec that a linked standby cluster copies: the declared roles and
+ * databases, and the rules for client connections.
+ */
 export function mirrorOf({
   spec: { declared, access },
   requiresTls,

@@ -79,8 +79,9 @@ export interface StorageTestResult {
 }
 
 /**
- * A site's values of `STANDBY_LIMITS`, by name. The primary site reports the highest value among its members,
- * and a standby cluster the lowest.
+ * A site's values of the parameters that must be at least as high on a standby as on its primary
+ * (`STANDBY_LIMITS`), by name. The primary site reports the highest value among its members, and a standby
+ * cluster the lowest.
  */
 export interface SiteLimits {
   readonly running: Readonly<Record<string, number>>;
@@ -97,6 +98,9 @@ export interface ReadinessStatus {
   readonly trial?: ReadinessTestResult;
   /** The members that failed the test of the WAL archive. Absent if none is known to have failed. */
   readonly cannotArchive?: readonly MemberId[];
-  /** Why the standby limits cannot be raised in advance, as in `SiteLimits`. */
+  /**
+   * Why the standby cluster cannot raise `max_connections` and the other `STANDBY_LIMITS` to the primary
+   * site's values in advance, as a clause.
+   */
   readonly whyNotRaised?: string;
 }

@@ -29,13 +29,16 @@ export interface HandoverRequirements {
   readonly major: number | null;
   readonly history: SourceHistory;
   readonly lsn: Lsn;
-  /** The primary's running values of `STANDBY_LIMITS`, by name. */
+  /**
+   * The primary's running values of the parameters that must be at least as high on a standby
+   * (`STANDBY_LIMITS`), by name.
+   */
   readonly limits: Readonly<Record<string, number>>;
   /** The primary's `shared_preload_libraries`. */
   readonly libraries: readonly string[];
   /**
-   * The problems of the primary's own databases, each as its `databaseProblemKey`. They do not count against
-   * a member that has them too.
+   * The problems of the primary's own databases, each as its `databaseProblemKey`. A member of the standby
+   * cluster that has the same problem is still considered ready.
    */
   readonly troubles: readonly string[];
   readonly mirrorHash: string;
@@ -215,8 +218,8 @@ function whyNotPromotable(
 }
 
 /**
- * Lists the primary's standby limits and preloaded libraries that the host does not match, each as a clause
- * about the host.
+ * Lists the primary's preloaded libraries that the host lacks, and the parameters such as `max_connections`
+ * (`STANDBY_LIMITS`) that are too low on the host. Each is a clause about the host.
  */
 export function missingLimitsAndLibraries(
   { status: { limits }, libraries }: ReachableHost,

@@ -14,7 +14,10 @@ export interface MirroredAccess {
   readonly powerfulRoles: PowerfulRoles;
 }
 
-/** One step towards the other site's `Mirror`, small enough to fit into one command. */
+/**
+ * One batch of the rules or declarations that a standby cluster copies from the primary site (`Mirror`),
+ * small enough to fit into one command.
+ */
 export type MirrorStep = { readonly rules: MirroredAccess } | { readonly declares: DeclaredChanges };
 
 /** The changes to the state of a standby cluster, or of a cluster that has a link to another site. */

@@ -17,8 +17,8 @@ import type { SiteLimits } from "./readiness-results.ts";
 export const SITE_TIMEOUT_MS = 3_000;
 
 /**
- * Returns this site's standby limits, from the members that are connected. Null if none of them has reported
- * its limits.
+ * Returns this site's values of the parameters that must be at least as high on a standby as on its primary,
+ * from the members that are connected. Null if none of them has reported its values.
  */
 export function siteLimitsOf(
   { members, following, restart }: ClusterState,
@@ -47,8 +47,8 @@ export function siteLimitsOf(
 }
 
 /**
- * Returns the other site's standby limits. Null if that site is unresponsive, or runs a release that does not
- * report them.
+ * Returns the other site's values of `max_connections` and the other `STANDBY_LIMITS`. Null if that site is
+ * unresponsive, or runs a release that does not report them.
  */
 export function otherSiteLimitsOf(link: LinkStatus | undefined): SiteLimits | null {
   return link?.heardAgoMs != null && link.heardAgoMs < SITE_TIMEOUT_MS ? (link.limits ?? null) : null;

@@ -250,8 +250,8 @@ export function failoverOf(spec: ClusterSpec): FailoverSpec {
 }
 
 /**
- * Returns the default failover settings. With `isPatient`, a disk may stall for at least as long as its host
- * may be unresponsive.
+ * Returns the default failover settings. With `isPatient`, the timeout for a stalled disk (`diskStallMs`) is
+ * raised to the heartbeat timeout (`suspectMs`) if that is longer.
  */
 export function defaultFailover({ suspectMs, isPatient }: Timing): FailoverSpec {
   const isHostTimeoutLonger = isPatient === true && suspectMs > DEFAULT_FAILOVER.diskStallMs;

@@ -40,8 +40,8 @@ export function whyUnfitForSomeClients(
 }
 
 /**
- * Like `whyUnfitForSomeClients`, but only for problems with which no application would work. A primary that still runs is
- * never replaced by a member with such a problem.
+ * Like `whyUnfitForSomeClients`, but only for problems with which no application would work. A primary that
+ * still runs is never replaced by a member with such a problem.
  */
 export function whyUnfitForAllClients(
   view: FitnessView,
@@ -82,7 +82,8 @@ export function hasOtherCollationVersion(
 
 /**
  * Returns the member's problems that the primary does not have. If the primary's report is missing or
- * partial, any member without problems stands in for the primary.
+ * partial, the result has all the member's problems if some member has a complete report without problems,
+ * and otherwise none.
  */
 function problemsNotOnPrimary(
   view: FitnessView,

@@ -33,7 +33,8 @@ export interface PortCertificate {
 
 /**
  * Which messages the supervisor takes as evidence that the member is alive: only health `notices`, or also
- * its `look` requests (`looks`). `nothing` means that the supervisor shares no port, or not yet.
+ * the member's requests for a supervisor report (`looks`). `nothing` means that the supervisor shares no
+ * port, or not yet.
  */
 export type LivenessSource = "nothing" | "notices" | "looks";
 

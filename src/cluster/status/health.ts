@@ -44,8 +44,8 @@ export interface HealthView {
   /** True if the primary is responding at present. */
   readonly isPrimarySeen: boolean;
   /**
-   * The timeouts for a stalled disk (`diskMs`) and for an unresponsive host (`hostMs`), as in `Patience`.
-   * Absent if the member is of an older release.
+   * The timeouts for a stalled disk (`diskMs`) and for an unresponsive host (`hostMs`), as in
+   * `FailureTimeouts`. Absent if the member is of an older release.
    */
   readonly diskMs?: number;
   readonly hostMs?: number;

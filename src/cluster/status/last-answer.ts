@@ -18,7 +18,10 @@ export interface LastAnswer {
 
 /** A disk test that has been pending for this long explains why a probe got no answer. */
 const DISK_STALLED_MS = 500;
-/** The margin for the age of a lease's remaining time, which is read at the start of a probe. */
+/**
+ * The safety margin in the check of whether the primary's lease may have expired. The lease's remaining time
+ * is read at the start of a probe, so it is older than the status that carries it.
+ */
 const PROBE_MARGIN_MS = 1_000;
 
 /**

@@ -38,8 +38,8 @@ export class LeaderWatch {
   #checkedAtMs = Number.NEGATIVE_INFINITY;
   #transferAttemptedAtMs: number | null = null;
   /**
-   * The index of the last logged difference for which no state had a majority. It prevents repeated log
-   * lines.
+   * The log index at which the members' state hashes were last logged as differing with no hash in the
+   * majority. It prevents repeated log lines.
    */
   #loggedHashConflictIndex: LogIndex | null = null;
 

@@ -70,7 +70,7 @@ export class SnapshotTraffic {
     this.#ports.defer(() => this.#uploads.onSnapshotNeeded(to));
   }
 
-  /** Called when this member has become reachable again. */
+  /** Called when the member `id` has become reachable again. */
   onConnected(id: MemberId): void {
     this.#ports.defer(() => this.#uploads.onReconnected(id));
   }

@@ -23,9 +23,12 @@ interface MemberRow {
   since: number;
   statusAtMs: number;
   heardAtMs: number;
-  /** Whether this member has a connection to that member. */
+  /** Whether the local member has a connection to the member that this row describes. */
   isConnectedToSelf: boolean;
-  /** Whether the leader has a connection to that member. Null before the leader's first digest. */
+  /**
+   * Whether the leader has a connection to the member that this row describes. Null until the leader has sent
+   * its first list of all statuses (digest).
+   */
   isConnectedToLeader: boolean | null;
   /**
    * True if the connection to the member broke after this status, so that its process may have restarted
@@ -59,8 +62,8 @@ export class ObservationBoard {
   }
 
   /**
-   * The board's two version counters without the changes of this member's own status, which its main thread
-   * already has.
+   * The counters `version` and `significantVersion` without the changes of this member's own status, which
+   * its main thread already has.
    */
   get versionsOfOthers(): { readonly version: number; readonly significantVersion: number } {
     return {
@@ -88,8 +91,8 @@ export class ObservationBoard {
   }
 
   /**
-   * Sets the Raft leader. A member is reported as connected if the leader has a connection to it. Only for
-   * the leader itself does this member's connection decide.
+   * Sets the Raft leader, whose connections determine which members are reported as connected. The leader
+   * itself is reported as connected if the local member has a connection to it.
    */
   setLeader(leaderId: MemberId | null): void {
     if (this.#leaderId === leaderId) return;

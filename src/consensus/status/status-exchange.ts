@@ -45,8 +45,8 @@ export class StatusExchange {
   readonly #hostReports = new Map<MemberId, { readonly host: HostReport; readonly atMs: number }>();
   readonly #agesSentAtMs = new Map<MemberId, number>();
   /**
-   * The members from which this member lacks a full status or digest. The next status ages to each of them
-   * request it.
+   * The members from which this member lacks a full status or digest. This member requests the missing data
+   * (`isLacking`) when it next sends status ages to each of them.
    */
   readonly #needsFullStatusFrom = new Set<MemberId>();
   #statusSentAtMs = Number.NEGATIVE_INFINITY;

@@ -8,8 +8,8 @@ import type { ConsoleAction } from "./plans.ts";
 
 export type WriteOutcome =
   /**
-   * An operation has started, and only that operation will show whether the change succeeds. (The kind `said`
-   * is an accepted write without an operation to follow.)
+   * With `begun`, an operation has started, and only that operation will show whether the write succeeds.
+   * With `said`, the write was accepted and has no operation to follow, so the console shows `text`.
    */
   | { readonly kind: "begun"; readonly operation: string }
   | { readonly kind: "said"; readonly text: string }

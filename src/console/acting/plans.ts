@@ -38,7 +38,10 @@ export interface ActionPlan {
   readonly verb: string;
   /** What will happen, with one sentence for each effect. */
   readonly effects: readonly string[];
-  /** The query for the action's impact (`GET /v1/price`). Absent if the action stops no server. */
+  /**
+   * The query for what the action costs in downtime and sessions (`GET /v1/price`). Absent if the action
+   * stops no server.
+   */
   readonly price?: ImpactQuery;
   /** Why the request cannot be sent as it is. Absent if it can be sent. */
   readonly objection?: string | undefined;

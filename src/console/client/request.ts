@@ -16,7 +16,10 @@ import { updateClockSkew } from "./clock.ts";
 
 type SignInRoute = "POST /v1/console/sessions" | "POST /v1/console/links/redeem";
 
-/** The routes that the console may call with a ticket, and those that issue a ticket. */
+/**
+ * The routes that the console may call with a ticket (the bearer token of a console session), and those that
+ * issue a ticket.
+ */
 export type Route = Extract<keyof Contracts, `GET ${string}` | ConsoleWriteRoute | SignInRoute>;
 
 export type Answer<R extends Route> = Contracts[R]["answer"];

@@ -1,6 +1,6 @@
 /**
- * Signs in to the console and out of it. The ticket is stored for this tab only, and a pasted token is not
- * stored at all.
+ * Signs in to the console and out of it. The session's ticket, a short-lived bearer token, is stored for this
+ * tab only. A pasted API token is not stored at all.
  */
 import { signal } from "@preact/signals";
 import type { SessionDocument } from "../../api/console/session-documents.ts";
@@ -17,8 +17,8 @@ import { receiveTicket } from "./transfer-session.ts";
 
 const TICKET_STORAGE_KEY = "guacamole-ticket";
 /**
- * The interval is much shorter than a ticket's lifetime, so that many renewals can fail before the ticket
- * expires.
+ * The interval at which the session's ticket (its bearer token) is renewed. It is much shorter than a
+ * ticket's lifetime, so that many renewals can fail before the ticket expires.
  */
 const RENEW_INTERVAL_MS = 60_000;
 const RETRY_MS = 2_000;

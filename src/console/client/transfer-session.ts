@@ -1,6 +1,7 @@
 /**
- * Continues a session on another member when this member does not answer. The ticket is passed between the
- * windows with `postMessage`, because in the URL it would stay in the browser's history.
+ * Continues a session on another member when this member does not answer. The session's ticket (its bearer
+ * token) is passed between the windows with `postMessage`, because in the URL it would stay in the browser's
+ * history.
  */
 
 const READY_MESSAGE = "guacamole-console-ready";

@@ -10,7 +10,9 @@ interface WithChildren {
   readonly children: ComponentChildren;
 }
 
-/** Shows a state as a short text, with the icon and the colour of its tone. */
+/**
+ * Shows a state as a short text, with the icon and the colour of its `tone` (good, warning, bad and so on).
+ */
 export function Status({ tone, children }: WithChildren & { readonly tone: Tone }) {
   return (
     <span class={`status ${tone}`}>

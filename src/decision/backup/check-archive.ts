@@ -56,8 +56,9 @@ export interface LastFetches {
 }
 
 /**
- * The next file to fetch. With `lacking`, the archive has not returned the file yet. With `first` and `other`
- * it has, but the file may have vanished since.
+ * The next file to fetch from the archive, and why. `lacking` means that the archive has not returned the
+ * file yet. `first` (the first file of the restorable period) and `other` (any other file of that period)
+ * were returned before, but may have vanished since.
  */
 export interface ArchiveCheckStep {
   readonly file: NeededFile;
@@ -140,7 +141,10 @@ export function stillValidCheckProgress(
   };
 }
 
-/** The end of the returned segments at one moment, by the monotonic clock of this process. */
+/**
+ * The LSN up to which the archive had returned segments at the time `sinceMs`, by the monotonic clock of this
+ * process.
+ */
 export interface SegmentAgeing {
   readonly lsn: number;
   readonly sinceMs: number;
@@ -182,8 +186,8 @@ export function ageSegments(
 }
 
 /**
- * Returns the record with `reached` and `goal` advanced. `latest` is the end of the archive, or null if its
- * time is unknown.
+ * Returns the archive check's progress with the point that it has reached (`reached`) and the point that it
+ * works towards (`goal`) advanced. `latest` is the end of the archive, or null if its time is unknown.
  */
 export function withGoalAdvanced(
   view: ArchiveCheckView,

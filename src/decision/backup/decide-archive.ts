@@ -15,13 +15,16 @@ import type { ArchiveComparison, ArchiverReport, InheritedWalFile } from "../../
 /** What is remembered about an inherited file until it is known to be archived. */
 export interface InheritedFileState {
   /**
-   * The archiver's failure count at the time when the file was offered. Only a later failure can concern this
-   * offer.
+   * The archiver's failure count at the time when the WAL file got its `.ready` status file. Only a later
+   * failure can concern this attempt to archive it.
    */
   readonly failedCountAtOffer?: number;
-  /** How often the file was refused between two other files that were archived. */
+  /** How often the archive has refused this WAL file while it accepted other files before and afterwards. */
   readonly refusals: number;
-  /** The time at which the file was put aside, and the number of files that had been archived by then. */
+  /**
+   * The time at which the WAL file's `.ready` file was removed so that the archiver can go on, and the number
+   * of files that had been archived by then.
+   */
   readonly aside?: { readonly sinceMs: number; readonly takenCount: number };
   /** The result and the time of the last comparison with the archive's file. */
   readonly asked?: { readonly answer: ArchiveComparison; readonly atMs: number };
@@ -56,8 +59,8 @@ export interface InheritedWalStep {
  */
 const REFETCH_INTERVAL_MS = 10_000;
 /**
- * How long a file stays aside at most. The limit is needed because an idle primary archives nothing that
- * could show whether the archive works.
+ * The longest time for which a refused WAL file is withheld from the archiver. The limit is needed because an
+ * idle primary archives nothing that could show whether the archive works.
  */
 const SET_ASIDE_MS_MAX = 60_000;
 const REFUSALS_TO_ASSUME_ARCHIVED = 2;

@@ -26,8 +26,8 @@ export interface JobView {
   /** The statuses of the members that the leader is in contact with. */
   readonly statuses: readonly MemberStatus[];
   /**
-   * A file that the newest backup needs, and that the archive has lacked for a while (`archiveGapNeedingBackup`). Null if there
-   * is none.
+   * A file that the newest backup needs, and that the archive has lacked for a while
+   * (`archiveGapNeedingBackup`). Null if there is none.
    */
   readonly lastingGap: string | null;
   readonly nowWallMs: number;
@@ -108,15 +108,18 @@ function isRestorableToPresent(state: ClusterState, statuses: readonly MemberSta
   });
 }
 
-/** Returns the time up to which the scheduled times need no further run. */
+/**
+ * Returns the time up to which the job's schedule is satisfied, so that only later scheduled times cause a
+ * run.
+ */
 function scheduleCoveredUntilMs({ turn, sinceMs }: JobRecord, nowWallMs: number): number {
   const since = sinceMs ?? nowWallMs;
   return Math.max(...[since, turn?.servesMs ?? since].filter((ms) => !isTooFarAhead(ms, nowWallMs)), 0);
 }
 
 /**
- * Checks whether the spec's archive still waits for a restart of PostgreSQL or for its stanza. An earlier
- * backup would fail, or could not be recovered.
+ * Checks whether the WAL archiving that the spec configures still waits for a restart of PostgreSQL or for
+ * pgBackRest's stanza. A backup taken before then would fail, or could not be recovered.
  */
 function isArchivePending({ state, statuses }: JobView): boolean {
   const { archive, stanza } = statuses.find(({ memberId }) => memberId === state.reign?.primaryId) ?? {};

@@ -14,7 +14,10 @@ export interface MissingFile {
   readonly why: string;
 }
 
-/** The last round of offers, with its most informative result. */
+/**
+ * The last round of asking members to archive a missing WAL file again, with the most informative of their
+ * results.
+ */
 export interface RearchiveRound extends MissingFile {
   readonly result: ArchiveAttemptResult;
   readonly memberId: MemberId | null;
@@ -24,7 +27,10 @@ export interface RearchiveRound extends MissingFile {
 
 const ROUND_INTERVAL_MS = 60_000;
 
-/** Returns the reason to start a new round of offers, or null if no round is due. */
+/**
+ * Returns the reason to ask the members once more to archive the missing WAL file, or null if that is not
+ * due.
+ */
 export function whyRearchive(
   { wal, why }: MissingFile,
   lastRound: RearchiveRound | null,
@@ -79,7 +85,7 @@ export function segmentsToProbeArchive(
   return [...new Set(starts)].filter((lsn) => lsn >= 0);
 }
 
-/** The results of an offer, from the least to the most informative. */
+/** The results of asking a member to archive a WAL file again, from the least to the most informative. */
 const RESULTS_BY_INFORMATION: readonly ArchiveAttemptResult[] = [
   "not-here",
   "away",

@@ -66,8 +66,8 @@ export interface RetentionView {
   readonly state: ClusterState;
   readonly retention: Retention;
   /**
-   * The state's `retentionShortenedAtMs`. It is also absent if the retention is only being evaluated, and is
-   * not the spec's.
+   * The time at which the retention was set or shortened (`retentionShortenedAtMs` in the cluster state). It
+   * is also absent if the retention is only being evaluated, and is not the spec's.
    */
   readonly shortenedAtMs?: number | undefined;
   /** One entry for every member with data. */
@@ -226,7 +226,8 @@ interface StorageFacts {
 }
 
 /**
- * Retains the backups that the retention policy needs, and then more backups for each doubt.
+ * Retains the backups that the retention policy needs, and then further backups for each reason for caution,
+ * such as a flawed backup or a clock jump.
  * @returns the boundary below which WAL may be removed, or null if all WAL is retained.
  */
 function keepNeeded(

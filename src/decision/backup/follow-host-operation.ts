@@ -42,8 +42,8 @@ type OperationUpdate =
  */
 const FORWARD_TIMEOUT_MS = 120_000;
 /**
- * The same limit for the operations `restore-adopt` and `restore-forget`. It is longer than the member that
- * received the request needs to finish an adoption.
+ * How long a new `restore-adopt` or `restore-forget` operation may be unknown to the supervisor. It is longer
+ * than the member that received the request needs to switch the cluster to the restored data.
  */
 const ADOPTION_TIMEOUT_MS = 600_000;
 const PROGRESS_INTERVAL_MS_MIN = 10_000;

@@ -752,8 +752,8 @@ function nonParticipants(view: ClusterView, participantIds: readonly MemberId[])
 }
 
 /**
- * Checks that two lists never name different epochs for the same timeline. Lists that do belong to different
- * histories.
+ * Checks that two lists of timelines never name different epochs for the same timeline. If they do, the lists
+ * belong to different WAL histories.
  */
 function areHistoriesConsistent(one: readonly TimelineEpoch[], other: readonly TimelineEpoch[]): boolean {
   return one.every(({ timeline, epoch }) => {

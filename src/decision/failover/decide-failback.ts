@@ -21,8 +21,8 @@ import { chooseTarget, objectionTo } from "./choose-target.ts";
 import { lossesOfSwitchover, recentImpactFacts } from "./impact-checks.ts";
 
 /**
- * How often the impact is checked again while a failback waits because it could lose data. The interval is
- * long because each check lists the files of every database.
+ * How often the servers are asked again for their unlogged tables and slots while a failback waits because it
+ * could lose data. The interval is long because each lookup lists the files of every database.
  */
 export const IMPACT_RECHECK_MS = 60_000;
 const WAITING_FOR_IMPACT: FailbackWait = { why: "the impact of the switchover is being checked" };
@@ -74,7 +74,7 @@ export function updateFailbackCandidates(view: ClusterView): readonly FailbackCa
     });
 }
 
-/** Returns a key that changes with the epoch and with each start of the member's PostgreSQL. */
+/** Returns a string that changes with the epoch and with each start of the member's PostgreSQL. */
 function epochAndInstanceKeyOf({ state, observations }: ClusterView, id: MemberId): string {
   return `${state.reign?.epoch} ${observations.get(id)?.status.instance}`;
 }
@@ -120,8 +120,8 @@ export function whyNoFailback(view: ClusterView, otherwise: ClusterDecision): Fa
 }
 
 /**
- * Returns the key of the impact check that the failback needs now. Returns null if the failback is not due,
- * or if its facts are recent enough.
+ * Returns an id for the lookup of unlogged tables, sessions and slots that the failback needs now. Returns
+ * null if the failback is not due, or if the last lookup is recent enough.
  */
 export function failbackImpactKey(view: ClusterView, wait: FailbackWait | null): string | null {
   if (wait === WAITING_FOR_IMPACT) return impactKeyOf(view);

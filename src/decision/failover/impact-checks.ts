@@ -15,8 +15,8 @@ import { impactOf } from "./impact.ts";
 export const IMPACT_AGE_MS_MAX = 10_000;
 
 /**
- * Returns the facts from the last impact check with this key, or null if there was no such check within
- * `ageMsMax`.
+ * Returns the unlogged tables, sessions and slots that the last lookup with the id `key` found, or null if
+ * there was no such lookup within `ageMsMax`.
  */
 export function recentImpactFacts(
   view: ClusterView,
@@ -27,7 +27,10 @@ export function recentImpactFacts(
   return check !== undefined && view.nowMs - check.atMs < ageMsMax ? check.facts : null;
 }
 
-/** Returns the key of the impact check that comes before the primary's step in a rolling restart. */
+/**
+ * Returns an id for the lookup of unlogged tables, sessions and slots that comes before the primary's step in
+ * a rolling restart.
+ */
 export function restartImpactKey({ state }: ClusterView): string {
   return `restart ${state.restart?.operationId} ${state.reign?.epoch}`;
 }

@@ -37,8 +37,8 @@ export function updatePrimariesSeen(
 }
 
 /**
- * Returns the key of the impact check that the failover history needs now, or null if it needs none. A check
- * that got no answer is repeated once its result is too old.
+ * Returns an id for the lookup of unlogged tables and slots that is needed now to record a failover's losses,
+ * or null if none is needed. A lookup that got no answer is repeated once its result is too old.
  */
 export function historyImpactKey(view: ClusterView): string | null {
   const key = unrecordedLossesKey(view);
@@ -46,8 +46,8 @@ export function historyImpactKey(view: ClusterView): string | null {
 }
 
 /**
- * Returns the key of the impact check for the present epoch if that epoch's losses should be recorded and are
- * not yet. Returns null otherwise.
+ * Returns an id for the lookup of the unlogged tables and slots that were lost at the start of the present
+ * epoch, if those losses should be recorded and are not yet. Returns null otherwise.
  */
 function unrecordedLossesKey({ state, nowWallMs }: ClusterView): string | null {
   const { reign, featureLevel } = state;

@@ -12,6 +12,7 @@ import { advanceOperation, type ClusterDecision, propose } from "../cluster-deci
 import { type ClusterView, hasRecentContact } from "../cluster-view.ts";
 
 /**
+ * Decides the leader's next step in a CA rotation.
  * @param otherwise the leader's decision without the rotation.
  * @returns null if no CA rotation is in progress, or nothing is due.
  */

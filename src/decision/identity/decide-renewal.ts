@@ -29,8 +29,8 @@ const LIFETIME_MS = 365 * DAY_MS;
 /** A certificate is renewed when this fraction of its lifetime remains. */
 const RENEWAL_FRACTION = 1 / 3;
 /**
- * Each member renews earlier by up to this fraction of the remaining time at which renewal is due, so that
- * the members do not all renew at once.
+ * Each member lengthens the time between renewal and expiry by up to this fraction, so that the members do
+ * not all renew their certificates at once.
  */
 const JITTER_FRACTION = 1 / 10;
 

@@ -14,8 +14,8 @@ export interface AgreedAuthorities {
   /** The second trusted CA during a rotation. Null if there is no rotation. */
   readonly other: string | null;
   /**
-   * Whether `other` will sign next. Then a certificate from `other` shows that the rotation is further along
-   * than this member knows.
+   * Whether the second trusted CA (`other`) will sign next. If so, a certificate from that CA shows that the
+   * rotation is further along than this member knows.
    */
   readonly isOtherNext: boolean;
   /** The CAs that were trusted earlier and have been dropped. */

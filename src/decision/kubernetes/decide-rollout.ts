@@ -33,9 +33,9 @@ export type RolloutDecision =
   | { readonly reason: "takes-majority"; readonly ending: string | null; readonly down: readonly string[] };
 
 /**
- * The controller goes from the last pod to the first. It restarts each outdated pod whether or not others are
- * down, and continues only when that pod is ready. So a pod that is down only endangers the restarts of pods
- * with a higher ordinal.
+ * Decides whether the rollout would lose the Raft majority. The StatefulSet controller goes from the last pod
+ * to the first. It restarts each outdated pod whether or not others are down, and continues only when that
+ * pod is ready. So a pod that is down only endangers the restarts of pods with a higher ordinal.
  */
 export function decideRollout({ replicas, readyReplicas, isManual, pods }: RolloutView): RolloutDecision {
   const isMajority = (up: number, all: number) => 2 * up > all;

@@ -34,7 +34,7 @@ export interface SliceWriterAnnotations {
 }
 
 export interface Slice {
-  /** Null if no member has written the slice. */
+  /** The annotations that show who last wrote the EndpointSlice. Null if no member has written it. */
   readonly stamp: SliceWriterAnnotations | null;
   /** The endpoints, sorted by name. */
   readonly endpoints: readonly SliceEndpoint[];

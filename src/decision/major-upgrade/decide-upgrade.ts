@@ -45,8 +45,8 @@ const UNRESPONSIVE_MS_MAX = 5_000;
  */
 const PRIMARY_WAIT_MS_MAX = 10_000;
 /**
- * How long the leader waits for a host to start a step, for the standbys to relink, and for the standbys to
- * stream.
+ * How long the leader waits for a host to start a step, for the standbys to build their new data from hard
+ * links (`relink`), and for the standbys to stream.
  */
 const STEP_WAIT_MS_MAX = 60_000;
 /**

@@ -84,8 +84,9 @@ function* clusterObjections(snapshot: ClusterSnapshot, from: number, to: number)
 }
 
 /**
- * Returns the reason why a standby cannot take part by relinking its files, as the rest of a sentence that
- * starts with the member's name. Returns null if the standby can take part.
+ * Returns the reason why a standby cannot take part by building its new data from hard links to its own
+ * files, as the rest of a sentence that starts with the member's name. Returns null if the standby can take
+ * part.
  */
 function whyNotRelinked(snapshot: ClusterSnapshot, member: Member): string | null {
   const status = statusOf(snapshot, member.id);

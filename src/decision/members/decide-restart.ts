@@ -89,8 +89,8 @@ const CAUGHT_UP_LAG_BYTES_MAX = 16 * 1024 * 1024;
 /** A standby whose connection the primary reports as stuck for this long has not caught up. */
 const STANDBY_STUCK_AFTER_MS = 400;
 /**
- * How often one member may be restarted: once for the request, and once more for a standby limit that could
- * be lowered only after the primary's.
+ * How often one member may be restarted: once for the request, and once more for a parameter such as
+ * `max_connections`, which a standby can lower only after the primary has.
  */
 const RESTARTS_PER_MEMBER_MAX = 2;
 
@@ -595,16 +595,17 @@ function needsRestart(
 }
 
 /**
- * Returns the standby limits among a member's pending parameters. Only they can still be pending after its
- * restart, because of the primary's higher value.
+ * Returns those of a member's pending parameters that must not be lower on a standby than on the primary
+ * (`STANDBY_LIMITS`, such as `max_connections`). Only they can still be pending after the member's restart,
+ * because of the primary's higher value.
  */
 function pendingStandbyLimitsOf({ pendingRestart = [] }: MemberStatus): readonly string[] {
   return pendingRestart.filter(isStandbyLimit);
 }
 
 /**
- * Checks whether a restart would apply a pending parameter. On a standby, a standby limit cannot fall below
- * the value with which the primary runs.
+ * Checks whether a restart would apply a pending parameter. On a standby, a parameter of `STANDBY_LIMITS`,
+ * such as `max_connections`, cannot fall below the value with which the primary runs.
  */
 function wouldRestartApplyParameter(
   view: ClusterView,
@@ -624,15 +625,18 @@ function wouldRestartApplyParameter(
   });
 }
 
-/** Checks whether a restart of the primary would lower a standby limit, such as `max_connections`. */
+/**
+ * Checks whether a restart of the primary would lower a parameter such as `max_connections`, which must not
+ * be lower on a standby than on the primary (`STANDBY_LIMITS`).
+ */
 export function wouldLowerStandbyLimit(view: ClusterView, reign: EpochState): boolean {
   const limits = limitsOf(view, reign.primaryId);
   return limits !== null && STANDBY_LIMITS.some((name) => limits[name].wanted < limits[name].running);
 }
 
 /**
- * Returns a message about a standby whose replay would stop if the primary started with its new standby
- * limits. Null if there is no such standby.
+ * Returns a message about a standby whose replay would stop if the primary started with its new value of a
+ * parameter such as `max_connections` (`STANDBY_LIMITS`). Null if there is no such standby.
  */
 function whyStandbyLimitTooLow(view: ClusterView, reign: EpochState): string | null {
   const primaryLimits = limitsOf(view, reign.primaryId);
@@ -699,10 +703,10 @@ export function acknowledgingStandbyIds(view: ClusterView, reign: EpochState): r
 /**
  * Restarts the primary, by a switchover if another member can take over: that member already runs with the
  * new values, and clients notice only the switchover. The strategy `auto` restarts in place instead if a
- * standby limit is lowered (every standby still has the higher value), if no member can take over, or if a
- * switchover would lose rows or slots.
+ * parameter of `STANDBY_LIMITS` such as `max_connections` is lowered (every standby still has the higher
+ * value), if no member can take over, or if a switchover would lose rows or slots.
  *
- * @param isUnhealthy is true if the primary is unhealthy. The impact of a switchover may then never become
+ * @param isUnhealthy is true if the primary is unhealthy. What a switchover would lose may then never become
  * known, so only a known loss prevents the switchover.
  */
 function restartPrimary(

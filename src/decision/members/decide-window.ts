@@ -77,8 +77,8 @@ function hasPendingRestart({ observations }: ClusterView, { id }: Member): boole
 }
 
 /**
- * Checks whether every member has reported its parameters. A server that has not been probed yet shows no
- * pending restart, even if it has one.
+ * Checks whether every data member that should run has reported its parameters. A server that has not been
+ * probed yet shows no pending restart, even if it has one.
  */
 function haveAllReportedParameters(view: ClusterView): boolean {
   return dataMembersThatShouldRun(view.state).every(

@@ -1,4 +1,7 @@
-/** Predicts what a requested change would do to the servers, as far as its impact depends on that. */
+/**
+ * Predicts what a requested change, such as a switchover or a restart, would do to the servers, as far as
+ * that affects its impact: the downtime, and the sessions, unlogged rows and slots that are lost.
+ */
 
 import type { MemberId } from "../../base/ids.ts";
 import type { ImpactFacts } from "../../cluster/failover/impact-facts.ts";

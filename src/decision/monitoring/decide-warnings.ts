@@ -11,8 +11,9 @@ import {
 
 export const WARNING_BEGINS_AFTER_MS = 10_000;
 /**
- * This is longer than `WARNING_BEGINS_AFTER_MS`, because a member that has restarted needs some seconds to detect its
- * problems again.
+ * How long a warning's condition must be gone before the warning ends. It is longer than
+ * `WARNING_BEGINS_AFTER_MS`, because a member that has restarted needs some seconds to detect its problems
+ * again.
  */
 export const WARNING_ENDS_AFTER_MS = 20_000;
 /**
@@ -27,7 +28,10 @@ export interface WarningsView {
   readonly found: readonly BegunWarning[];
   /** Checks whether an open warning would be among `found` if its condition still held. */
   readonly isObservable: (warning: OpenWarning) => boolean;
-  /** The `differsSinceMs` of the previous decision. */
+  /**
+   * Since when each warning has been waiting to begin or to end, by `warningKeyOf`, as the previous decision
+   * returned it.
+   */
   readonly differsSinceMs: ReadonlyMap<string, number>;
   readonly nowMs: number;
 }
@@ -36,7 +40,8 @@ export interface WarningsDecision {
   readonly begun: readonly BegunWarning[];
   readonly ended: readonly OpenWarning[];
   /**
-   * For each warning's key, the time since which every check has differed from the cluster state's record.
+   * For each warning (by `warningKeyOf`) that is found but not recorded as open, or recorded but not found,
+   * the time since which every check has seen that difference.
    */
   readonly differsSinceMs: ReadonlyMap<string, number>;
 }

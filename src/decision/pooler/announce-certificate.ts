@@ -20,15 +20,15 @@ const HOLD_BACK_MS_MAX = 60_000;
 
 export interface CertificateView {
   /**
-   * The trust record for this server by which the poolers verify it. Null if nothing is recorded, so that the
-   * poolers verify no server.
+   * What the cluster state records for the poolers to verify this server's certificate. Null if nothing is
+   * recorded, so that the poolers verify no server.
    */
   readonly recorded: ServerCertificateTrust | null;
   /** True if every pooler that may be running has read the CAs that the cluster state calls for. */
   readonly isLoadedByPoolers: boolean;
-  /** What verifies the certificate in the owner's files. */
+  /** What the poolers need to verify the certificate in the files that the user supplies. */
   readonly needed: ServerCertificateTrust;
-  /** True if the supervisor has given the certificate in the owner's files to PostgreSQL. */
+  /** True if the supervisor has given PostgreSQL the certificate in the files that the user supplies. */
   readonly isPresented: boolean;
   /** The phase of the last decision. Null if there was no decision, or its phase was `settled`. */
   readonly phase: Phase | null;

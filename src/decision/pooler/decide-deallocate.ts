@@ -53,13 +53,13 @@ export function hasTransactionPooledWriters(snapshot: ClusterSnapshot): boolean 
 /** The failures that one read of PostgreSQL's log has found, with their context. */
 export interface LogFindings {
   readonly failures: readonly LoggedFailure[];
-  /** The processes of the failures that are still running. */
+  /** The PostgreSQL backends that logged a failed `DEALLOCATE` and are still running. */
   readonly backends: readonly Backend[];
   /** When the log was last read before these failures, so that they happened after this time. */
   readonly sinceMs: number;
   /**
-   * The `poolerSpecsInUse` at `sinceMs`. A role may have been moved to session pooling between its failure and this
-   * check.
+   * The `poolerSpecsInUse` at `sinceMs`. A role may have been moved to session pooling between its failure
+   * and this check.
    */
   readonly formerSpecs: readonly PoolerSpec[];
 }

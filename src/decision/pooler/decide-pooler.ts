@@ -48,7 +48,10 @@ export interface PoolerDecision {
  */
 const UPGRADE_PAUSE_MS_MAX = 120_000;
 
-/** Returns null if there is no primary to route clients to. */
+/**
+ * Decides to which members this host's pooler routes writers and readers, and whether it pauses. Returns null
+ * if there is no primary to route clients to.
+ */
 export function decidePooler(view: PoolerView): PoolerDecision | null {
   const { reign, following } = view.state;
   if (following != null) return decideStandbyClusterPooler(view, following);

@@ -16,7 +16,10 @@ import { groupsOf, powerfulRoles } from "../roles/powerful-roles.ts";
 
 export interface RolesView {
   readonly observed: ObservedCatalog;
-  /** For each admitted name, whether the admission is for the role that has this name at present. */
+  /**
+   * For each role name that an admin has admitted to the poolers: true if the admission is for the role that
+   * has this name at present, and false if it was for an earlier role of that name.
+   */
   readonly admissions: ReadonlyMap<string, boolean>;
   readonly declared: DeclaredSpec | undefined;
   readonly generation: number;

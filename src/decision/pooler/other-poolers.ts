@@ -27,8 +27,9 @@ export function poolersLaterInDsn({ members }: ClusterState, selfId: MemberId): 
 }
 
 /**
- * Checks whether every other pooler has last reported that it has had no reader. Readers use the first host
- * that answers, so the other poolers' readers come to this pooler when it is the only one remaining.
+ * Checks whether every other pooler has last reported that it has had no reader (a client of `NAME_ro`, the
+ * database name that is routed to a standby). Readers use the first host that answers, so the other poolers'
+ * readers come to this pooler when it is the only one remaining.
  */
 export function othersHaveNoReaders({ state, selfId, observations }: Omit<ReaderView, "nowMs">): boolean {
   return state.members.every(

@@ -13,8 +13,8 @@ import type { MemberView } from "../member-view.ts";
 import type { Action } from "../plan.ts";
 
 /**
- * How long a standby waits for its readers before it stops. That wait blocks no other client, so readers get
- * as long as PostgreSQL gives them by default at a conflict with WAL replay.
+ * How long a standby waits for its read-only clients before it stops. That wait blocks no other client, so
+ * these clients get as long as PostgreSQL gives them by default at a conflict with WAL replay.
  */
 const READER_DRAIN_MS_MAX = 30_000;
 const TRANSACTIONS_LISTED_MAX = 3;
@@ -33,8 +33,8 @@ export function plannedStopOf(state: ClusterState): string | null {
 
 /**
  * Returns the action that drains the poolers before this member's server stops, or no action in a cluster
- * without poolers. A primary that cannot commit does not give its stop up for a running transaction, because
- * the stop may be the remedy.
+ * without poolers. If the primary cannot commit, a running transaction does not cancel the stop, because the
+ * stop may be the remedy.
  */
 export function planPoolerDrain({
   state,
@@ -70,8 +70,8 @@ export function describeBlockers(blockers: readonly BlockingTransaction[]): stri
 }
 
 /**
- * Returns the change that fails the operation whose stop these transactions have blocked, or null if that
- * stop is already over.
+ * Returns the state change that fails the switchover or restart whose server stop these transactions have
+ * blocked. Returns null if that stop is already over.
  */
 export function abortBlockedStop(
   state: ClusterState,

@@ -137,8 +137,9 @@ export function delayedReplaySettingsOf(
 
 /**
  * Returns what the supervisor needs to scan the WAL ahead of replay for the position at which to stop. If the
- * status shows that the standby has stopped before a transaction that locks or drops something, a later
- * target time passes that one transaction. Without this rule no target could pass it.
+ * standby has paused before a transaction that locks or drops something, and the target time was since moved
+ * later, replay may pass that one transaction. Without this rule replay could never get past the transaction,
+ * whatever the target time.
  */
 function walScanOptionsOf(
   { state, postgres }: MemberView,

@@ -172,8 +172,9 @@ function budgetsOf({ room: diskSpace, settings, heldBytes: retainedBytes }: WalK
 }
 
 /**
- * Checks whether WAL should be trimmed now. That is the case if WAL takes more than the disk's spare space,
- * and the surplus WAL exceeds either what a timely checkpoint leaves behind or that spare space.
+ * Checks whether WAL should be trimmed now. The spare space is the free space beyond what keeps the disk from
+ * being low (`safeFreeBytesOf`). The result is true if WAL takes more than the spare space, and
+ * `surplusBytes` exceeds either the spare space or `max_wal_size`, which a timely checkpoint leaves behind.
  */
 function isDiskTight({ room: diskSpace, settings }: WalKeepView, surplusBytes: number): boolean {
   const spareBytes = Math.max(

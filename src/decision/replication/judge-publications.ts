@@ -69,7 +69,8 @@ function identityOf({ identity, keys }: TableWithIdentity): ReplicaIdentity {
 
 /**
  * Returns a function that gives the column list and row filter with which a table is published, or null if
- * the table is not published. A partition uses an ancestor's entry only with `viaRoot`.
+ * the table is not published. A partition gets an ancestor's column list and row filter only with `viaRoot`
+ * (`publish_via_partition_root`).
  */
 function publishedTableFinder({ allTables, schemas, tables, viaRoot }: PublicationWithoutFilterTexts) {
   const entries = new Map(tables.map((each) => [tableKey(each), each]));

@@ -111,8 +111,8 @@ export function describeLogicalSlots(
 }
 
 /**
- * Returns what a member of a linked standby cluster reports about its logical slots. Only synchronized copies
- * have a `reach`.
+ * Returns what a member of a linked standby cluster reports about its logical slots. A slot's positions
+ * (`reach`) are included only if the slot is a synchronized copy.
  */
 export function describeStandbyClusterSlots({
   version,

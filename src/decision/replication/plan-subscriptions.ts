@@ -1,7 +1,7 @@
 /**
- * Plans the steps that bring a database's subscriptions to their declared state, with pure functions. The
- * *entries* of a table, by which gaps in its changes are detected, are explained in
- * `cluster/replication/table-record.ts`.
+ * Plans the steps that bring a database's subscriptions to their declared state, with pure functions. Gaps in
+ * a table's changes are detected from the publisher's catalog rows that publish the table, such as rows of
+ * `pg_publication_rel`. `cluster/replication/table-record.ts` explains that, and calls these rows *entries*.
  */
 
 import { hashJson } from "../../base/json-hash.ts";
@@ -261,7 +261,10 @@ function planConnectionChange(
   };
 }
 
-/** Returns the statement that stores a record in the subscription's comment. */
+/**
+ * Returns the statement that stores a `TableGapRecord`, by which missed changes are detected, in the
+ * subscription's SQL comment.
+ */
 function storeRecordStatement(
   { inside, subscription }: SubscriptionView,
   { comment }: ObservedSubscription,
@@ -333,7 +336,11 @@ function planPublicationSwitch(
   return { statement: { ...storeRecordStatement(view, present, record), publications } };
 }
 
-/** Returns the tables that have unconfirmed changes which are older than one of the table's entries. */
+/**
+ * Returns the tables that have got new publishing rows in the publisher's catalogs (such as
+ * `pg_publication_rel`), as long as the subscription has not confirmed the LSN at which those rows were first
+ * observed.
+ */
 function tablesWithOlderBacklog(
   { record, slot }: ObservedSubscription,
   { slots }: ObservedPublisher,
@@ -343,8 +350,8 @@ function tablesWithOlderBacklog(
 }
 
 /**
- * Plans the step that keeps a subscription's tables and its record in line with the publisher, or returns the
- * problems that remain.
+ * Plans the step that keeps a subscription's tables and its `TableGapRecord` in line with the publisher, or
+ * returns the problems that remain.
  */
 function planSubscribedTablesUpdate(
   view: SubscriptionView,
@@ -420,7 +427,7 @@ function whyRowsHidden({ hidden }: ObservedPublisher): readonly string[] {
 }
 
 /**
- * Describes the losses of changes that the subscription's record shows.
+ * Describes the changes that the subscription has missed, according to its `TableGapRecord`.
  * @param published the tables that are published now. If that is unknown, the subscribed tables are used.
  */
 function describeLosses(
@@ -452,9 +459,10 @@ function formatTableNames(tables: readonly string[]): string {
 /**
  * Decides the next change of a subscription's owner, or of its dedicated role's privileges.
  *
- * `to: null` gives the subscription to the superuser, which tables of privileged roles need. That never
- * happens once the subscription has had a table of an ordinary role, because whoever can change the
- * publication could otherwise cause it. For this reason the dedicated role retains its last memberships.
+ * `to: null` gives the subscription to the superuser, which is needed to write to tables of privileged roles.
+ * A subscription that has had a table of an ordinary role is never given to the superuser, because whoever
+ * can change the publication could otherwise cause that change of owner. To remember such a table, the
+ * dedicated role retains its last memberships in the roles of table owners.
  *
  * @returns null if nothing changes.
  */

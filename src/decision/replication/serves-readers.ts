@@ -23,7 +23,8 @@ const RELAY_DELAY_MS = 1_000;
 
 /**
  * Checks whether read-only clients may be sent to a standby.
- * @param isPaused true while the primary is unavailable, so that no standby can be expected to stream.
+ * @param isPrimaryUnavailable true while the primary is unavailable, so that no standby can be expected to
+ * stream.
  */
 export function servesReaders(view: ReaderView, member: Member, isPrimaryUnavailable: boolean): boolean {
   const { state } = view;

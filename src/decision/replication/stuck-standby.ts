@@ -93,8 +93,8 @@ export function mayRefetchDamage(
 }
 
 /**
- * How long paused replay stays paused after the fence. If another member can be chosen as successor, that
- * happens within this time, and the pause is preserved.
+ * How long a standby's paused replay stays paused after a failover has fenced the old primary. If another
+ * member can be chosen as successor, that happens within this time, and the pause is preserved.
  */
 const KEEP_REPLAY_PAUSED_AFTER_FENCE_MS = 5_000;
 

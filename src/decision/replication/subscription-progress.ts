@@ -16,10 +16,14 @@ export interface SubscriptionProgress {
    * healthy.
    */
   readonly unhealthySinceMs: number | null;
-  /** The progress fingerprints from the last thorough probe. */
+  /**
+   * The values that change when the subscription's initial table sync or its apply worker advances, as of the
+   * last thorough probe.
+   */
   readonly marks: ProgressFingerprints | null;
   /**
-   * The kind of work whose fingerprint was the same at the last two thorough probes. Null if there is none.
+   * The kind of work (initial table sync, or applying changes) that has not advanced between the last two
+   * thorough probes. Null if there is none.
    */
   readonly stalledWork: keyof ProgressFingerprints | null;
   /**

@@ -14,7 +14,8 @@ import {
 import type { CatalogPlan, CatalogStep } from "./catalog-step.ts";
 
 /**
- * Returns the targets of drops that must be recorded before a plan is carried out.
+ * Returns, for the declared drops, the OIDs of their objects (the targets) that must be recorded before a
+ * plan is carried out.
  * @param isStale is true for a drop that may already have been carried out without a recorded target. Such a
  * drop is disabled.
  */
@@ -33,10 +34,12 @@ export function dropTargetsToRecord(
 }
 
 /**
- * Removes from the plan the drops of restored or later objects, and reports each as drift.
+ * Removes from the plan each drop that is disabled, or that would hit a restored or later object of the same
+ * name, and reports it as drift.
  *
- * A role that is known to be a later role of the same name is not reported. Instead, `replaced` lists the
- * declarations of such roles that have nothing left to drop, so that the caller removes these declarations.
+ * The exception is a one-time drop of a role (`isOnce`) whose name belongs to a later role, which is not
+ * reported. Instead, `replaced` lists the declared name if the plan has no other step for it, so that the
+ * caller removes the declaration.
  */
 export function withoutDropsOfOtherObjects(
   plan: CatalogPlan,

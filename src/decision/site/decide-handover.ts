@@ -62,8 +62,8 @@ export function isHandingOverPrimaryRole(state: ClusterState): boolean {
 }
 
 /**
- * Decides the next step for a fenced epoch of a site that `isHandingOverPrimaryRole`. Null means that a successor is chosen
- * within this site, as usual.
+ * Decides the next step after the fence, on a site that is handing the primary role over to the other site.
+ * Null means that a successor is chosen within this site, as usual.
  */
 export function decideHandoverStep(view: ClusterView, reign: EpochState): ClusterDecision | null {
   const { state, nowMs, fenceSinceMs } = view;

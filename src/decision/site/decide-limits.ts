@@ -1,7 +1,8 @@
 /**
- * Raises the standby limits (`STANDBY_LIMITS`) on the standby cluster before the primary site, just as one
- * cluster raises them on its standbys first. A member that finds a higher limit in the WAL restarts
- * automatically, so none of this is needed for safety. It only keeps all members from restarting at once.
+ * Raises the parameters that must be at least as high on a standby as on its primary (`STANDBY_LIMITS`, such
+ * as `max_connections`) on the standby cluster before the primary site, just as one cluster raises them on
+ * its standbys first. A member that finds a higher limit in the WAL restarts automatically, so the order is
+ * not needed for safety. It only keeps all members from restarting at once.
  */
 import { operationById } from "../../cluster/history/operations.ts";
 import type { PlannedRestart } from "../../cluster/members/restart.ts";
@@ -59,10 +60,10 @@ export function decideRaiseLimits(
 }
 
 /**
- * Delays the restart of the primary site's primary with higher limits until the standby cluster has raised
- * its own. The restart waits while the other site responds and is restarting, which that site itself limits
- * by its progress. Otherwise the restart continues, and its log says what will happen on the other site
- * instead.
+ * Delays a restart of the primary that raises `max_connections` or another of the `STANDBY_LIMITS`, until the
+ * standby cluster has raised its own values. The restart waits while the standby cluster responds and is
+ * restarting; that cluster times out its own restart if it makes no progress. Otherwise the restart
+ * continues, and its log says what will happen on the other site instead.
  *
  * @returns null if the primary may restart.
  */

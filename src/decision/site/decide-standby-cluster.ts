@@ -238,7 +238,10 @@ function successMessageOf(view: ClusterView, { kind, memberId }: Operation): str
   return `${link.other?.name} accepts writes, and has every acknowledged commit${describeTransferredSlots(handedSlots, areSlotsUnchecked ? null : source)}`;
 }
 
-/** Returns the hold that explains the state of replication when there is nothing to propose. */
+/**
+ * Returns the decision to wait when there is nothing to propose, with a reason that describes the state of
+ * replication.
+ */
 function decideHold(view: ClusterView, following: StandbyClusterState): ClusterDecision {
   if (following.halt !== undefined) return hold("source-set-back", following.halt);
   if (standbySiteRollbackWindowOf(view.state) !== null) return hold("site-way-back");

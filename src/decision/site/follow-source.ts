@@ -103,8 +103,8 @@ export function decideStandbyClusterPledge({ state: { following }, promises }: M
 }
 
 /**
- * Raises the plan's pace while the other site's offer is open. That site is waiting for an answer, so the
- * leader must learn quickly which members have its last WAL record.
+ * Makes the member poll faster while the other site's offer of the primary role is unanswered. That site is
+ * waiting for the answer, so the leader must learn quickly which members have its last WAL record.
  */
 export function withFastPollingDuringOffer({ state: { link } }: MemberView, plan: Plan): Plan {
   return link != null && openOffer(link) !== null ? { ...plan, pace: "urgent" } : plan;

@@ -43,7 +43,8 @@ export function awaitsHealthPort(config: MemberConfig): boolean {
 }
 
 /**
- * Returns the claim that decides when the member may open Patroni's port.
+ * Returns the callbacks that decide whether Patroni or this member is entitled to the health port, and that
+ * log when the member opens or closes it.
  * @param lastPostgresStatus returns this member's last observation of its PostgreSQL.
  */
 export function patroniPortClaim(

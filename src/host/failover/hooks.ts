@@ -37,8 +37,8 @@ export interface HooksOptions {
   readonly member: string;
   readonly cluster: () => string;
   /**
-   * The file with the role for which `on-role-change` ran last, and the `place` in which it ran. If the
-   * second line is missing, that run did not finish.
+   * The file with the role for which `on-role-change` ran last, and the host's boot and network namespace at
+   * that time. If the second line is missing, that run did not finish.
    */
   readonly notifiedRoleFile: string;
   /**
@@ -46,7 +46,10 @@ export interface HooksOptions {
    * gone, so the hook must run again.
    */
   readonly place: string;
-  /** The file that lists the changes of the primary whose hooks have run, with one key on each line. */
+  /**
+   * The file that lists the changes of the primary whose hooks have run, with the id of one change on each
+   * line.
+   */
   readonly notifiedChangesFile: string;
   /** Called with the final result of each hook, which includes the number of attempts. */
   readonly onResult: (result: HookResult) => void;
@@ -93,7 +96,7 @@ export class Hooks implements HooksPort {
   #mayHoldPrimaryResources: boolean;
   /** Resolves when no run of `on-role-change` is pending any more. Null if none is pending now. */
   #roleHooksDone: Promise<void> | null = null;
-  /** The keys of the changes of the primary whose hooks have run or are queued. */
+  /** The ids of the changes of the primary whose hooks have run or are queued. */
   readonly #knownChangeKeys: Set<string>;
   readonly #queuedChanges: PrimaryChange[] = [];
   #isRunningChangeHooks = false;
@@ -306,7 +309,10 @@ export class Hooks implements HooksPort {
 }
 
 const DETAIL_CHARACTERS_MAX = 300;
-/** How many keys the file of handled changes retains. This is more than the cluster state remembers. */
+/**
+ * How many ids the file of handled changes of the primary retains. This is more than the cluster state
+ * remembers.
+ */
 const RECORDED_CHANGES_MAX = 200;
 
 const ROLES: readonly ServedRole[] = ["primary", "replica", "none"];

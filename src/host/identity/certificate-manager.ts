@@ -99,6 +99,7 @@ type CertificateState = RevocationState &
 interface SigningChoice {
   readonly clusterState: CertificateState;
   readonly authority: CertificateAuthority;
+  /** Whether the CA that has signed the member's present certificate is still acceptable. */
   readonly isOfAuthority: boolean;
 }
 
@@ -115,8 +116,8 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
   /** The certificates that all consumers have loaded. Null if that is not known yet. */
   #loadedTls: MemberTls | null = null;
   /**
-   * The step of the CA rotation that this member knew before it set `#loadedTls`. Null if there was no
-   * rotation.
+   * The step of the CA rotation that this member knew before it recorded in `#loadedTls` that all consumers
+   * have loaded the certificates. Null if there was no rotation.
    */
   #loadedRotationStep: CaRotationStep | null = null;
   readonly #revocations = new RevocationListBuilder();
@@ -236,9 +237,9 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
   }
 
   /**
-   * Returns the CA that signs for this member now, and whether the member's certificate may stay. If the two
-   * CAs have been swapped and the member's state may be out of date, the member keeps the CA of its
-   * certificate.
+   * Returns the CA that signs this member's next certificate, and whether the signer of its present
+   * certificate is still acceptable. If a CA rotation has made the other CA the signer, but this member's
+   * cluster state may be out of date, the member stays with the CA of its present certificate.
    */
   async #chooseSigner(): Promise<SigningChoice> {
     const { cluster, isUpToDate } = this.options;

@@ -11,9 +11,9 @@ import { kubernetesApi } from "./kubernetes-api.ts";
 type PlanResult = Result<ResolvedSiteSpec | null, string>;
 
 /**
- * Records the verdict on the chart's Secret, but only if the Secret still contains the spec that was judged.
- * A Secret that cannot be read is ignored: the `Bootstrapper` repeats the verdict, and reports an unreadable
- * Secret itself.
+ * Records on the chart's Secret whether the spec was accepted or refused, but only if the Secret still
+ * contains the spec that was judged. A Secret that cannot be read is ignored: the `Bootstrapper` repeats the
+ * verdict, and reports an unreadable Secret itself.
  */
 export async function recordBootstrapVerdict(
   { config: { founding, kubernetes }, clock, log }: MemberProcessOptions,

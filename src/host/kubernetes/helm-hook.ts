@@ -120,7 +120,10 @@ If this change is what repairs them, apply it to them first:
   ${patchStrategyCommand("RollingUpdate")}`;
 }
 
-/** Appends to a refusal the advice that applies to a rollback. */
+/**
+ * Appends to a refusal how to continue anyway, and how to remove a refused rollback, which Helm keeps as
+ * pending.
+ */
 function withRollbackAdvice({ name, namespace }: HookContext, refusal: string | null): string | null {
   if (refusal === null) return null;
   return `${refusal}

@@ -31,7 +31,10 @@ function isUnknownMethod(error: unknown): boolean {
   return messageOf(error).includes(`no member answers '${ALIVE_METHOD}'`);
 }
 
-/** Describes the disks. `room` is taken from the same status as the disk warnings, so that the two agree. */
+/**
+ * Describes the disks. Whether a disk is low or full (`room`) is taken from the same status as the disk
+ * warnings, so that the two agree.
+ */
 function disksOf({ disks, status }: SurveyedHost["roomWatch"]): readonly SurveyedDisk[] {
   return disks.map(({ path, places, freeBytes, usedBytes }) => {
     const lowDisk = status.lowDisks?.find((each) => each.path === path);

@@ -33,8 +33,8 @@ export interface SlotsAndAccess {
 }
 
 /**
- * Returns the SQL for a `RuleFileStatus`. A rule that can never match has an error too, but PostgreSQL loads
- * it. Such a rule has its fields, and so is left out.
+ * Returns the SQL for a `RuleFileStatus`. PostgreSQL also reports an error for a rule that can never match,
+ * but loads that rule. Its row has a value in the column `field`, and so is not listed as an error.
  */
 const ruleFileSql = (setting: string, view: string, field: string) => `
   jsonb_build_object('path', current_setting('${setting}'), 'errors', (

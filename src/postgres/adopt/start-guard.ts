@@ -27,8 +27,9 @@ const GUARD_POINTER_FILE = "pgsql_tmp.guacamole";
 /** The line in the data directory's `postgresql.conf` that includes the guard, for data that was adopted. */
 const ADOPTED_INCLUDE_LINE = `include_if_exists = '${GUARD_POINTER_FILE}'  # Only guacamole starts this server. Backups do not have that file.`;
 /**
- * The include line for data that was not adopted. A clone with `ADOPTED_INCLUDE_LINE` makes its host disable
- * the former services, and data that was not adopted has none.
+ * The line that includes the guard, for data that was not adopted. It differs from `ADOPTED_INCLUDE_LINE`,
+ * because a host whose clone has that line disables the services that started PostgreSQL before the adoption.
+ * Data that was not adopted has no such services.
  */
 const PLAIN_INCLUDE_LINE = `include_if_exists = '${GUARD_POINTER_FILE}'  # Start guacamole, not this server. Backups do not have that file.`;
 /**
@@ -36,13 +37,16 @@ const PLAIN_INCLUDE_LINE = `include_if_exists = '${GUARD_POINTER_FILE}'  # Start
  * up the socket in the same file, ignores it.
  */
 const BLOCKING_PARAMETER = "only_guacamole_starts_this_server";
-/** The line in the guard for outside configurations that shows that the data was adopted. */
+/**
+ * The line that shows that the data was adopted. It is in the guard file that configurations outside the data
+ * directory include.
+ */
 const ADOPTED_GUARD_LINE = `${BLOCKING_PARAMETER} = on`;
 const GUARD_FILE_HEADER = "# Written by guacamole. 'guacamole release' lets PostgreSQL start without it.";
 
 /**
- * Returns the path of the guard for configurations outside the data directory. guacamole's own server never
- * reads this file.
+ * Returns the path of the file whose settings make a start fail, for configurations outside the data
+ * directory to include. guacamole's own server never reads this file.
  */
 export function outsideConfigGuardFileOf({ stateDirectory }: Pick<GuardPaths, "stateDirectory">): string {
   return join(stateDirectory, "guard-former.conf");

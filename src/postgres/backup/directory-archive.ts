@@ -36,8 +36,8 @@ export const INCOMING_DIRECTORY = ".incoming";
 /** The suffix under which an incomplete file that another program left in the archive is set aside. */
 const INCOMPLETE_SUFFIX = ".incomplete";
 /**
- * A file in `INCOMING_DIRECTORY` that has not been modified for this long is removed. If its writer is still running,
- * that writer fails and PostgreSQL tries again.
+ * A file in `INCOMING_DIRECTORY` that has not been modified for this long is removed. If its writer is still
+ * running, that writer fails and PostgreSQL tries again.
  */
 const ABANDONED_AFTER_MS = 60_000;
 const SEGMENT_NAME = /^[0-9A-F]{24}$/;
@@ -311,7 +311,7 @@ function compare(file: string, target: string): Comparison {
 
 /**
  * Compares two open files. After a power cut a file may have its full length with zeros in the part that was
- * not written, so trailing zeros also mean `torn`.
+ * not written, so a file with such trailing zeros also counts as incomplete (`torn`).
  */
 function compareOpen(ours: number, theirs: number, isHistory: boolean): Comparison {
   const [ourSize, theirSize] = [fstatSync(ours).size, fstatSync(theirs).size];

@@ -29,8 +29,8 @@ const FIRST_NORMAL_OID = 16_384;
 const [PG_TYPE, PG_CLASS] = [1247, 1259];
 
 /**
- * Returns the query for the relations that `destructiveChangesOf` needs for these commits, which must all be of one
- * database. The query locks no user table.
+ * Returns the query for the relations that `destructiveChangesOf` needs for these commits, which must all be
+ * of one database. The query locks no user table.
  */
 export function relationsQuery(commits: readonly Commit[]): string {
   const ids = commits.flatMap(({ of }) => [
@@ -47,8 +47,8 @@ export function relationsQuery(commits: readonly Commit[]): string {
 }
 
 /**
- * Checks whether `destructiveChangesOf` may find anything in the commit, so that the catalog is not queried for ordinary
- * transactions.
+ * Checks whether `destructiveChangesOf` may find anything in the commit, so that the catalog is not queried
+ * for ordinary transactions.
  */
 export function mayHaveDestructiveChanges(commit: Commit, minRows: number): boolean {
   return commit.of("remove").size > 0 || destructiveChangesOf(commit, new Map(), minRows).length > 0;

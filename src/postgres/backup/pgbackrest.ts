@@ -61,8 +61,8 @@ export function infoCommand(tool: PgBackRest, ...options: readonly string[]): re
 }
 
 /**
- * Returns the command whose output `whyHostCannotBackUp` parses. The command reads only pgBackRest's configuration
- * file, and contacts no repository.
+ * Returns the command whose output `whyHostCannotBackUp` parses. The command reads only pgBackRest's
+ * configuration file, and contacts no repository.
  */
 export function repositoryHostCommand(tool: PgBackRest): readonly string[] {
   return pgbackrestCommand(tool, "help", "backup", "repo-host");
@@ -170,7 +170,7 @@ interface InfoBackup {
   /** The files that have pages with wrong checksums. Present only with `--set`. */
   readonly "error-list"?: readonly string[];
   readonly annotation?: Readonly<Record<string, string>>;
-  /** Present only with `--set`. */
+  /** The backup's tablespaces. Present only in the output of `pgbackrest info --set`. */
   readonly tablespace?: readonly { readonly oid: number }[] | null;
 }
 

@@ -24,7 +24,7 @@ const FLUSH_LSN_QUERY =
   "SELECT lsn::text, pg_walfile_name(lsn - 1) AS wal FROM pg_current_wal_flush_lsn() AS lsn";
 
 /**
- * Carries out the preparation.
+ * Switches to a new WAL file or writes a checkpoint on the primary, as `preparation` says.
  * @param point the name of a restore point to create first.
  * @returns the end of the WAL afterwards, or null if there was nothing to do.
  */

@@ -252,8 +252,8 @@ function renderSettings(recovery: IsolatedServerOptions): string {
 }
 
 /**
- * With a relative `%p`, pgBackRest refuses to work anywhere but in the directory that its own configuration
- * names.
+ * Makes `%p` in a `restore_command` an absolute path, by putting the data directory before it. With a
+ * relative `%p`, pgBackRest refuses to work anywhere but in the directory that its own configuration names.
  */
 export function withAbsolutePath(command: string, dataDirectory: string): string {
   const absolutePath = `${dataDirectory.replaceAll("%", "%%")}/%p`;

@@ -26,8 +26,8 @@ import {
 export const TIMELINES_SKIPPED_MAX = 10;
 
 /**
- * Creates placeholders, so that the next timeline of this data directory gets a number above `upTo`. The
- * files are empty, so a full disk cannot block a promotion.
+ * Creates placeholder timeline history files, so that the next timeline of this data directory gets a number
+ * above `upTo`. The files are empty, so a full disk cannot block a promotion.
  */
 export function reserveTimelines(dataDirectory: string, after: TimelineId, upTo: TimelineId): void {
   for (let timeline = after + 1; timeline <= upTo; timeline += 1) {
@@ -37,8 +37,8 @@ export function reserveTimelines(dataDirectory: string, after: TimelineId, upTo:
 }
 
 /**
- * Removes the placeholders above the timeline `after`. A starting server would take the last placeholder for
- * the timeline to follow.
+ * Removes the placeholder history files above the timeline `after`. A starting server would take the last
+ * placeholder for the timeline to follow.
  */
 export function removeTimelinePlaceholders(dataDirectory: string, after: TimelineId): void {
   const walDirectory = join(dataDirectory, "pg_wal");

@@ -56,7 +56,7 @@ export class WalDirectory {
   }
 
   /**
-   * Checks whether the directory has WAL of this cluster before the cut.
+   * Checks whether the directory has WAL of this cluster before the removal boundary `cut`.
    * @throws {Error} if the directory may not be this cluster's archive.
    */
   async hasOldWal(cut: WalRemovalBoundary): Promise<boolean> {
@@ -64,7 +64,8 @@ export class WalDirectory {
   }
 
   /**
-   * Removes this cluster's WAL before the cut, oldest first, so that an interruption leaves no gap.
+   * Removes this cluster's WAL before the boundary `cut`, oldest first, so that an interruption leaves no
+   * gap.
    * @throws {Error} if the directory may not be this cluster's archive, or if a file cannot be removed.
    */
   async removeOldWal(cut: WalRemovalBoundary, signal: AbortSignal): Promise<void> {

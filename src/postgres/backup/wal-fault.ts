@@ -13,8 +13,8 @@ import { restoredWalIn } from "./recovery-log.ts";
 export type WalFault =
   | { readonly file: string; readonly isReturned: false }
   /**
-   * `words` is PostgreSQL's error message. `isCut` means that the file arrived with the wrong size, which an
-   * interrupted transfer can also cause.
+   * `errorMessage` is PostgreSQL's message about the file. `isCut` means that the file arrived with the wrong
+   * size, which an interrupted transfer can also cause.
    */
   | {
       readonly file: string;

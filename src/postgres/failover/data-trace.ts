@@ -22,7 +22,10 @@ import { hasResetSentinel } from "./reset-sentinel.ts";
  */
 const PRIMARY_STATES: ReadonlySet<string> = new Set(["in production", "shutting down", "shut down"]);
 
-/** The result of reading a data directory's trace. */
+/**
+ * What was read from a data directory to recognize its data: the checkpoint, the timelines, the marker file
+ * and the newest WAL.
+ */
 export interface DataDirectoryReading {
   readonly found: FoundData;
   /**
@@ -40,8 +43,8 @@ export interface DataDirectoryReading {
 }
 
 /**
- * Returns the bytes of the control file on which a trace depends: the system identifier, the versions, the
- * state, and the checkpoint with its redo position and timeline.
+ * Returns the bytes of the control file on which `readDataDirectoryState` depends: the system identifier, the
+ * versions, the state, and the checkpoint with its redo position and timeline.
  *
  * The minimum recovery point is left out, because a standby rewrites the file whenever that point moves. If
  * the point moves to a new timeline, the new history file shows that.

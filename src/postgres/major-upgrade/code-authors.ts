@@ -3,8 +3,8 @@ import { type SuperuserLoginInfo, type SuperuserServer, superuserQueryRunner } f
 import { CODE_AUTHORS_QUERY, DATABASES_QUERY, NAMES_LISTED_MAX } from "./survey-server.ts";
 
 /**
- * Returns the names of the first `NAMES_LISTED_MAX` such roles. The promise rejects unless every database has
- * answered in time.
+ * Returns the names of the non-superuser roles that own code which `pg_upgrade` may run as the superuser,
+ * sorted and limited to `NAMES_LISTED_MAX`. The promise rejects unless every database has answered in time.
  */
 export async function readCodeAuthors(
   server: SuperuserServer,

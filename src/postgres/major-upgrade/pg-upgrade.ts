@@ -34,7 +34,7 @@ export interface UpgradeSide {
 
 export interface UpgradeRun {
   readonly old: UpgradeSide;
-  /** The side of the new major version. */
+  /** The data directory, binaries and configuration of the new major version. */
   readonly made: UpgradeSide;
   /**
    * The working directory of `program`. It holds the sockets, the configuration files, and the logs of a
@@ -56,8 +56,8 @@ const JOBS_MAX = 8;
 const MESSAGE_CHARACTERS_MAX = 1_500;
 
 /**
- * Writes the side's configuration file, and returns the settings for the side's server. The file's name is
- * relative, because `pg_upgrade` passes options through two shells.
+ * Writes the configuration file of the old or the new server, and returns that server's settings. The file's
+ * name is relative, because `pg_upgrade` passes options through two shells.
  */
 function prepareServerSettings(run: UpgradeRun, side: "old" | "made"): ScratchSettings {
   const file = `upgrade-${side}.conf`;

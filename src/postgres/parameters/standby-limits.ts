@@ -1,5 +1,6 @@
 /**
- * Raises the limits that a standby shares with its primary, such as `max_connections`.
+ * Raises the parameters that must be at least as high on a standby as on its primary, such as
+ * `max_connections` (the "standby limits").
  *
  * PostgreSQL refuses to start as a standby if one of these limits is lower than on the primary that wrote its
  * data, and guacamole starts every server as a standby. So if the configuration files have a lower value, the
@@ -18,7 +19,10 @@ import {
 import { runShortProgram } from "../../system/program.ts";
 import { withoutGuard } from "../adopt/start-guard.ts";
 
-/** The minimum value of each limit, as the control file records it. */
+/**
+ * The minimum value of each parameter that must be at least as high on a standby as on its primary, as the
+ * control file records it.
+ */
 export type StandbyLimits = Readonly<Record<StandbyLimit, number>>;
 
 /** PostgreSQL's defaults. */

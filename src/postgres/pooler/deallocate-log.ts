@@ -120,8 +120,9 @@ function escapesOf(prefix: string): readonly string[] {
 }
 
 /**
- * How many bytes of forged log text fit into one role or database name. PostgreSQL truncates each name to 63
- * bytes, and a forgery spends some of them on line breaks and the error's severity.
+ * How many bytes of forged log text a client can fit into the role or database name of its login, which
+ * PostgreSQL writes into the log. PostgreSQL truncates each name to 63 bytes, and a forgery spends some of
+ * them on line breaks and the error's severity.
  */
 const FORGED_BYTES_PER_NAME = 60;
 const ERROR_LOCATION = /^\w+, prepare\.c:\d+$/;
@@ -262,8 +263,8 @@ function levelHidesErrors(levels: string): boolean {
 }
 
 /**
- * Returns why the log does not show the failures, or does not show which process had them. Returns null if
- * the log shows both.
+ * Returns why the log does not show failed `DEALLOCATE`s, or does not show which process had them. Returns
+ * null if the log shows both.
  */
 export function whyFailuresAreNotLogged(settings: LogSettings): string | null {
   const value = (name: string) => settingOf(settings, name);

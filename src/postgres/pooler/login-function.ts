@@ -16,8 +16,8 @@ export const REFUSAL_FUNCTION = "public.standing";
 export const REFUSAL_FUNCTION_SIGNATURE = `${REFUSAL_FUNCTION}(text)`;
 
 /**
- * SQL for the list of admissions, which binds each admitted name of a privileged role to an oid, as words of
- * the form `NAME-IN-HEX:OID`.
+ * SQL for the list of admissions. An admission lets a privileged role log in through the poolers, and binds
+ * the role's name to an oid. The list consists of words of the form `NAME-IN-HEX:OID`.
  *
  * The list is stored as the comment of a function. Only a superuser can write that comment, and standbys and
  * backups have it. A table would make the database look like a user's (`pooler-role.ts`).
@@ -30,8 +30,8 @@ export function hexOf(name: string): string {
 }
 
 /**
- * Returns SQL for the oid to which the admission of this name is bound. The value is NULL if the name has no
- * admission.
+ * Returns SQL for the oid of the privileged role that was allowed to log in through the poolers under this
+ * name. The value is NULL if the name is not listed in `ADMISSIONS_SQL`.
  */
 export function admittedOidSql(name: string): string {
   return `substring(${ADMISSIONS_SQL} FROM '(?:^| )' || ${hexOf(name)} || ':([0-9]+)')`;

@@ -15,8 +15,8 @@ export type PoolLimits = Readonly<Record<string, string>>;
 export const RESERVE_POOL_OPEN = { reserve_pool_timeout: "0.00001" } as const;
 export const RESERVE_POOL_CLOSED = { reserve_pool_timeout: "0" } as const;
 /**
- * With this timeout, idle connections soon return to the budget. `min_pool_size` protects a pool's last
- * connection from it.
+ * With this timeout, PgBouncer soon closes idle server connections, which frees them for other pools.
+ * `min_pool_size` protects a pool's last connection from the timeout.
  */
 const SHORT_IDLE_TIMEOUT = { server_idle_timeout: "3" } as const;
 
@@ -56,8 +56,8 @@ export function reservePoolSizeOf(mode: PoolMode): number {
 
 /**
  * Returns the pool size for PgBouncer's configuration file, which applies while no supervisor runs. Nobody
- * then raises the size for cancel requests (see `poolSizeForCancel`), so the size is large unless it has to limit
- * a transaction pool.
+ * then raises the size for cancel requests (see `poolSizeForCancel`), so the size is large unless it has to
+ * limit a transaction pool.
  */
 export function poolSizeInFile(spec: PoolerSpec): number {
   const hasTransactionPools = [spec.mode, ...roleModeOverridesOf(spec).map(([, mode]) => mode)].includes(
@@ -76,12 +76,12 @@ export function poolSizeForCancel(servers: number): number {
 }
 
 /**
- * Returns the settings that enforce this host's share of the budget.
+ * Returns the settings that enforce this host's share of the connection budget.
  *
  * Of the connections beyond a pool's size, PgBouncer closes only idle ones. But when a transaction ends, it
  * closes a connection that has exceeded `server_lifetime`, at most one per pool every `server_lifetime /
- * size` seconds. So to shrink a busy pool (`takesBack`), the lifetime is set to make that interval a tenth of
- * a second.
+ * size` seconds. So to shrink a busy pool (`shouldShrinkBusyPool`), the lifetime is set to make that interval
+ * a tenth of a second.
  */
 export function poolLimits(
   { size, most, shouldShrinkBusyPool: takesBack, isBudgetNearlyUsed: isCrowded, hasLeftovers }: BudgetShare,

@@ -27,8 +27,9 @@ const SESSION_SETTINGS = { synchronous_commit: "local", lock_timeout: "5s" };
 /** The SQLSTATEs which mean that the database does not exist, or does not allow connections. */
 const DATABASE_UNAVAILABLE_CODES: ReadonlySet<string> = new Set(["3D000", "55000"]);
 /**
- * The settings of guacamole's superuser sessions that the poolers' role does not get. The pooler's check has
- * to see whether a primary is read-only, and the other two cannot be set for a role.
+ * The settings of guacamole's superuser sessions that the poolers' role does not get.
+ * `default_transaction_read_only` would hide from the pooler's health check whether a primary is read-only.
+ * `role` and `options` cannot be set for a role.
  */
 const SETTINGS_NOT_FOR_ROLE: ReadonlySet<string> = new Set([
   "default_transaction_read_only",
@@ -41,8 +42,8 @@ const LOGIN_FUNCTION_OID = `to_regprocedure('${LOGIN_SIGNATURE}')`;
 const ROLE_OID = `to_regrole('${POOLER_ROLE}')`;
 
 /**
- * SQL for a hash that changes with anything that `poolerRoleSetupStatements` sets. The hash is stored in the login
- * function's comment, so that a new primary can see that everything is in place.
+ * SQL for a hash that changes with anything that `poolerRoleSetupStatements` sets. The hash is stored in the
+ * login function's comment, so that a new primary can see that everything is in place.
  */
 const FINGERPRINT = `encode(sha256(textsend(concat_ws('|',
   (SELECT r::text FROM pg_authid AS r WHERE oid = ${ROLE_OID}),
@@ -56,8 +57,8 @@ const FINGERPRINT = `encode(sha256(textsend(concat_ws('|',
 const NAMES_FROM_PARAMETER = "json_array_elements_text($1::text::json) AS name";
 
 /**
- * The query for the list of admissions as it should be. An admission is bound to the oid of the first role
- * that has the name, and stays bound to that oid.
+ * The query for the desired list of admissions, that is, of the privileged roles that may log in through the
+ * poolers. An admission is bound to the oid of the first role that has the name, and stays bound to that oid.
  */
 const DESIRED_ADMISSIONS_QUERY = `SELECT string_agg(${hexOf("name")} || ':' || coalesce(${admittedOidSql("name")}, oid::text), ' ' ORDER BY name) AS wanted
   FROM ${NAMES_FROM_PARAMETER} LEFT JOIN pg_authid ON rolname = name`;
@@ -100,8 +101,9 @@ export class PoolerRole {
   }
 
   /**
-   * Returns, for each of these names that has both a role and an admission, whether the admission is for that
-   * role and not for an earlier role of the same name. Rejects if the admissions cannot be read.
+   * Returns, for each of these names that has both a role and an admission (the permission to log in through
+   * the poolers), whether the admission is for that role and not for an earlier role of the same name.
+   * Rejects if the admissions cannot be read.
    */
   async admissions(names: readonly string[]): Promise<ReadonlyMap<string, boolean>> {
     if (names.length === 0) return new Map();
@@ -223,8 +225,8 @@ async function requireNoData(sql: postgres.Sql): Promise<void> {
 
 /**
  * Returns the statements that bring the role, the database and the functions into the desired state. The
- * role's settings keep the check of each second out of the logs, and keep users' timeouts from applying to
- * the pooler's sessions.
+ * role's settings keep the pooler's health check, which runs every second, out of the logs. They also keep
+ * users' timeouts from applying to the pooler's sessions.
  */
 function poolerRoleSetupStatements(verifier: string, major: number | null): readonly string[] {
   const settings = Object.entries(superuserSessionSettings(major)).filter(

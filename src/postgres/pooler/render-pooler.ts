@@ -88,8 +88,8 @@ export interface PoolerPaths {
 }
 
 /**
- * Maps each name that is routed to the standby (`NAME_ro`) to its database. A database whose own name is such
- * a name keeps it.
+ * Maps each name that is routed to the standby (`NAME_ro`) to its database. If a real database is called
+ * `NAME_ro`, the name belongs to that database and is left out.
  */
 export function readerNamesFor(databases: readonly string[]): ReadonlyMap<string, string> {
   const databaseNames = new Set(databases);
@@ -148,8 +148,8 @@ export interface RenderedPoolerFiles {
 
 interface RenderSettings extends PoolerSettings {
   /**
-   * If true, writers' logins wait for the name without a server, which the supervisor has paused (see
-   * `WriterHold`).
+   * If true, logins for the primary get no answer: they wait on an internal database name that the supervisor
+   * has paused (see `WriterHold`).
    */
   readonly holdsWriters?: boolean;
   /**
@@ -207,8 +207,9 @@ export function renderPooler(
 }
 
 /**
- * Checks whether the readers' names are omitted, because no standby can serve readers and they must not fall
- * back to the primary. PgBouncer disconnects the clients of a name that is removed.
+ * Checks whether the read-only database names (`NAME_ro`) are omitted, because no standby can serve their
+ * clients and those must not fall back to the primary. PgBouncer disconnects the clients of a name that is
+ * removed.
  */
 export function omitsReaderNames({ spec, primary, standby, isReadOnly }: PoolerSettings): boolean {
   return spec.readFallback === "none" && standby.member === primary.member && isReadOnly !== true;

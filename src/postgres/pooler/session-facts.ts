@@ -7,9 +7,10 @@ import { quoteSqlLiteral } from "../quote-sql.ts";
 import type { Row } from "./pooler-session.ts";
 
 /**
- * The query for all facts. The settings of a role or database may contain a secret, so only their hash is
- * sent. A reload applies the server's own settings to every session, but PgBouncer sets `TimeZone` and
- * `IntervalStyle` back to the values of a pool's first login, so these two are facts as well.
+ * The query for the values that a session reads once at its login. The settings of a role or database may
+ * contain a secret, so only their hash is sent. A reload applies the server's own settings to every session,
+ * but PgBouncer sets `TimeZone` and `IntervalStyle` back to the values of a pool's first login, so the query
+ * returns these two as well.
  */
 const FACTS_SQL = `
   SELECT 'identity', rolname, '', oid::text FROM pg_roles

@@ -26,8 +26,8 @@ const PAUSED_SUBSCRIPTIONS_QUERY = `
 
 /**
  * Returns the subscriptions on a primary that are still paused. Restored data that needed no recovery never
- * went through `pauseSubscriptionsInCopy`, so this function also pauses the subscriptions, once for each restore. Rejects
- * with PostgreSQL's message.
+ * went through `pauseSubscriptionsInCopy`, so this function also pauses the subscriptions, once for each
+ * restore. Rejects with PostgreSQL's message.
  *
  * @param pause the pause of the latest restore. Null if no restore is known.
  */
@@ -41,9 +41,9 @@ export async function pauseAndListSubscriptions(
 }
 
 /**
- * Drops the pause's logical slots and disables all subscriptions, unless this data has had that pause
- * already. The replication origin that records the pause as done is created in the transaction that disables
- * the subscriptions, so a failover loses both or neither.
+ * Drops the logical slots that `pause` lists and disables all subscriptions, unless that was already done on
+ * this data for the same restore. The replication origin that records the pause as done is created in the
+ * transaction that disables the subscriptions, so a failover loses both or neither.
  */
 async function applyRestorePauseOnce(sql: postgres.Sql, pause: RestorePause): Promise<void> {
   const { slots = [], slotsSinceMs = Number.POSITIVE_INFINITY } = pause;

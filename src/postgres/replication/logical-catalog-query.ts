@@ -218,8 +218,9 @@ export const PUBLISHER_QUERY = `
     (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0'::pg_lsn)::float8 AS lsn`;
 
 /**
- * Returns the query that reads, on a publisher, the tables of these publications and the catalog entries that
- * publish each table (`cluster/replication/table-record.ts`).
+ * Returns the query that reads, on a publisher, the tables of these publications, and for each table the IDs
+ * of the catalog rows that publish it, such as rows of `pg_publication_rel`
+ * (`cluster/replication/table-record.ts`).
  */
 export function publishedTablesQuery(publications: readonly string[], major: number): string {
   const publicationNames = namesIn(quoteSqlLiteral(JSON.stringify(publications)));
@@ -260,9 +261,9 @@ export interface PublishedTablesRow {
 }
 
 /**
- * Returns the catalog entries that publish each table.
- * @param system the publisher's system identifier, to include the earlier entries that the publications
- * record as replaced on that system. If null, replaced entries are left out.
+ * Returns, for each table, the IDs of the catalog rows that publish it, such as rows of `pg_publication_rel`.
+ * @param system the publisher's system identifier, to include the earlier rows that the publications'
+ * comments record as replaced on that system. If null, replaced rows are left out.
  */
 export function catalogEntriesOf(
   { comments, tables }: PublishedTablesRow,

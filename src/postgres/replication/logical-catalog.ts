@@ -284,9 +284,9 @@ export async function executeLogicalStatement(
 }
 
 /**
- * Changes a publication in one transaction, and records in its comment which catalog entries were replaced.
- * From that record, subscribers know which tables have stayed in the publication although their entries are
- * new.
+ * Changes a publication in one transaction, and records in its SQL comment which of the catalog rows that
+ * publish its tables (such as rows of `pg_publication_rel`) were replaced. From that record, subscribers know
+ * which tables have stayed in the publication although their catalog rows are new.
  */
 async function changePublication(
   sql: postgres.Sql,

@@ -79,7 +79,10 @@ const MESSAGE_CHARACTERS_MAX = 1_000;
 export class RowFilterChecker {
   readonly #connect: (database: string) => postgres.Sql;
   readonly #clock: Clock;
-  /** For each database, the answers for the filters of its last reading, by the question as JSON. */
+  /**
+   * For each database, PostgreSQL's answers for the row filters of its last reading. The inner key is the
+   * `RowFilterToCheck` as JSON.
+   */
   readonly #answersByDatabase = new Map<string, Map<string, CachedAnswer>>();
 
   /** @param connect opens a new superuser session in a database. */

@@ -100,7 +100,7 @@ const aclAsJsonSql = (acl: string) => `
 const jsonListSubquery = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
 
 /**
- * Returns the contents of the connected database in one row. The parameters are four JSON lists from an
+ * Returns the contents of the connected database in one row. The parameters are four JSON lists from a
  * `DatabaseContentsRequest`, which limit what is read: `extensions`, `schemas`, `creators` and `columnsIn`.
  */
 export const DATABASE_CONTENTS_QUERY = `

@@ -15,8 +15,9 @@ interface StartedStatement {
 }
 
 /**
- * How long the caller waits before the statement continues in the background: `waits` for a statement about a
- * subscription or slot, which waits for others, and `works` for any other.
+ * How long the caller waits for a statement before the statement continues in the background. `waits` applies
+ * to a statement about a subscription or a slot, which may wait for transactions, publishers or standbys.
+ * `works` applies to any other statement.
  */
 const WAIT_BEFORE_BACKGROUND_MS = { waits: 1_000, works: 10_000 };
 const WAIT_REASONS: Readonly<Partial<Record<CatalogStatement["kind"], string>>> = {

@@ -139,9 +139,10 @@ export class UncommittedEffectTracker {
   }
 
   /**
-   * Uses a record to complete earlier effects, which also works for a record after the end of the recovery. A
-   * commit gives their time, and the deletion of a row shows that `DROP DATABASE` had overwritten the row.
-   * @returns whether a further record may still complete an effect.
+   * Fills in what a WAL record shows about the effects that were read before it. This also works for a record
+   * after the end of the recovery. A commit gives the time of those effects, and the deletion of a
+   * `pg_database` row shows that `DROP DATABASE` had overwritten the row.
+   * @returns whether a further record may still add to an effect.
    */
   completeEarlierEffects(meaning: DecodedRecord, lsn: Lsn): boolean {
     if ("atUs" in meaning) {

@@ -150,9 +150,9 @@ function firstRecordStart(file: number, pageOffset: number, sizes: WalSizes): nu
 }
 
 /**
- * Returns how many bytes of a partly written page are WAL. `isDated` is true if a commit or a checkpoint,
- * which contain a timestamp, is among them. A standby receives WAL up to the end of a record or of a page,
- * and the bytes after that in its file may be anything.
+ * Returns how many bytes of a partly written page are WAL. `hasTimestamp` is true if a commit or a
+ * checkpoint, which contain a timestamp, is among them. A standby receives WAL up to the end of a record or
+ * of a page, and the bytes after that in its file may be anything.
  */
 export function validPartOfPage(
   file: number,

@@ -41,7 +41,10 @@ const SPLIT_RECORD_BYTES_MAX = 2 ** 20;
  * found".
  */
 export const NONEXISTENT_TIMELINE = 0x7fff_fff0 as TimelineId;
-/** Higher exit codes come from the shell, or from `ssh` when it cannot connect. */
+/**
+ * The highest exit code that is taken to come from `restore_command` itself. Higher exit codes come from the
+ * shell, or from `ssh` when it cannot connect.
+ */
 const EXIT_CODE_MAX = 125;
 
 /**

@@ -32,8 +32,8 @@ export function listBackups(tool: BackupTool, paths: StatePaths): Promise<readon
 export class Backups {
   readonly #parts: SupervisorComponents;
   /**
-   * The job's record holds the last backup once it is complete, because the supervisor may be replaced before
-   * the leader has asked for the result.
+   * The background job that takes backups. Its record on disk holds the last backup once that is complete,
+   * because the supervisor may be replaced before the leader has asked for the result.
    */
   readonly #job: HostJob<NonNullable<BackupReport["begun"]>>;
   #lastRun: BackupRun | null = null;
@@ -93,8 +93,8 @@ export class Backups {
   }
 
   /**
-   * A backup that completes during the listing may be missing from the list, so it is still reported as
-   * running.
+   * Lists the backups in the storage, with the backup that was running when the listing began. A backup that
+   * completes during the listing may be missing from the list, so it is still reported as running.
    */
   async #list(tool: BackupTool): Promise<Pick<BackupReport, "backups" | "running" | "damaged">> {
     const running = this.#running;

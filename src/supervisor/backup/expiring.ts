@@ -98,8 +98,8 @@ export class ExpiryRunner {
   }
 
   /**
-   * Checks for WAL before the cut. The checks run one after the other, because the storage may hang. A
-   * repeated request for the same cut shares the pending check.
+   * Checks whether the archive has WAL before the removal boundary `cut`. The checks run one after the other,
+   * because the storage may hang. A repeated request for the same boundary shares the pending check.
    */
   #hasOldWal(tool: BackupTool, systemIdentifier: string, cut: WalRemovalBoundary): Promise<boolean> {
     if (this.#walCheck !== null && isSameJson(this.#walCheck.cut, cut)) return this.#walCheck.hasOldWal;

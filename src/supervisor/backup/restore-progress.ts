@@ -33,7 +33,7 @@ export class RestoreProgress {
     this.#source = source;
   }
 
-  /** How long the progress that `describe` has seen has been unchanged. */
+  /** How long the restore has made no progress, according to the calls of `describe`. */
   get stillMs(): number {
     return this.#clock.nowMs() - this.#lastChange.sinceMs;
   }

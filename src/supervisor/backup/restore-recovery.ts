@@ -55,7 +55,10 @@ export type RecoveryOptions = Pick<BackupRecovery, "target" | "restoreCommand"> 
      * data.
      */
     readonly isArchiveAlone?: true;
-    /** If set, the target may lie within a DROP, because no person has chosen it. */
+    /**
+     * If set, the recovery may end in the middle of a `DROP DATABASE` or `DROP TABLESPACE`, because no person
+     * has chosen its target.
+     */
     readonly bearsDrops?: true;
   };
 
@@ -65,7 +68,10 @@ export interface RecoveredCopy {
    * point.
    */
   readonly reached: string;
-  /** What recovery did not reach, which the operator has accepted. Null if nothing is missing. */
+  /**
+   * A description of the WAL that recovery should have replayed but did not. The operator has accepted that
+   * loss. Null if nothing is missing.
+   */
   readonly missing: string | null;
 }
 

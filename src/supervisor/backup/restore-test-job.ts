@@ -264,8 +264,8 @@ async function runRequest(
 }
 
 /**
- * Runs `step`, and calls `look` repeatedly until the step ends. If `look` throws, the work is cancelled with
- * that error.
+ * Runs `step`, and calls `check` repeatedly until the step ends. If `check` throws, the work is cancelled
+ * with that error.
  */
 async function withPeriodicCheck<Value>(
   { clock, cancel }: JobContext,

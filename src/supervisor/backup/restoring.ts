@@ -74,7 +74,10 @@ type AdoptRestoredRequest = Extract<RestoreQuestion, { kind: "adopt-restored" }>
 /** Data in the data directory that is not what the member had, with the reason for that finding. */
 type UnrecognizedData = Omit<UnexpectedData, "isFading">;
 
-/** The report for a restore of which no record is left, but only the member's previous data. */
+/**
+ * The report for a restore whose record is gone, while the member's data from before that restore still
+ * exists.
+ */
 const REPORT_WITHOUT_RECORD = {
   phase: "adopted",
   target: null,
@@ -132,8 +135,8 @@ export class RestoreManager {
   }
 
   /**
-   * The state of data that somebody restored by hand. Null if there is no found data, or if an operator has
-   * already decided about it.
+   * The state of data that somebody restored by hand into the data directory. Null if there is no such data,
+   * or if an operator has already decided about it.
    */
   get found(): ManualRestore | null {
     const { report } = this;
@@ -146,8 +149,8 @@ export class RestoreManager {
   }
 
   /**
-   * Call it before a server starts. If found data has `recovery.signal`, it is moved to the restore directory
-   * and recovered there, as in any restore.
+   * Call it before a server starts. If data that somebody restored by hand has `recovery.signal`, it is moved
+   * to the restore directory and recovered there, as in any restore.
    *
    * @throws {RequestRefused} if there is such data, because without its recovery it is only the bare backup.
    */
@@ -176,8 +179,8 @@ export class RestoreManager {
   }
 
   /**
-   * Accepts the found data in the data directory at an operator's request. From then on it is treated as
-   * restored data.
+   * Accepts, at an operator's request, the data that somebody put into the data directory by hand. From then
+   * on it is treated as restored data.
    */
   #acceptFoundData(other: UnrecognizedData): void {
     const record = recordOfFoundData(other);
@@ -187,7 +190,10 @@ export class RestoreManager {
     markDataDirectory(this.#paths.dataDirectory, other.clusterId);
   }
 
-  /** Returns why found data cannot be moved to the restore directory for its recovery, or null if it can. */
+  /**
+   * Returns why data that somebody restored by hand cannot be moved to the restore directory for its
+   * recovery, or null if it can.
+   */
   #whyNotMovable(): string | null {
     const { restoreDirectory } = this.#paths;
     if (existsSync(restoreDirectory))
@@ -200,7 +206,10 @@ export class RestoreManager {
     }
   }
 
-  /** Whether the data directory has restored or found data that the cluster has not adopted yet. */
+  /**
+   * Whether the data directory has data that guacamole or a person has restored, and that the cluster has not
+   * switched to yet.
+   */
   get isUnadopted(): boolean {
     if (this.#dependencies.data.other !== null) return true;
     const { phase, position = null } = this.#record ?? {};
@@ -378,7 +387,10 @@ export class RestoreManager {
     });
   }
 
-  /** Recovers found data with the recovery settings that a backup tool or a person has written into it. */
+  /**
+   * Recovers data that somebody restored by hand, with the recovery settings that a backup tool or a person
+   * has written into it.
+   */
   #recoverFound(record: RestoreRecord): void {
     const { restoreDirectory } = this.#paths;
     const clusterCommand =
@@ -481,8 +493,9 @@ export class RestoreManager {
   }
 
   /**
-   * Returns the data in the data directory as found data, if the supervisor has not noticed itself that it
-   * differs from what the member had. The evidence is the cluster's `doubt`, or a missing fencing record.
+   * Describes the contents of the data directory as replaced by hand, for the case that the supervisor has
+   * not noticed the replacement itself. The evidence is a reason that the cluster has sent (`doubt`), or a
+   * missing fencing record. Returns null without such evidence.
    */
   async #unrecognizedDataByEvidence(doubt: string | undefined): Promise<UnrecognizedData | null> {
     const { fencing, data, installation } = this.#dependencies;

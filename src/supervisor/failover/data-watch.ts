@@ -89,8 +89,8 @@ export class DataWatch {
   #wasSeenWithSentinel = false;
   #readAtMs = Number.NEGATIVE_INFINITY;
   /**
-   * What was last recorded for the running server, all of which is synced to disk. `signs` is the change key
-   * from before the data was read.
+   * What was last recorded for the running server, all of which is synced to disk. `signs` is the result of
+   * `#changeKey` from before the data was read.
    */
   #lastRecord: {
     readonly read: DataDirectoryReading;
@@ -227,8 +227,8 @@ export class DataWatch {
   }
 
   /**
-   * Reads the data's trace. Returns null if it cannot be read, or if the data was replaced, is being changed,
-   * or was found to need a clone meanwhile.
+   * Reads the data directory's checkpoint, timelines, marker file and newest WAL. Returns null if they cannot
+   * be read, or if the data was replaced, is being changed, or was found to need a clone meanwhile.
    */
   async #readTrace(
     { inode }: ControlFileVersion,
@@ -291,7 +291,8 @@ export class DataWatch {
   }
 
   /**
-   * Returns a key that changes with everything on which the record and the presence depend. It reads no WAL.
+   * Returns a string that changes with everything on which two records depend: that of the data, and that of
+   * when a server last ran on the volume. It reads no WAL.
    */
   #changeKey(walFiles: readonly string[]): string {
     const { paths, fencing, data, isFollowing, remainsStandby } = this.#options;

@@ -42,8 +42,8 @@ export interface LeaseManagerOptions {
    */
   readonly isPledged: (epoch: Epoch) => boolean;
   /**
-   * Called at each tick while PostgreSQL is primary under a lease. Its second argument is the part of the
-   * time since the previous tick in which ticks were suspended on purpose.
+   * Called at each check of the lease's expiry (a tick) while PostgreSQL is primary under a lease. Its second
+   * argument is the part of the time since the previous tick in which ticks were suspended on purpose.
    */
   readonly onPrimaryTick: (lease: Lease, suspendedMs: number) => void;
   /**

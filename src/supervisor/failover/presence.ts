@@ -39,7 +39,10 @@ export function withSeenAt(previous: VolumePresence | null, wallMs: number): Vol
   return { seenAtMs: Math.max(wallMs, seenAtMs, gaps.at(-1)?.[1] ?? 0), gaps };
 }
 
-/** Holds the presence in memory, and stores it on disk. */
+/**
+ * Holds in memory, and stores on disk, when a server was last seen running on this volume, and the gaps in
+ * which none was.
+ */
 export class PresenceStore {
   readonly #file: string;
   #presence: VolumePresence | null;

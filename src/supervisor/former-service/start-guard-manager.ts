@@ -12,8 +12,9 @@ import type { StatePaths } from "../state-directory.ts";
 import { debianFilesFingerprint, debianPurgeRisks, protectFromDebianPurge } from "./debian-purge.ts";
 
 /**
- * Debian's files are checked once in this many checks of the guard. While the host is idle, checks are rare,
- * so each one includes Debian's files.
+ * Debian's files are checked once for this number of checks of the start guard, which keeps PostgreSQL from
+ * being started without guacamole. While the host is idle, checks are rare, so each one includes Debian's
+ * files.
  */
 const CHECKS_PER_DEBIAN_CHECK = 20;
 

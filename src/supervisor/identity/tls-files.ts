@@ -32,8 +32,8 @@ interface TlsFileContents extends Required<Pick<CustomTls, "shown" | "clients">>
 export class TlsFiles {
   readonly #paths: StatePaths;
   /**
-   * The material that is stored on a host with custom TLS. Null if the host has neither a custom certificate
-   * nor custom CAs.
+   * The stored certificates, keys and CAs from which the TLS files are written on a host with custom TLS.
+   * Null if the host has neither a custom certificate nor custom CAs.
    */
   #stored: TlsFileContents | null;
   #inUse = NO_CUSTOM_TLS;

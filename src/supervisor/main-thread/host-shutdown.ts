@@ -47,8 +47,8 @@ export interface HostShutdownOptions {
 }
 
 /**
- * What the member reports in `follow-end`: what a step of the shutdown must still wait for, and why there is
- * no switchover.
+ * What the member reports in its `follow-end` request during a host's shutdown: what a step of the shutdown
+ * must still wait for, and why there is no switchover.
  */
 type MemberReport = NonNullable<SupervisorRequest<"follow-end">["word"]>;
 
@@ -75,8 +75,8 @@ const REQUEST_TIMEOUT_MS = 3_000;
  */
 const NO_PROGRESS_TIMEOUT_MS = { least: 3_000, most: 30_000 };
 /**
- * The requests that are refused during the shutdown. `hand-over` is among them, because the next supervisor
- * would not know of the shutdown.
+ * The requests that are refused during the shutdown. `hand-over`, which replaces this supervisor, is among
+ * them, because the next supervisor would not know of the shutdown.
  */
 const REFUSED_MESSAGES: readonly MessageKind[] = [...REFUSED_DURING_SHUTDOWN, "hand-over"];
 

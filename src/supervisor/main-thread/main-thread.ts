@@ -40,7 +40,7 @@ export interface MainThreadOptions {
   readonly clock: Clock;
   readonly onEvent: (event: SupervisorEvent) => void;
   /**
-   * Called when this supervisor is to make way. With `granted`, the next supervisor may take over. With
+   * Called when this supervisor is to be replaced. With `granted`, the next supervisor may take over. With
    * `covered`, the data volume was mounted over this supervisor's directory.
    */
   readonly onReplaced: (why: "granted" | "covered") => void;
@@ -53,8 +53,8 @@ export interface MainThreadOptions {
 const PROBE_TIMEOUT_MS = 1_500;
 const STALL_RECHECK_MS = 100;
 /**
- * A disk is considered stalled once its test has been pending for this time. An overdue `look` request is
- * refused only if a disk is stalled, because otherwise the host is merely busy.
+ * A disk is considered stalled once its test has been pending for this time. An overdue status request
+ * (`look`) is refused only if a disk is stalled, because otherwise the host is merely busy.
  */
 const DISK_STALLED_AFTER_MS = 1_000;
 /**
@@ -64,7 +64,7 @@ const DISK_STALLED_AFTER_MS = 1_000;
 const DISK_FACTS_TIMEOUT_MS = 200;
 /**
  * The maximum number of requests that may wait for the disk thread. Further requests are refused, except for
- * `stop` and `look`.
+ * `stop` and the status request `look`.
  */
 const PENDING_REQUESTS_MAX = 1_000;
 /** How long the supervisor waits for the disk tests to stop when it exits, in case a disk hangs. */
@@ -77,7 +77,7 @@ const DISK_TESTS_STOP_MS_MAX = 500;
 const ORPHAN_CHECK_INTERVAL_MS = 2_200;
 
 /**
- * The handlers of the messages in the lane `front`, which the main thread handles. `connectionId` is the
+ * The handlers of the messages that run on the main thread (scheduling lane `front`). `connectionId` is the
  * number of the connection.
  */
 const HANDLERS: {
@@ -119,7 +119,7 @@ export class MainThread {
   #disks: DiskWatch | null = null;
   /** The periodic task that reaps orphaned processes. It is started only in a container. */
   readonly orphanCheck: PeriodicTask;
-  /** The `look` requests that the disk thread has not answered yet, oldest first. */
+  /** The status requests (`look`) that the disk thread has not answered yet, oldest first. */
   readonly #pendingProbes = new Set<{ readonly sinceMs: number }>();
   #pendingRequestCount = 0;
   #isExiting = false;
@@ -185,7 +185,10 @@ export class MainThread {
     return this.#shutdown;
   }
 
-  /** True if the host's shutdown is final, and has stopped PostgreSQL. */
+  /**
+   * True if the host's shutdown was requested as final, so that the supervisor exits too, and has stopped
+   * PostgreSQL.
+   */
   get isOver(): boolean {
     return this.#isShutdownFinal && this.#shutdown?.report.step === "stopped";
   }
@@ -220,7 +223,7 @@ export class MainThread {
     return shutdown !== null;
   }
 
-  /** Makes the supervisor refuse all further requests except `look` and `stop`. */
+  /** Makes the supervisor refuse all further requests except `stop` and the status request `look`. */
   refuseFurtherRequests(): void {
     this.#isExiting = true;
   }
@@ -350,8 +353,8 @@ export class MainThread {
   }
 
   /**
-   * Returns the refusal of a `look` request that names the stalled disk. Returns null if no `look` request is
-   * overdue, or if no disk is stalled.
+   * Returns the refusal of a status request (`look`), which names the stalled disk. Returns null if no status
+   * request is overdue, or if no disk is stalled.
    */
   #stalledDiskRefusal(): SupervisorResponse | null {
     const [oldest] = this.#pendingProbes;

@@ -88,8 +88,8 @@ export interface ToDiskThread {
 }
 
 /**
- * The updates that the disk thread sends without being asked. It sends each update before it touches the disk
- * for the same matter.
+ * The updates that the disk thread sends to the main thread without being asked. It sends each update before
+ * any disk access that concerns the reported fact.
  */
 export type DiskThreadUpdate =
   | { readonly kind: "event"; readonly event: SupervisorEvent }

@@ -1,7 +1,7 @@
 /**
- * Tests the standbys' relinking before the downtime, with the same code as the real step. The tests work on
- * stand-in data on this host's own disks. This file has the quick test that is part of the checks, and the
- * trial upgrade of a full copy.
+ * Tests, before the downtime and with the same code as the real step `relink`, that a standby can build its
+ * new data from hard links. The tests work in temporary data directories on this host's own disks. This file
+ * has the quick test that is part of the checks, and the trial upgrade of a full copy.
  */
 
 import { readlinkSync, realpathSync } from "node:fs";
@@ -42,9 +42,9 @@ import {
 } from "./upgrade-paths.ts";
 
 /**
- * Writes a bundle of the empty data from `initdb`, relinks it with one file of each database of the running
- * server, and swaps the result into the stand-in's data directory. No server starts on that data, so nothing
- * writes into the linked files.
+ * Writes a bundle of the empty data from `initdb`, builds new data from that bundle with hard links to one
+ * file of each database of the running server, and swaps the result into a temporary data directory. No
+ * server starts on that data, so nothing writes into the linked files.
  */
 export async function testRelink(job: UpgradeJob, control: ControlData): Promise<void> {
   const { paths, signal } = job;

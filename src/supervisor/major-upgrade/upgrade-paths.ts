@@ -37,18 +37,24 @@ export function upgradePathsOf({ dataDirectory, stateDirectory }: StatePaths): U
 }
 
 /**
- * Returns the member's paths, with the data directory replaced by the stand-in that the checks' tests and a
- * trial upgrade work on.
+ * Returns the member's paths, with the data directory replaced by the temporary one in which the upgrade's
+ * checks and a trial upgrade work.
  */
 export function trialDataPathsOf(paths: StatePaths): StatePaths {
   const dataDirectory = join(upgradePathsOf(paths).rehearsalDirectory, "old");
   return { ...paths, dataDirectory, asideDirectory: `${dataDirectory}.aside` };
 }
 
-/** The name of the stand-in data's directory in each of the member's tablespaces. */
+/**
+ * The name of the directory, in each of the member's tablespaces, for the temporary data of the upgrade's
+ * checks or of a trial upgrade.
+ */
 export const TRIAL_TABLESPACE_DIRECTORY = "guacamole-upgrade-rehearsal";
 
-/** Returns the directory that holds the WAL directories of the stand-in data. */
+/**
+ * Returns the directory that holds the WAL directories for the temporary data of the upgrade's checks or of a
+ * trial upgrade.
+ */
 export function trialWalDirectoryOf(walDirectory: string): string {
   return `${walDirectory}.upgrade-rehearsal`;
 }

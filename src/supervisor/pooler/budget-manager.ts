@@ -98,8 +98,9 @@ export class BudgetManager {
   }
 
   /**
-   * Starts a check, and returns without waiting for it.
-   * @param pools the pools that the current step has read, or null if the step has failed.
+   * Starts a check of the pools against the connection budget, and returns without waiting for it.
+   * @param pools the pools that the current step of `PoolerController` has read, or null if that step has
+   * failed.
    */
   follow(pools: readonly Pool[] | null): void {
     const isUsed =
@@ -230,8 +231,9 @@ export class BudgetManager {
   }
 
   /**
-   * Returns the demand on the primary. The primary's connections are counted only after a change, and
-   * repeatedly while clients wait for one.
+   * Returns the demand for connections to the primary. The primary's connections are counted only after the
+   * primary, its number of processes or this host's number of connections has changed, and repeatedly while
+   * clients wait for a connection.
    */
   async #readDemand(settings: PoolerSettings, pools: readonly PoolLoad[]): Promise<ServerDemand> {
     const { clock, primaryChangeKey } = this.#options;

@@ -27,7 +27,10 @@ export class ConnectionCounter {
   readonly #session: PoolerSession;
   readonly #clock: Clock;
   readonly #log: Log;
-  /** The change key of the last successful count. */
+  /**
+   * The `changeKey` argument of the last successful `count`. The primary is not asked again while the
+   * argument stays the same.
+   */
   #changeKey: string | null = null;
   #isCounting = false;
   #hasCensusFunction = false;
@@ -45,8 +48,8 @@ export class ConnectionCounter {
 
   /**
    * Counts the primary's connections. Never rejects.
-   * @param changeKey summarizes the state that affects the count. The primary is not asked again while this value
-   * stays the same.
+   * @param changeKey summarizes the state that affects the count. The primary is not asked again while this
+   * value stays the same.
    */
   async count(own: ConnectionCount["own"], changeKey: string): Promise<void> {
     if (this.#isCounting || changeKey === this.#changeKey || this.#clock.nowMs() < this.#retryAtMs) return;

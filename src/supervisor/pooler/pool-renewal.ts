@@ -42,16 +42,17 @@ export interface RenewalOptions {
 interface ServerObservation {
   known: ServerFacts | null;
   refused: { readonly logins: readonly Login[]; readonly atMs: number };
+  /** Whether a query to this server is in progress. */
   isAsked: boolean;
 }
 
 const QUERY_DEADLINE_MS = 3_000;
 const POLL_MS = 50;
 /**
- * How long after an idle period the first check of a server waits. That check finds all changes of the idle
- * period, and so also renews connections that were opened after those changes. The delay gives the member
- * time to ask whose connections they are, because the log of an application's first failed `DEALLOCATE` names
- * only its process.
+ * How long the first check of a server is delayed after a period in which no pool was in use. That check
+ * finds all changes of roles and databases from the idle period, and so also replaces connections that were
+ * opened after those changes. The delay gives the member time to ask which role such a connection belongs to,
+ * because PostgreSQL's log of an application's first failed `DEALLOCATE` names only the process.
  */
 const FIRST_CHECK_DELAY_MS = 2_500;
 /**
@@ -80,7 +81,7 @@ export class PoolRenewal {
     this.#standbySession = new PoolerSession(target, clock);
   }
 
-  /** Whether some names are waiting for `renewDue`. */
+  /** Whether the server connections of some database names are waiting to be replaced by `renewDue`. */
   get isDue(): boolean {
     return this.#dueNames.size > 0;
   }

@@ -93,8 +93,8 @@ export type PoolerLogin = Pick<PsqlRun, "binDirectory" | "session">;
 export class PoolerCheck {
   readonly readOnly = new ReadOnlyWatch();
   /**
-   * The revision of the rules that the primary shows, as `publishedRulesTextOf` formats it. Null if no server
-   * has answered yet.
+   * The revision of the `pg_hba.conf` rules that the primary shows, as `publishedRulesTextOf` formats it.
+   * Null if no server has answered yet.
    */
   shownRules: string | null = null;
   /** The number of processes that the primary had at the last check. */
@@ -106,7 +106,10 @@ export class PoolerCheck {
   readonly #clock: Clock;
   #lastGoodState: "starting" | "serving" | "read-only" = "starting";
   #failure: (PoolerFailure & { readonly why: string }) | null = null;
-  /** Increases when a failure of the running check would be outdated, so that such a failure is ignored. */
+  /**
+   * A counter that `reset` increases. The failure of a check that started under an earlier value is outdated,
+   * and is ignored.
+   */
   #checkGeneration = 0;
   #isRunning = false;
   #isProbingReaders = false;
@@ -234,7 +237,8 @@ export class PoolerCheck {
   }
 
   /**
-   * Checks whether readers could log in. The result matters only while writers' queries fail. Never rejects.
+   * Checks whether read-only clients (those of `NAME_ro`) could log in. The result matters only while queries
+   * to the primary fail. Never rejects.
    */
   async probeReaders(): Promise<void> {
     if (this.#isProbingReaders) return;

@@ -413,9 +413,9 @@ export class PoolerController {
   }
 
   /**
-   * Runs the check, and then updates the database names, roles and groups from the primary. The names are
-   * updated only if PgBouncer had loaded the previous names when the check started, so that an omitted name
-   * has lost its clients.
+   * Runs the health check, and then updates the database names, roles and groups from the primary. The
+   * database names are updated only if PgBouncer had loaded the previous list when the check started. This
+   * ensures that PgBouncer has disconnected the clients of a name which that list omitted.
    */
   async #runCheck(): Promise<void> {
     const { files, wake } = this.#options;
@@ -529,9 +529,9 @@ export class PoolerController {
   }
 
   /**
-   * Removes the traces of a read-only default that has ended. New server connections make each pool report
-   * the current settings to new clients. A setting that PgBouncer tracks for a connected client can only be
-   * cleared by disconnecting that client.
+   * Cleans up after `default_transaction_read_only` has stopped applying to some logins. New server
+   * connections make each pool report the current settings to new clients. A setting that PgBouncer tracks
+   * for a connected client can only be cleared by disconnecting that client.
    */
   async #clearStaleReadOnlyDefault(): Promise<void> {
     const { clock, wake, files } = this.#options;

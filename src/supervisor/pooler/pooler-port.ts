@@ -34,16 +34,16 @@ export class PoolerPort {
   readonly #log: Log;
   #decision: ListeningDecision;
   /**
-   * The revision of the rules that the primary has last shown. It is retained across restarts of PgBouncer,
-   * because the next process may reach no primary.
+   * The revision of the `pg_hba.conf` rules that the primary has last shown. It is retained across restarts
+   * of PgBouncer, because the next process may reach no primary.
    */
   #publishedRules = "";
   #rulesStaleSinceMs: number | null = null;
   #othersFailedAtMs = Number.NEGATIVE_INFINITY;
   #otherPoolers: OtherPoolers | null = null;
   /**
-   * Whether the pooler has ever had a reader, or null if that is not known yet. This field and the next are
-   * retained across restarts of PgBouncer, too.
+   * Whether the pooler has ever had a read-only client (one of `NAME_ro`), or null if that is not known yet.
+   * This field and `#servedReadersAtMs` are retained across restarts of PgBouncer.
    */
   #hasHadReaders: boolean | null = null;
   #servedReadersAtMs: number | null = null;

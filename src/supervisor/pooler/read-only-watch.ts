@@ -22,7 +22,10 @@ export class ReadOnlyWatch {
   #checkedAtMs = Number.NEGATIVE_INFINITY;
   readonly #windows = new Map<string, ReadOnlyWindow>();
 
-  /** The periods that have ended, and whose traces in PgBouncer still have to be removed. */
+  /**
+   * The read-only periods that have ended, but whose read-only default still has to be cleared from
+   * PgBouncer's pools and clients.
+   */
   get endedWindows(): readonly ReadOnlyWindow[] {
     return [...this.#windows.values()].filter(({ seenAtMs }) => seenAtMs < this.#checkedAtMs);
   }
@@ -42,7 +45,8 @@ export class ReadOnlyWatch {
   }
 
   /**
-   * Forgets the periods whose traces were removed. A period that has resumed in the meantime stays recorded.
+   * Forgets the read-only periods whose default was cleared from PgBouncer. A period that has resumed in the
+   * meantime stays recorded.
    */
   forget(cleanedWindows: readonly ReadOnlyWindow[]): void {
     for (const [key, window] of this.#windows) if (cleanedWindows.includes(window)) this.#windows.delete(key);

@@ -28,8 +28,8 @@ export class WriterHold {
   }
 
   /**
-   * Pauses the name for which writers' logins will wait. Call it before PgBouncer loads files that hold
-   * writers. The name serves nobody, so it can stay paused.
+   * Pauses the internal database name on which logins for the primary will wait. Call it before PgBouncer
+   * loads a configuration that makes these logins wait. No other client uses the name, so it can stay paused.
    */
   async prepare(): Promise<void> {
     if (!this.#isPrepared) await this.#console.pauseName(INTERNAL_NAMES.mark);

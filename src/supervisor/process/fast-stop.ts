@@ -27,8 +27,9 @@ import { bytesReadAndWrittenBy, type ProgressWatch, procCounterOf, WORKER_TITLES
 const WAL_SEGMENT = /\/[0-9A-F]{24}$/;
 const PAGE_BYTES = 8_192;
 /**
- * An allowance for the catalog pages that logical decoding reads besides WAL. A WAL sender that only waits
- * for its consumer's confirmation reads this amount within some hundredths of a second.
+ * How many bytes of catalog pages logical decoding may read besides WAL. A WAL sender that reads more than a
+ * WAL segment plus this amount is taken to be rereading its last page, as it does while it waits for its
+ * consumer's confirmation. Such a sender reads this amount within some hundredths of a second.
  */
 const DECODING_CATALOG_READ_BYTES_MAX = 64 * 1024 * 1024;
 /**
@@ -64,8 +65,9 @@ export interface StopLimit {
    */
   readonly cleanWithinMs?: number | undefined;
   /**
-   * If set, a logical consumer that was sent every change still gets the shutdown's time to confirm the
-   * changes. `pg_upgrade` and the shutdown of a host need this.
+   * If set, the WAL sender of a logical consumer is not terminated early when it has sent every change, so
+   * the consumer can confirm the changes within the shutdown's time limit. `pg_upgrade` and the shutdown of a
+   * host need this.
    */
   readonly awaitsConsumers?: true | undefined;
 }
@@ -105,7 +107,7 @@ interface TitledProcess extends OwnProcess {
 }
 
 /**
- * The state of one fast shutdown. Its owner calls `pollCheckpoint` and `sampleWorker` until the postmaster
+ * The state of one fast shutdown. Its owner calls `pollCheckpoint` and `checkProgress` until the postmaster
  * has exited or `untilMs` has passed.
  */
 export class FastStop {
@@ -263,8 +265,8 @@ export class FastStop {
   /**
    * Terminates the WAL senders that hold the shutdown up. A fast shutdown finishes only when each standby has
    * confirmed all WAL. A frozen standby never does, and would delay the shutdown by `wal_sender_timeout`. So
-   * a sender that still runs `STANDBY_CONFIRM_GRACE_MS` after the shutdown checkpoint is terminated. A sender with a
-   * full socket also holds up the checkpoint itself, and is terminated once no data leaves the socket.
+   * a sender that still runs `STANDBY_CONFIRM_GRACE_MS` after the shutdown checkpoint is terminated. A sender
+   * with a full socket also holds up the checkpoint itself, and is terminated once no data leaves the socket.
    *
    * @returns true if the grace period is over and no standby has the checkpoint yet, but one is still
    * receiving WAL. That standby's sender keeps running.
@@ -365,8 +367,9 @@ function isSession(title: string): boolean {
 // segment and reads one page of it, again and again, until the consumer confirms.
 
 /**
- * Watches one logical WAL sender for that repeated reading. Without this evidence the sender is left running,
- * and the consumer gets the full time of the shutdown.
+ * Watches whether one logical WAL sender reads the last WAL page again and again, which shows that it has
+ * sent every change. Without this evidence the sender is left running, and the consumer gets the full time of
+ * the shutdown.
  */
 class ConsumerWatch {
   readonly #pid: number;

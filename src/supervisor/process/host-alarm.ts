@@ -11,8 +11,9 @@ import { openAlarm, setAlarm } from "./libc.ts";
 const SHORT_WAIT_MS_MAX = 100;
 
 /**
- * Calls its callback by the host's `CLOCK_BOOTTIME`, and so at once after a suspension in which the time has
- * passed. The call may come early, or twice, so the callback must check the time.
+ * Calls its callback at a time that is measured by the host's `CLOCK_BOOTTIME`. If that time passes while the
+ * host is suspended, the call comes as soon as the host resumes. The call may come early, or twice, so the
+ * callback must check the time.
  */
 export class HostAlarm {
   readonly #onAlarm: () => void;
@@ -42,8 +43,8 @@ export class HostAlarm {
   }
 
   /**
-   * Opens the kernel's alarm. As in `process-exit.ts`, the descriptor is given to the runtime as a socket, and
-   * the runtime closes it when it becomes readable.
+   * Opens the kernel's alarm. As in `process-exit.ts`, the descriptor is given to the runtime as a socket,
+   * and the runtime closes it when it becomes readable.
    */
   #openKernelAlarm(): { readonly fd: number } | null {
     const fd = openAlarm();

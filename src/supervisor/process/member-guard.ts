@@ -112,11 +112,11 @@ export class MemberGuard {
   }
 
   /**
-   * Kills a silent member process, and starts the next one. It must be called frequently while a lease of
-   * `leaseMs` lasts.
+   * Kills the member process if it has sent no request for too long, and starts a new one if the process is
+   * gone. It must be called frequently while a lease of `leaseMs` lasts.
    *
-   * @param idleMs the part of the time since the last call in which no call was planned, and which is
-   * therefore no pause of this process.
+   * @param idleMs the planned wait since the last call. Only the time beyond it counts as a pause of the
+   * supervisor itself.
    */
   check(leaseMs: number, idleMs = 0): void {
     const { clock, log } = this.#options;

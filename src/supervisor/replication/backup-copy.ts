@@ -177,9 +177,10 @@ export class BackupCopies {
 }
 
 /**
- * Creates an empty directory under the name for replaced data, for a clone that replaces nothing. If `member
- * reinit` could not identify the data to replace, only replaced data beside a copy shows that the copy is new
- * (`isDataToBeReplaced`). Without this empty directory, another clone would follow, from the primary.
+ * Creates an empty directory at the path where a clone sets the old data aside, for a clone that has no old
+ * data to replace. If `member reinit` could not identify the data to replace, only a directory at that path
+ * shows that the clone is done (`isDataToBeReplaced`). Without this empty directory, another clone would
+ * follow, from the primary.
  */
 export function createEmptyReplacedData(paths: StatePaths, clusterId: ClusterId): void {
   const { restoreDirectory: emptyDirectory } = backupCopyPaths(paths);

@@ -25,8 +25,8 @@ import { unavailable } from "../socket/refused.ts";
  */
 const FIRST_START_WAIT_MS = 5_000;
 /**
- * How long a start waits for a scan that an earlier start began. The wait is short, because a member retries
- * a start soon only if that start has failed soon.
+ * How long a start of PostgreSQL waits for a WAL scan that an earlier attempt to start began. The wait is
+ * short, because a member retries a start soon only if that start has failed soon.
  */
 const NEXT_START_WAIT_MS = 500;
 /**
@@ -238,9 +238,9 @@ export class ReplayStopFinder {
 }
 
 /**
- * Chooses the stop before the first effect of an open transaction that the data does not have yet. A stop
- * leaves out commits only for an effect that locks or removes something. Returns null if no stop at an LSN is
- * needed.
+ * Chooses the LSN at which replay stops: before the first visible effect of an uncommitted transaction that
+ * the standby has not replayed yet. A stop leaves out commits only for an effect that locks or removes
+ * something. Returns null if no stop at an LSN is needed.
  */
 function chooseStop(
   { effects, isReached, endLsn }: RecoveryForecast,

@@ -61,7 +61,10 @@ const ROLE_LOCK_DEADLINE_MS = 15_000;
 export class BreakGlassEnforcer {
   readonly #options: BreakGlassEnforcerOptions;
   #grants: readonly StoredGrant[];
-  /** The new grants that wait for their write. Other writes include them, so that the file keeps them. */
+  /**
+   * The new grants that are still being written to disk, and so are not open yet. A save that happens
+   * meanwhile includes them, so that it does not remove them from the file.
+   */
   #newGrants: readonly StoredGrant[] = [];
   /** True while PostgreSQL has not received the latest `pg_hba.conf` rules. */
   #areRulesPending = true;
@@ -171,7 +174,7 @@ export class BreakGlassEnforcer {
 
   /**
    * Terminates the sessions and unfinished logins of the recently ended grants. A backend's process title
-   * contains the role's name from the first moment.
+   * contains the role's name even before authentication.
    */
   #terminateEndedGrantSessions({ hostMs }: ClockReadings): void {
     const recent = this.#grants.filter(
@@ -211,7 +214,8 @@ export class BreakGlassEnforcer {
       try {
         await this.#options.applyRules();
       } catch (error) {
-        // The next tick tries again. Sessions that are admitted meanwhile are terminated by `#terminateEndedGrantSessions`.
+        // The next tick tries again. Sessions that are admitted meanwhile are terminated by
+        // `#terminateEndedGrantSessions`.
         this.#areRulesPending = true;
         this.#options.log.error("supervisor.break-glass.rules-not-written", { error: String(error) });
         return;

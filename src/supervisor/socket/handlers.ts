@@ -1,6 +1,7 @@
 /**
  * The handlers of the messages in `messages.ts`. Two groups are elsewhere: `Supervisor` handles the messages
- * that give PostgreSQL its role, and the main thread handles the messages of the lane `front`.
+ * that give PostgreSQL its role, and the main thread handles the messages that must not wait for a disk
+ * (scheduling lane `front`).
  */
 
 import { join } from "node:path";

@@ -40,7 +40,7 @@ export type SupervisorRequest<Kind extends MessageKind = MessageKind> = RequestI
 /** A request type for function parameters, from which the compiler can infer the kind. */
 export type RequestOfKind<Kind extends MessageKind> = SupervisorRequest & { readonly kind: Kind };
 
-/** The kinds of the messages that run in the given lanes. */
+/** The kinds of the messages that the supervisor schedules in one of the given ways. See `SchedulingLane`. */
 export type KindsInLanes<Lanes extends SchedulingLane> = {
   [Kind in MessageKind]: (typeof MESSAGES)[Kind]["lane"] extends Lanes ? Kind : never;
 }[MessageKind];

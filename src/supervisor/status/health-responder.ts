@@ -46,8 +46,8 @@ export interface HealthResponderOptions {
   readonly clock: Clock;
   readonly log: Log;
   /**
-   * Collects what the supervisor knows without the member. `server` identifies the PostgreSQL that the member
-   * saw last. `isUnadopted` is true if that server is not adopted yet.
+   * Collects what the supervisor knows without the member. The first argument identifies the PostgreSQL that
+   * the member saw last. `isUnadopted` is true if that server is not adopted yet.
    */
   readonly known: (server: string | null, isUnadopted: boolean) => Promise<Omit<SupervisorFacts, "silentMs">>;
   /** Returns an identifier of the running PostgreSQL, or null if none runs. */
@@ -89,8 +89,8 @@ export class HealthResponder {
   #lastNotice: ReceivedNotice | null = null;
   #lastContactMs = 0;
   /**
-   * The interval of an idle member's `check` requests. Zero if those requests are not taken as evidence of
-   * life. The member then sends notices several times a second.
+   * The interval at which an idle member requests the supervisor's report. Zero if those requests are not
+   * taken as evidence of life. The member then sends health notices several times a second.
    */
   #idleIntervalMs = 0;
   #livenessCheckAtMs = 0;
@@ -137,7 +137,10 @@ export class HealthResponder {
     this.#onMemberAlive();
   }
 
-  /** Records that a `check` request has arrived on a connection, which shows that the member is alive. */
+  /**
+   * Records that a request for the supervisor's report has arrived on a connection, which shows that the
+   * member is alive.
+   */
   recordObservationRequest(connectionId: number | null): void {
     if (connectionId !== null && connectionId === this.#memberConnectionId && this.#idleIntervalMs > 0)
       this.#onMemberAlive();

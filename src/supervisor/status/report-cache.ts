@@ -64,7 +64,10 @@ export class ReportCache {
       : null;
   }
 
-  /** Caches a new report, if the host was idle. @param startedAtMs the time at which `validReport` returned null. */
+  /**
+   * Caches a new report, if the host was idle.
+   * @param startedAtMs the time at which `validReport` returned null.
+   */
   storeIfSettled(report: SupervisorReport, startedAtMs: number): void {
     // A report is cached only if the postmaster was running, because any other process state may have lasted
     // for just that moment.

@@ -1,6 +1,6 @@
 /**
- * Answers an idle member's `look` request cheaply. No file is read while the cached report is valid, and only
- * the fields that have changed are sent.
+ * Answers an idle member's request for the supervisor's report (`look`) cheaply. No file is read while the
+ * cached report is valid, and only the fields that have changed are sent.
  */
 import { join } from "node:path";
 import type { DiskStatus } from "../../cluster/observation.ts";
@@ -31,8 +31,8 @@ export interface ReportSource extends Pick<SupervisorOptions, "hostTime" | "main
 }
 
 /**
- * Answers a `look` request that has `since`, the revision of the report that the member already has. A
- * report's revision is its `stampMs`.
+ * Answers a request for the supervisor's report (`look`) that has `since`, the revision of the report that
+ * the member already has. A report's `stampMs` serves as its revision.
  */
 export async function reportChangesSince(
   parts: HandlerComponents,

@@ -51,12 +51,12 @@ const DEAD_DISK_MS_MIN = 10_000;
 const TCP_BACKOFF_MS = 3_000;
 
 /**
- * Returns the member's last view, reduced to what is still true.
+ * Returns the member's last input for the health checks, reduced to what is still true.
  *
- * An epoch (one primary's term of office) ends only after so many of its standbys have pledged (recorded on
- * disk that they accept no more of its WAL) that too few remain for a commit, and a standby closes its stream
- * before it pledges. So this server is still the primary while enough of the streams that the member saw
- * remain open. A stream that was opened later may be any client's, and is ignored.
+ * A standby closes its stream before it pledges, that is, records on disk that it accepts no more WAL of this
+ * primary. The primary's epoch (its term of office) ends only after so many standbys have pledged that too
+ * few remain for a commit. So this server is still the primary while enough of the streams that the member
+ * saw remain open. A stream that was opened later may be any client's, and is ignored.
  */
 export function viewWithoutMember(lastView: HealthView, facts: SupervisorFacts): HealthView {
   const { self, state } = lastView;
