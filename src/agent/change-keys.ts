@@ -10,7 +10,7 @@ import type { Observation } from "../cluster/observation.ts";
  * Returns a summary of which member leads and which members are connected. When either changes, WAL streams
  * may have closed too.
  */
-export function connectivityKeyOf({ raft, observations }: Consensus): string {
+export function connectivityFingerprintOf({ raft, observations }: Consensus): string {
   const connected = [...observations].filter(([, { isConnected }]) => isConnected).map(([id]) => id);
   return `${raft.leaderId} ${connected.sort().join(",")}`;
 }
@@ -19,7 +19,7 @@ export function connectivityKeyOf({ raft, observations }: Consensus): string {
  * Returns a summary of the primary's status. It is empty if no status is known, or if this member is the
  * primary.
  */
-export function primaryKeyOf(primary: Observation | null, selfId: MemberId): string {
+export function primaryStatusFingerprintOf(primary: Observation | null, selfId: MemberId): string {
   if (primary === null || primary.status.memberId === selfId) return "";
   const { postgres, promises } = primary.status;
   const readiness =

@@ -18,7 +18,7 @@ import type { Change } from "../cluster/command.ts";
 import type { FailbackWait } from "../cluster/failover/placement.ts";
 import { idleCheckIntervalMsOf, idleHeartbeatExtraMsOf } from "../cluster/failover/timeouts.ts";
 import type { LeaderActivity } from "../cluster/observation.ts";
-import { openOffer } from "../cluster/site/link.ts";
+import { unansweredOfferOf } from "../cluster/site/link.ts";
 import { followedEpochStateOf } from "../cluster/site/source-epoch.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { ClusterDecision } from "../decision/cluster-decision.ts";
@@ -227,7 +227,7 @@ export class LeaderLoop {
       consensus.observations,
     );
     const { link } = consensus.state;
-    const term = link == null ? undefined : openOffer(link)?.term;
+    const term = link == null ? undefined : unansweredOfferOf(link)?.term;
     if (term !== this.#siteOffer?.term)
       this.#siteOffer = term === undefined ? null : { term, sinceMs: clock.nowMs() };
   }

@@ -31,7 +31,7 @@ import { type Action, type Plan, type RecheckPace, wait } from "../decision/plan
 import { REASONS } from "../decision/reasons.ts";
 import { servedRole } from "../decision/served-role.ts";
 import { oldestUpstreamWalOf } from "../decision/site/follow-source.ts";
-import { connectivityKeyOf, primaryKeyOf } from "./change-keys.ts";
+import { connectivityFingerprintOf, primaryStatusFingerprintOf } from "./change-keys.ts";
 import {
   ACTIVE_INTERVAL_MS,
   BUSY_INTERVAL_MS,
@@ -75,7 +75,7 @@ import {
   failoverStepOf,
   isFailoverStep,
   mayOvertake,
-  planKeyOf,
+  planFingerprintOf,
   stopsServer,
   workToWatch,
 } from "./running-plans.ts";
@@ -298,8 +298,8 @@ export class MemberLoop {
     const { state } = consensus;
     const [previous, connectivity, primarySummary] = [
       this.#lastConsensus,
-      connectivityKeyOf(consensus),
-      primaryKeyOf(this.#primary(), selfId),
+      connectivityFingerprintOf(consensus),
+      primaryStatusFingerprintOf(this.#primary(), selfId),
     ];
     const hasIdleEnded = this.#idleWatch.recordOtherMembers(consensus, clock.nowMs());
     const isSameState = previous !== null && !this.#idleWatch.isEvent(previous.state, state, clock.nowMs());
@@ -312,7 +312,7 @@ export class MemberLoop {
     )
       return;
     this.#idleWatch.recordEvent(clock.nowMs());
-    if (failoverStepOf(state) !== failoverStepOf(previous?.state) && this.#actOnLastView()) return;
+    if (failoverStepOf(state) !== failoverStepOf(previous?.state) && this.#startFailoverStepEarly()) return;
     const isUninvolved =
       connectivity === previous?.connectivityKey && canPostponeCheck(this.#status, state, previous.state);
     const isEarlyInWritePause = this.#writePauseWatch.hasJustStarted(state, this.#primary(), clock.nowMs());
@@ -326,7 +326,7 @@ export class MemberLoop {
    * guarantee depends on the age of the check.
    * @returns whether a plan was started.
    */
-  #actOnLastView(): boolean {
+  #startFailoverStepEarly(): boolean {
     const { local, clock } = this.#options;
     if (local === null || this.#lastView?.postgres.kind !== "standby" || this.#runningPlan !== null)
       return false;
@@ -593,7 +593,7 @@ export class MemberLoop {
       isPrimaryRefusing: this.#primary()?.status.checks?.refusal !== undefined,
       ...(consensus.state.reign?.primaryId === selfId && { primaryDisks: status.disks }),
     });
-    const delayedFailure = this.#retryBackoff.whyDelayed(planKeyOf(plan), nowMs);
+    const delayedFailure = this.#retryBackoff.whyDelayed(planFingerprintOf(plan), nowMs);
     const hasFatalError = plan.reason === "starting" && status.fatal !== undefined;
     const fatalErrorText = hasFatalError ? `PostgreSQL has ended with ${status.fatal}` : undefined;
     const whyShut = status.postgres.kind === "standby" ? status.postgres.whyShut : undefined;
@@ -693,7 +693,7 @@ export class MemberLoop {
       !mayOvertake(plan, this.#runningPlan.plan, this.#currentAction, waitedMs)
     )
       return BUSY_INTERVAL_MS;
-    const key = planKeyOf(plan);
+    const key = planFingerprintOf(plan);
     const delayMs = this.#retryBackoff.delayMs(key, this.#options.clock.nowMs());
     if (delayMs > 0) return Math.min(delayMs, paceMs);
     const promise = this.#perform(plan, key, local).finally(() => {
@@ -723,7 +723,7 @@ export class MemberLoop {
     this.#nextPlan ??= Promise.withResolvers();
     this.#loop.wake();
     const nextPlan = await this.#nextPlan.promise;
-    return planKeyOf(nextPlan) === key && this.#runningPlan?.plan === plan;
+    return planFingerprintOf(nextPlan) === key && this.#runningPlan?.plan === plan;
   }
 
   async #perform(plan: Plan, key: string, local: LocalPostgres): Promise<void> {

@@ -29,7 +29,7 @@ export class RetryBackoff {
 
   /**
    * Returns the milliseconds until a plan may be carried out again, or 0 if it may run now.
-   * @param key identifies the plan by its actions (`planKeyOf`).
+   * @param key identifies the plan by its actions (`planFingerprintOf`).
    */
   delayMs(key: string, nowMs: number): number {
     const failureDelayMs = Math.max(0, (this.#failures.get(key)?.untilMs ?? 0) - nowMs);

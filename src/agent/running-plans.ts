@@ -18,7 +18,7 @@ const SHUTDOWN_GRACE_MS = 300;
 /**
  * Returns a string that is equal for plans with the same actions, so that a repeated plan can be recognized.
  */
-export function planKeyOf({ actions }: Plan): string {
+export function planFingerprintOf({ actions }: Plan): string {
   return actions.length === 0 ? "" : JSON.stringify(actions);
 }
 

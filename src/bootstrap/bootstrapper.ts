@@ -21,9 +21,9 @@ import { decideInitialization } from "./decide-initialization.ts";
 import { ClusterInitializer } from "./first-start.ts";
 import { LinkResponder } from "./link-responder.ts";
 import { linkSecretHashOf } from "./link-secret-hash.ts";
-import type { Answer, HostSelfReport, HostState, Question } from "./presence.ts";
+import type { Answer, BootstrapRequest, HostSelfReport, HostState } from "./presence.ts";
 import { SharedSecretCipher } from "./sealed.ts";
-import { answerEncryptedQuestion, askMember, resolveAddresses } from "./sealed-questions.ts";
+import { answerBootstrapRequest, resolveAddresses, sendBootstrapRequest } from "./sealed-questions.ts";
 
 const ITERATION_INTERVAL_MS = 500;
 /**
@@ -42,8 +42,8 @@ type PlanPromise = ReturnType<BootstrapperOptions["readPlan"]>;
 
 export class Bootstrapper {
   readonly #options: BootstrapperOptions;
-  readonly #seal: SharedSecretCipher;
-  readonly #firstStart: ClusterInitializer;
+  readonly #cipher: SharedSecretCipher;
+  readonly #initializer: ClusterInitializer;
   readonly #linkResponder: LinkResponder;
   readonly #cachedPlans = new Map<SpecReadScope, { readonly read: PlanPromise; untilMs: number }>();
   readonly #stopping = new AbortController();
@@ -58,8 +58,8 @@ export class Bootstrapper {
 
   constructor(options: BootstrapperOptions) {
     this.#options = options;
-    this.#seal = new SharedSecretCipher(options.config.secret);
-    this.#firstStart = new ClusterInitializer(options);
+    this.#cipher = new SharedSecretCipher(options.config.secret);
+    this.#initializer = new ClusterInitializer(options);
     this.#linkResponder = new LinkResponder(options, () => this.waitsFor);
   }
 
@@ -82,8 +82,8 @@ export class Bootstrapper {
    * if the sender's secret is unknown.
    */
   async answer(sealedQuestion: string): Promise<string | null> {
-    const answer = await answerEncryptedQuestion(this.#seal, sealedQuestion, (question) =>
-      this.#answer(question),
+    const answer = await answerBootstrapRequest(this.#cipher, sealedQuestion, (question) =>
+      this.#answerDecrypted(question),
     );
     return answer ?? this.#linkResponder.answer(sealedQuestion, await this.#readPlan("links"));
   }
@@ -191,7 +191,7 @@ export class Bootstrapper {
     const { instance, name, address, config } = this.#options;
     const problems: string[] = [];
     for (const memberAddress of addresses) {
-      const result = await askMember(this.#seal, memberAddress, {
+      const result = await sendBootstrapRequest(this.#cipher, memberAddress, {
         kind: "join-token",
         instance,
         name,
@@ -237,7 +237,7 @@ export class Bootstrapper {
     });
     const step =
       readiness.kind === "initialize"
-        ? await this.#firstStart.advance(consensus, plan, await this.#presence(), hostAnswers)
+        ? await this.#initializer.advance(consensus, plan, await this.#buildSelfReport(), hostAnswers)
         : readiness;
     if (step?.kind === "wait") this.#reportWaitReason("founding.waits", step.why);
     if (step?.kind === "ask") this.#reportWaitReason("founding.needs-a-person", step.why);
@@ -254,7 +254,7 @@ export class Bootstrapper {
     if (!plan.ok) return this.#reportWaitReason("founding.needs-a-person", plan.error);
     const leader = raft.leaderId === null ? undefined : memberById(state, raft.leaderId);
     const presenceResult =
-      plan.value === null || leader === undefined ? null : await this.#fetchPresenceAt(leader.apiAddress);
+      plan.value === null || leader === undefined ? null : await this.#fetchSelfReportAt(leader.apiAddress);
     if (presenceResult?.ok !== true) this.#waitReason = null;
     else
       this.#reportWaitReason(
@@ -275,14 +275,14 @@ export class Bootstrapper {
   }
 
   async #askHost(address: string): Promise<HostAnswer> {
-    const presenceResult = await this.#fetchPresenceAt(address);
+    const presenceResult = await this.#fetchSelfReportAt(address);
     return presenceResult.ok
       ? { address, presence: presenceResult.value, problem: null }
       : { address, presence: null, problem: presenceResult.error };
   }
 
-  async #fetchPresenceAt(address: string): Promise<Result<HostSelfReport, string>> {
-    const answer = await askMember(this.#seal, address, { kind: "presence" });
+  async #fetchSelfReportAt(address: string): Promise<Result<HostSelfReport, string>> {
+    const answer = await sendBootstrapRequest(this.#cipher, address, { kind: "presence" });
     if (!answer.ok) return answer;
     if (answer.value.kind === "presence") return ok(answer.value.presence);
     return {
@@ -291,14 +291,14 @@ export class Bootstrapper {
     };
   }
 
-  async #answer(question: Question): Promise<Answer> {
+  async #answerDecrypted(question: BootstrapRequest): Promise<Answer> {
     if (question.kind === "link") return { kind: "refused", why: "[cluster] secret cannot link a site" };
     return question.kind === "presence"
-      ? { kind: "presence", presence: await this.#presence() }
+      ? { kind: "presence", presence: await this.#buildSelfReport() }
       : this.#issueJoinToken(question);
   }
 
-  async #presence(): Promise<HostSelfReport> {
+  async #buildSelfReport(): Promise<HostSelfReport> {
     const { instance, name, config } = this.#options;
     const member = this.#options.member();
     const isMember = member !== null && member !== "entering";
@@ -320,7 +320,7 @@ export class Bootstrapper {
   }
 
   async #issueJoinToken(newcomer: Newcomer): Promise<Answer> {
-    const presenceResult = await this.#fetchPresenceAt(newcomer.address);
+    const presenceResult = await this.#fetchSelfReportAt(newcomer.address);
     const member = this.#options.member();
     if (member === null || member === "entering")
       return { kind: "refused", why: `${this.#options.name} belongs to no cluster yet` };

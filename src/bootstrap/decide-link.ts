@@ -4,7 +4,7 @@
  */
 import { isSecretSpent } from "../cluster/site/shared-secret.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import type { LinkQuestion } from "./presence.ts";
+import type { LinkTokenRequest } from "./presence.ts";
 
 /** `later` means that this cluster has no primary yet, so the other site should ask again. */
 export type LinkStep =
@@ -19,7 +19,7 @@ const NEW_SECRET_ADVICE = "put a new secret into the spec files of both sites";
  */
 export function decideLink(
   state: ClusterState,
-  { from, fromId, to }: LinkQuestion,
+  { from, fromId, to }: LinkTokenRequest,
   sharedHash: string,
 ): LinkStep {
   const refused = (why: string) => ({ kind: "refused", why }) as const;

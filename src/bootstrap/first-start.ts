@@ -17,7 +17,7 @@ import type { HostAnswer } from "./decide-bootstrap.ts";
 import { decideFirstStart, type FirstStartStep } from "./decide-first-start.ts";
 import type { HostSelfReport } from "./presence.ts";
 import { SharedSecretCipher } from "./sealed.ts";
-import { askMember } from "./sealed-questions.ts";
+import { sendBootstrapRequest } from "./sealed-questions.ts";
 
 /**
  * The backoff after a refusal. Each refused request adds an entry to the audit trail, and may have started a
@@ -113,7 +113,7 @@ export class ClusterInitializer {
     term: number,
   ): Promise<BootstrapHold | null> {
     if (step.kind === "initialize") return this.#initialize(step.plan, attempt, state);
-    if (step.kind === "apply") return this.#apply(step.plan, state, term);
+    if (step.kind === "apply") return this.#applySpec(step.plan, state, term);
     const { plan, follow } = step;
     const hold = await ("site" in follow
       ? this.#followSite(plan, follow, attempt, state)
@@ -130,7 +130,7 @@ export class ClusterInitializer {
     return response.ok ? null : holdForRefusal(plan, "follow", response.error);
   }
 
-  async #apply(
+  async #applySpec(
     plan: ResolvedSiteSpec,
     { generation }: ClusterState,
     term: number,
@@ -175,7 +175,7 @@ export class ClusterInitializer {
     state: ClusterState,
   ): Promise<BootstrapHold | null> {
     const invitationResult =
-      attempt.invitation === null ? await this.#askForToken(follow, state) : ok(attempt.invitation);
+      attempt.invitation === null ? await this.#requestLinkToken(follow, state) : ok(attempt.invitation);
     if (!invitationResult.ok) return invitationResult.error;
     const response = await this.#options.asOwner("POST", "/v1/site/follow", invitationResult.value);
     // The token is reused after a failed test of the other site's servers, because each new token changes the
@@ -189,7 +189,7 @@ export class ClusterInitializer {
    * Asks the other site's hosts for a link token. They are asked one at a time, because each new token
    * invalidates the previous one.
    */
-  async #askForToken(
+  async #requestLinkToken(
     { site, hosts, secret }: FollowedSite,
     state: ClusterState,
   ): Promise<Result<LinkInvitation, BootstrapHold>> {
@@ -199,7 +199,7 @@ export class ClusterInitializer {
     for (const address of hosts) {
       const toId = this.#clusterIds.get(address) ?? null;
       const question = { kind: "link", from: state.name, fromId: state.clusterId, to: site, toId } as const;
-      const result = await askMember(seal, address, question, this.#options.siteRoute);
+      const result = await sendBootstrapRequest(seal, address, question, this.#options.siteRoute);
       const answer = result.ok ? result.value : null;
       if (answer?.kind === "link-token") return ok({ address, token: answer.token });
       if (answer?.kind === "link-later") this.#clusterIds.set(address, answer.clusterId);

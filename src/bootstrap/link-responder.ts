@@ -6,9 +6,9 @@ import type { Result } from "../base/result.ts";
 import type { BootstrapperOptions, ResolvedSiteSpec, SiteSecret } from "./bootstrapper-options.ts";
 import { decideLink } from "./decide-link.ts";
 import { linkSecretHashOf } from "./link-secret-hash.ts";
-import type { Answer, Question } from "./presence.ts";
+import type { Answer, BootstrapRequest } from "./presence.ts";
 import { SharedSecretCipher } from "./sealed.ts";
-import { answerEncryptedQuestion } from "./sealed-questions.ts";
+import { answerBootstrapRequest } from "./sealed-questions.ts";
 
 const TOKEN_TTL_SECONDS = 600;
 
@@ -41,18 +41,18 @@ export class LinkResponder {
     sealedQuestion: string,
     plan: Result<ResolvedSiteSpec | null, string>,
   ): Promise<string | null> {
-    if (!plan.ok) this.#log("founding.file-not-read", plan.error);
+    if (!plan.ok) this.#logIfChanged("founding.file-not-read", plan.error);
     for (const follower of (plan.ok && plan.value?.followers) || []) {
       const seal = new SharedSecretCipher(follower.secret, "link");
-      const answer = await answerEncryptedQuestion(seal, sealedQuestion, (question) =>
-        this.#answer(follower, question),
+      const answer = await answerBootstrapRequest(seal, sealedQuestion, (question) =>
+        this.#answerDecrypted(follower, question),
       );
       if (answer !== null) return answer;
     }
     return null;
   }
 
-  async #answer(follower: SiteSecret, question: Question): Promise<Answer> {
+  async #answerDecrypted(follower: SiteSecret, question: BootstrapRequest): Promise<Answer> {
     if (question.kind !== "link" || question.from !== follower.site)
       return this.#refuse(`its spec file has this secret only for a link with the site ${follower.site}`);
     const member = this.#options.member();
@@ -81,12 +81,12 @@ export class LinkResponder {
   }
 
   #refuse(why: string): Answer {
-    this.#log("founding.link-refused", why);
+    this.#logIfChanged("founding.link-refused", why);
     return { kind: "refused", why };
   }
 
   /** Logs a reason only when it changes, because the other site repeats its request until it gets a token. */
-  #log(event: string, why: string): void {
+  #logIfChanged(event: string, why: string): void {
     if (this.#lastLoggedReason !== why) this.#options.log.warn(event, { why });
     this.#lastLoggedReason = why;
   }

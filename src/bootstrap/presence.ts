@@ -32,7 +32,7 @@ export interface SpecFileStatus {
  * A request for a link token. A cluster without data sends it, encrypted with the secret of its `follow`
  * section. `from` and `fromId` identify that cluster, and `to` is the name of the site to follow.
  */
-export interface LinkQuestion {
+export interface LinkTokenRequest {
   readonly kind: "link";
   readonly from: string;
   readonly fromId: string;
@@ -62,8 +62,8 @@ export type HostState =
    */
   | { readonly kind: "member"; readonly clusterId: string; readonly isInitialized: boolean };
 
-export type Question =
-  | LinkQuestion
+export type BootstrapRequest =
+  | LinkTokenRequest
   | { readonly kind: "presence" }
   /** An empty host asks a member for a join token. `address` is the address of the empty host's API. */
   | {
@@ -88,7 +88,7 @@ export type Answer =
  * Parses a decrypted bootstrap request. It is validated because the sender knows the secret, but may run
  * another release.
  */
-export function parseQuestion(text: string): Result<Question, string> {
+export function parseBootstrapRequest(text: string): Result<BootstrapRequest, string> {
   const message = parseObject(text);
   if (message?.["kind"] === "presence") return ok({ kind: "presence" });
   const { kind, instance, name, address } = message ?? {};
@@ -107,11 +107,11 @@ export function parseAnswer(text: string): Result<Answer, string> {
   if (kind === "link-later" && isText(why) && (clusterId === null || isText(clusterId)))
     return ok({ kind, why, clusterId });
   if (kind === "refused" && isText(why)) return ok({ kind, why });
-  const presence = kind === "presence" ? parsePresence(message?.["presence"]) : null;
+  const presence = kind === "presence" ? parseSelfReport(message?.["presence"]) : null;
   return presence === null ? err("its release is incompatible") : ok({ kind: "presence", presence });
 }
 
-function parsePresence(value: unknown): HostSelfReport | null {
+function parseSelfReport(value: unknown): HostSelfReport | null {
   if (!isObject(value)) return null;
   const { instance, name, clusterName } = value;
   const standing = parseHostState(value["standing"]);

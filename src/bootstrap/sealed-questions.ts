@@ -8,31 +8,31 @@ import { messageOf } from "../base/message-of.ts";
 import { parseJsonObject } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { http, type Route } from "../system/http.ts";
-import { type Answer, parseAnswer, parseQuestion, type Question } from "./presence.ts";
+import { type Answer, type BootstrapRequest, parseAnswer, parseBootstrapRequest } from "./presence.ts";
 import type { SharedSecretCipher } from "./sealed.ts";
 
 const DEADLINE_MS = 5_000;
-const BOOTSTRAP_QUESTION_PATH = "/v1/members/meet";
+const BOOTSTRAP_REQUEST_PATH = "/v1/members/meet";
 /**
  * The additional authenticated data (AES-GCM) with which requests are encrypted. For an answer that data is
  * the encrypted request itself, so an answer is valid for only that request.
  */
-const QUESTION_CONTEXT = "question";
+const REQUEST_AUTHENTICATED_DATA = "question";
 
 /**
  * Sends an encrypted bootstrap request to another host, and decrypts the answer. The error says why there is
  * no answer, worded to follow the address in a sentence.
  * @param address the host:port of the other host's API.
  */
-export async function askMember(
+export async function sendBootstrapRequest(
   seal: SharedSecretCipher,
   address: string,
-  question: Question,
+  question: BootstrapRequest,
   route: Route = "direct",
 ): Promise<Result<Answer, string>> {
-  const sealedQuestion = seal.encrypt(JSON.stringify(question), QUESTION_CONTEXT);
+  const sealedQuestion = seal.encrypt(JSON.stringify(question), REQUEST_AUTHENTICATED_DATA);
   const response = await http({
-    url: `https://${address}${BOOTSTRAP_QUESTION_PATH}?question=${sealedQuestion}`,
+    url: `https://${address}${BOOTSTRAP_REQUEST_PATH}?question=${sealedQuestion}`,
     route,
     deadlineMs: DEADLINE_MS,
     // The encryption with the shared secret authenticates the answering host, so the TLS certificate is not
@@ -59,14 +59,14 @@ export async function askMember(
  * Decrypts a bootstrap request, and returns the encrypted answer. Returns null if the sender has another
  * secret.
  */
-export async function answerEncryptedQuestion(
+export async function answerBootstrapRequest(
   seal: SharedSecretCipher,
   sealedQuestion: string,
-  answer: (question: Question) => Promise<Answer>,
+  answer: (question: BootstrapRequest) => Promise<Answer>,
 ): Promise<string | null> {
-  const decrypted = seal.decrypt(sealedQuestion, QUESTION_CONTEXT);
+  const decrypted = seal.decrypt(sealedQuestion, REQUEST_AUTHENTICATED_DATA);
   if (decrypted === null) return null;
-  const question = parseQuestion(decrypted);
+  const question = parseBootstrapRequest(decrypted);
   const plainAnswer = question.ok
     ? await answer(question.value)
     : ({ kind: "refused", why: question.error } as const);

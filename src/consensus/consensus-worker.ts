@@ -316,11 +316,11 @@ export class ConsensusWorker {
       }
     }
     if (status.leaderId !== previousStatus.leaderId || status.term !== previousStatus.term) {
-      this.#snapshots.leaderChanged(status.leaderId, status.term);
+      this.#snapshots.onLeaderChanged(status.leaderId, status.term);
     }
     if (status.leaderId !== previousStatus.leaderId || status.role !== previousStatus.role) {
       this.#log.info("raft.role", { role: status.role, term: status.term, leaderId: status.leaderId });
-      this.#statusExchange.leaderChanged();
+      this.#statusExchange.onLeaderChanged();
       this.#tickTimer.sleep();
     }
     // A snapshot changes the state without applying any command, and waiting reads must see the new state.

@@ -67,7 +67,7 @@ export async function lockDataDirectory(options: DataLockOptions): Promise<Resul
   const untilMs = clock.nowMs() + STAND_IN_EXIT_MS_MAX;
   let signalledProcess: StartedProcess | null = null;
   while (!tryLock(file)) {
-    const holder: StartedProcess | null = signalledProcess ?? standInHoldingLock(path);
+    const holder: StartedProcess | null = signalledProcess ?? temporaryLockHolder(path);
     if (isStandIn || holder === null || clock.nowMs() >= untilMs) {
       closeSync(file);
       return err(`another guacamole process uses data-dir ${dataDir}: each member needs one of its own`);
@@ -89,7 +89,7 @@ export async function lockDataDirectory(options: DataLockOptions): Promise<Resul
  * Returns the process that holds the lock, if it is a member that the supervisor has started (a stand-in).
  * Returns null for any other holder, or if the holder has not written the lock file yet.
  */
-function standInHoldingLock(path: string): StartedProcess | null {
+function temporaryLockHolder(path: string): StartedProcess | null {
   let holder: Partial<LockHolder> | null;
   try {
     holder = parseJson(readFileSync(path, "utf8")) as Partial<LockHolder> | null;

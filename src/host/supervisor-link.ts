@@ -119,14 +119,14 @@ export class SupervisorLink implements SupervisorPort {
   /** Called whenever a status request (`look`) without options has been sent to the supervisor. */
   onStatusRequest: () => void = () => undefined;
   #connecting: Promise<SupervisorClient> | null = null;
-  readonly #release: SupervisorReplacer;
+  readonly #replacer: SupervisorReplacer;
 
   constructor(options: SupervisorLinkOptions) {
     this.#options = options;
     const { release, desiredSettings: wanted, start, clock, log } = options;
     const replace =
       start === null ? null : () => replaceSupervisorProcess(this.#howToStart(start, REPLACE_DEADLINE_MS));
-    this.#release = new SupervisorReplacer({ release, desiredSettings: wanted, replace, clock, log });
+    this.#replacer = new SupervisorReplacer({ release, desiredSettings: wanted, replace, clock, log });
   }
 
   async request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {
@@ -147,7 +147,7 @@ export class SupervisorLink implements SupervisorPort {
     const response = (await pendingResponse) as SupervisorResponse<Kind>;
     if (!response.ok && response.disks !== undefined) this.#stalledDisks = response.disks;
     if (!response.ok) return response;
-    this.#release.handleReport(response.look);
+    this.#replacer.handleReport(response.look);
     this.#options.onReport?.(response.look);
     this.#customTlsInUse = response.look.ownTls;
     this.supportsAddresses = response.look.dialled !== undefined;
@@ -160,7 +160,7 @@ export class SupervisorLink implements SupervisorPort {
 
   /** The supervisor's status. Null if no supervisor has answered yet. */
   get status(): SupervisorStatus | null {
-    return this.#release.status;
+    return this.#replacer.status;
   }
 
   /**
@@ -168,7 +168,7 @@ export class SupervisorLink implements SupervisorPort {
    * `MemberStatus.notInForce`.
    */
   get notInForce(): readonly string[] {
-    return this.#release.notInForce;
+    return this.#replacer.notInForce;
   }
 
   onEvent(listener: (event: SupervisorEvent) => void): () => void {
@@ -382,7 +382,7 @@ export class SupervisorLink implements SupervisorPort {
 
   async #findOrStart(): Promise<SupervisorClient> {
     const { socketPath, clock, start, log } = this.#options;
-    await this.#release.awaitReplacement();
+    await this.#replacer.awaitReplacement();
     const existing = await connectSupervisor({ socketPath, clock });
     if (existing.ok) return existing.value;
     if (start === null) throw new Error(existing.error);

@@ -59,7 +59,7 @@ export async function signRoleCertificate(
 ): Promise<Result<SignedRoleCertificate, string>> {
   const publicKey = await keyOfRequest(csrPem);
   if (!publicKey.ok) return publicKey;
-  const keyProblem = validateKey(publicKey.value.rawData);
+  const keyProblem = whyKeyIsRefused(publicKey.value.rawData);
   if (keyProblem !== null) return err(keyProblem);
   const issuer = new X509Certificate(authority.certificatePem);
   const serial = randomSerialNumber();
@@ -91,7 +91,7 @@ export async function signRoleCertificate(
   });
 }
 
-function validateKey(spki: ArrayBuffer): string | null {
+function whyKeyIsRefused(spki: ArrayBuffer): string | null {
   const key = createPublicKey({ key: Buffer.from(spki), format: "der", type: "spki" });
   const { modulusLength = 0, namedCurve } = key.asymmetricKeyDetails ?? {};
   switch (key.asymmetricKeyType) {

@@ -90,7 +90,7 @@ export class LedgerWriter {
   }
 
   start(): void {
-    const writers = Array.from({ length: this.#options.writers }, () => this.#write());
+    const writers = Array.from({ length: this.#options.writers }, () => this.#insertUntilStopped());
     this.#writersDone = Promise.all(writers);
   }
 
@@ -148,7 +148,7 @@ export class LedgerWriter {
     }, 0);
   }
 
-  async #write(): Promise<void> {
+  async #insertUntilStopped(): Promise<void> {
     const { clock, pauseMs } = this.#options;
     while (!this.#abort.signal.aborted) {
       const row = this.#nextRow++;

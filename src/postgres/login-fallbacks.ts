@@ -78,7 +78,7 @@ export class LoginFallbacks {
   #currentIndex = 0;
   /** PostgreSQL's error for each refused login. `refusal` is null if the error concerns only that login. */
   readonly #refusals = new Map<Login, { readonly why: string; readonly refusal: Refusal | null }>();
-  #triedFirstAtMs = Number.NEGATIVE_INFINITY;
+  #firstLoginTriedAtMs = Number.NEGATIVE_INFINITY;
   /** Set while every login is refused. Until `untilMs`, the error is thrown again without a new attempt. */
   #allRefused: {
     readonly error: AllLoginsRefused;
@@ -140,7 +140,7 @@ export class LoginFallbacks {
    */
   skipFirstLogin(): void {
     this.#currentIndex ||= 1;
-    this.#triedFirstAtMs = this.#clock.nowMs();
+    this.#firstLoginTriedAtMs = this.#clock.nowMs();
   }
 
   /** Checks whether a login that is preferred over `login` is known to work. */
@@ -159,8 +159,8 @@ export class LoginFallbacks {
     if (!needsSuperuser && this.#allRefused !== null && nowMs < this.#allRefused.untilMs)
       throw this.#allRefused.error;
     const retryMs = this.refusal === null ? PREFERRED_LOGIN_RETRY_MS : SERVER_REFUSAL_RETRY_MS;
-    const isFirstDue = needsSuperuser || nowMs - this.#triedFirstAtMs >= retryMs;
-    if (isFirstDue) this.#triedFirstAtMs = nowMs;
+    const isFirstDue = needsSuperuser || nowMs - this.#firstLoginTriedAtMs >= retryMs;
+    if (isFirstDue) this.#firstLoginTriedAtMs = nowMs;
     const startIndex = isFirstDue || this.#allRefused !== null ? 0 : this.#currentIndex;
     for (const login of LOGINS.slice(startIndex)) {
       if (needsSuperuser && login.user !== SUPERUSER) break;

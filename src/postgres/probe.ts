@@ -28,7 +28,7 @@ import type { ConnectionUsage } from "../cluster/status/connection-shortage.ts";
 import type { DatabaseList, DatabaseProblem } from "../cluster/status/database-problems.ts";
 import type { LockWait } from "../cluster/status/obstacles.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
-import { runPreparation } from "./backup/prepare.ts";
+import { runWalPreparation } from "./backup/prepare.ts";
 import { checkpointUntilShort } from "./checkpoint.ts";
 import {
   mayStayConnected,
@@ -396,7 +396,7 @@ export class Probe {
    * @returns null if there was nothing to do.
    */
   prepare(preparation: WalPreparation, deadlineMs: number, restorePoint?: string): Promise<WalEnd | null> {
-    return this.#inNewSession(deadlineMs, (sql) => runPreparation(sql, preparation, restorePoint));
+    return this.#inNewSession(deadlineMs, (sql) => runWalPreparation(sql, preparation, restorePoint));
   }
 
   /** Runs `work` as the superuser in a new session. Unlike `#runLongWork`, it interrupts no other work. */

@@ -61,7 +61,7 @@ function requestHashOf(body: FromBackupBody): string {
   return Bun.CryptoHasher.hash("sha256", JSON.stringify(body), "hex");
 }
 
-function requestHashIgnoringAnswer({ drill: _drill, confirm: _confirm, ...body }: FromBackupBody): string {
+function hashWithoutDrillAndConfirm({ drill: _drill, confirm: _confirm, ...body }: FromBackupBody): string {
   return requestHashOf(body);
 }
 
@@ -75,7 +75,7 @@ export class RecoveryFromBackup {
    * Set while the recovery waits for the operator to answer a prompt. The operator answers by repeating the
    * request, which is recognised by `key`: a hash of the request without `drill` and `confirm`.
    */
-  #question: { readonly key: string; readonly answer: (body: FromBackupBody) => void } | null = null;
+  #pendingPrompt: { readonly key: string; readonly answer: (body: FromBackupBody) => void } | null = null;
 
   constructor(options: MemberProcessOptions, host: FromBackupHost) {
     this.#options = options;
@@ -95,9 +95,9 @@ export class RecoveryFromBackup {
    */
   begin(body: FromBackupBody, target: ParsedTarget, canAsk: boolean): Result<FromBackupDocument, Refusal> {
     const key = requestHashOf(body);
-    if (this.#question?.key === requestHashIgnoringAnswer(body) && (body.drill === true || !canAsk)) {
-      this.#question.answer(body);
-      [this.#requestHash, this.#question] = [key, null];
+    if (this.#pendingPrompt?.key === hashWithoutDrillAndConfirm(body) && (body.drill === true || !canAsk)) {
+      this.#pendingPrompt.answer(body);
+      [this.#requestHash, this.#pendingPrompt] = [key, null];
       this.#reportProgress("creating the cluster");
     }
     if (this.#status !== null && this.#requestHash === key) return ok(this.#status);
@@ -133,9 +133,9 @@ export class RecoveryFromBackup {
     this.#status = { progress, failure: null, result: null };
   }
 
-  #ask(body: FromBackupBody, question: string): Promise<FromBackupBody> {
+  #promptOperator(body: FromBackupBody, question: string): Promise<FromBackupBody> {
     const { promise, resolve } = Promise.withResolvers<FromBackupBody>();
-    this.#question = { key: requestHashIgnoringAnswer(body), answer: resolve };
+    this.#pendingPrompt = { key: hashWithoutDrillAndConfirm(body), answer: resolve };
     this.#status = { progress: "waiting for an answer", failure: null, question, result: null };
     return promise;
   }
@@ -149,7 +149,7 @@ export class RecoveryFromBackup {
     const { enrolment, isMember, controlPlane: plane } = this.#host;
     if (!isMember() || enrolment.isBegun) {
       const onProgress = (clause: string) => this.#reportProgress(clause);
-      const ask = canAsk ? (question: string) => this.#ask(body, question) : null;
+      const ask = canAsk ? (question: string) => this.#promptOperator(body, question) : null;
       const enrolled = await enrolment.enrol({
         command: COMMAND,
         key,
@@ -162,10 +162,10 @@ export class RecoveryFromBackup {
     const runningMember = plane();
     if (runningMember === null)
       throw new RecoveryError("This member belongs to a cluster, and is starting.", "Try again in a moment.");
-    return this.#adopt(runningMember, body);
+    return this.#adoptRecoveredData(runningMember, body);
   }
 
-  async #adopt(
+  async #adoptRecoveredData(
     { supervisor, consensus, selfId }: RunningMember,
     body: FromBackupBody,
   ): Promise<NewClusterDocument> {

@@ -45,7 +45,7 @@ import {
 import { shouldUseSyncfs } from "../postgres/file-system-sync.ts";
 import { renderHba, renderIdent } from "../postgres/hba/render-hba.ts";
 import { testMajorVersion } from "../postgres/major-upgrade/try-major.ts";
-import { askLibraries, LIBRARIES_DEADLINE_MS } from "../postgres/parameters/ask-libraries.ts";
+import { LIBRARIES_DEADLINE_MS, lookUpExtensionParameters } from "../postgres/parameters/ask-libraries.ts";
 import {
   AutoConfWatch,
   removeFromAutoConf,
@@ -340,8 +340,11 @@ export class Configuration {
     const asksPassword = settings.asksPassword === true;
     const memberIds = asksPassword ? [] : settings.memberIds;
     if (!asksPassword) this.#tls.applyCustomTls(false);
-    this.#write(this.#paths.hbaFile, this.#renderHba());
-    this.#write(this.#paths.identFile, renderIdent(superuserSystemUsers, memberIds, access.inForce));
+    this.#writeManagedFile(this.#paths.hbaFile, this.#renderHba());
+    this.#writeManagedFile(
+      this.#paths.identFile,
+      renderIdent(superuserSystemUsers, memberIds, access.inForce),
+    );
     if (asksPassword) this.#tls.applyCustomTls(true);
     const configPaths = this.#configPaths();
     // The configuration includes these files, and every PostgreSQL process would log a missing one at each
@@ -349,7 +352,7 @@ export class Configuration {
     for (const file of [this.#paths.keptWalFile, this.#paths.walBuffersFile])
       if (!existsSync(file)) writeFileSync(file, "", { mode: 0o600 });
     if (settings.holdsWorkers === true) createDecoyLibrary(configPaths.configFile);
-    this.#write(this.#paths.configFile, renderPostgresqlConf(settings, configPaths));
+    this.#writeManagedFile(this.#paths.configFile, renderPostgresqlConf(settings, configPaths));
     this.#isWritten = true;
     // `postgresql.auto.conf` is not cleaned in a restored backup that is yet to be recovered, because it
     // contains the recovery target.
@@ -369,11 +372,11 @@ export class Configuration {
   #onBaseFileChanged(): void {
     const settings = this.settingsForFiles;
     if (settings === null) return;
-    this.#write(this.#paths.configFile, renderPostgresqlConf(settings, this.#configPaths()));
+    this.#writeManagedFile(this.#paths.configFile, renderPostgresqlConf(settings, this.#configPaths()));
     this.#options.reload();
   }
 
-  #write(file: string, text: string): void {
+  #writeManagedFile(file: string, text: string): void {
     if (!this.#files.write(file, text)) return;
     const name = basename(file);
     this.#rewrittenFiles.add(name);
@@ -575,7 +578,7 @@ export class Configuration {
     const result = await (settings === null ? testOnUnconfiguredHost(test) : testConfiguration(test));
     if (!result.ok) throw new RequestRefused("program-failed", result.error);
     if (names.length === 0) return {};
-    const answer = await askLibraries(test, names, signal);
+    const answer = await lookUpExtensionParameters(test, names, signal);
     if (!answer.ok) this.#options.log.warn("supervisor.libraries.unasked", { why: answer.error });
     return answer.ok ? { libraries: answer.value } : {};
   }

@@ -256,7 +256,7 @@ class DiskWork {
       memberGuard: this.#memberGuard,
     });
     this.#handOver = new SupervisorHandover(context.lock, clock);
-    this.#reportHandOverWhenGranted();
+    this.#notifyMainThreadOfHandover();
     // The socket file of a killed supervisor would prevent binding a new socket. Holding the lock proves that
     // nobody listens on the old one.
     this.removeSocket();
@@ -339,7 +339,7 @@ class DiskWork {
     this.#context.log.warn("supervisor.goes-on", {
       why: "the one that was to take its place did not come up",
     });
-    this.#reportHandOverWhenGranted();
+    this.#notifyMainThreadOfHandover();
     return this.removeSocket();
   }
 
@@ -360,7 +360,7 @@ class DiskWork {
     return null;
   }
 
-  #reportHandOverWhenGranted(): void {
+  #notifyMainThreadOfHandover(): void {
     void this.#handOver.granted.then(() => sendToMainThread({ kind: "granted" }));
   }
 

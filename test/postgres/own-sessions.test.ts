@@ -2,7 +2,7 @@
 import { beforeAll, expect, test } from "bun:test";
 import { readExistingServer } from "../../src/postgres/adopt/existing-server.ts";
 import { askPublisher } from "../../src/postgres/replication/ask-publisher.ts";
-import { askSource } from "../../src/postgres/replication/ask-source.ts";
+import { readCloneSourceFacts } from "../../src/postgres/replication/ask-source.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { describePrimary } from "../support/postgres/one-primary.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
@@ -74,7 +74,9 @@ describePrimary(
       run("postgres", "CREATE FUNCTION public.current_setting(text) RETURNS text RETURN 'forged'");
       run("postgres", "ALTER DATABASE postgres SET search_path = public, pg_catalog");
       const source = { ...paths, host: "127.0.0.1", port, applicationName: "clone", database: "postgres" };
-      expect(await askSource(binDirectory, source, AbortSignal.timeout(WAIT_MS_MAX))).toMatchObject({
+      expect(
+        await readCloneSourceFacts(binDirectory, source, AbortSignal.timeout(WAIT_MS_MAX)),
+      ).toMatchObject({
         value: { major: primary.installation.major },
       });
     });

@@ -112,7 +112,7 @@ export class Removal {
 
   async #runStep(store: MemberStore, step: RemovalStep, expiryId: string): Promise<RemovalStepResult | null> {
     const answer = await this.#options.ask(store.id, REMOVE_EXPIRED, { step, expiryId });
-    if (!answer.ok) this.#fail(store, answer.error);
+    if (!answer.ok) this.#recordFailure(store, answer.error);
     this.#isPostponed ||= answer.ok && answer.value.isPutOff === true;
     return answer.ok ? answer.value : null;
   }
@@ -122,10 +122,10 @@ export class Removal {
    * explains that.
    */
   #failIfUnexplained(store: MemberStore, why: string): void {
-    if (this.failures.length === 0 && !this.#isPostponed) this.#fail(store, why);
+    if (this.failures.length === 0 && !this.#isPostponed) this.#recordFailure(store, why);
   }
 
-  #fail({ member }: MemberStore, why: string): void {
+  #recordFailure({ member }: MemberStore, why: string): void {
     this.failures.push({
       why: `the removal failed on ${member} (${why})`,
       remedy: `On ${member}, let PostgreSQL's system user delete files in the backup storage. Then run 'guacamole backup expire'.`,

@@ -23,7 +23,7 @@ export interface WalRearchiverOptions extends ThisMember {
 export class WalRearchiver {
   readonly #options: WalRearchiverOptions;
   #lastRound: RearchiveRound | null = null;
-  #isOffering = false;
+  #isRearchiving = false;
 
   constructor(options: WalRearchiverOptions) {
     this.#options = options;
@@ -52,9 +52,9 @@ export class WalRearchiver {
     request: Omit<RequestOf<"offer-wal">, "wal">,
   ): Promise<boolean> {
     const { ask, clock, log } = this.#options;
-    const reason = this.#isOffering ? null : whyRearchive({ wal, why }, this.#lastRound, clock.nowMs());
+    const reason = this.#isRearchiving ? null : whyRearchive({ wal, why }, this.#lastRound, clock.nowMs());
     if (reason === null || holders.length === 0) return false;
-    this.#isOffering = true;
+    this.#isRearchiving = true;
     let mostInformative: Pick<RearchiveRound, "result" | "memberId"> = { result: "not-here", memberId: null };
     try {
       for (const memberId of holders) {
@@ -67,7 +67,7 @@ export class WalRearchiver {
       }
     } finally {
       this.#lastRound = { wal, why, ...mostInformative, atMs: clock.nowMs() };
-      this.#isOffering = false;
+      this.#isRearchiving = false;
     }
     log.info("archive.offered-again", { wal, why: reason, ...mostInformative });
     return mostInformative.result === "same";

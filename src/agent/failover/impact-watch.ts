@@ -9,9 +9,9 @@ import type { ImpactFacts } from "../../cluster/failover/impact-facts.ts";
 import type { FailbackWait } from "../../cluster/failover/placement.ts";
 import type { ClusterDecision } from "../../decision/cluster-decision.ts";
 import type { ClusterView, ImpactLookup } from "../../decision/cluster-view.ts";
-import { failbackImpactKey } from "../../decision/failover/decide-failback.ts";
-import { restartImpactKey } from "../../decision/failover/impact-checks.ts";
-import { historyImpactKey } from "../../decision/failover/record-losses.ts";
+import { dueFailbackCheckId } from "../../decision/failover/decide-failback.ts";
+import { restartLossCheckId } from "../../decision/failover/impact-checks.ts";
+import { dueLossCheckId } from "../../decision/failover/record-losses.ts";
 
 export interface ImpactWatchOptions {
   readonly clock: Clock;
@@ -41,8 +41,8 @@ export class ImpactWatch {
     wait: FailbackWait | null,
     wake: () => void,
   ): void {
-    const keyForRestart = decision.reason === "restart-pricing" ? restartImpactKey(view) : null;
-    const key = historyImpactKey(view) ?? keyForRestart ?? failbackImpactKey(view, wait);
+    const keyForRestart = decision.reason === "restart-pricing" ? restartLossCheckId(view) : null;
+    const key = dueLossCheckId(view) ?? keyForRestart ?? dueFailbackCheckId(view, wait);
     if (key === null || this.#isChecking) return;
     this.#isChecking = true;
     void this.#options.gatherImpactFacts(view).then((facts) => {

@@ -76,7 +76,7 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
       this.#isSkippingHistory &&= atMs < this.#startedAtMs;
       // An entry of the audit trail is logged only by the member that received the request.
       if (this.#isSkippingHistory || audit !== undefined) continue;
-      this.#log(lineOfEvent({ state, selfId }, event), atMs);
+      this.#logWithEventTime(lineOfEvent({ state, selfId }, event), atMs);
       if (name === "primary.promoted")
         this.#pendingPrimaryChangeLines.add(`${fields["epoch"]} downtime`).add(`${fields["epoch"]} losses`);
     }
@@ -85,7 +85,7 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
       const isKnown = { downtime: hasPhase(record, "writable"), losses: record.lost !== undefined };
       for (const part of ["downtime", "losses"] as const)
         if (isKnown[part] && this.#pendingPrimaryChangeLines.delete(`${record.nextEpoch} ${part}`))
-          this.#log(linesOfChange(state, record)[part], record.atMs);
+          this.#logWithEventTime(linesOfChange(state, record)[part], record.atMs);
     }
     this.#logLostMajority();
     if (this.#leaderless !== null) return LEADERLESS_POLL_MS;
@@ -108,14 +108,14 @@ export class EventLog extends LoopBase<EventLogOptions> implements SideLoop {
     if (this.#leaderless.isLogged || clock.nowMs() - this.#leaderless.sinceMs < WARNING_BEGINS_AFTER_MS)
       return;
     this.#leaderless.isLogged = true;
-    this.#log(lineOfLostMajority(snapshotOf(this.options)), clock.wallMs());
+    this.#logWithEventTime(lineOfLostMajority(snapshotOf(this.options)), clock.wallMs());
   }
 
   /**
    * Logs a line, and prefixes it with its time if the event is older than this process. A member that was
    * down receives the missed events when it is back, and they must not look like current events.
    */
-  #log(line: LogLine | null, atMs: number): void {
+  #logWithEventTime(line: LogLine | null, atMs: number): void {
     if (line === null) return;
     const { level, event, text, ...fields } = line;
     const at = new Date(atMs).toISOString();

@@ -96,7 +96,13 @@ export class CertificateAnnouncer {
         : inUse?.shown?.endsAtMs === shown.endsAtMs && isSameJson(inUse.shown.path, shown.path);
     const isLoadedByPoolers = isPresented || this.#isLoadedByPoolers();
     const step = decideCertificateRollover(
-      { recorded, isLoadedByPoolers: isLoadedByPoolers, needed, isPresented: isPresented, phase },
+      {
+        recordedTrust: recorded,
+        isLoadedByPoolers: isLoadedByPoolers,
+        neededTrust: needed,
+        isPresented: isPresented,
+        phase,
+      },
       clock.nowMs(),
     );
     [this.#step, this.record] = [step.reason === "settled" ? null : step, step.record];

@@ -28,7 +28,7 @@ const UNRECORDED_SKIPS_MAX = 1_000;
 export class EventQueue {
   readonly #self: ThisMember;
   readonly #receiverId: string;
-  readonly #wording: NotificationBuilder;
+  readonly #notificationBuilder: NotificationBuilder;
   /**
    * `#lastSentEventId` is the id of the last event that this member has sent. `#lastHandledEventId` is the id
    * of the last event that was sent or skipped.
@@ -41,7 +41,7 @@ export class EventQueue {
   constructor(self: ThisMember, receiverId: string, wording: NotificationBuilder) {
     this.#self = self;
     this.#receiverId = receiverId;
-    this.#wording = wording;
+    this.#notificationBuilder = wording;
   }
 
   /**
@@ -91,7 +91,7 @@ export class EventQueue {
       for (const event of events) {
         if (event.id > this.#lastHandledEventId + 1)
           return this.#lostEventsNotification(this.#lastHandledEventId + 1, event.id - 1);
-        if (this.#wording.isChosen(event))
+        if (this.#notificationBuilder.isChosen(event))
           return this.#pendingNotification(String(event.id), event, event.id);
         this.#lastHandledEventId = event.id;
       }
@@ -116,7 +116,11 @@ export class EventQueue {
   #pendingNotification(key: string, event: ClusterEvent, eventId: number): PendingNotification {
     const snapshot = snapshotOf(this.#self);
     return {
-      notification: this.#wording.notificationOf(`${snapshot.state.clusterId}_${key}`, snapshot, event),
+      notification: this.#notificationBuilder.notificationOf(
+        `${snapshot.state.clusterId}_${key}`,
+        snapshot,
+        event,
+      ),
       recordSent: async () => {
         this.#lastSentEventId = eventId;
         this.#lastHandledEventId = eventId;

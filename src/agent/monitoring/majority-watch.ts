@@ -26,7 +26,7 @@ interface SavedState {
 export interface MajorityWatchOptions extends ThisMember {
   readonly file: string;
   readonly receiverIds: readonly string[];
-  readonly wording: NotificationBuilder;
+  readonly notificationBuilder: NotificationBuilder;
 }
 
 const CHECK_INTERVAL_MS = 1_000;
@@ -60,7 +60,7 @@ export class MajorityWatch extends LoopBase<MajorityWatchOptions> implements Sid
     const { begun, ended, differsSinceMs } = decideWarnings({
       open: this.#saved.open,
       found: isLeaderless()
-        ? [leaderlessWarning(snapshot, this.options.wording.describeLostMajority(snapshot))]
+        ? [leaderlessWarning(snapshot, this.options.notificationBuilder.describeLostMajority(snapshot))]
         : [],
       isObservable: () => true,
       differsSinceMs: this.#differsSinceMs,
@@ -78,7 +78,7 @@ export class MajorityWatch extends LoopBase<MajorityWatchOptions> implements Sid
   }
 
   #enqueue(event: ClusterEvent, open: SavedState["open"]): void {
-    const { receiverIds, wording } = this.options;
+    const { receiverIds, notificationBuilder: wording } = this.options;
     const notification = wording.notificationOf(this.options.newId(), snapshotOf(this.options), event);
     const added = wording.isChosen(event)
       ? receiverIds.map((receiverId) => ({ receiverId, notification }))

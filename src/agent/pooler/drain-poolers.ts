@@ -76,7 +76,7 @@ export async function drainPoolers(
     const pause = stopId === undefined ? {} : { pause: { stopId, id, logIndex: consensus.appliedIndex } };
     const poolers = poolersOf(parts);
     const request = { memberId: selfId, withinMs, ...pause };
-    const answers = await Promise.all(poolers.map((each) => drainOne(parts, each, request)));
+    const answers = await Promise.all(poolers.map((each) => drainOnePooler(parts, each, request)));
     const blockers = answers.flatMap((each) => (each.ok ? each.value.running : []));
     if (blockers.length === 0 || stopId === undefined || !mayGiveUp) {
       const problems = answers.flatMap((each) => (each.ok ? [] : [each.error]));
@@ -103,7 +103,7 @@ function poolersOf({ consensus }: DrainDependencies): readonly MemberId[] {
 }
 
 /** Waits until no transaction runs through one pooler, or until the request's time is over. */
-async function drainOne(
+async function drainOnePooler(
   parts: DrainDependencies,
   poolerId: MemberId,
   request: DrainRequest,
@@ -111,7 +111,7 @@ async function drainOne(
   const { clock, log } = parts;
   const untilMs = clock.nowMs() + request.withinMs;
   const remainingMs = () => Math.max(0, Math.ceil(untilMs - clock.nowMs()));
-  const assignedAfter = (withinMs: number) => askPooler(parts, poolerId, { ...request, withinMs });
+  const assignedAfter = (withinMs: number) => requestDrain(parts, poolerId, { ...request, withinMs });
   for (;;) {
     let assigned = await assignedAfter(Math.min(IDLE_CHECK_INTERVAL_MS, remainingMs()));
     // A pooler that is slow to pause gets all of the remaining time.
@@ -139,7 +139,7 @@ async function drainOne(
  * Asks one pooler to drain, and returns the transactions that still run. A pooler that does not answer gives
  * an error but does not block the stop, because its host may be gone.
  */
-async function askPooler(
+async function requestDrain(
   { selfId, consensus, ask, clock }: DrainDependencies,
   poolerId: MemberId,
   request: DrainRequest,

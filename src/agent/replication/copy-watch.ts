@@ -68,7 +68,7 @@ export class CopyWatch {
   /** The last failure of each kind of copy from each source, with the most recent one at the end. */
   #failures: readonly (Omit<FailedCopy, "agoMs"> & { readonly atMs: number })[] = [];
   /** The epoch and the ID of the `member reinit` that the recorded failures belong to. */
-  #failuresKey = "";
+  #failuresEpochAndReinit = "";
   #view: MemberView | null = null;
   #hasCloned = false;
   #whyClonedAgain: string | null = null;
@@ -90,8 +90,8 @@ export class CopyWatch {
    */
   failures(view: Pick<MemberView, "state" | "selfId">, nowMs: number): readonly FailedCopy[] {
     const failuresKey = `${followedEpochStateOf(view.state)?.epoch} ${latestReinitOf(view)?.id}`;
-    if (failuresKey !== this.#failuresKey) this.#failures = [];
-    this.#failuresKey = failuresKey;
+    if (failuresKey !== this.#failuresEpochAndReinit) this.#failures = [];
+    this.#failuresEpochAndReinit = failuresKey;
     return this.#failures.map(({ atMs, ...failure }) => ({ ...failure, agoMs: nowMs - atMs }));
   }
 

@@ -18,7 +18,7 @@ interface StandbyObservation {
  * Asks the supervisor for a report about a standby at these positions. Resolves to the reason, as a string,
  * if the supervisor does not answer.
  */
-type AskForObstacle = (
+type RequestObstacleReport = (
   standsAt: NonNullable<SupervisorRequest<"look">["standsAt"]>,
 ) => Promise<SupervisorReport | string>;
 
@@ -39,7 +39,7 @@ export async function readReplayObstacle(
   { postgres, supervisor, isByFiles }: StandbyObservation,
   instance: string | null,
   stallWatch: ReplayStallWatch | undefined,
-  ask: AskForObstacle,
+  ask: RequestObstacleReport,
 ): Promise<ObstacleResult> {
   if (stallWatch === undefined || postgres.kind !== "standby") return NO_OBSTACLE;
   const { timeline, replayedLsn, late, isReplayingOwnWal, isPromoting } = postgres;

@@ -1,13 +1,13 @@
 import type { Lsn } from "../../base/lsn.ts";
 import type { MemberView } from "../../decision/member-view.ts";
-import { isAwaitedByCommits } from "../../decision/replication/blocked-replay.ts";
+import { areCommitsWaitingForSelf } from "../../decision/replication/blocked-replay.ts";
 
 /**
  * Measures for how long commits have been waiting for this standby, and for how long its replay has made no
  * progress.
  */
 export class ReplayWatch {
-  #awaitedSinceMs: number | null = null;
+  #commitsWaitingSinceMs: number | null = null;
   #replayedLsn: Lsn | null = null;
   #replayAdvancedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -19,11 +19,13 @@ export class ReplayWatch {
     const replayedLsn = view.postgres.kind === "standby" ? view.postgres.replayedLsn : null;
     if (replayedLsn !== this.#replayedLsn) this.#replayAdvancedAtMs = nowMs;
     this.#replayedLsn = replayedLsn;
-    this.#awaitedSinceMs = isAwaitedByCommits(view) ? (this.#awaitedSinceMs ?? nowMs) : null;
-    if (this.#awaitedSinceMs === null) return view;
+    this.#commitsWaitingSinceMs = areCommitsWaitingForSelf(view)
+      ? (this.#commitsWaitingSinceMs ?? nowMs)
+      : null;
+    if (this.#commitsWaitingSinceMs === null) return view;
     return {
       ...view,
-      awaitedByCommitsMs: nowMs - this.#awaitedSinceMs,
+      awaitedByCommitsMs: nowMs - this.#commitsWaitingSinceMs,
       replayStalledMs: nowMs - this.#replayAdvancedAtMs,
     };
   }

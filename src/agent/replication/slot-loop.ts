@@ -79,7 +79,7 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
     const primaryPositions = this.#primaryPositions();
     if (primaryPositions === undefined) return { until: () => this.#primaryPositions() !== undefined };
     const readViews = async () =>
-      this.#views(state, primaryPositions, await this.options.server.slots(names, DEADLINE_MS));
+      this.#slotPlanningInputs(state, primaryPositions, await this.options.server.slots(names, DEADLINE_MS));
     const before = await readViews();
     const [declaredView] = before;
     this.#lostSlotNames =
@@ -97,7 +97,7 @@ export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
   }
 
   /** Returns two views for `planSlots`: one of the declared slots, and one of the slots for members. */
-  #views(
+  #slotPlanningInputs(
     state: ClusterState,
     positions: SlotsView["positions"],
     observed: ObservedSlots,

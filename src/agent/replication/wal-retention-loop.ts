@@ -41,7 +41,8 @@ export interface WalRetentionLoopOptions extends ThisMember {
   };
 }
 
-type Adjustment = Pick<RetainedWal, "limitBytes" | "limitedBy"> & Pick<WalKeepDecision, "raisedBytes">;
+type WalKeepSizeAdjustment = Pick<RetainedWal, "limitBytes" | "limitedBy"> &
+  Pick<WalKeepDecision, "raisedBytes">;
 
 const MB = 2 ** 20;
 const INTERVAL_MS = 5_000;
@@ -84,7 +85,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
   /** True if the raised value was removed from the configuration files of a server that does not answer. */
   #isRaiseRemoved = false;
   /** True if `wal_keep_size` was lowered since the last checkpoint that this loop requested. */
-  #isLowered = false;
+  #isLoweredSinceCheckpoint = false;
   #isCheckpointing = false;
 
   onChange(): void {
@@ -114,7 +115,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
       ? Math.floor((this.#walNeeds?.endLsn ?? 0) / RECHECK_EVERY_BYTES)
       : null;
     const diskKey = [this.#lowDisk() !== undefined, this.#bytesToFree() > 0, step];
-    return [this.#mayAdjust(), instance, spec?.generation, ...needKey, ...diskKey].join();
+    return [this.#mayAdjustWalKeepSize(), instance, spec?.generation, ...needKey, ...diskKey].join();
   }
 
   /**
@@ -122,7 +123,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
    * primary until the next primary has its timeline, the loop does not disturb the promotion, unless the WAL
    * disk is low on space.
    */
-  #mayAdjust(): boolean {
+  #mayAdjustWalKeepSize(): boolean {
     const { reign, following } = this.options.consensus.state;
     const isSettled = following != null || (reign?.fence === null && reign.lineage !== null);
     const isDue = isSettled || this.#lowDisk() !== undefined;
@@ -165,7 +166,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
   }
 
   async iterate(): Promise<IterationPause> {
-    const settings = await this.#askSettings();
+    const settings = await this.#readWalKeepSettings();
     if (settings === null) {
       this.#status = null;
       return this.#freeSpaceWithoutServer();
@@ -203,8 +204,8 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
    * Reads the server's settings. Returns null if the server must not be queried at present, or if a full disk
    * may be the reason why it does not answer.
    */
-  async #askSettings(): Promise<WalKeepSettings | null> {
-    if (!this.#mayAdjust()) return null;
+  async #readWalKeepSettings(): Promise<WalKeepSettings | null> {
+    if (!this.#mayAdjustWalKeepSize()) return null;
     try {
       return await this.options.server.keepSettings(DEADLINE_MS);
     } catch (error) {
@@ -234,7 +235,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
     return INTERVAL_MS;
   }
 
-  async #adjustWalKeepSize(settings: WalKeepSettings): Promise<Adjustment> {
+  async #adjustWalKeepSize(settings: WalKeepSettings): Promise<WalKeepSizeAdjustment> {
     const { supervisor, consensus, selfId, clock, log } = this.options;
     const valuesInEffect = { raisedBytes: settings.raisedBytes, limitBytes: this.#walKeepSizeBytes };
     const answer = await supervisor.request({ kind: "describe-wal-room" });
@@ -268,8 +269,13 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
     if (isDone) this.#pendingWalKeepSize = null;
     else if (!(await this.#sendWalKeepSize(decision)))
       return { ...valuesInEffect, limitedBy: "configuration" };
-    this.#isLowered ||= (raisedBytes ?? 0) < (settings.raisedBytes ?? 0);
-    if (trimToBytes !== null && room.canTrim !== true && this.#isLowered && !this.#isCheckpointing)
+    this.#isLoweredSinceCheckpoint ||= (raisedBytes ?? 0) < (settings.raisedBytes ?? 0);
+    if (
+      trimToBytes !== null &&
+      room.canTrim !== true &&
+      this.#isLoweredSinceCheckpoint &&
+      !this.#isCheckpointing
+    )
       void this.driver.trackBackgroundWork(this.#checkpoint());
     return { raisedBytes, limitBytes, limitedBy: "disk" };
   }
@@ -295,7 +301,7 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
    */
   async #checkpoint(): Promise<void> {
     const { server, clock } = this.options;
-    [this.#isLowered, this.#isCheckpointing] = [false, true];
+    [this.#isLoweredSinceCheckpoint, this.#isCheckpointing] = [false, true];
     try {
       await clock.sleep(RELOAD_DELAY_MS);
       await server.checkpoint(CHECKPOINT_DEADLINE_MS);

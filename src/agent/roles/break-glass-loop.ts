@@ -160,7 +160,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
         await this.#listLocalAccess([]),
       );
       if (recordedIds.length > 0) await this.#listLocalAccess(recordedIds);
-      for (const change of changes) await this.#propose(change);
+      for (const change of changes) await this.#proposeLocalAccess(change);
     } catch (error) {
       log.warn("break-glass.local-not-noted", { error: String(error) });
     }
@@ -196,7 +196,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
   /**
    * Proposes a record of local access. The command's id is fixed, so a repeated command takes effect once.
    */
-  async #propose(change: Change): Promise<void> {
+  async #proposeLocalAccess(change: Change): Promise<void> {
     const { consensus, clock, log } = this.options;
     if (change.kind !== "note-local-access" || !isUnderstoodByAll(consensus.state, change)) return;
     const { id, what } = change.access;

@@ -167,7 +167,7 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
    */
   async #runTest(isForced: boolean, whyNotAsked: string | null): Promise<void> {
     const { ask, clock, consensus } = this.options;
-    const key = this.#storageKey();
+    const key = this.#storageFingerprint();
     let storage = this.#lastStorageTest;
     if (
       isForced ||
@@ -202,7 +202,7 @@ export class ReadinessTestLoop extends LoopBase<ReadinessTestLoopOptions> implem
   }
 
   /** Returns a hash that changes with anything that may change the location of either site's WAL archive. */
-  #storageKey(): string {
+  #storageFingerprint(): string {
     const { state, observations } = this.options.consensus;
     const hosts = state.members.map(({ id }) => {
       const observation = observations.get(id);

@@ -57,8 +57,8 @@ export class ConnectionShortageWatch extends LoopBase<ConnectionShortageWatchOpt
   readonly reports = () => ({ crowding: this.#shortages });
   /** The shortages on this primary. Null if there are none, or if this member is not the primary. */
   #shortages: ConnectionShortages | null = null;
-  #lastRewindClaim: { readonly claim: ConnectionNeed; readonly atMs: number } | null = null;
-  #lastRefused: { readonly member: string; readonly atMs: number } | null = null;
+  #lastRewindNeed: { readonly claim: ConnectionNeed; readonly atMs: number } | null = null;
+  #lastRefusedMember: { readonly member: string; readonly atMs: number } | null = null;
 
   onChange(): void {
     this.#capacityAwaitedByMembers();
@@ -73,8 +73,8 @@ export class ConnectionShortageWatch extends LoopBase<ConnectionShortageWatchOpt
     const { selfId, consensus, status, clock } = this.options;
     const isFull = status()?.checks?.refusal?.cause === "full";
     const member = memberRefusedForCapacity(consensus.state, consensus.observations, selfId, isFull);
-    if (member !== null) this.#lastRefused = { member, atMs: clock.nowMs() };
-    const last = this.#lastRefused;
+    if (member !== null) this.#lastRefusedMember = { member, atMs: clock.nowMs() };
+    const last = this.#lastRefusedMember;
     return last !== null && clock.nowMs() - last.atMs < REFUSAL_MEMORY_MS ? last.member : null;
   }
 
@@ -101,10 +101,10 @@ export class ConnectionShortageWatch extends LoopBase<ConnectionShortageWatchOpt
     const { selfId, consensus, clock } = this.options;
     const claims = connectionNeedsOn(consensus.state, consensus.observations, selfId);
     const claim = claims.find(({ of }) => of === "connection");
-    if (claim !== undefined) this.#lastRewindClaim = { claim, atMs: clock.nowMs() };
-    if (claim !== undefined || this.#lastRewindClaim === null) return claims;
-    return clock.nowMs() - this.#lastRewindClaim.atMs < REFUSAL_MEMORY_MS
-      ? [...claims, this.#lastRewindClaim.claim]
+    if (claim !== undefined) this.#lastRewindNeed = { claim, atMs: clock.nowMs() };
+    if (claim !== undefined || this.#lastRewindNeed === null) return claims;
+    return clock.nowMs() - this.#lastRewindNeed.atMs < REFUSAL_MEMORY_MS
+      ? [...claims, this.#lastRewindNeed.claim]
       : claims;
   }
 

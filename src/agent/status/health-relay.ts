@@ -51,10 +51,10 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     readonly state: ClusterState;
     readonly status: MemberStatus | null;
     readonly notice: HealthNotice;
-    readonly changeKey: string;
+    readonly fingerprint: string;
     readonly atMs: number;
   } | null = null;
-  #sentNotice: { readonly state: ClusterState; readonly changeKey: string; readonly atMs: number } | null =
+  #sentNotice: { readonly state: ClusterState; readonly fingerprint: string; readonly atMs: number } | null =
     null;
   #lastContactMs = Number.NEGATIVE_INFINITY;
   /** True if the next iteration comes within `NOTICE_INTERVAL_MS`. */
@@ -82,7 +82,7 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     this.#buildNotice(nowMs);
     const [built, sent] = [this.#builtNotice, this.#sentNotice];
     const isNew =
-      built?.state !== sent?.state || built?.changeKey !== sent?.changeKey || this.#isRefreshDue(nowMs);
+      built?.state !== sent?.state || built?.fingerprint !== sent?.fingerprint || this.#isRefreshDue(nowMs);
     if (
       isNew ||
       contactIntervalMs === NOTICE_INTERVAL_MS ||
@@ -117,13 +117,19 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     if (ageMs < NOTICE_INTERVAL_MS - 1 || !(this.#hasNoticeInputChanged || ageMs >= REFRESH_INTERVAL_MS))
       return;
     const [state, status, notice] = [this.options.state(), this.options.status(), this.options.health()];
-    this.#builtNotice = { state, status, notice, changeKey: changeKeyOf(notice.view, status), atMs: nowMs };
+    this.#builtNotice = {
+      state,
+      status,
+      notice,
+      fingerprint: noticeFingerprintOf(notice.view, status),
+      atMs: nowMs,
+    };
   }
 
   #sendNotice(nowMs: number, idleIntervalMs: number | undefined): void {
     const { supervisor, listener } = this.options;
     if (this.#builtNotice === null) return;
-    const { notice, state, changeKey } = this.#builtNotice;
+    const { notice, state, fingerprint: changeKey } = this.#builtNotice;
     const postgres = notice.view?.self?.postgres.kind;
     // On a busy host, a new member's first probes may time out before PostgreSQL answers. Until a probe
     // succeeds, the supervisor knows more than the member.
@@ -133,7 +139,8 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
     supervisor.shareHealth({ ...listener.place, program: process.execPath }, notice, idleIntervalMs);
     // A notice is not delivered while the ports are still being offered to the supervisor, so it must be sent
     // again.
-    this.#sentNotice = supervisor.livenessSource === "nothing" ? null : { state, changeKey, atMs: nowMs };
+    this.#sentNotice =
+      supervisor.livenessSource === "nothing" ? null : { state, fingerprint: changeKey, atMs: nowMs };
     this.#lastContactMs = nowMs;
   }
 }
@@ -143,7 +150,7 @@ export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoo
  * supervisor attributes a notice to the server that runs when the notice arrives. So each server needs a
  * notice of its own.
  */
-function changeKeyOf(view: HealthView | null, status: MemberStatus | null): string {
+function noticeFingerprintOf(view: HealthView | null, status: MemberStatus | null): string {
   const essentials = [{ ...view, state: null }, status?.instance, status?.postmasterState === "stopped"];
   return JSON.stringify(essentials).replace(VOLATILE_FIELDS, "");
 }

@@ -65,10 +65,11 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
     const { local } = this.options;
     if (local === null) return IDLE_FOREVER;
     if (this.#isPrimary()) return this.#watchPrimary(local);
-    const stream = this.#streamKey();
+    const stream = this.#streamingInstanceAndTimeline();
     const shouldReportHolder = stream !== null && this.#primaryReportsHolder();
     if (!shouldReportHolder || this.findings.holder === undefined) this.findings = {};
-    if (stream === null) return { until: () => this.#isPrimary() || this.#streamKey() !== null };
+    if (stream === null)
+      return { until: () => this.#isPrimary() || this.#streamingInstanceAndTimeline() !== null };
     if (stream !== this.#lastStream?.stream) {
       this.#lastStream = { stream, areSlotsClear: false };
       this.#idleSince = new Map();
@@ -79,7 +80,8 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
       this.#lastStream.areSlotsClear = holdingSlots.length === 0;
       this.findings = shouldReportHolder && holder !== null ? { holder } : {};
     }
-    const until = () => this.#streamKey() !== stream || this.#primaryReportsHolder() !== shouldReportHolder;
+    const until = () =>
+      this.#streamingInstanceAndTimeline() !== stream || this.#primaryReportsHolder() !== shouldReportHolder;
     return shouldReportHolder || !this.#lastStream.areSlotsClear
       ? { until, atMostMs: CHECK_INTERVAL_MS }
       : { until };
@@ -133,7 +135,7 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
    * standby that accepts sessions. A standby that does not stream sends no feedback, and may become primary
    * in a moment.
    */
-  #streamKey(): string | null {
+  #streamingInstanceAndTimeline(): string | null {
     const { postgres, instance } = this.options.status() ?? {};
     const isStreaming = postgres?.kind === "standby" && postgres.walReceiver?.status === "streaming";
     return isStreaming && acceptsSessions(postgres) ? `${instance} ${postgres.timeline}` : null;

@@ -7,7 +7,7 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 import { archiveChecksOf } from "./describe-restorable.ts";
 
-const code = "backup-key-missing";
+const WARNING_CODE = "backup-key-missing";
 const LOSS_SENTENCE = "If all hosts are lost, so are the cluster's settings, API tokens and CA.";
 
 export function describeMissingKey(snapshot: ClusterSnapshot): Warning[] {
@@ -17,7 +17,7 @@ export function describeMissingKey(snapshot: ClusterSnapshot): Warning[] {
   if (keyIds.length === 0)
     return [
       {
-        code,
+        code: WARNING_CODE,
         text: `Scheduled backups do not include guacamole's cluster state, because there is no key to encrypt it. ${LOSS_SENTENCE}`,
         hint: "Run 'guacamole backup key create FILE', and keep that file away from the hosts and the backups.",
       },
@@ -32,7 +32,7 @@ export function describeMissingKey(snapshot: ClusterSnapshot): Warning[] {
     return [];
   return [
     {
-      code,
+      code: WARNING_CODE,
       reporters: [],
       text: `The newest backup has no cluster state that a configured backup key can decrypt. ${LOSS_SENTENCE}`,
       hint: "Run 'guacamole backup create'. If the warning remains, check the log of the member that took the backup, and that pgBackRest's 'exclude' option does not skip the state file.",

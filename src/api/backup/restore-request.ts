@@ -66,7 +66,7 @@ export async function planRestore(
       `--timeline ${replacedHistory.timeline} restores this site's old timeline anyway. For what the other site wrote in that period, restore on that site.`,
     );
   const expected = restoreExpectationOf(snapshot.state, aim, (body.timeline ?? null) as TimelineId | null);
-  const standbys = hosts ?? (await standbysFor(ports, snapshot, body.member));
+  const standbys = hosts ?? (await standbysForRestore(ports, snapshot, body.member));
   const { member, source, backup } = await chooseBackupSource(ports, body, standbys, { aim, expected });
   const target = { kind: aim.kind, value: aim.value };
   const shorterFlag = body.acceptShorter === true ? ({ acceptsShorter: true } as const) : {};
@@ -128,7 +128,7 @@ export function parseRecoveryTarget(
 }
 
 /** Returns the named member, or else the standbys that can run a restore, best first. */
-async function standbysFor(
+async function standbysForRestore(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   name: string | undefined,

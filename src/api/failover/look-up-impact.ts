@@ -124,7 +124,7 @@ export async function announceUnattendedChanges(
   };
   if (state.spec.maintenance?.restartPending === true && before.spec.maintenance?.restartPending !== true)
     await addNotice("A restart in the maintenance window", "restart", "fails");
-  if (![null, failbackKeyOf(before)].includes(failbackKeyOf(state)))
+  if (![null, failbackFingerprintOf(before)].includes(failbackFingerprintOf(state)))
     await addNotice("A failback to the preferred zone", "switchover", "waits");
   return sentences;
 }
@@ -134,7 +134,7 @@ export async function announceUnattendedChanges(
  * zone.
  * @returns null if automatic failback is off.
  */
-function failbackKeyOf(state: ClusterState): string | null {
+function failbackFingerprintOf(state: ClusterState): string | null {
   const { preferredZone, returnAfterMs } = state.spec.placement ?? {};
   const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
   return returnAfterMs === undefined ? null : `${primary?.tags.zone === preferredZone} ${preferredZone}`;

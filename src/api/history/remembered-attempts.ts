@@ -31,20 +31,20 @@ const LOCAL_ENTRIES_MAX = 1000;
  * The member's log has all of them.
  */
 export class LocalAuditEntries {
-  readonly #attempts: LocalAuditEntry[] = [];
+  readonly #entries: LocalAuditEntry[] = [];
   #lastId = 0;
 
   add(attempt: Omit<LocalAuditEntry, "id">): LocalAuditEntry {
     // The id is based on the time, so that ids still increase after a restart.
     this.#lastId = Math.max(this.#lastId + 1, Math.floor(attempt.atMs));
     const remembered = { ...attempt, id: this.#lastId };
-    this.#attempts.push(remembered);
-    if (this.#attempts.length > LOCAL_ENTRIES_MAX) this.#attempts.shift();
+    this.#entries.push(remembered);
+    if (this.#entries.length > LOCAL_ENTRIES_MAX) this.#entries.shift();
     return remembered;
   }
 
   /** Returns the entries after `afterId`, oldest first. */
   after(afterId: number): readonly LocalAuditEntry[] {
-    return this.#attempts.filter(({ id }) => id > afterId);
+    return this.#entries.filter(({ id }) => id > afterId);
   }
 }

@@ -2,7 +2,7 @@ import { err, type Result } from "../../base/result.ts";
 import type { HostCall } from "../../cluster/host-call.ts";
 import type { HostMethod } from "../../cluster/host-calls.ts";
 import { JUDGE_ROLES } from "../../cluster/pooler/calls.ts";
-import type { RolesQuestion } from "../../cluster/pooler/refusals.ts";
+import type { RoleAccessRequest } from "../../cluster/pooler/refusals.ts";
 import { memberName } from "../../cluster/state.ts";
 import {
   adviceWithoutPrimary,
@@ -29,6 +29,6 @@ export async function askPrimary<Request, Answer>(
 }
 
 /** Asks the primary whether the poolers admit or refuse the given PostgreSQL roles. */
-export function askPoolerAdmission(ports: ApiPorts, snapshot: ClusterSnapshot, question: RolesQuestion) {
+export function askPoolerAdmission(ports: ApiPorts, snapshot: ClusterSnapshot, question: RoleAccessRequest) {
   return askPrimary(ports, snapshot, JUDGE_ROLES, question);
 }

@@ -149,7 +149,7 @@ async function checkedCommandOf(
     asked: caller.asked,
   };
   requireSupportedByAll(consensus.state, change);
-  await enforceRulesAboveFeatureLevel(consensus, command);
+  await enforceNewerRulesOnOlderCluster(consensus, command);
   return command;
 }
 
@@ -159,7 +159,7 @@ async function checkedCommandOf(
  * members' password (`password-unshared`).
  * @throws {ApiProblem} 409
  */
-async function enforceRulesAboveFeatureLevel(consensus: Consensus, command: Command): Promise<void> {
+async function enforceNewerRulesOnOlderCluster(consensus: Consensus, command: Command): Promise<void> {
   const findRefusal = () => {
     const { outcome } = apply({ ...consensus.state, featureLevel: OPERATION_CLAIMS_LEVEL }, command);
     if (outcome.ok) return null;

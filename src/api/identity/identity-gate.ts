@@ -11,7 +11,7 @@ import { callerByCertificate, type PresentedCertificate } from "./presented-cert
  * Authenticates callers by a token of an identity provider, or by a client certificate
  * (`roadmap/0014-identity.md`).
  */
-export class IdentityGate {
+export class IdentityAuthenticator {
   readonly #ports: ApiPorts;
   readonly keys: IssuerKeys;
   #lastProviders: readonly IdentityProvider[] = [];

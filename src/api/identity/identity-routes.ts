@@ -9,14 +9,14 @@ import {
   IdentitySchema,
   TokenExplanationSchema,
 } from "./identity-documents.ts";
-import type { IdentityGate } from "./identity-gate.ts";
+import type { IdentityAuthenticator } from "./identity-gate.ts";
 import { describeProvider, providersFrom } from "./identity-section.ts";
 
 /**
  * Builds the routes that show and set the identity providers whose tokens the API accepts
  * (`roadmap/0014-identity.md`).
  */
-export function identityRoutes(gate: IdentityGate) {
+export function identityRoutes(gate: IdentityAuthenticator) {
   return [
     read("GET /v1/access/identity-providers", {
       scope: "viewer",
@@ -68,7 +68,7 @@ export function identityRoutes(gate: IdentityGate) {
   ];
 }
 
-function describeIdentity({ ports, state }: ClusterCall, gate: IdentityGate): IdentityDocument {
+function describeIdentity({ ports, state }: ClusterCall, gate: IdentityAuthenticator): IdentityDocument {
   return {
     generation: state.generation,
     answeredBy: ports.name,

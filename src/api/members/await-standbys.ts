@@ -20,7 +20,7 @@ import { readSnapshot } from "../http/read-snapshot.ts";
  * until the time limit has passed.
  * @returns the snapshot of the cluster at that moment.
  */
-export async function awaitStandbys(
+export async function awaitReplacementStandbys(
   ports: ApiPorts,
   members: readonly Member[],
   isNeeded: (snapshot: ClusterSnapshot, member: Member) => boolean,

@@ -24,7 +24,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
 import { readSnapshot, requireFollowedEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
-import { awaitStandbys } from "./await-standbys.ts";
+import { awaitReplacementStandbys } from "./await-standbys.ts";
 import { describeMember } from "./describe-member.ts";
 import { MemberSchema } from "./member-documents.ts";
 import { MemberRestartRequestSchema, RestartRequestSchema } from "./restart-documents.ts";
@@ -185,7 +185,7 @@ async function planRestart(ports: ApiPorts, operationId: string, options: Restar
     timeoutSeconds = DEFAULT_TIMEOUT_SECONDS,
   } = options;
   const { members } = options;
-  const snapshot = await awaitStandbys(
+  const snapshot = await awaitReplacementStandbys(
     ports,
     allowStall ? [] : members,
     (current, member) => whyCommitsStallWithout(current, member) !== null,

@@ -13,7 +13,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { conflict } from "../http/problem.ts";
 import { readSnapshot, requireFollowedEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
-import { awaitStandbys } from "./await-standbys.ts";
+import { awaitReplacementStandbys } from "./await-standbys.ts";
 import { StopRequestSchema } from "./member-documents.ts";
 import { requireRole } from "./restart-routes.ts";
 
@@ -78,7 +78,7 @@ async function requireStoppable(ports: ApiPorts, member: Member): Promise<void> 
     );
   const reign = requireFollowedEpochState(readSnapshot(ports), "to stop");
   if (reign.primaryId === id && stopped === undefined) await awaitSwitchoverTarget(ports, "needed");
-  const snapshot = await awaitStandbys(
+  const snapshot = await awaitReplacementStandbys(
     ports,
     [member],
     (current) => standbyShortageWithout(current, id) !== null,

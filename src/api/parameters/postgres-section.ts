@@ -1,7 +1,7 @@
 /** Declares the spec's section `postgres`, which has PostgreSQL's parameters. */
 import { t } from "elysia";
 import { mapValues, ownProperty } from "../../base/records.ts";
-import { hasBothArchivers, withArchiveKept } from "../../cluster/parameters/keep-archive.ts";
+import { hasBothArchivers, withArchiveParametersRetained } from "../../cluster/parameters/keep-archive.ts";
 import { changedLayers, diffLayers, isSameParameters } from "../../cluster/parameters/parameters.ts";
 import { maskedSetting } from "../../cluster/spec/secrets.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
@@ -91,7 +91,9 @@ export const postgres = section("postgres", {
  * stops archiving.
  */
 export function withCurrentArchiving({ spec, members }: ClusterState, sent: ClusterSpec): ClusterSpec {
-  const target = withSections(sent, { postgres: withArchiveKept(spec.postgres, sent.postgres) });
+  const target = withSections(sent, {
+    postgres: withArchiveParametersRetained(spec.postgres, sent.postgres),
+  });
   const ids = members.map(({ id }) => id);
   if (hasBothArchivers(target.postgres, ids) && !hasBothArchivers(spec.postgres, ids))
     throw conflictingValueProblem(

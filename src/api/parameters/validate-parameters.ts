@@ -11,7 +11,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { didYouMean } from "../../base/nearest.ts";
 import { err } from "../../base/result.ts";
-import { whyMayReuseFormerArchive } from "../../cluster/major-upgrade/former-archives.ts";
+import { formerArchiveRiskOf } from "../../cluster/major-upgrade/former-archives.ts";
 import type { Member } from "../../cluster/member.ts";
 import { READ_SETTINGS, TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import {
@@ -154,7 +154,7 @@ function refusePreUpgradeArchive(
   { cluster, primary, standby, members }: ParameterLayersChange,
 ): void {
   for (const layer of [cluster, primary, standby, ...Object.values(members ?? {})]) {
-    const why = whyMayReuseFormerArchive(state, layer ?? {}, layer === cluster);
+    const why = formerArchiveRiskOf(state, layer ?? {}, layer === cluster);
     if (why === null) continue;
     throw new ApiProblem({
       status: 422,

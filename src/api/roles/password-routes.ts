@@ -11,7 +11,7 @@ import { isSameText } from "../http/text-signature.ts";
 import { prepareDeclaredChange } from "./declare.ts";
 import { describeDeclaration } from "./declared-routes.ts";
 import { ROLE_PARAM, RoleSchema } from "./role-documents.ts";
-import { requestedRoles } from "./role-requests.ts";
+import { roleSpecsFromRequests } from "./role-requests.ts";
 import { ROLES } from "./role-routes.ts";
 import { presentVerifiers } from "./same-password.ts";
 
@@ -80,7 +80,7 @@ export const passwordRoutes = [
       const isOtherPassword =
         saltOf(present) === saltOf(body.withPresentSalt) && !isSameText(present, body.withPresentSalt);
       const password = isOtherPassword ? body.verifier : body.withPresentSalt;
-      const roles = await requestedRoles(ports, caller, state, { [params.name]: { password } }, false);
+      const roles = await roleSpecsFromRequests(ports, caller, state, { [params.name]: { password } }, false);
       return prepareDeclaredChange(ports, snapshot, { roles });
     },
     show: (call) => describeDeclaration(call, ROLES, call.params.name),

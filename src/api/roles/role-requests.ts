@@ -29,7 +29,7 @@ import { presentVerifiers, reusableVerifier } from "./same-password.ts";
 
 type RoleFields = Omit<RoleSpec, "since">;
 
-export async function requestedRoles(
+export async function roleSpecsFromRequests(
   ports: ApiPorts,
   caller: Caller,
   state: ClusterState,

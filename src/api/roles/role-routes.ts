@@ -11,7 +11,7 @@ import {
   RolesRequestSchema,
   RolesSchema,
 } from "./role-documents.ts";
-import { requestedRoles } from "./role-requests.ts";
+import { roleSpecsFromRequests } from "./role-requests.ts";
 
 const SCHEMAS = {
   request: RoleRequestSchema,
@@ -53,7 +53,7 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
     ],
   },
   dropDescription: "Drop the role once: a later role of this name stays. `state: absent` drops that one too",
-  specsOf: requestedRoles,
+  specsOf: roleSpecsFromRequests,
   describe: describeRole,
 };
 

@@ -106,7 +106,7 @@ async function changeRole(
   const { since: _, isTrusted: __, ...spec } = found;
   const after = await applyChange(spec);
   requireValidRole(caller, name, after);
-  return prepareDeclaredChange(ports, snapshot, { roles: { [name]: trustedIfAdmin(caller, after) } });
+  return prepareDeclaredChange(ports, snapshot, { roles: { [name]: markTrustedIfAdmin(caller, after) } });
 }
 
 async function rotate(
@@ -131,7 +131,7 @@ async function rotate(
   throw overlapActiveProblem(name, role);
 }
 
-function trustedIfAdmin(caller: Caller, role: RoleFields): RoleFields {
+function markTrustedIfAdmin(caller: Caller, role: RoleFields): RoleFields {
   return includesScope(caller.scopes, "admin") ? { ...role, isTrusted: true } : role;
 }
 

@@ -29,7 +29,7 @@ const CHECK_INTERVAL_MS = 100;
 
 export class AwaitedPort {
   readonly #claim: PortClaim;
-  readonly #open: () => Promise<Result<Closable, string>>;
+  readonly #openListener: () => Promise<Result<Closable, string>>;
   readonly #timer: Timer;
   #server: Closable | null = null;
   #problem: string | null = null;
@@ -38,7 +38,7 @@ export class AwaitedPort {
 
   constructor(claim: PortClaim, open: () => Promise<Result<Closable, string>>) {
     this.#claim = claim;
-    this.#open = open;
+    this.#openListener = open;
     this.#timer = setInterval(() => {
       this.#runningCheck ??= this.#check().finally(() => {
         this.#runningCheck = null;
@@ -69,7 +69,7 @@ export class AwaitedPort {
       this.#claim.onChange(false, null);
     }
     if (owner !== "theirs" && this.#server === null) {
-      const opened = await this.#open();
+      const opened = await this.#openListener();
       const problem = opened.ok ? null : opened.error;
       if (opened.ok) this.#server = opened.value;
       if (opened.ok || problem !== this.#problem) this.#claim.onChange(opened.ok, problem);

@@ -19,7 +19,7 @@ import type { Endpoint } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, invalidField, startingProblem, tlsRequired, toProblem } from "../http/problem.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
-import { IdentityGate } from "../identity/identity-gate.ts";
+import { IdentityAuthenticator } from "../identity/identity-gate.ts";
 import type { PresentedCertificate } from "../identity/presented-certificate.ts";
 import { TokenUseTracker } from "../identity/token-use.ts";
 import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
@@ -79,7 +79,7 @@ export interface Api {
 export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
   const tokenUse = new TokenUseTracker(ports);
   const auditor = new RequestAuditor(ports);
-  const gate = new IdentityGate(ports);
+  const gate = new IdentityAuthenticator(ports);
   const tickets = new TicketAuthenticator(ports);
   const observer = new HealthObserver(ports);
   const documentedEndpoints = endpointsOf({ tokenUse, auditor, gate, tickets, observer });

@@ -22,7 +22,7 @@ import { auditRoutes } from "../history/audit-routes.ts";
 import { historyRoutes } from "../history/history-routes.ts";
 import { authorityRoutes } from "../identity/authority-routes.ts";
 import { clientCertificateRoutes } from "../identity/client-certificate-routes.ts";
-import type { IdentityGate } from "../identity/identity-gate.ts";
+import type { IdentityAuthenticator } from "../identity/identity-gate.ts";
 import { identityRoutes } from "../identity/identity-routes.ts";
 import { tokenRoutes } from "../identity/token-routes.ts";
 import type { TokenUseTracker } from "../identity/token-use.ts";
@@ -74,7 +74,7 @@ import { swaggerRoutes } from "./swagger-routes.ts";
 export interface Services {
   readonly tokenUse: TokenUseTracker;
   readonly auditor: RequestAuditor;
-  readonly gate: IdentityGate;
+  readonly gate: IdentityAuthenticator;
   readonly tickets: TicketAuthenticator;
   readonly observer: HealthObserver;
 }

@@ -69,7 +69,7 @@ export const handoverRoutes = [
         slots: [...slotTransfer.carried],
         notices: [
           ...notices,
-          ...specNotices(snapshot.state),
+          ...siteSpecificSpecNotices(snapshot.state),
           ...slotNotices(slotTransfer, isAbandoningSlots),
         ],
         readiness: describeReadinessTest(other.name, trial),
@@ -278,7 +278,7 @@ function slotNotices({ carried, awaited }: SlotTransfer, isAbandoningSlots: bool
   ];
 }
 
-function specNotices({ spec }: ClusterState): string[] {
+function siteSpecificSpecNotices({ spec }: ClusterState): string[] {
   const isLocalMember = (name: string) => !name.startsWith(OTHER_SITE_PREFIX);
   const rules = (spec.access?.hba ?? []).flatMap(({ members }, index) =>
     members?.some(isLocalMember) === true ? [index + 1] : [],

@@ -71,25 +71,25 @@ export class ApiClient {
 
   /** @throws {CliError} */
   post<T>(path: string, body: unknown, options: WriteOptions = {}): Promise<T> {
-    return this.#write("POST", path, body, options);
+    return this.#sendWriteRequest("POST", path, body, options);
   }
 
   /** @throws {CliError} */
   put<T>(path: string, body: unknown, options: WriteOptions = {}): Promise<T> {
-    return this.#write("PUT", path, body, options);
+    return this.#sendWriteRequest("PUT", path, body, options);
   }
 
   /** @throws {CliError} */
   patch<T>(path: string, body: unknown, options: WriteOptions = {}): Promise<T> {
-    return this.#write("PATCH", path, body, options);
+    return this.#sendWriteRequest("PATCH", path, body, options);
   }
 
   /** @throws {CliError} */
   delete<T>(path: string, options: WriteOptions = {}): Promise<T> {
-    return this.#write("DELETE", path, {}, options);
+    return this.#sendWriteRequest("DELETE", path, {}, options);
   }
 
-  async #write<T>(method: string, path: string, body: unknown, options: WriteOptions): Promise<T> {
+  async #sendWriteRequest<T>(method: string, path: string, body: unknown, options: WriteOptions): Promise<T> {
     const { reason = this.#connection.reason } = options;
     const { idempotencyKey, ifMatch, deadlineMs = WRITE_DEADLINE_MS } = options;
     const answer = await this.#send(method, path, {

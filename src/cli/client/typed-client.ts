@@ -46,13 +46,13 @@ interface WriteFields {
  * the endpoint takes no key, a retry could take effect twice, for example by creating a second token, so the
  * caller has to pass `takesKey: false`.
  */
-type KeyOption<TakesKey> = TakesKey extends true
+type IdempotencyKeyOption<TakesKey> = TakesKey extends true
   ? { readonly takesKey?: never }
   : { readonly takesKey: false };
 
 type Request<M extends Method, C extends Contract> = RequestInputs<C> & {
   readonly deadlineMs?: number;
-} & (M extends "GET" ? unknown : WriteFields & KeyOption<C["takesKey"]>);
+} & (M extends "GET" ? unknown : WriteFields & IdempotencyKeyOption<C["takesKey"]>);
 
 /** The arguments after the path. The request may be omitted if it has no required field. */
 type Arguments<M extends Method, P extends string, R = Request<M, ContractOf<M, P>>> = NoInfer<
@@ -85,7 +85,7 @@ export type ProtectionPrompt = (
 export class Client {
   /** The underlying HTTP client, for downloads, which have no types. */
   readonly transport: ApiClient;
-  readonly #newKey: () => string;
+  readonly #newIdempotencyKey: () => string;
   readonly #interrupted: AbortSignal | undefined;
   readonly #protectionPrompt: ProtectionPrompt | undefined;
 
@@ -102,7 +102,7 @@ export class Client {
     this.#protectionPrompt = protectionPrompt;
     this.#interrupted = interrupted;
     this.transport = transport;
-    this.#newKey = newKey;
+    this.#newIdempotencyKey = newKey;
   }
 
   get<P extends Path<"GET">>(path: P, ...request: Arguments<"GET", P>): Answer<"GET", P>;
@@ -112,28 +112,30 @@ export class Client {
 
   post<P extends Path<"POST">>(path: P, ...request: Arguments<"POST", P>): Answer<"POST", P>;
   post(path: string, request: AnyRequest = {}): Promise<unknown> {
-    return this.#write(request, (options) =>
+    return this.#sendWithPrompt(request, (options) =>
       this.transport.post(pathWithQueryOf(path, request), request.body ?? {}, options),
     );
   }
 
   put<P extends Path<"PUT">>(path: P, ...request: Arguments<"PUT", P>): Answer<"PUT", P>;
   put(path: string, request: AnyRequest = {}): Promise<unknown> {
-    return this.#write(request, (options) =>
+    return this.#sendWithPrompt(request, (options) =>
       this.transport.put(pathWithQueryOf(path, request), request.body ?? {}, options),
     );
   }
 
   patch<P extends Path<"PATCH">>(path: P, ...request: Arguments<"PATCH", P>): Answer<"PATCH", P>;
   patch(path: string, request: AnyRequest = {}): Promise<unknown> {
-    return this.#write(request, (options) =>
+    return this.#sendWithPrompt(request, (options) =>
       this.transport.patch(pathWithQueryOf(path, request), request.body ?? {}, options),
     );
   }
 
   delete<P extends Path<"DELETE">>(path: P, ...request: Arguments<"DELETE", P>): Answer<"DELETE", P>;
   delete(path: string, request: AnyRequest = {}): Promise<unknown> {
-    return this.#write(request, (options) => this.transport.delete(pathWithQueryOf(path, request), options));
+    return this.#sendWithPrompt(request, (options) =>
+      this.transport.delete(pathWithQueryOf(path, request), options),
+    );
   }
 
   /** Opens the stream of the events that follow the event with the id `after`. */
@@ -145,7 +147,7 @@ export class Client {
     return eventsIn((await this.transport.stream("/v1/events", signal, headers)).body);
   }
 
-  #write(request: AnyRequest, send: (options: WriteOptions) => Promise<unknown>): Promise<unknown> {
+  #sendWithPrompt(request: AnyRequest, send: (options: WriteOptions) => Promise<unknown>): Promise<unknown> {
     if (this.#protectionPrompt === undefined) return send(this.#optionsOf(request));
     return this.#protectionPrompt(
       (keepsProtections) => send({ ...this.#optionsOf(request), keepsProtections }),
@@ -156,7 +158,7 @@ export class Client {
   #optionsOf({ takesKey, ifMatch, reason, deadlineMs }: AnyRequest): WriteOptions {
     if (this.#interrupted?.aborted) throw new CliError(EXIT.refused, "Interrupted. Nothing was changed.");
     return {
-      idempotencyKey: takesKey === false ? undefined : this.#newKey(),
+      idempotencyKey: takesKey === false ? undefined : this.#newIdempotencyKey(),
       ifMatch: ifMatch === undefined ? undefined : `"${ifMatch}"`,
       reason,
       deadlineMs,

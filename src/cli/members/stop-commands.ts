@@ -25,7 +25,7 @@ export function memberStopCommand(ports: CliPorts) {
     .option(...DRY_RUN_OPTION)
     .option(...YES_OPTION)
     .addHelpText("after", '\nExample:\n  guacamole member stop m2 --reason "new disk"')
-    .action((name, options) => stop(ports, name, options));
+    .action((name, options) => stopMember(ports, name, options));
 }
 
 /** `guacamole member start` */
@@ -37,7 +37,7 @@ export function memberStartCommand(ports: CliPorts) {
     )
     .argument("<member>", "name of the member")
     .addHelpText("after", "\nExample:\n  guacamole member start m2")
-    .action((name, options) => start(ports, name, options));
+    .action((name, options) => startMember(ports, name, options));
 }
 
 /** `guacamole maintenance` */
@@ -65,7 +65,7 @@ function maintenanceOnCommand(ports: CliPorts) {
     .option(...DRY_RUN_OPTION)
     .option(...YES_OPTION)
     .addHelpText("after", '\nExample:\n  guacamole maintenance on m2 --reason "more memory"')
-    .action((name, options) => stop(ports, name, options, true));
+    .action((name, options) => stopMember(ports, name, options, true));
 }
 
 function maintenanceOffCommand(ports: CliPorts) {
@@ -76,10 +76,10 @@ function maintenanceOffCommand(ports: CliPorts) {
     )
     .argument("<member>", "name of the member")
     .addHelpText("after", "\nExample:\n  guacamole maintenance off m2")
-    .action((name, options) => start(ports, name, options));
+    .action((name, options) => startMember(ports, name, options));
 }
 
-async function stop(
+async function stopMember(
   ports: CliPorts,
   name: string,
   options: WaitOptions & {
@@ -100,7 +100,7 @@ async function stop(
   if (operation !== null) await followAndPrintOperation(ports, client, operation, options);
 }
 
-async function start(ports: CliPorts, name: string, options: WaitOptions): Promise<void> {
+async function startMember(ports: CliPorts, name: string, options: WaitOptions): Promise<void> {
   const client = await openClient(ports, options);
   const operation = await client.post("/v1/members/:name/start", { params: { name } });
   await followAndPrintOperation(ports, client, operation, options);

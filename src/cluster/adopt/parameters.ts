@@ -30,7 +30,7 @@ import {
  * The parameters whose changes this file does not list, because the plans for certificates, the replication
  * mode, delayed standbys and slots list them.
  */
-const REPORTED_BY_OTHER_PARTS: ReadonlySet<string> = new Set([
+const PARAMETERS_REPORTED_ELSEWHERE: ReadonlySet<string> = new Set([
   ...["ssl", "ssl_ca_file", "ssl_cert_file", "ssl_key_file", "ssl_crl_file", "ssl_crl_dir"],
   ...["synchronous_commit", "synchronous_standby_names", "recovery_min_apply_delay"],
   ...["hot_standby_feedback", "primary_slot_name", "sync_replication_slots", "synchronized_standby_slots"],
@@ -120,7 +120,8 @@ function parameterChangesOn(
     const value =
       valuesAfter[name] ??
       (role === "standby" && whyManagedByGuacamole(name) === null ? valueOn(primary.server, name) : null);
-    if (REPORTED_BY_OTHER_PARTS.has(name) || (value !== null && runsWith(server, name, value))) return [];
+    if (PARAMETERS_REPORTED_ELSEWHERE.has(name) || (value !== null && runsWith(server, name, value)))
+      return [];
     const before = valueOn(server, name) ?? "";
     if (before === (value ?? "")) return [];
     const why = whyChanged(name, configuredValues, role === "standby" && name in sharedValues);

@@ -26,7 +26,7 @@ const GUACAMOLE_MAP_NAME = /^guacamole(_members)?$/;
  */
 export function readRules({ hba, ident }: AccessFacts): Result<FoundRules, readonly string[]> {
   const rules = parseRuleFile(hba, parseHba);
-  const wasManagedByGuacamole = rules.ok && rules.value.some(isForMembers);
+  const wasManagedByGuacamole = rules.ok && rules.value.some(isForReplicationRole);
   const isGuacamoleEntry = ({ text }: RuleFileLine) =>
     wasManagedByGuacamole && GUACAMOLE_MAP_NAME.test(text.split(/\s/, 1)[0] ?? "");
   const maps = parseRuleFile(
@@ -35,14 +35,14 @@ export function readRules({ hba, ident }: AccessFacts): Result<FoundRules, reado
   );
   if (!rules.ok || !maps.ok) return err([...(rules.ok ? [] : rules.error), ...(maps.ok ? [] : maps.error)]);
   const isGuacamoleRule = (rule: HbaRule) =>
-    isForMembers(rule) ||
+    isForReplicationRole(rule) ||
     (wasManagedByGuacamole &&
       ([POOLER_ROLE, LINK_ROLE].includes(rule.users.join()) ||
         GUACAMOLE_MAP_NAME.test(rule.options?.["map"] ?? "")));
   return ok({ hba: rules.value.filter((rule) => !isGuacamoleRule(rule)), maps: maps.value });
 }
 
-function isForMembers({ users }: HbaRule): boolean {
+function isForReplicationRole({ users }: HbaRule): boolean {
   return [REPLICATION_ROLE, `${REPLICATION_ROLE},${LINK_ROLE}`].includes(users.join());
 }
 

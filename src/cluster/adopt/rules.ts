@@ -57,13 +57,13 @@ export function planRules(adoption: AdoptionInput): PlanPart {
         ...tlsRuleChanges(host),
       ]),
     ],
-    warnings: [...hosts.flatMap(editedFileWarnings), ...scopeWarnings(hba)],
+    warnings: [...hosts.flatMap(editedFileWarnings), ...adminScopeWarnings(hba)],
     obstacles: [...obstacles, ...specObstacles(state, access)],
     spec: (spec) => (isSameJson(accessInSpec, adoptedAccess) ? spec : { ...spec, access }),
   };
 }
 
-const keyOf = (rule: HbaRule) => renderRuleLine(rule);
+const ruleKeyOf = (rule: HbaRule) => renderRuleLine(rule);
 const displayedMapEntry = (entry: IdentMap) => collapseSpaces(renderIdentLine(entry));
 
 function mergeRules(primary: HostRules, standbys: readonly HostRules[]) {
@@ -126,12 +126,12 @@ function usesMap({ hba }: Pick<FoundRules, "hba">, { map }: IdentMap): boolean {
  * standby gets from the primary.
  */
 function compareRules(primary: readonly HbaRule[], standby: readonly HbaRule[]) {
-  const keys = primary.map(keyOf);
+  const keys = primary.map(ruleKeyOf);
   const sharedIndexes = new Set<number>();
   const extraRules: { readonly rule: HbaRule; readonly before: number }[] = [];
   let nextIndex = 0;
   for (const rule of standby) {
-    const at = keys.indexOf(keyOf(rule), nextIndex);
+    const at = keys.indexOf(ruleKeyOf(rule), nextIndex);
     if (at === -1) extraRules.push({ rule, before: nextIndex });
     else {
       sharedIndexes.add(at);
@@ -149,7 +149,7 @@ function replacedRuleChanges(
   accessInSpec: AccessSpec | undefined,
   { hba, identMaps = [] }: AccessSpec,
 ): PlannedChange[] {
-  const retainedKeys = new Set(hba.map(keyOf));
+  const retainedKeys = new Set(hba.map(ruleKeyOf));
   const change = {
     member: null,
     after: "gone",
@@ -157,7 +157,7 @@ function replacedRuleChanges(
   };
   return [
     ...(accessInSpec?.hba ?? [])
-      .filter((rule) => !retainedKeys.has(keyOf(rule)))
+      .filter((rule) => !retainedKeys.has(ruleKeyOf(rule)))
       .map((rule) => ({ ...change, subject: "rule", before: displayedRule(rule) })),
     ...(accessInSpec?.identMaps ?? [])
       .filter((entry) => !hasEntry(identMaps, entry))
@@ -224,7 +224,7 @@ function editedFileWarnings({ name, access: { hba, ident } }: HostRules): string
       ];
 }
 
-function scopeWarnings(hba: readonly HbaRule[]): string[] {
+function adminScopeWarnings(hba: readonly HbaRule[]): string[] {
   const methods = [...new Set(hba.filter(bypassesStoredPassword).map(({ method }) => method))];
   return methods.length === 0
     ? []

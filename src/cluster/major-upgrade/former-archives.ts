@@ -45,7 +45,7 @@ export function updatedFormerArchiveHashes(state: ClusterState, next: ParameterC
  * version, or null if it cannot.
  * @param isForAll true for the layer that applies to all members.
  */
-export function whyMayReuseFormerArchive(
+export function formerArchiveRiskOf(
   { formerArchives }: ClusterState,
   layer: ParameterChanges,
   isForAll: boolean,
@@ -74,7 +74,7 @@ export function unusedArchiveDirectoryOf(
     const directory = directoryOfMajor(currentDirectory, major, attempt);
     if (
       directory !== currentDirectory &&
-      whyMayReuseFormerArchive(state, directoryArchiveCommands(directory), true) === null
+      formerArchiveRiskOf(state, directoryArchiveCommands(directory), true) === null
     )
       return directory;
   }

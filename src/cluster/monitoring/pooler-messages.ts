@@ -10,10 +10,11 @@ import { MASK } from "../spec/secrets.ts";
  */
 const LINE_PREFIX = /^\d{4}-\d\d-\d\d [\d:.]+ \S+ \[\d+\] [A-Z]+ /;
 /** The description of a client or server connection: its id, its database and user, and its address. */
-const CONNECTION = /^([CS]-0x[0-9a-f]+: )(.*?)(@(?:unix(?:\(\d+\))?|\[[0-9a-f:.]+\]|[\d.]+):\d+ )/;
+const CONNECTION_DESCRIPTION =
+  /^([CS]-0x[0-9a-f]+: )(.*?)(@(?:unix(?:\(\d+\))?|\[[0-9a-f:.]+\]|[\d.]+):\d+ )/;
 
 /** PgBouncer's reasons for closing a connection or reporting an error. */
-const REASONS = [
+const KNOWN_REASONS = [
   "client (?:close request|unexpected eof|disconnect(?:ed)? (?:while|with|before) [a-z ]+$)|unclean server|idle server got dirty",
   "server (?:conn crashed\\?|idle timeout|lifetime over|shutting down|DNS lookup failed|login has been failing)",
   "(?:query_wait|query|client_idle|client_login|idle[_ ]transaction|cancel_wait|suspend)[_ ]timeout",
@@ -25,8 +26,8 @@ const REASONS = [
 /** Matches the start of a message, as far as it is known to be PgBouncer's own text. */
 const PGBOUNCER_TEXT = new RegExp(
   `^(?:${[
-    `(?:closing because|pooler error): (?:${REASONS})?`,
-    REASONS,
+    `(?:closing because|pooler error): (?:${KNOWN_REASONS})?`,
+    KNOWN_REASONS,
     "login attempt: |new connection to server(?: \\(from [\\w.:[\\]]+\\))?|SSL established: [\\w./=-]+",
     "server login failed: (?:FATAL|ERROR)?|(?:S: error in|error response from) auth_query|S: login failed|varcache_apply failed|TLS handshake error",
     "process up: PgBouncer [\\d.]+|listening on \\S+|cannot listen on \\S+|kernel file descriptor limit: [\\w (),;:-]+",
@@ -45,7 +46,7 @@ function maskLine(line: string): string {
   const prefix = LINE_PREFIX.exec(line)?.[0];
   if (prefix === undefined) return "";
   const [connection = "", id = "", names = "", address = ""] =
-    CONNECTION.exec(line.slice(prefix.length)) ?? [];
+    CONNECTION_DESCRIPTION.exec(line.slice(prefix.length)) ?? [];
   const age = AGE_SUFFIX.exec(line)?.[0] ?? "";
   const text = line.slice(prefix.length + connection.length, line.length - age.length);
   const knownText = PGBOUNCER_TEXT.exec(text)?.[0] ?? "";

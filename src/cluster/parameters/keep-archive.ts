@@ -18,7 +18,10 @@ type Layers = Readonly<Record<string, Parameters>>;
  * does not set them. A layer of `wanted` that sets `archive_command` or `archive_library` inherits neither of
  * these two.
  */
-export function withArchiveKept(current: PostgresSpec = {}, wanted: PostgresSpec = {}): PostgresSpec | null {
+export function withArchiveParametersRetained(
+  current: PostgresSpec = {},
+  wanted: PostgresSpec = {},
+): PostgresSpec | null {
   const { members: currentMembers = {}, ...currentShared } = current.parameters ?? {};
   const { members: wantedMembers = {}, ...wantedShared } = wanted.parameters ?? {};
   const shouldRetain = (name: string, layer: Parameters = {}) =>

@@ -3,7 +3,7 @@ import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { hostCall, parseUnchecked } from "../host-call.ts";
 import type { PooledTransaction, PoolerReport } from "./pooler.ts";
 import { PAUSE_TIMEOUT_MS_MAX } from "./pooler-spec.ts";
-import type { RoleAccessChange, RolesQuestion } from "./refusals.ts";
+import type { RoleAccessChange, RoleAccessRequest } from "./refusals.ts";
 import { DISCONNECT_WAIT_MS_MAX, type DisconnectResult } from "./renewal.ts";
 
 /** A primary's request that the poolers pause before it stops. */
@@ -66,7 +66,7 @@ export const DESCRIBE_POOLER = hostCall({
 export const JUDGE_ROLES = hostCall({
   method: "judge-roles",
   deadlineMs: 5_000,
-  request: parseUnchecked<RolesQuestion>,
+  request: parseUnchecked<RoleAccessRequest>,
   answer: parseUnchecked<readonly RoleAccessChange[]>,
   answerField: "roles",
 });

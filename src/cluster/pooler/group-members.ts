@@ -5,7 +5,7 @@
 import type { PooledRule, PoolerAccess } from "./pooler-access.ts";
 
 /** The groups whose members the rules depend on. */
-export interface GroupsQuestion {
+export interface GroupsRequest {
   readonly names: readonly string[];
   /** If true, each role with the same name as a database is a needed group too, as for `samerole`. */
   readonly ofDatabases: boolean;
@@ -26,12 +26,12 @@ export interface Group {
  * (`found`). A group that does not exist is missing from `found`.
  */
 export interface GroupMembers {
-  readonly asked: GroupsQuestion;
+  readonly asked: GroupsRequest;
   readonly found: readonly Group[];
 }
 
 /** Returns the groups that the rules depend on, or null if they depend on no group. */
-export function groupsIn(rules: readonly PooledRule[]): GroupsQuestion | null {
+export function groupsIn(rules: readonly PooledRule[]): GroupsRequest | null {
   const names = [...new Set(rules.flatMap(({ groups = [] }) => groups))].sort();
   const ofDatabases = rules.some(({ isSameRole }) => isSameRole === true);
   return names.length === 0 && !ofDatabases ? null : { names, ofDatabases };
@@ -41,7 +41,7 @@ export function groupsIn(rules: readonly PooledRule[]): GroupsQuestion | null {
  * Returns the groups that the rules for both servers of a pooler depend on, or null if they depend on no
  * group.
  */
-export function groupsOfAccess({ byGroups }: PoolerAccess): GroupsQuestion | null {
+export function groupsOfAccess({ byGroups }: PoolerAccess): GroupsRequest | null {
   return byGroups === undefined ? null : groupsIn([...byGroups.primaryRules, ...byGroups.standbyRules]);
 }
 

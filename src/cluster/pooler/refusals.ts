@@ -14,7 +14,7 @@ import { loginName } from "../roles/login-pair.ts";
 import type { PoolerSpec } from "./pooler-spec.ts";
 
 /** The attributes of an existing role that decide whether a pooler refuses it. */
-export interface JudgedRole
+export interface RoleLoginFacts
   extends Pick<ObservedRole, "login" | "connectionLimit" | "password" | "validUntil"> {
   readonly name: string;
   readonly isPowerful: boolean;
@@ -32,7 +32,7 @@ interface RefusalRule {
    */
   readonly sql: string;
   /** The same condition in TypeScript. @param now the current time, in the format of `validUntil`. */
-  readonly holds: (role: JudgedRole, now: string) => boolean;
+  readonly holds: (role: RoleLoginFacts, now: string) => boolean;
   /** The reason, as a clause that follows the word "because". */
   readonly because: string;
   /** Returns the remedy. @param role the role's name, quoted for a shell. */
@@ -122,7 +122,7 @@ export type Refusal = keyof typeof REFUSAL_RULES;
  * Returns why a pooler refuses the role, or null if the role may log in.
  * @param role null if no role of that name exists.
  */
-export function refusalOf(role: JudgedRole | null, now: string): Refusal | null {
+export function refusalOf(role: RoleLoginFacts | null, now: string): Refusal | null {
   if (role === null) return "missing";
   return (
     (Object.keys(REFUSAL_RULES) as Refusal[]).find((each) => REFUSAL_RULES[each].holds(role, now)) ?? null
@@ -164,7 +164,7 @@ export interface RoleAccess {
   /** The roles of which this role is a direct or indirect member. */
   readonly groups: readonly string[];
   /**
-   * Of the database names that clients ask for (`RolesQuestion.used`), those on which the role has no
+   * Of the database names that clients ask for (`RoleAccessRequest.used`), those on which the role has no
    * `CONNECT` privilege.
    */
   readonly closed: readonly string[];
@@ -186,7 +186,7 @@ export const PASSWORD_CHANGED = "password-changed";
 export const REFUSAL_REPORTED_MS = 600_000;
 
 /** The roles to evaluate, and a planned change to evaluate them against. */
-export interface RolesQuestion {
+export interface RoleAccessRequest {
   readonly names: readonly string[];
   /** The planned changes of declared roles and databases. If absent, no declaration changes. */
   readonly roles?: DeclaredChanges["roles"];

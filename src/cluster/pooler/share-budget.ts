@@ -86,7 +86,7 @@ const NEW_POOLS_EXPECTED = 2;
  */
 const TRANSACTIONS_FRACTION = 1 / 4;
 /** The connection budget counts as nearly used up when no more than this fraction of it is free. */
-const CROWDED_FREE_FRACTION = 1 / 10;
+const NEARLY_USED_FREE_FRACTION = 1 / 10;
 
 export function shareBudget(server: ServerDemand, poolSize: number): BudgetShare {
   const { own, available } = server;
@@ -107,7 +107,7 @@ export function shareBudget(server: ServerDemand, poolSize: number): BudgetShare
     isSession ? !admitsSessions : held < poolSize,
   );
   const waiting = sum(poolsShortOfBudget, (pool) => pool.waiting);
-  const isCrowded = waiting > 0 || free <= available * CROWDED_FREE_FRACTION;
+  const isCrowded = waiting > 0 || free <= available * NEARLY_USED_FREE_FRACTION;
   const hasLeftovers = isCrowded && own.some(({ hasClients, held }) => !hasClients && held > 0);
   // A pool with a waiting client and no connection gets one connection, even beyond the budget.
   const held = sum(own, (pool) => Math.max(pool.held, Math.min(1, pool.waiting)));

@@ -18,7 +18,7 @@ import { admitOperation, refuseAsBlockedBy } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { closeOperation, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
-import { branchPointOf, type Link, NO_SITE_DECISIONS, nextSiteTerm, openOffer } from "./link.ts";
+import { branchPointOf, type Link, NO_SITE_DECISIONS, nextSiteTerm, unansweredOfferOf } from "./link.ts";
 import { withSpentSecrets } from "./shared-secret.ts";
 import { differingSiteDataOf } from "./site-major.ts";
 import {
@@ -371,7 +371,9 @@ export function recoverStandbyCluster(state: ClusterState, command: Command): Cl
   return {
     ...state,
     following: { ...next, endedEpoch: (next.epoch - 1) as Epoch, ending: following.ending },
-    ...(link == null || openOffer(link) === null ? {} : { link: { ...link, own: { ...link.own, refused } } }),
+    ...(link == null || unansweredOfferOf(link) === null
+      ? {}
+      : { link: { ...link, own: { ...link.own, refused } } }),
   };
 }
 

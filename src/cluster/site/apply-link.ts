@@ -34,7 +34,7 @@ import {
   type Link,
   NO_SITE_DECISIONS,
   nextSiteTerm,
-  openOffer,
+  unansweredOfferOf,
   withReport,
 } from "./link.ts";
 import { isSecretSpent, withSpentSecrets } from "./shared-secret.ts";
@@ -317,7 +317,7 @@ export function takeOffer(
   { term, epoch }: ChangeOf<"take-offer">,
 ): ApplyResult {
   const { link, following } = state;
-  const offer = link == null ? null : openOffer(link);
+  const offer = link == null ? null : unansweredOfferOf(link);
   if (link == null || offer?.term !== term) return refuse(state, "stale-operation");
   if (following?.epoch !== epoch || following.ending !== null) return refuse(state, "stale-epoch");
   const ownStanding = { ...link.own, tookAt: term, wasOffered: true, tookFrom: null };
@@ -338,7 +338,7 @@ export function refuseOffer(
   { term, why }: ChangeOf<"refuse-offer">,
 ): ApplyResult {
   const { link } = state;
-  if (link == null || openOffer(link)?.term !== term) return refuse(state, "stale-operation");
+  if (link == null || unansweredOfferOf(link)?.term !== term) return refuse(state, "stale-operation");
   return accept(
     { ...state, link: { ...link, own: { ...link.own, refused: term } } },
     event(command, "site.refusing", { site: link.other?.name ?? "", why }),

@@ -232,7 +232,7 @@ export function isOtherSiteNewerPrimary({ own, theirs, isFirst }: Link): boolean
 }
 
 /** Returns the other site's offer, if this site has neither accepted nor refused it. */
-export function openOffer({ own, theirs }: Link): HandoverOffer | null {
+export function unansweredOfferOf({ own, theirs }: Link): HandoverOffer | null {
   const { offer } = theirs;
   return offer !== null && offer.term > Math.max(own.tookAt, own.refused, theirs.tookAt) ? offer : null;
 }

@@ -87,7 +87,7 @@ export class SnapshotTraffic {
   /**
    * Abandons a download from another leader or term. It resumes only if the new leader offers the same file.
    */
-  leaderChanged(leaderId: MemberId | null, term: Term): void {
+  onLeaderChanged(leaderId: MemberId | null, term: Term): void {
     this.#download.abandonUnlessOfferedBy(leaderId, term);
   }
 

@@ -133,7 +133,7 @@ export class StatusExchange {
   }
 
   /** Must be called when another member has become the leader, or the leader was lost. */
-  leaderChanged(): void {
+  onLeaderChanged(): void {
     this.board.setLeader(this.#ports.leaderId());
     this.#sentSignificantVersion = -1;
     this.sendStatus();

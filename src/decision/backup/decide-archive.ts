@@ -70,10 +70,10 @@ const REFUSALS_TO_ASSUME_ARCHIVED = 2;
  * working, or while more information is needed.
  */
 export function decideInheritedWalSteps(view: InheritedWalView): readonly InheritedWalStep[] {
-  return view.files.flatMap((file) => stepFor(file, view) ?? []);
+  return view.files.flatMap((file) => stepForWalFile(file, view) ?? []);
 }
 
-function stepFor(
+function stepForWalFile(
   { wal, isOffered, isDoubted }: InheritedWalFile,
   view: InheritedWalView,
 ): InheritedWalStep | null {

@@ -161,7 +161,11 @@ export function decideRetention(
   if (history === null || segmentBytes === undefined)
     retained.hold("held", clusterBackups, obstacle ?? NO_PRIMARY_HOLD);
   else {
-    cut = keepNeeded(view, { clusterBackups, answers: storageReports, history, segmentBytes }, retained);
+    cut = retainNeededBackups(
+      view,
+      { clusterBackups, answers: storageReports, history, segmentBytes },
+      retained,
+    );
     if (obstacle !== null) retained.hold("held", clusterBackups, obstacle);
   }
   const backups = allBackups.map((each): BackupRetentionVerdict => {
@@ -230,7 +234,7 @@ interface StorageFacts {
  * such as a flawed backup or a clock jump.
  * @returns the boundary below which WAL may be removed, or null if all WAL is retained.
  */
-function keepNeeded(
+function retainNeededBackups(
   view: RetentionView,
   facts: StorageFacts,
   retained: RetainedBackups,

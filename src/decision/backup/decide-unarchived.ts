@@ -31,7 +31,7 @@ const RETRY_INTERVAL_MS = 10_000;
  * archiving, or if the archive has just refused a file.
  */
 export function decideUnarchivedWalSteps(view: UnarchivedView): readonly UnarchivedStep[] {
-  const steps = view.files.flatMap((file) => stepFor(file, view) ?? []);
+  const steps = view.files.flatMap((file) => stepForWalFile(file, view) ?? []);
   // While one file waits for its retry, no file is archived, because the files after a gap in the archive are
   // of no use.
   const isWaitingForRetry = steps.some(
@@ -42,7 +42,7 @@ export function decideUnarchivedWalSteps(view: UnarchivedView): readonly Unarchi
   return isWaitingForRetry ? steps.filter(({ what }) => what !== "archive") : steps;
 }
 
-function stepFor(
+function stepForWalFile(
   { wal, timeline, endLsn }: UnarchivedWal["files"][number],
   { lineage, archive }: UnarchivedView,
 ): UnarchivedStep | null {

@@ -56,7 +56,7 @@ const MEGABYTE = 2 ** 20;
 export function decideHostOperationUpdate(view: HostOperationView): OperationCommand | null {
   const { operation, seenForMs, silentForMs } = view;
   const operationId = operation.id;
-  const update = updateOf(view) ?? updateWithoutReport(view);
+  const update = operationUpdateOf(view) ?? updateWithoutReport(view);
   if (update === null) return null;
   if ("status" in update) return { kind: "finish-operation", operationId, ...update };
   // No progress is recorded after a cancellation, nor for an open temporary copy, which has nothing new to
@@ -68,7 +68,7 @@ export function decideHostOperationUpdate(view: HostOperationView): OperationCom
   return isDue ? { kind: "progress-operation", operationId, ...update } : null;
 }
 
-function updateOf(view: HostOperationView): OperationUpdate | null {
+function operationUpdateOf(view: HostOperationView): OperationUpdate | null {
   const { operation, reign, featureLevel, backups, restore, rehearsal, searchOrCopy: lookBack } = view;
   if (backups?.begun?.operationId === operation.id) return updateFromBackup(backups, backups.begun);
   if (restore?.operationId === operation.id) return updateFromRestore(restore);

@@ -62,7 +62,7 @@ import {
 import { type Candidate, describePassedOver, ZONE_PREFERENCE_BACKLOG_BYTES_MAX } from "./candidate.ts";
 import { relateToHistory, type WalRelation } from "./lineage.ts";
 import { areEnoughPledged, isLeasedEpoch, mayLackCommits, needsLease } from "./quorum.ts";
-import { primaryAwaitedUntilMs, standbysAwaitedUntilMs } from "./recovering.ts";
+import { waitForPrimaryUntilMs, waitForStandbysUntilMs } from "./recovering.ts";
 import { isRestartFirst } from "./restart-first.ts";
 
 /** The chosen successor, or the reason why none can be chosen yet. */
@@ -150,7 +150,7 @@ export interface LossyPromotionOption {
  * - It has as much WAL as the old primary itself, which has stopped and pledged.
  * - The epoch had a lease, or an operator accepted a loss, and `loss` describes what may be lost.
  *
- * This also holds for a target that is not a synchronous standby (`namedNonParticipant`). It is considered only if
+ * This also holds for a target that is not a synchronous standby (`namedNonSyncTarget`). It is considered only if
  * it has the old primary's last record, or all WAL of the most advanced pledged member.
  */
 export function chooseSuccessor(view: ClusterView, reign: EpochState): Succession {
@@ -160,7 +160,7 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
   const participantIds = pledgeParticipantIds(view, reign);
   const quorumCandidates = [
     ...pledgedCandidates(view, reign, participantIds),
-    ...nonParticipantsWithStartWal(view, reign, participantIds),
+    ...nonSyncCandidatesWithStartWal(view, reign, participantIds),
   ];
   const pledgedIds = new Set(quorumCandidates.map(({ memberId }) => memberId));
   const shutdownPosition = cleanShutdownPosition(view, reign);
@@ -168,8 +168,8 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
     shutdownPosition !== null && hasWalUpTo(candidate, shutdownPosition);
   const nonParticipant =
     preferredIdOf(view, reign) === null
-      ? nonParticipantInPreferredZone(view, reign, quorumCandidates)
-      : namedNonParticipant(view, reign);
+      ? nonSyncCandidateInPreferredZone(view, reign, quorumCandidates)
+      : namedNonSyncTarget(view, reign);
   const isAlreadyIncluded = nonParticipant === null || pledgedIds.has(nonParticipant.memberId);
   const canNonParticipantWin =
     !isAlreadyIncluded &&
@@ -181,7 +181,7 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
   const fallbackCandidates =
     lossyPromotionOptionOf(ranked) !== null
       ? []
-      : [...pledgedCandidates(view, reign, nonParticipants(view, participantIds))].sort(byBestSuccessor);
+      : [...pledgedCandidates(view, reign, nonSyncMemberIds(view, participantIds))].sort(byBestSuccessor);
   const offerableCandidates = [...ranked, ...fallbackCandidates];
   const acceptedCandidate = offerableCandidates.find(
     (candidate) => candidate.isEligible && isLossAccepted(view.state, candidate, view.nowWallMs),
@@ -371,7 +371,7 @@ function isSwitchover({ fence }: EpochState): boolean {
  * It applies if the choice would otherwise rely on the old primary's position alone.
  */
 function awaitRecoveringStandbys(view: ClusterView, reign: EpochState): Succession | null {
-  const untilMs = standbysAwaitedUntilMs(view, reign);
+  const untilMs = waitForStandbysUntilMs(view, reign);
   return view.nowMs < untilMs ? { kind: "patience", reason: "standbys-recovering", untilMs } : null;
 }
 
@@ -385,7 +385,7 @@ function awaitOldPrimary(
   offer: LossyPromotionOption | null,
 ): Succession | null {
   if (!isSwitchover(reign) || !mayLackCommits(reign) || offer === null) return null;
-  const untilMs = primaryAwaitedUntilMs(view, reign);
+  const untilMs = waitForPrimaryUntilMs(view, reign);
   return view.nowMs < untilMs ? { kind: "undoing", untilMs, offer } : null;
 }
 
@@ -529,8 +529,8 @@ function decideGracePeriod(
     targetId != null &&
     // A primary that is to be restarted first has had its own grace period above.
     !(targetId === reign.primaryId && shouldRestartPrimaryFirst(view, reign)) &&
-    (isNonParticipantInEpoch(view, reign, targetId)
-      ? isNonParticipantAboutToPledge(view, reign, targetId)
+    (isNonSyncStandbyOfEpoch(view, reign, targetId)
+      ? isNonSyncStandbyAboutToPledge(view, reign, targetId)
       : pledgeParticipantIds(view, reign).includes(targetId) &&
         isAboutToPledge(view, targetId, pledgedIds)) &&
     view.observations.get(targetId)?.isConnected !== false;
@@ -571,7 +571,7 @@ function isAboutToPledge(view: ClusterView, id: MemberId, pledgedIds: ReadonlySe
   return !pledgedIds.has(id) && responsiveStandbyOf(view, id) !== null;
 }
 
-function isNonParticipantAboutToPledge(view: ClusterView, reign: EpochState, id: MemberId): boolean {
+function isNonSyncStandbyAboutToPledge(view: ClusterView, reign: EpochState, id: MemberId): boolean {
   const standby = responsiveStandbyOf(view, id);
   const pledgedEpoch = view.observations.get(id)?.status.promises.pledgedEpoch ?? 0;
   return standby !== null && (pledgedEpoch < reign.epoch || standby.walReceiver !== null);
@@ -657,9 +657,9 @@ function pledgeParticipantIds(view: ClusterView, reign: EpochState): readonly Me
  * standbys), has recorded this epoch on its disk, has pledged, and may be promoted. Its pledge is not among
  * those that end the epoch, but it can still be chosen if it has all WAL (`hasWalUpTo`).
  */
-function namedNonParticipant(view: ClusterView, reign: EpochState): Candidate | null {
+function namedNonSyncTarget(view: ClusterView, reign: EpochState): Candidate | null {
   const targetId = reign.fence?.preferredId ?? null;
-  if (targetId === null || !isNonParticipantInEpoch(view, reign, targetId)) return null;
+  if (targetId === null || !isNonSyncStandbyOfEpoch(view, reign, targetId)) return null;
   const [candidate = null] = pledgedCandidates(view, reign, [targetId]);
   return candidate?.isEligible === true && !candidate.isLeaving ? candidate : null;
 }
@@ -669,14 +669,14 @@ function namedNonParticipant(view: ClusterView, reign: EpochState): Candidate | 
  * `acrossZones`, the standbys in that zone are not synchronous while the primary is there. The choice does
  * not wait for their pledges.
  */
-function nonParticipantInPreferredZone(
+function nonSyncCandidateInPreferredZone(
   view: ClusterView,
   reign: EpochState,
   quorumCandidates: readonly Candidate[],
 ): Candidate | null {
   const ids = stayingDataMembers(view.state)
     .filter(
-      (member) => !isNeverSynchronous(view.state, member) && isNonParticipantInEpoch(view, reign, member.id),
+      (member) => !isNeverSynchronous(view.state, member) && isNonSyncStandbyOfEpoch(view, reign, member.id),
     )
     .map(({ id }) => id);
   // This standby may win by its WAL position alone, so it must have no known defect.
@@ -688,7 +688,7 @@ function nonParticipantInPreferredZone(
   return best;
 }
 
-function isNonParticipantInEpoch(view: ClusterView, reign: EpochState, id: MemberId): boolean {
+function isNonSyncStandbyOfEpoch(view: ClusterView, reign: EpochState, id: MemberId): boolean {
   // The member must have recorded this epoch. WAL that it receives with the settings of an earlier epoch is
   // taken for older than it is, so its position would prove nothing.
   const isFollowing = view.observations.get(id)?.status.promises.walEpoch === reign.epoch;
@@ -734,18 +734,18 @@ function hasEpochStartWal({ epoch, appointedAt, timelines }: EpochState, candida
  * with. They matter only while rules of an earlier epoch still apply. Usually this is the previous primary,
  * which may come back before the new synchronous standbys have caught up.
  */
-function nonParticipantsWithStartWal(
+function nonSyncCandidatesWithStartWal(
   view: ClusterView,
   reign: EpochState,
   participantIds: readonly MemberId[],
 ): readonly Candidate[] {
   if (!reign.inheritedRules.some(({ isOfBefore }) => isOfBefore === true)) return [];
-  return pledgedCandidates(view, reign, nonParticipants(view, participantIds)).filter((each) =>
+  return pledgedCandidates(view, reign, nonSyncMemberIds(view, participantIds)).filter((each) =>
     hasEpochStartWal(reign, each),
   );
 }
 
-function nonParticipants(view: ClusterView, participantIds: readonly MemberId[]): readonly MemberId[] {
+function nonSyncMemberIds(view: ClusterView, participantIds: readonly MemberId[]): readonly MemberId[] {
   return stayingDataMembers(view.state)
     .map(({ id }) => id)
     .filter((id) => !participantIds.includes(id));
@@ -897,10 +897,10 @@ function nextSyncStandbys(
  */
 function extraSyncStandbyIds(view: ClusterView, reign: EpochState, chosen: Candidate): readonly MemberId[] {
   const { state } = view;
-  const followerIds = nonParticipants(view, pledgeParticipantIds(view, reign)).filter((id) => {
+  const followerIds = nonSyncMemberIds(view, pledgeParticipantIds(view, reign)).filter((id) => {
     const member = memberById(state, id);
     return (
-      member !== undefined && !isNeverSynchronous(state, member) && isNonParticipantInEpoch(view, reign, id)
+      member !== undefined && !isNeverSynchronous(state, member) && isNonSyncStandbyOfEpoch(view, reign, id)
     );
   });
   return pledgedCandidates(view, reign, followerIds)

@@ -75,7 +75,7 @@ function cutOffMs(view: MemberView): number {
     (unwitnessedMs ?? 0) - timeouts.cutOffMs,
     // When voters come back, their ports open a while before they have elected a leader. So the timeout
     // starts only when refused connections stop proving that a failover is impossible.
-    failoverPossibleMs(view) - timeouts.cutOffMs,
+    sinceFailoverImpossibleMs(view) - timeouts.cutOffMs,
   );
 }
 
@@ -83,7 +83,7 @@ function cutOffMs(view: MemberView): number {
  * Returns the time since refused connections last showed that too few other voters run to form a majority.
  * Returns infinity if they never showed that.
  */
-function failoverPossibleMs({ otherVoters = [] }: MemberView): number {
+function sinceFailoverImpossibleMs({ otherVoters = [] }: MemberView): number {
   const majority = Math.floor((otherVoters.length + 1) / 2) + 1;
   const refusalsNeeded = Math.max(1, otherVoters.length - majority + 1);
   const agesMs = otherVoters.flatMap(({ refusedAgoMs }) => refusedAgoMs ?? []);

@@ -62,7 +62,7 @@ export function updateFailbackCandidates(view: ClusterView): readonly FailbackCa
   return failback.members
     .filter((member) => objectionTo(view, failback.reign, member, "return") === null)
     .map(({ id: memberId }) => {
-      const stage = epochAndInstanceKeyOf(view, memberId);
+      const stage = epochAndServerStartOf(view, memberId);
       return (
         candidateRecordOf(view, memberId) ?? {
           memberId,
@@ -75,13 +75,13 @@ export function updateFailbackCandidates(view: ClusterView): readonly FailbackCa
 }
 
 /** Returns a string that changes with the epoch and with each start of the member's PostgreSQL. */
-function epochAndInstanceKeyOf({ state, observations }: ClusterView, id: MemberId): string {
+function epochAndServerStartOf({ state, observations }: ClusterView, id: MemberId): string {
   return `${state.reign?.epoch} ${observations.get(id)?.status.instance}`;
 }
 
 function candidateRecordOf(view: ClusterView, id: MemberId): FailbackCandidate | undefined {
   return view.failbackCandidates?.find(
-    ({ memberId, stage }) => memberId === id && stage === epochAndInstanceKeyOf(view, id),
+    ({ memberId, stage }) => memberId === id && stage === epochAndServerStartOf(view, id),
   );
 }
 
@@ -123,14 +123,15 @@ export function whyNoFailback(view: ClusterView, otherwise: ClusterDecision): Fa
  * Returns an id for the lookup of unlogged tables, sessions and slots that the failback needs now. Returns
  * null if the failback is not due, or if the last lookup is recent enough.
  */
-export function failbackImpactKey(view: ClusterView, wait: FailbackWait | null): string | null {
-  if (wait === WAITING_FOR_IMPACT) return impactKeyOf(view);
-  return wait?.losses !== undefined && recentImpactFacts(view, impactKeyOf(view), IMPACT_RECHECK_MS) === null
-    ? impactKeyOf(view)
+export function dueFailbackCheckId(view: ClusterView, wait: FailbackWait | null): string | null {
+  if (wait === WAITING_FOR_IMPACT) return failbackCheckIdOf(view);
+  return wait?.losses !== undefined &&
+    recentImpactFacts(view, failbackCheckIdOf(view), IMPACT_RECHECK_MS) === null
+    ? failbackCheckIdOf(view)
     : null;
 }
 
-function impactKeyOf({ state }: ClusterView): string {
+function failbackCheckIdOf({ state }: ClusterView): string {
   return `return ${state.reign?.epoch}`;
 }
 
@@ -169,7 +170,7 @@ function targetOrWait(
     };
   // The last impact check is used however old it is, so that the warning stays while the maintenance window
   // is closed.
-  const facts = recentImpactFacts(view, impactKeyOf(view), Number.POSITIVE_INFINITY);
+  const facts = recentImpactFacts(view, failbackCheckIdOf(view), Number.POSITIVE_INFINITY);
   const losses = lossesOfSwitchover(view, target.id, facts ?? NO_IMPACT_FACTS, facts !== null);
   if (losses.length > 0)
     return { why: "the switchover could lose unlogged rows or replication slots", losses };
@@ -178,5 +179,7 @@ function targetOrWait(
     return { why: "the maintenance window is closed", untilMs: nextWindowStart(maintenance, nowWallMs) };
   const problem = whyNotRestartNow(view, reign, otherwise);
   if (problem !== null) return { why: problem };
-  return recentImpactFacts(view, impactKeyOf(view)) === null ? WAITING_FOR_IMPACT : { targetId: target.id };
+  return recentImpactFacts(view, failbackCheckIdOf(view)) === null
+    ? WAITING_FOR_IMPACT
+    : { targetId: target.id };
 }

@@ -6,7 +6,7 @@ import { type ClusterView, responsiveStandbyOf } from "../cluster-view.ts";
 import { effectiveDelayOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan } from "../plan.ts";
-import { isAwaitedByCommits } from "../replication/blocked-replay.ts";
+import { areCommitsWaitingForSelf } from "../replication/blocked-replay.ts";
 
 /**
  * The time limit for the fast shutdown of such a server. It is short because the shutdown may need the very
@@ -25,7 +25,7 @@ export function decideRefusingStandby(view: MemberView): Plan | null {
   if (refusal == null || isAppointed || !view.hasStandbySignal) return null;
   if (!isCuredByRestart(refusal) || refusal.forMs < REFUSAL_GRACE_MS || effectiveDelayOf(view) !== null)
     return null;
-  const isRestartNeeded = isAwaitedByCommits(view) || (view.fenceKnownMs ?? 0) >= REFUSAL_GRACE_MS;
+  const isRestartNeeded = areCommitsWaitingForSelf(view) || (view.fenceKnownMs ?? 0) >= REFUSAL_GRACE_MS;
   // A restart resumes a paused replay, and the pause may be all that preserves a dropped table.
   const isPaused = postgres.kind === "standby" && postgres.isPaused === true;
   // A standby that has only lost its Unix socket still acknowledges commits, and it may fail to start again.

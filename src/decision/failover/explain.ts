@@ -211,7 +211,7 @@ function explainSuccession(
   const epochEndsMs = needsLease(view.state)
     ? Math.max(detectionMs, electionMs + leaseMsOf(view.state))
     : detectionMs;
-  const replay = awaitedReplay(view, succession.memberId, succession.cohort);
+  const replay = replaysBeforeFirstCommit(view, succession.memberId, succession.cohort);
   return {
     outcome: "failover",
     successorId: succession.memberId,
@@ -230,7 +230,7 @@ function explainSuccession(
  * replay at the same time. The commit waits for the successor and for the k fastest standbys. With `degrade`
  * it waits only for the successor, because slow standbys are dropped.
  */
-export function awaitedReplay(
+export function replaysBeforeFirstCommit(
   view: ClusterView,
   successorId: MemberId,
   cohort: SyncStandbys,

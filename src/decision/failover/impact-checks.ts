@@ -31,7 +31,7 @@ export function recentImpactFacts(
  * Returns an id for the lookup of unlogged tables, sessions and slots that comes before the primary's step in
  * a rolling restart.
  */
-export function restartImpactKey({ state }: ClusterView): string {
+export function restartLossCheckId({ state }: ClusterView): string {
   return `restart ${state.restart?.operationId} ${state.reign?.epoch}`;
 }
 

@@ -20,7 +20,7 @@ import { streamingStandbysOf } from "../../cluster/status/writable.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
 import { type ClusterView, dataMembers, stayingDataMembers } from "../cluster-view.ts";
 import { chooseTarget, objectionTo, whyExcluded } from "./choose-target.ts";
-import { awaitedReplay, explainLoss, REPLAY_SHOWN_MS_MIN, usualFailoverMs } from "./explain.ts";
+import { explainLoss, REPLAY_SHOWN_MS_MIN, replaysBeforeFirstCommit, usualFailoverMs } from "./explain.ts";
 
 export interface PlannedChange {
   readonly kind: ChangeKind;
@@ -284,7 +284,7 @@ function switchoverDowntime(view: ClusterView, reign: EpochState, change: Planne
   const { failovers = [] } = view.state;
   const nextId = targetOf(view, reign, change);
   const cohort = { ...reign.cohort, standbyIds: reign.cohort.standbyIds.filter((id) => id !== nextId) };
-  const [slowest] = nextId === undefined ? [] : awaitedReplay(view, nextId, cohort);
+  const [slowest] = nextId === undefined ? [] : replaysBeforeFirstCommit(view, nextId, cohort);
   // A major upgrade is recorded as a switchover to the same member, and its downtime must not count.
   const measuredMs = failovers
     .filter(({ kind, from, to }) => kind === "switchover" && from !== to)

@@ -40,8 +40,8 @@ export function updatePrimariesSeen(
  * Returns an id for the lookup of unlogged tables and slots that is needed now to record a failover's losses,
  * or null if none is needed. A lookup that got no answer is repeated once its result is too old.
  */
-export function historyImpactKey(view: ClusterView): string | null {
-  const key = unrecordedLossesKey(view);
+export function dueLossCheckId(view: ClusterView): string | null {
+  const key = unrecordedLossCheckId(view);
   return key !== null && recentImpactFacts(view, key) === null ? key : null;
 }
 
@@ -49,7 +49,7 @@ export function historyImpactKey(view: ClusterView): string | null {
  * Returns an id for the lookup of the unlogged tables and slots that were lost at the start of the present
  * epoch, if those losses should be recorded and are not yet. Returns null otherwise.
  */
-function unrecordedLossesKey({ state, nowWallMs }: ClusterView): string | null {
+function unrecordedLossCheckId({ state, nowWallMs }: ClusterView): string | null {
   const { reign, featureLevel } = state;
   // A primary that kept running through a recovery of its Raft group was not restarted, so it has lost
   // nothing.
@@ -67,7 +67,7 @@ function unrecordedLossesKey({ state, nowWallMs }: ClusterView): string | null {
  * if the new primary has not answered yet.
  */
 export function decideRecordLosses(view: ClusterView): ClusterDecision | null {
-  const [key, { reign }] = [unrecordedLossesKey(view), view.state];
+  const [key, { reign }] = [unrecordedLossCheckId(view), view.state];
   const facts = key === null ? null : recentImpactFacts(view, key);
   const presentSlots = reign === null ? undefined : facts?.users[reign.primaryId]?.slots;
   if (reign === null || facts?.unlogged == null || presentSlots === undefined) return null;

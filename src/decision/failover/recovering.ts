@@ -27,10 +27,10 @@ const PRIMARY_START_MS_MAX = 60_000;
  * If a standby's files have whole WAL pages more than the old primary has, the old primary's data counts as
  * unknown anyway. A smaller difference shows only when the standby has replayed its WAL.
  */
-export function standbysAwaitedUntilMs(view: ClusterView, reign: EpochState): number {
+export function waitForStandbysUntilMs(view: ClusterView, reign: EpochState): number {
   const rulesOfThisEpoch = commitRulesOf(reign).filter(({ isOfBefore }) => isOfBefore !== true);
   const deadlinesMs = rulesOfThisEpoch.flatMap(({ standbyIds }) =>
-    standbyIds.map((id) => awaitedUntilMs(view, reign, id, STANDBY_START_MS_MAX)),
+    standbyIds.map((id) => waitForMemberUntilMs(view, reign, id, STANDBY_START_MS_MAX)),
   );
   return Math.min(Math.max(...deadlinesMs), fencedAtMs(view) + STANDBY_RECOVERY_MS_MAX);
 }
@@ -39,11 +39,16 @@ export function standbysAwaitedUntilMs(view: ClusterView, reign: EpochState): nu
  * Returns the time until which the leader waits for a primary that was stopped for a switchover. Its recovery
  * depends on no other server, so there is no limit once the recovery has started.
  */
-export function primaryAwaitedUntilMs(view: ClusterView, reign: EpochState): number {
-  return awaitedUntilMs(view, reign, reign.primaryId, PRIMARY_START_MS_MAX);
+export function waitForPrimaryUntilMs(view: ClusterView, reign: EpochState): number {
+  return waitForMemberUntilMs(view, reign, reign.primaryId, PRIMARY_START_MS_MAX);
 }
 
-function awaitedUntilMs(view: ClusterView, reign: EpochState, id: MemberId, startMsMax: number): number {
+function waitForMemberUntilMs(
+  view: ClusterView,
+  reign: EpochState,
+  id: MemberId,
+  startMsMax: number,
+): number {
   const status = view.observations.get(id)?.status;
   if (status === undefined || !hasRecentContact(view, id) || whyMemberDataUnknown(view, id) !== null)
     return Number.NEGATIVE_INFINITY;

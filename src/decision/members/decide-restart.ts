@@ -25,7 +25,7 @@ import { isStandbyLimit, STANDBY_LIMITS } from "../../cluster/parameters/paramet
 import { whyPreparedLimitCannotApply, whyRestartIsUseless } from "../../cluster/parameters/prepared-limit.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { withLatestKnownPositions } from "../../cluster/replication/standby-progress.ts";
-import { openOffer } from "../../cluster/site/link.ts";
+import { unansweredOfferOf } from "../../cluster/site/link.ts";
 import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import {
   type EpochState,
@@ -54,7 +54,7 @@ import {
   canRestartInPlace,
   lossesOfSwitchover,
   recentImpactFacts,
-  restartImpactKey,
+  restartLossCheckId,
 } from "../failover/impact-checks.ts";
 import { decideSwitchoverStart } from "../failover/start-switchover.ts";
 import { judgePrimary } from "../failover/suspicion.ts";
@@ -413,7 +413,7 @@ export function whyNotRestartNow(
  * member of a standby cluster, so an unreachable source does not delay the restart.
  */
 function whyPromotionBlocksRestart({ state: { link } }: ClusterView, { fence }: EpochState): string | null {
-  return fence !== null || (link != null && openOffer(link) !== null)
+  return fence !== null || (link != null && unansweredOfferOf(link) !== null)
     ? "this site is becoming the primary site"
     : null;
 }
@@ -738,7 +738,7 @@ function restartPrimary(
   // No operator has reviewed the impact of a restart that the maintenance window started, so such a restart
   // fails rather than lose rows or slots.
   if (strategy === "auto" && (restart.isOfWindow === true || canRestartInPlace(view, reign))) {
-    const facts = recentImpactFacts(view, restartImpactKey(view));
+    const facts = recentImpactFacts(view, restartLossCheckId(view));
     if (facts === null) return hold("restart-pricing");
     const losses = lossesOfSwitchover(view, target.id, facts, !isUnhealthy);
     if (losses.length > 0) return restartWithoutSwitchover(view, reign, restart, losses);

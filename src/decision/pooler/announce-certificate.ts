@@ -23,11 +23,11 @@ export interface CertificateView {
    * What the cluster state records for the poolers to verify this server's certificate. Null if nothing is
    * recorded, so that the poolers verify no server.
    */
-  readonly recorded: ServerCertificateTrust | null;
+  readonly recordedTrust: ServerCertificateTrust | null;
   /** True if every pooler that may be running has read the CAs that the cluster state calls for. */
   readonly isLoadedByPoolers: boolean;
   /** What the poolers need to verify the certificate in the files that the user supplies. */
-  readonly needed: ServerCertificateTrust;
+  readonly neededTrust: ServerCertificateTrust;
   /** True if the supervisor has given PostgreSQL the certificate in the files that the user supplies. */
   readonly isPresented: boolean;
   /** The phase of the last decision. Null if there was no decision, or its phase was `settled`. */
@@ -51,7 +51,13 @@ export interface CertificateStep extends Phase {
 }
 
 export function decideCertificateRollover(
-  { recorded, isLoadedByPoolers: isSpread, needed, isPresented: isShown, phase }: CertificateView,
+  {
+    recordedTrust: recorded,
+    isLoadedByPoolers: isSpread,
+    neededTrust: needed,
+    isPresented: isShown,
+    phase,
+  }: CertificateView,
   nowMs: number,
 ): CertificateStep {
   const combinedTrust = recorded === null ? null : mergeCertificateTrust(recorded, needed);

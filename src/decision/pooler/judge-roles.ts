@@ -6,7 +6,7 @@ import { READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import {
   type RoleAccess,
   type RoleAccessChange,
-  type RolesQuestion,
+  type RoleAccessRequest,
   refusalOf,
 } from "../../cluster/pooler/refusals.ts";
 import type { CatalogStatement, ObservedCatalog, ObservedRole } from "../../cluster/roles/catalog.ts";
@@ -31,7 +31,7 @@ export interface RolesView {
  */
 export function predictRoleAccess(
   { observed, admissions, declared, generation }: RolesView,
-  { names, roles = {}, databases = {}, used = [], admitted = [...admissions.keys()] }: RolesQuestion,
+  { names, roles = {}, databases = {}, used = [], admitted = [...admissions.keys()] }: RoleAccessRequest,
 ): readonly RoleAccessChange[] {
   const changed = new Set(Object.keys(roles));
   const newDeclarations = changed.size === 0 ? null : changedDeclaration(declared, { roles }, generation + 1);
@@ -110,7 +110,7 @@ function databasesWithoutConnect(
  */
 function databasesAfterGrants(
   currentDatabases: ObservedCatalog["databases"],
-  changes: NonNullable<RolesQuestion["databases"]>,
+  changes: NonNullable<RoleAccessRequest["databases"]>,
 ): ObservedCatalog["databases"] {
   const after = new Map(currentDatabases);
   for (const [name, spec] of Object.entries(changes)) {

@@ -46,7 +46,7 @@ export function isReplayBlocked(postgres: PostgresStatus): boolean {
  * Checks whether commits are waiting for this standby: the primary runs but has too few standbys to commit,
  * and this standby could be one of them but receives no WAL from it.
  */
-export function isAwaitedByCommits(view: Pick<MemberView, CommitWaitFields>): boolean {
+export function areCommitsWaitingForSelf(view: Pick<MemberView, CommitWaitFields>): boolean {
   const { state, selfId, postgres, primary } = view;
   const { reign } = state;
   if (postgres.kind !== "standby" || reign === null || reign.fence !== null || primary === null) return false;
@@ -84,7 +84,7 @@ export function decideBlockedReplay(
   reign: EpochState,
   postgres: StandbyStatus,
 ): Plan | null {
-  if (!isAwaitedByCommits(view)) return null;
+  if (!areCommitsWaitingForSelf(view)) return null;
   const { awaitedByCommitsMs: awaitedMs = 0, replayStalledMs: replayStillMs = RECENT_PROGRESS_MS } = view;
   if (!isReplayBlocked(postgres)) {
     const isReplayingLocalWal = postgres.walReceiver === null || postgres.isReplayingOwnWal === true;

@@ -12,7 +12,7 @@ import { isRunning } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import { type HandoverOffer, openOffer } from "../../cluster/site/link.ts";
+import { type HandoverOffer, unansweredOfferOf } from "../../cluster/site/link.ts";
 import { isSameHistory, type StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
 import { isAsyncDurability, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import type { ClusterState, EpochState } from "../../cluster/state.ts";
@@ -88,7 +88,7 @@ export function decideAnswerToOffer(
   following: StandbyClusterState,
 ): ClusterDecision | null {
   const { link, spec } = view.state;
-  const offer = link == null ? null : openOffer(link);
+  const offer = link == null ? null : unansweredOfferOf(link);
   if (offer === null) return null;
   const members = dataMembersThatShouldRun(view.state);
   const membersWithAllWal = members.filter((member) => hasOfferedWal(view, following, offer, member));

@@ -10,7 +10,7 @@ import { shouldRun } from "../../cluster/member.ts";
 import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { openOffer } from "../../cluster/site/link.ts";
+import { unansweredOfferOf } from "../../cluster/site/link.ts";
 import { differingSiteDataOf } from "../../cluster/site/site-major.ts";
 import { SOURCE_ID, sourceEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import {
@@ -107,7 +107,7 @@ export function decideStandbyClusterPledge({ state: { following }, promises }: M
  * waiting for the answer, so the leader must learn quickly which members have its last WAL record.
  */
 export function withFastPollingDuringOffer({ state: { link } }: MemberView, plan: Plan): Plan {
-  return link != null && openOffer(link) !== null ? { ...plan, pace: "urgent" } : plan;
+  return link != null && unansweredOfferOf(link) !== null ? { ...plan, pace: "urgent" } : plan;
 }
 
 /**

@@ -97,7 +97,7 @@ export class Hooks implements HooksPort {
   /** Resolves when no run of `on-role-change` is pending any more. Null if none is pending now. */
   #roleHooksDone: Promise<void> | null = null;
   /** The ids of the changes of the primary whose hooks have run or are queued. */
-  readonly #knownChangeKeys: Set<string>;
+  readonly #knownChangeIds: Set<string>;
   readonly #queuedChanges: PrimaryChange[] = [];
   #isRunningChangeHooks = false;
   #lastResult: HookResult | null = null;
@@ -110,7 +110,7 @@ export class Hooks implements HooksPort {
       bootAndNetwork === options.place ? (ROLES.find((each) => each === role) ?? null) : null;
     this.#currentRole = this.#notifiedRole;
     this.#mayHoldPrimaryResources = role === "primary";
-    this.#knownChangeKeys = new Set(readLines(options.notifiedChangesFile));
+    this.#knownChangeIds = new Set(readLines(options.notifiedChangesFile));
   }
 
   get status(): HooksStatus {
@@ -160,8 +160,8 @@ export class Hooks implements HooksPort {
   notifyPrimaryChanges(changes: readonly PrimaryChange[]): void {
     const oldestChangeAtMs = this.#options.clock.wallMs() - CHANGE_AGE_MS_MAX;
     for (const change of changes) {
-      if (change.atMs < oldestChangeAtMs || this.#knownChangeKeys.has(change.key)) continue;
-      this.#knownChangeKeys.add(change.key);
+      if (change.atMs < oldestChangeAtMs || this.#knownChangeIds.has(change.key)) continue;
+      this.#knownChangeIds.add(change.key);
       if (this.#programOf(change) !== null) this.#queuedChanges.push(change);
     }
     if (this.#queuedChanges.length > 0) void this.#runQueuedChangeHooks();
@@ -213,7 +213,7 @@ export class Hooks implements HooksPort {
       if (program !== null) await this.#run(this.#runOf(change, program), this.#options.config.attempts);
       this.#queuedChanges.shift();
       const queuedKeys = this.#queuedChanges.map(({ key }) => key);
-      const handledKeys = [...this.#knownChangeKeys].filter((key) => !queuedKeys.includes(key));
+      const handledKeys = [...this.#knownChangeIds].filter((key) => !queuedKeys.includes(key));
       this.#writeRecord(this.#options.notifiedChangesFile, handledKeys.slice(-RECORDED_CHANGES_MAX));
     }
     this.#isRunningChangeHooks = false;

@@ -87,7 +87,7 @@ export class Enrolment {
         this.#unfinished = { key: request.key, membership: created.value, failure: null };
       }
       // The cast is safe, because the same key means the same command, with the same type of answer.
-      return (await this.#finish(this.#unfinished, request)) as Result<Answer, Refusal>;
+      return (await this.#finishEnrolment(this.#unfinished, request)) as Result<Answer, Refusal>;
     } finally {
       this.#isRunning = false;
     }
@@ -108,7 +108,7 @@ export class Enrolment {
     return refusal(409, "operation-running", `Another command must be finished first. ${message}`, hint);
   }
 
-  async #finish(
+  async #finishEnrolment(
     unfinished: UnfinishedEnrolment,
     { command, remedyAfterRestart: afterRestart }: EnrolmentRequest<unknown>,
   ): Promise<Result<unknown, Refusal>> {

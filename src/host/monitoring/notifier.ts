@@ -47,7 +47,7 @@ export class Notifier {
       ...self,
       file: join(host.dataDir, "notifications.json"),
       receiverIds: this.#receivers.map(({ id }) => id),
-      wording,
+      notificationBuilder: wording,
     });
     const deliveryLoops = this.#receivers.map(
       (receiver) =>

@@ -3,7 +3,7 @@
  * and after a planned change.
  */
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
-import type { RoleAccessChange, RolesQuestion } from "../../cluster/pooler/refusals.ts";
+import type { RoleAccessChange, RoleAccessRequest } from "../../cluster/pooler/refusals.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { predictRoleAccess } from "../../decision/pooler/judge-roles.ts";
 import type { MemberPostgres } from "../local-postgres.ts";
@@ -15,7 +15,7 @@ import type { MemberPostgres } from "../local-postgres.ts";
 export async function judgeRolesLocally(
   { newCatalog, poolerRole }: Pick<MemberPostgres, "newCatalog" | "poolerRole">,
   state: ClusterState,
-  question: RolesQuestion,
+  question: RoleAccessRequest,
 ): Promise<readonly RoleAccessChange[]> {
   const { spec, generation } = state;
   const catalog = newCatalog();

@@ -144,7 +144,7 @@ export async function isDataGuarded(paths: GuardPaths): Promise<boolean> {
  * Returns a string that changes when `postgresql.conf` or the guard's file in the data directory is written
  * or removed. It only calls `stat`, and reads neither file.
  */
-export async function guardChangeKeyOf(paths: GuardPaths): Promise<string> {
+export async function guardFingerprintOf(paths: GuardPaths): Promise<string> {
   const base = await unlessMissing(stat(postgresqlConfOf(paths)));
   const pointer = await unlessMissing(stat(guardPointerFileOf(paths.dataDirectory)));
   return [base, pointer].map((file) => `${file?.ino} ${file?.ctimeMs} ${file?.size}`).join();

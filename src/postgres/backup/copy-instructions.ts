@@ -50,7 +50,7 @@ const QUIET_PSQL_OPTIONS = ["-Xq", "-o", "/dev/null", "-v", "ON_ERROR_STOP=1"];
  * or table name must not waste the recovery, so a failure to build the load commands becomes a warning line.
  * @param live the member's PostgreSQL server.
  */
-export async function instructionsFor(
+export async function copyInstructionsFor(
   copy: QueriedServer,
   live: QueriedServer,
   request: TemporaryCopyRequest,

@@ -248,7 +248,7 @@ function copyIntoArchive(file: string, directory: string, target: string): strin
       const copy = openSync(temporaryFile, "wx", modeOf(source));
       try {
         // Abandoned files are removed before copying, because they may have used up the free space.
-        removeAbandoned(incoming, temporaryFile);
+        removeAbandonedFiles(incoming, temporaryFile);
         copyAll(source, copy, { isSparse: true });
         fsyncSync(copy);
       } finally {
@@ -290,7 +290,7 @@ function renameIfOnlyWriter(temporaryFile: string, incoming: string, target: str
  * Removes files that other writers have abandoned. Their age is measured against the modification time of
  * this writer's new file, because the storage's clock may differ from this host's.
  */
-function removeAbandoned(incoming: string, temporaryFile: string): void {
+function removeAbandonedFiles(incoming: string, temporaryFile: string): void {
   const nowMs = statSync(temporaryFile).mtimeMs;
   for (const path of readdirSync(incoming).map((name) => join(incoming, name))) {
     const stats = lstatSync(path, { throwIfNoEntry: false });
@@ -303,7 +303,7 @@ function compare(file: string, target: string): Comparison {
   const archivedFile = unlessMissingSync(() => openSync(target, "r"));
   if (archivedFile === null) return "absent";
   try {
-    return withFile(file, (ours) => compareOpen(ours, archivedFile, target.endsWith(".history")));
+    return withFile(file, (ours) => compareOpenFiles(ours, archivedFile, target.endsWith(".history")));
   } finally {
     closeSync(archivedFile);
   }
@@ -313,7 +313,7 @@ function compare(file: string, target: string): Comparison {
  * Compares two open files. After a power cut a file may have its full length with zeros in the part that was
  * not written, so a file with such trailing zeros also counts as incomplete (`torn`).
  */
-function compareOpen(ours: number, theirs: number, isHistory: boolean): Comparison {
+function compareOpenFiles(ours: number, theirs: number, isHistory: boolean): Comparison {
   const [ourSize, theirSize] = [fstatSync(ours).size, fstatSync(theirs).size];
   if (theirSize > ourSize) return "other";
   const [ourChunk, theirChunk] = [Buffer.alloc(CHUNK_BYTES), Buffer.alloc(CHUNK_BYTES)];

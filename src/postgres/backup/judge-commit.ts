@@ -63,7 +63,7 @@ export function destructiveChangesOf(commit: Commit, catalog: Catalog, minRows: 
     return [{ kind: "drop-database", isUncertain: false, relations: [], rows: null }];
   const rows = (["delete", "update"] as const).map((kind) => rowChangeIn(commit, catalog, kind));
   const fileChanges =
-    commit.of("remove").size === 0 ? [] : [dropIn(commit, catalog), truncationIn(commit, catalog)];
+    commit.of("remove").size === 0 ? [] : [droppedTablesIn(commit, catalog), truncationIn(commit, catalog)];
   return [...fileChanges, ...rows].filter(
     ({ relations, rows }) => relations.length > 0 && (rows ?? minRows) >= minRows,
   );
@@ -77,7 +77,7 @@ function isRewrite({ of }: Commit): boolean {
   return !new Set(of("drop").keys()).isDisjointFrom(of("create"));
 }
 
-function dropIn(commit: Commit, catalog: Catalog): JudgedChange {
+function droppedTablesIn(commit: Commit, catalog: Catalog): JudgedChange {
   const [created, deleted] = [commit.of("create"), commit.of("delete")];
   const droppedOids = new Set(commit.of("drop").keys()).difference(created);
   // Dropping a table deletes its row type from `pg_type`, whereas an index or a sequence has no row type.

@@ -28,7 +28,7 @@ const FLUSH_LSN_QUERY =
  * @param point the name of a restore point to create first.
  * @returns the end of the WAL afterwards, or null if there was nothing to do.
  */
-export async function runPreparation(
+export async function runWalPreparation(
   sql: postgres.Sql,
   preparation: WalPreparation,
   point?: string,

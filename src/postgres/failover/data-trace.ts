@@ -49,7 +49,7 @@ export interface DataDirectoryReading {
  * The minimum recovery point is left out, because a standby rewrites the file whenever that point moves. If
  * the point moves to a new timeline, the new history file shows that.
  */
-export function checkpointKey(dataDirectory: string): string {
+export function checkpointFingerprint(dataDirectory: string): string {
   const control = controlBytes(dataDirectory);
   // Bytes 20 to 32 of `ControlFileData` are skipped, because they hold the time of the last write.
   return control.toString("hex", 0, 20) + control.toString("hex", 32, 52);

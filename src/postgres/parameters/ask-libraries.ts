@@ -71,7 +71,7 @@ const parameterLookupStatements = (names: readonly string[]) => [
  * why there is no answer.
  * @param names parameter names in lower case.
  */
-export async function askLibraries(
+export async function lookUpExtensionParameters(
   { binDirectory, settings, places: paths, trialDirectory: dataDirectory }: ConfigTest,
   names: readonly string[],
   signal: AbortSignal,

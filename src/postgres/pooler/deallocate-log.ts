@@ -62,7 +62,7 @@ export function hasCandidateLines(log: string, format: LogFormat): boolean {
  * @returns one failure for each process.
  */
 export function failuresIn(log: string, format: LogFormat, prefix: string): readonly LoggedFailure[] {
-  const readLine = lineReader(prefix);
+  const readLine = createLineParser(prefix);
   const failuresByPid = new Map<number | null, LoggedFailure>();
   let [end, count] = [-1, 0];
   for (const { index } of log.matchAll(CANDIDATE_PATTERNS[format])) {
@@ -171,7 +171,7 @@ const ESCAPE_PATTERNS: Readonly<Record<string, string>> = {
  * Returns a parser for the lines of a log with this prefix. The parser returns null for a line that does not
  * start as PostgreSQL starts a message.
  */
-function lineReader(prefix: string): (line: string) => LogLine | null {
+function createLineParser(prefix: string): (line: string) => LogLine | null {
   const prefixPatternWith = (clientNamePattern: string) => {
     const source = prefix.replace(/%(-?\d*)(.?)|[^%]+/gs, (all, width: string | undefined, name: string) => {
       if (width === undefined) return RegExp.escape(all);

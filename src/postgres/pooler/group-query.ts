@@ -2,7 +2,7 @@
  * Reads the members of groups in the way that PostgreSQL resolves them for `pg_hba.conf`. The query needs no
  * privileges.
  */
-import type { Group, GroupMembers, GroupsQuestion } from "../../cluster/pooler/group-members.ts";
+import type { Group, GroupMembers, GroupsRequest } from "../../cluster/pooler/group-members.ts";
 import { hexOf } from "./login-function.ts";
 import type { Row } from "./pooler-session.ts";
 
@@ -10,7 +10,7 @@ import type { Row } from "./pooler-session.ts";
  * Returns the query for the members of these groups. Names are sent as their bytes in hexadecimal, so that
  * they are read as in a login, without conversion of the encoding.
  */
-export function groupQuery({ names, ofDatabases }: GroupsQuestion): string {
+export function groupQuery({ names, ofDatabases }: GroupsRequest): string {
   const hex = names.map((name) => Buffer.from(name).toString("hex")).join(",");
   const isDatabase = "rolname IN (SELECT datname FROM pg_catalog.pg_database)";
   return `WITH RECURSIVE held(name, is_database, id) AS (
@@ -23,7 +23,7 @@ export function groupQuery({ names, ofDatabases }: GroupsQuestion): string {
 }
 
 /** Parses the result of `groupQuery`. */
-export function parseGroups(asked: GroupsQuestion, rows: readonly Row[]): GroupMembers {
+export function parseGroups(asked: GroupsRequest, rows: readonly Row[]): GroupMembers {
   return { asked, found: rows.map(parseGroup) };
 }
 

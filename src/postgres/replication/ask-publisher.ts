@@ -98,7 +98,7 @@ export function askPublisher(
 }
 
 /** Queries a publisher's state and slots, without the tables of its publications. */
-export function askPublisherSlots(
+export function readPublisherSlots(
   spec: SubscriptionSpec,
   localServer: LocalPublisher,
   clock: Clock,

@@ -16,7 +16,7 @@ const STATEMENTS = [
 ];
 
 /** Queries the source of a clone for its major version and the locations of its tablespaces. */
-export async function askSource(
+export async function readCloneSourceFacts(
   binDirectory: string,
   source: ReplicationConnection,
   signal: AbortSignal,

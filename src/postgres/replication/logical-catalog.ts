@@ -34,9 +34,9 @@ import type { DatabaseContentsRequest } from "../../cluster/roles/declared.ts";
 import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
 import {
   askPublisher,
-  askPublisherSlots,
   type LocalPublisher,
   type PublisherServer,
+  readPublisherSlots,
 } from "./ask-publisher.ts";
 import { readIdentities } from "./identity-catalog.ts";
 import {
@@ -185,7 +185,7 @@ export async function readSubscriptionStates(
   return Promise.all(
     rows.map(async (row) => ({
       ...row,
-      behindBytes: (await askLag(row, declared, localServer, clock))?.behindBytes ?? null,
+      behindBytes: (await readSubscriptionLag(row, declared, localServer, clock))?.behindBytes ?? null,
     })),
   );
 }
@@ -204,7 +204,7 @@ export async function readSubscriptionProgress(
       TABLE_SYNC_PROGRESS_QUERY,
     );
   const progressOf = async (row: (typeof rows)[number]) => {
-    const lag = await askLag(row, declared, localServer, clock);
+    const lag = await readSubscriptionLag(row, declared, localServer, clock);
     const changes = lag !== null && lag.behindBytes > IGNORED_LAG_BYTES_MAX ? String(lag.confirmedLsn) : null;
     return [row.id, { changes, copy: row.copy }] as const;
   };
@@ -220,14 +220,14 @@ const IGNORED_LAG_BYTES_MAX = 16_384;
  * Queries a subscription's publisher for the subscription's lag. Returns null if the subscription is not
  * declared, or its publisher does not answer or does not have its slot.
  */
-async function askLag(
+async function readSubscriptionLag(
   { name, slot }: Pick<SubscriptionState, "name" | "slot">,
   declared: Readonly<Record<string, SubscriptionSpec | null>>,
   localServer: LocalPublisher,
   clock: Clock,
 ): Promise<{ readonly confirmedLsn: number; readonly behindBytes: number } | null> {
   const spec = Object.hasOwn(declared, name) ? (declared[name] ?? null) : null;
-  const answer = spec === null ? null : await askPublisherSlots(spec, localServer, clock);
+  const answer = spec === null ? null : await readPublisherSlots(spec, localServer, clock);
   if (answer?.ok !== true) return null;
   const confirmedLsn = answer.value.slots.find((each) => each.name === slot)?.confirmedLsn ?? null;
   return confirmedLsn === null

@@ -45,7 +45,7 @@ const ROUTINE_MESSAGES =
 
 export class CatchUpStandby extends ScratchServer {
   #missingSegmentRequests = 0;
-  #wantedWal: string | null = null;
+  #missingSegment: string | null = null;
   #hasReachedGoal = false;
   #fatalMessage: string | null = null;
   #lastUnusualMessage = "PostgreSQL logged no reason";
@@ -75,8 +75,8 @@ export class CatchUpStandby extends ScratchServer {
   /**
    * The furthest WAL segment that the server has requested and not found in its inbox. Null if there is none.
    */
-  get wantedWal(): string | null {
-    return this.#wantedWal;
+  get missingSegment(): string | null {
+    return this.#missingSegment;
   }
 
   /**
@@ -108,11 +108,11 @@ export class CatchUpStandby extends ScratchServer {
     // missing segment is tracked.
     if (
       missedSegment !== undefined &&
-      missedSegment.slice(TIMELINE_DIGITS) > (this.#wantedWal ?? "").slice(TIMELINE_DIGITS)
+      missedSegment.slice(TIMELINE_DIGITS) > (this.#missingSegment ?? "").slice(TIMELINE_DIGITS)
     ) {
-      this.#wantedWal = missedSegment;
+      this.#missingSegment = missedSegment;
       this.#missingSegmentRequests = 0;
-    } else if (missedSegment !== undefined && missedSegment === this.#wantedWal)
+    } else if (missedSegment !== undefined && missedSegment === this.#missingSegment)
       this.#missingSegmentRequests += 1;
     const [, level, message] = /\b(LOG|FATAL|PANIC): {2}(.*)/.exec(line) ?? [];
     if (message === undefined) return;

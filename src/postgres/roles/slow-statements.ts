@@ -32,7 +32,7 @@ const WAIT_REASONS: Readonly<Partial<Record<CatalogStatement["kind"], string>>> 
 /** Runs at most one statement at a time for each subscription, slot and database. */
 export class SlowStatements {
   readonly #clock: Clock;
-  readonly #started = new Map<string, StartedStatement>();
+  readonly #startedStatements = new Map<string, StartedStatement>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -44,7 +44,7 @@ export class SlowStatements {
    */
   whyDatabaseBusy(statement: CatalogStatement): CatalogFailure | null {
     const database = "inside" in statement ? statement.inside : "database" in statement && statement.database;
-    const started = this.#started.get(JSON.stringify({ database }));
+    const started = this.#startedStatements.get(JSON.stringify({ database }));
     return started === undefined || started.failure !== undefined
       ? null
       : { isPassing: true, message: started.waitReason };
@@ -64,9 +64,9 @@ export class SlowStatements {
     // The slot name is left out of the comparison, because the next plan sees the slot that this subscription
     // has just created, and chooses another name.
     const text = JSON.stringify({ ...statement, slot: null });
-    let started = this.#started.get(key);
+    let started = this.#startedStatements.get(key);
     if (started?.failure === null && started.text === text) {
-      this.#started.delete(key);
+      this.#startedStatements.delete(key);
       // The statement has succeeded in the background, and the caller's plan may be from before that. So the
       // statement is not run again.
       return { isPassing: true, message: "The statement has finished. Its result is being checked." };
@@ -77,7 +77,7 @@ export class SlowStatements {
         ? (WAIT_REASONS[statement.kind] ?? "It waits for its publisher.")
         : `PostgreSQL is still running a statement for this database (${statement.kind}). pg_stat_activity shows what its session waits for.`;
       started = { text, waitReason };
-      this.#started.set(key, started);
+      this.#startedStatements.set(key, started);
       await this.#start(
         started,
         work,
@@ -85,7 +85,7 @@ export class SlowStatements {
       );
     }
     if (started.failure === undefined) return { isPassing: true, message: started.waitReason };
-    this.#started.delete(key);
+    this.#startedStatements.delete(key);
     return started.failure;
   }
 

@@ -84,7 +84,7 @@ export class QuickProber {
    */
   async probe(session: ProbeSession, untilMs: number): Promise<ProbedServer> {
     const { last } = session;
-    const quickRow = await this.#queryQuickly(session, untilMs);
+    const quickRow = await this.#runQuickProbe(session, untilMs);
     if (quickRow === undefined) return probeOverSession(this.#clock, session, untilMs);
     const [fingerprint, nowMs] = [
       `${quickRow.wal} ${quickRow.processes} ${quickRow.settings}`,
@@ -109,7 +109,7 @@ export class QuickProber {
    * Runs the quick probe. Returns undefined if the server refuses a part of the query. A full probe then
    * shows whether that matters.
    */
-  async #queryQuickly({ sql }: ProbeSession, untilMs: number): Promise<QuickProbeRow | undefined> {
+  async #runQuickProbe({ sql }: ProbeSession, untilMs: number): Promise<QuickProbeRow | undefined> {
     try {
       return (
         await byDeadline(

@@ -37,7 +37,7 @@ export function inspectExistingData(dataDirectory: string, systemIdentifier: str
 export function findOtherHaManager(dataDirectory: string): string | null {
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     const command = managerCommandOf(readProcess(Number(pid), "cmdline")?.split("\0") ?? []);
-    if (command !== null && mayManageDataDirectory(command, contextOf(pid), dataDirectory))
+    if (command !== null && mayManageDataDirectory(command, processContextOf(pid), dataDirectory))
       return `${command.manager} (process ${pid})`;
   }
   return null;
@@ -47,7 +47,7 @@ export function findOtherHaManager(dataDirectory: string): string | null {
  * Reads the environment and the working directory of a process. Both are null for another user's process, of
  * which only the command line is visible.
  */
-function contextOf(pid: string): ProcessContext {
+function processContextOf(pid: string): ProcessContext {
   const variables = ifAccessible(() => readFileSync(`/proc/${pid}/environ`, "utf8"))?.split("\0");
   const pairs = variables?.map(
     (each) => [each.split("=", 1)[0] ?? "", each.slice(each.indexOf("=") + 1)] as const,

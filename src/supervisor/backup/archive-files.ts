@@ -53,7 +53,7 @@ const REARCHIVE_DIRECTORY = "pg_wal/guacamole-offered";
 export class ArchiveFiles {
   readonly #options: ArchiveFilesOptions;
   #fetchCount = 0;
-  #isOffering = false;
+  #isRearchiving = false;
 
   constructor(options: ArchiveFilesOptions) {
     this.#options = options;
@@ -145,8 +145,8 @@ export class ArchiveFiles {
     const path = `${REARCHIVE_DIRECTORY}/${wal}`;
     const [localFile, copy] = [join(dataDirectory, "pg_wal", wal), join(dataDirectory, path)];
     if (!existsSync(localFile)) return "not-here";
-    if (this.#isOffering) throw unavailable("another file is being archived");
-    this.#isOffering = true;
+    if (this.#isRearchiving) throw unavailable("another file is being archived");
+    this.#isRearchiving = true;
     try {
       if (!(await this.#isArchiveReachable(request))) return "away";
       await rm(join(dataDirectory, REARCHIVE_DIRECTORY), { recursive: true, force: true });
@@ -161,7 +161,7 @@ export class ArchiveFiles {
       return isComplete ? await this.offer(request, path) : "not-here";
     } finally {
       await rm(join(dataDirectory, REARCHIVE_DIRECTORY), { recursive: true, force: true }).finally(() => {
-        this.#isOffering = false;
+        this.#isRearchiving = false;
       });
     }
   }

@@ -39,7 +39,7 @@ export class BackupRun {
   #progress: BackupProgress = { doneBytes: null, totalBytes: null };
   #result: { readonly problem: string | null } | null = null;
   /** Resolves when the backup has a result, and its tool is no longer blocked by hanging storage. */
-  readonly idle: Promise<unknown>;
+  readonly whenIdle: Promise<unknown>;
   readonly remarks: string[] = [];
 
   /** Starts the backup. @param ready the tool is started only after this promise has resolved. */
@@ -50,7 +50,7 @@ export class BackupRun {
     this.#startedAtMs = options.clock.nowMs();
     this.#lastProgressAtMs = this.#startedAtMs;
     const toolResult = this.#runTool(driver, ready);
-    this.idle = Promise.allSettled([toolResult, this.#awaitResult(driver, toolResult)]);
+    this.whenIdle = Promise.allSettled([toolResult, this.#awaitResult(driver, toolResult)]);
     void this.#abortOnStallOrLowSpace();
   }
 

@@ -65,29 +65,29 @@ export class Backups {
       this.#listing = null;
     });
     const { running, ...listed } = await this.#listing;
-    return { ...this.progress(tool), ...listed, running: this.#running ?? running };
+    return { ...this.progress(tool), ...listed, running: this.#runningBackup ?? running };
   }
 
   /** Returns a report with an empty list of backups, without accessing the storage. */
   progress(tool: BackupTool): BackupReport {
-    const begun = this.#lastStarted;
+    const begun = this.#lastStartedBackup;
     return {
       directory: driverOf(tool).place,
       backups: [],
-      running: this.#running,
+      running: this.#runningBackup,
       problem: this.#lastRun?.end?.problem ?? null,
       ...(begun === null ? {} : { begun }),
     };
   }
 
-  get #lastStarted(): NonNullable<BackupReport["begun"]> | null {
+  get #lastStartedBackup(): NonNullable<BackupReport["begun"]> | null {
     if (this.#lastRun === null) return this.#job.stored;
     const { name, operationId, end, remarks } = this.#lastRun;
     const completion = end?.problem === null ? ({ isComplete: true, remarks } as const) : {};
     return operationId === undefined ? null : { name, operationId, ...completion };
   }
 
-  get #running(): BackupReport["running"] {
+  get #runningBackup(): BackupReport["running"] {
     const last = this.#lastRun;
     return last?.end === null ? { name: last.name, ...last.progress } : null;
   }
@@ -97,7 +97,7 @@ export class Backups {
    * completes during the listing may be missing from the list, so it is still reported as running.
    */
   async #list(tool: BackupTool): Promise<Pick<BackupReport, "backups" | "running" | "damaged">> {
-    const running = this.#running;
+    const running = this.#runningBackup;
     const damaged: DamagedEntry[] = [];
     const backups = await driverOf(tool).list(this.#parts.paths, (entry) => damaged.push(entry));
     return { running, backups, ...(damaged.length === 0 ? {} : { damaged }) };
@@ -115,8 +115,8 @@ export class Backups {
     const tool = backupToolInRequest(request);
     const driver = driverOf(tool);
     const { paths, installation, configuration, postmaster, jobs, clock, log } = this.#parts;
-    const isRepeated = operationId !== undefined && this.#lastStarted?.operationId === operationId;
-    if (!isRepeated && this.#job.isRunning && this.#running === null)
+    const isRepeated = operationId !== undefined && this.#lastStartedBackup?.operationId === operationId;
+    if (!isRepeated && this.#job.isRunning && this.#runningBackup === null)
       throw unavailable(`the last backup is still being removed from ${driver.place}, which may hang`);
     if (!this.#job.admit(operationId, isRepeated)) return;
     const [server, pid] = [postmaster.place ?? configuration.effective, postmaster.running?.pid];
@@ -139,8 +139,8 @@ export class Backups {
     );
     this.#job.start(operationId, async (stop) => {
       this.#lastRun = new BackupRun(driver, { ...runOptions, paths, installation, clock, log }, ready, stop);
-      await this.#lastRun.idle;
-      if (this.#lastStarted?.isComplete === true) this.#job.saveResult(this.#lastStarted);
+      await this.#lastRun.whenIdle;
+      if (this.#lastStartedBackup?.isComplete === true) this.#job.saveResult(this.#lastStartedBackup);
     });
     const run = this.#lastRun;
     await Promise.race([run?.begun, clock.sleep(REFUSAL_WAIT_MS_MAX)]);

@@ -35,7 +35,7 @@ import { diskShortageOf } from "../../cluster/status/disk-space.ts";
 import type { QueriedServer } from "../../postgres/backup/ask-catalog.ts";
 import { BackupFault } from "../../postgres/backup/backup-fault.ts";
 import { COPY_SERVER_SETTINGS } from "../../postgres/backup/check-copy.ts";
-import { instructionsFor } from "../../postgres/backup/copy-instructions.ts";
+import { copyInstructionsFor } from "../../postgres/backup/copy-instructions.ts";
 import { startIsolatedServer } from "../../postgres/backup/recover-backup.ts";
 import { readControlData, requireControlData } from "../../postgres/control-data.ts";
 import { inspectDataDirectory } from "../../postgres/data-directory.ts";
@@ -348,7 +348,7 @@ async function openCopy(
       ...live,
       socket: { directory: paths.stateDirectory, port: Number(COPY_SERVER_SETTINGS.port) },
     };
-    const instructions = await instructionsFor(copy, live, request);
+    const instructions = await copyInstructionsFor(copy, live, request);
     const [until, finished] = [new Date(clock.wallMs() + request.forMs).toISOString(), new AbortController()];
     const missingClause = missing === null ? "" : `; accepted as missing: ${missing}`;
     onProgress("open", `the copy is open until ${until}: ${reached}${missingClause}`, instructions);

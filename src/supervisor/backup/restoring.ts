@@ -130,7 +130,7 @@ export class RestoreManager {
     const { restoreDirectory } = this.#paths;
     killServersIn([restoreDirectory]);
     // The recovery of found data is resumed, because nobody can start that restore again.
-    if (record.foundBy !== undefined && existsSync(restoreDirectory)) this.#recoverFound(record);
+    if (record.foundBy !== undefined && existsSync(restoreDirectory)) this.#startRecoveryOfFoundData(record);
     else this.#job.saveResult({ ...record, phase: "failed", problem: "it was interrupted; begin it again" });
   }
 
@@ -174,7 +174,7 @@ export class RestoreManager {
     renameDurably(dataDirectory, restoreDirectory);
     data.invalidateControl();
     data.trust();
-    this.#recoverFound(recordOfFoundData(other));
+    this.#startRecoveryOfFoundData(recordOfFoundData(other));
     throw unavailable(RECOVERY_RUNNING_MESSAGE);
   }
 
@@ -391,7 +391,7 @@ export class RestoreManager {
    * Recovers data that somebody restored by hand, with the recovery settings that a backup tool or a person
    * has written into it.
    */
-  #recoverFound(record: RestoreRecord): void {
+  #startRecoveryOfFoundData(record: RestoreRecord): void {
     const { restoreDirectory } = this.#paths;
     const clusterCommand =
       this.#dependencies.configuration.effective?.parameters?.[RESTORE_COMMAND_PARAMETER] ?? null;
@@ -460,7 +460,7 @@ export class RestoreManager {
     if (!hasCopy && this.isUnadopted) return this.#dependencies.pledge(epoch);
     if (record?.phase === "failed" && record.foundBy !== undefined) {
       const { output, ...recordWithoutOutput } = record;
-      this.#recoverFound({ ...recordWithoutOutput, problem: null });
+      this.#startRecoveryOfFoundData({ ...recordWithoutOutput, problem: null });
       throw unavailable("recovery was restarted: run the command again when it has finished");
     }
     if (record?.phase === "recovering") throw unavailable(RECOVERY_RUNNING_MESSAGE);

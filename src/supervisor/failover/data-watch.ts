@@ -22,7 +22,7 @@ import { statFingerprintOf } from "../../disk/file-stamp.ts";
 import { DATA_MARKER_FILE } from "../../postgres/data-conventions.ts";
 import { majorOfData, markDataDirectory } from "../../postgres/data-directory.ts";
 import {
-  checkpointKey,
+  checkpointFingerprint,
   type DataDirectoryReading,
   readDataDirectoryState,
 } from "../../postgres/failover/data-trace.ts";
@@ -90,7 +90,7 @@ export class DataWatch {
   #readAtMs = Number.NEGATIVE_INFINITY;
   /**
    * What was last recorded for the running server, all of which is synced to disk. `signs` is the result of
-   * `#changeKey` from before the data was read.
+   * `#changeFingerprint` from before the data was read.
    */
   #lastRecord: {
     readonly read: DataDirectoryReading;
@@ -203,7 +203,7 @@ export class DataWatch {
     // The record is taken before the read. A new record of the running server may be written meanwhile, with
     // a WAL page that the read has not searched for.
     const lastRecord = data.noted;
-    const read = await this.#readTrace(file, lastRecord);
+    const read = await this.#readDirectoryState(file, lastRecord);
     if (read === null) return;
     const { found } = read;
     const { walEpoch, dataId } = fencing.current;
@@ -230,7 +230,7 @@ export class DataWatch {
    * Reads the data directory's checkpoint, timelines, marker file and newest WAL. Returns null if they cannot
    * be read, or if the data was replaced, is being changed, or was found to need a clone meanwhile.
    */
-  async #readTrace(
+  async #readDirectoryState(
     { inode }: ControlFileVersion,
     record: RecordedData | null,
   ): Promise<DataDirectoryReading | null> {
@@ -256,8 +256,9 @@ export class DataWatch {
     const { fencing, paths, isChanging, isFollowing, clock } = this.#options;
     const { walEpoch } = fencing.current;
     const last = this.#lastRecord;
-    const signs = this.#changeKey(last?.read.walPathsToWatch ?? []);
-    const read = signs === last?.signs ? last.read : await this.#readTrace(this.#checkedControlFile, null);
+    const signs = this.#changeFingerprint(last?.read.walPathsToWatch ?? []);
+    const read =
+      signs === last?.signs ? last.read : await this.#readDirectoryState(this.#checkedControlFile, null);
     if (read === null) return;
     // Everything that is recorded must survive a power failure. Otherwise the data would afterwards seem to
     // be other data.
@@ -294,12 +295,12 @@ export class DataWatch {
    * Returns a string that changes with everything on which two records depend: that of the data, and that of
    * when a server last ran on the volume. It reads no WAL.
    */
-  #changeKey(walFiles: readonly string[]): string {
+  #changeFingerprint(walFiles: readonly string[]): string {
     const { paths, fencing, data, isFollowing, remainsStandby } = this.#options;
     const { dataDirectory } = paths;
     const files = statFingerprintOf([dataDirectory, join(dataDirectory, DATA_MARKER_FILE), ...walFiles]);
     const memoryState = [fencing.current, data.noted === null, isFollowing(), remainsStandby()];
-    return `${checkpointKey(dataDirectory)} ${files} ${JSON.stringify(memoryState)}`;
+    return `${checkpointFingerprint(dataDirectory)} ${files} ${JSON.stringify(memoryState)}`;
   }
 
   #record(

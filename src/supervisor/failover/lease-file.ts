@@ -40,14 +40,14 @@ export class LeaseFile {
   async save(lease: StoredLease | null): Promise<void> {
     this.#latestLease = lease;
     while (this.#writtenLease !== this.#latestLease) {
-      this.#writing ??= this.#write(this.#latestLease).finally(() => {
+      this.#writing ??= this.#writeLease(this.#latestLease).finally(() => {
         this.#writing = null;
       });
       await this.#writing;
     }
   }
 
-  async #write(lease: StoredLease | null): Promise<void> {
+  async #writeLease(lease: StoredLease | null): Promise<void> {
     if (lease === null) {
       await rm(this.#path, { force: true });
     } else {

@@ -13,7 +13,7 @@ import type { RunningPostmaster } from "../postmaster.ts";
  */
 export class PromotionRecord {
   readonly #file: string;
-  #askedIdentity: string | null;
+  #promotingPostmasterId: string | null;
 
   /**
    * Reads the record.
@@ -23,12 +23,12 @@ export class PromotionRecord {
   constructor(file: string, found: RunningPostmaster | null, log: Log) {
     this.#file = file;
     const stored = readJson(file);
-    this.#askedIdentity = stored.ok && typeof stored.value === "string" ? stored.value : null;
+    this.#promotingPostmasterId = stored.ok && typeof stored.value === "string" ? stored.value : null;
     if (stored.ok) return;
     // The damaged file is replaced or removed, so that the next supervisor reaches the same conclusion,
     // whichever postmaster runs then.
     if (found === null) rmSync(file, { force: true });
-    else this.#write(identityOf(found));
+    else this.#storePostmasterId(identityOf(found));
     const taken =
       found === null ? "no promotion was requested" : "the running PostgreSQL was already asked to promote";
     log.warn("supervisor.file.damaged", { message: stored.error, taken });
@@ -37,16 +37,16 @@ export class PromotionRecord {
   /** Records the postmaster. It must be called before the server is asked to promote. */
   recordAskedToPromote(postmaster: RunningPostmaster): void {
     const identity = identityOf(postmaster);
-    if (identity !== this.#askedIdentity) this.#write(identity);
+    if (identity !== this.#promotingPostmasterId) this.#storePostmasterId(identity);
   }
 
   isOn(postmaster: RunningPostmaster): boolean {
-    return this.#askedIdentity === identityOf(postmaster);
+    return this.#promotingPostmasterId === identityOf(postmaster);
   }
 
-  #write(identity: string): void {
+  #storePostmasterId(identity: string): void {
     writeAtomically(this.#file, `${JSON.stringify(identity)}\n`, 0o600);
-    this.#askedIdentity = identity;
+    this.#promotingPostmasterId = identity;
   }
 }
 

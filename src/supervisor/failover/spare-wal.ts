@@ -67,7 +67,7 @@ export class SpareWal {
    * rejects.
    */
   putAside(): Promise<void> {
-    this.#moving ??= this.#logFailureOf(() => this.#move()).finally(() => {
+    this.#moving ??= this.#logFailureOf(() => this.#moveSpareSegments()).finally(() => {
       this.#moving = null;
     });
     return this.#moving;
@@ -99,7 +99,7 @@ export class SpareWal {
    * supervisor left behind, or that came back with their data directory or their disk.
    */
   deleteMovedSegments(): void {
-    this.#removing = this.#removing.then(() => this.#logFailureOf(() => this.#remove()));
+    this.#removing = this.#removing.then(() => this.#logFailureOf(() => this.#removeMovedSegments()));
   }
 
   async close(): Promise<void> {
@@ -108,7 +108,7 @@ export class SpareWal {
     await this.#removing;
   }
 
-  async #move(): Promise<void> {
+  async #moveSpareSegments(): Promise<void> {
     const { paths, data, postmaster, clock, log, isCutOff: isStandbyWithoutSource } = this.#options;
     const control = isStandbyWithoutSource() ? await data.readControl() : null;
     if (control === null) return;
@@ -146,7 +146,7 @@ export class SpareWal {
     log.info("supervisor.wal.spare-put-aside", { files, ms: Math.round(clock.nowMs() - startMs) });
   }
 
-  async #remove(): Promise<void> {
+  async #removeMovedSegments(): Promise<void> {
     const { data, task, clock, log } = this.#options;
     const names = movedSpareSegmentNames(this.#walDirectory);
     const control = names.length === 0 ? null : await data.readControl();

@@ -2,7 +2,7 @@ import type { Log } from "../../base/log.ts";
 import type { HostHazard } from "../../cluster/adopt/former-starts.ts";
 import {
   clearPostmasterOpts,
-  guardChangeKeyOf,
+  guardFingerprintOf,
   isDataGuarded,
   isGuarded,
   writeGuard,
@@ -62,7 +62,7 @@ export class StartGuardManager {
     try {
       if (managedDirectoryId(this.#paths.dataDirectory) === null) return;
       this.#isActive = true;
-      this.#write();
+      this.#writeGuard();
     } catch (error) {
       this.#logError(error);
     }
@@ -83,7 +83,7 @@ export class StartGuardManager {
       await this.cleanPostmasterOpts();
       if (this.#checkCount++ % CHECKS_PER_DEBIAN_CHECK === 0 || isHostIdle) await this.#checkDebianFiles();
       const { dataDirectory } = this.#paths;
-      const stamp = await guardChangeKeyOf(this.#paths);
+      const stamp = await guardFingerprintOf(this.#paths);
       // The files must be unchanged since the previous check. A program that is still writing
       // `postgresql.conf` would lose the rest of its output if the file were replaced now.
       const isStable = stamp === this.#previousFingerprint;
@@ -94,7 +94,7 @@ export class StartGuardManager {
         // Data that is not the cluster's, or that awaits recovery from an archive, gets the guard only when
         // it is configured as the cluster's.
         if (managedDirectoryId(dataDirectory) !== null && !hasRecoverySignal(dataDirectory)) {
-          this.#write();
+          this.#writeGuard();
           const why = "somebody has replaced postgresql.conf, or removed the file that it includes";
           this.#log.warn("supervisor.guard.rewritten", { dataDirectory, why });
         }
@@ -143,7 +143,7 @@ export class StartGuardManager {
     }
   }
 
-  #write(): void {
+  #writeGuard(): void {
     this.#isAdopted ||= isGuarded(this.#paths);
     writeGuard(this.#paths, this.#isAdopted);
   }

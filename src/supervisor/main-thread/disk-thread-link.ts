@@ -19,10 +19,10 @@ const UNWRITTEN_LINES_MAX = 1_000;
 export class DiskThreadLink {
   /** The main thread's log. The log file is on the data volume, so the disk thread writes these lines too. */
   readonly log: Log = {
-    debug: (event, fields) => this.#write("debug", event, fields),
-    info: (event, fields) => this.#write("info", event, fields),
-    warn: (event, fields) => this.#write("warn", event, fields),
-    error: (event, fields) => this.#write("error", event, fields),
+    debug: (event, fields) => this.#sendLogLine("debug", event, fields),
+    info: (event, fields) => this.#sendLogLine("info", event, fields),
+    warn: (event, fields) => this.#sendLogLine("warn", event, fields),
+    error: (event, fields) => this.#sendLogLine("error", event, fields),
   };
   readonly #worker: Worker;
   readonly #pendingCalls = new Map<number, PromiseWithResolvers<unknown>>();
@@ -65,7 +65,7 @@ export class DiskThreadLink {
     return answer.promise as Promise<AnswerOf<Name>>;
   }
 
-  #write(level: ArgumentOf<"log">["level"], event: string, fields: LogFields = {}): void {
+  #sendLogLine(level: ArgumentOf<"log">["level"], event: string, fields: LogFields = {}): void {
     if (this.#unwrittenLines >= UNWRITTEN_LINES_MAX) {
       this.#droppedLines += 1;
       return;

@@ -212,7 +212,7 @@ export class HostShutdown {
     this.#step = "in-turn";
     await this.#awaitMember();
     this.#step = "stopping";
-    if (!this.#isCancelled) await this.#stop();
+    if (!this.#isCancelled) await this.#stopPostgres();
     this.#step = "stopped";
   }
 
@@ -328,7 +328,7 @@ export class HostShutdown {
     }
   }
 
-  async #stop(): Promise<void> {
+  async #stopPostgres(): Promise<void> {
     const { ask, clock, guard, log } = this.#options;
     const [reportBeforeStop, wasRunning] = [await this.#readSupervisorReport(), guard.server !== null];
     if (reportBeforeStop?.hasStandbySignal === false) this.#primaryStopStartedAtMs = clock.nowMs();

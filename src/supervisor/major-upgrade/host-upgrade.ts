@@ -86,7 +86,7 @@ export class HostUpgrade {
   constructor(parts: HostUpgradeDependencies) {
     this.#dependencies = parts;
     this.#upgradePaths = upgradePathsOf(parts.paths);
-    this.#job = parts.jobs.add("upgrade", () => this.#recover());
+    this.#job = parts.jobs.add("upgrade", () => this.#recoverInterruptedStep());
   }
 
   get report(): UpgradeReport | null {
@@ -101,7 +101,7 @@ export class HostUpgrade {
     return this.#dataBeforeUpgrade;
   }
 
-  #recover(): void {
+  #recoverInterruptedStep(): void {
     const record = this.#job.stored;
     if (record?.switching !== undefined) this.#swapDirectories(record.switching);
     if (record?.report.state !== "working") return;

@@ -36,7 +36,7 @@ interface OutdatedClients {
 export class AccessWatch {
   /** The password hash of each role that had clients at the last check. */
   #passwords = new Map<string, string>();
-  /** The clients with an outdated password in each pool, by `keyOf`. */
+  /** The clients with an outdated password in each pool, by `poolKeyOf`. */
   #outdatedByPool = new Map<string, OutdatedClients>();
   /** The roles whose password has changed since the last call of `clientsToDisconnect`. */
   readonly #rolesWithNewPassword = new Set<string>();
@@ -101,12 +101,12 @@ export class AccessWatch {
     nowMs: number,
   ): readonly string[] {
     const poolsWithServers = new Set(
-      pools.filter((pool) => pool.activeServers + pool.idleServers > 0).map(keyOf),
+      pools.filter((pool) => pool.activeServers + pool.idleServers > 0).map(poolKeyOf),
     );
     const previousOutdated = this.#outdatedByPool;
     this.#outdatedByPool = new Map();
     const toDisconnect: PooledClient[] = [];
-    for (const [key, poolClients] of Map.groupBy(clients, keyOf)) {
+    for (const [key, poolClients] of Map.groupBy(clients, poolKeyOf)) {
       const hasNewPassword = poolClients.some(({ role }) => this.#rolesWithNewPassword.has(role));
       const outdated = hasNewPassword
         ? { ids: new Set(poolClients.map(({ id }) => id)), sinceMs: nowMs }
@@ -127,6 +127,6 @@ export class AccessWatch {
   }
 }
 
-function keyOf({ role, database }: Pick<Pool, "role" | "database">): string {
+function poolKeyOf({ role, database }: Pick<Pool, "role" | "database">): string {
   return `${role}\0${database}`;
 }

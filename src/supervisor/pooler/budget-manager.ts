@@ -178,7 +178,7 @@ export class BudgetManager {
     const primaryPools = usedPools.filter((pool) => !isAtStandby(pool));
     const demand = isServing() ? await this.#readDemand(settings, primaryPools) : null;
     if (this.#isClosed) return null;
-    if (demand === null || !isServing()) return this.#clearWaiting();
+    if (demand === null || !isServing()) return this.#reportNoWaitingClients();
     const share = shareBudget(demand, spec.poolSize);
     const nowMs = clock.nowMs();
     this.#recordUse(settings, share, nowMs);
@@ -209,7 +209,7 @@ export class BudgetManager {
    * Reports no client as waiting for the budget, because during a pause all clients wait for another reason.
    * The limits stay in place for the next primary.
    */
-  #clearWaiting(): null {
+  #reportNoWaitingClients(): null {
     this.#shortageSinceMs = null;
     if (this.use !== null) this.use = { ...this.use, waiting: 0 };
     return null;

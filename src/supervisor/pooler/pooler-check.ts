@@ -7,7 +7,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
-import type { GroupMembers, GroupsQuestion } from "../../cluster/pooler/group-members.ts";
+import type { GroupMembers, GroupsRequest } from "../../cluster/pooler/group-members.ts";
 import type { ListeningView, PoolerFailure } from "../../cluster/pooler/listening.ts";
 import type { PooledDatabase, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
@@ -258,7 +258,7 @@ export class PoolerCheck {
     }
   }
 
-  async readGroups(asked: GroupsQuestion): Promise<GroupMembers> {
+  async readGroups(asked: GroupsRequest): Promise<GroupMembers> {
     return parseGroups(asked, await this.#session.query(groupQuery(asked), QUERY_DEADLINE_MS));
   }
 

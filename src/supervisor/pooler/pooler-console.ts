@@ -180,7 +180,7 @@ export class PoolerConsole {
    * Waits until no application has a server connection. Call it after `closeBetweenTransactions` and SIGINT.
    * PgBouncer's own shutdown would also wait for the pooler's own connections to a server that hangs.
    */
-  async untilUnused(withinMs: number): Promise<void> {
+  async waitUntilUnused(withinMs: number): Promise<void> {
     // The second `RECONNECT` covers a session that has connected just before the signal.
     await this.reconnect();
     const untilMs = this.#clock.nowMs() + withinMs;

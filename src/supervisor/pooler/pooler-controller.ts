@@ -165,7 +165,7 @@ export class PoolerController {
       await this.readPools();
       this.budget.follow(this.pools);
       // No renewal runs during a pause, which closes all server connections anyway and must not be delayed.
-      if (pause.activePause === null) await this.#renew();
+      if (pause.activePause === null) await this.#renewServerConnections();
     } catch (error) {
       if (this.#isClosed) return;
       if (pause.activePause === null) this.#resumeBySignal();
@@ -340,7 +340,7 @@ export class PoolerController {
     return this.#console.finishLogins();
   }
 
-  async #renew(): Promise<void> {
+  async #renewServerConnections(): Promise<void> {
     await this.renewal.closeUnused(this.pools);
     if (!this.renewal.isDue) return;
     await this.#finishLogins();

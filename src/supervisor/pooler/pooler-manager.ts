@@ -258,7 +258,7 @@ export class PoolerManager {
     // An error is ignored, because the console fails when PgBouncer has exited. If the console fails earlier,
     // the stop still has its own timeout.
     await Promise.allSettled([
-      adminConsole.untilUnused(withinMs).then(() => signalProcess(running, "SIGQUIT")),
+      adminConsole.waitUntilUnused(withinMs).then(() => signalProcess(running, "SIGQUIT")),
     ]);
     adminConsole.close();
     await stopped;

@@ -23,7 +23,7 @@ export class SupervisorHandover {
   readonly #lock: StateLock;
   readonly #clock: Clock;
   #runningRequestCount = 0;
-  #granted = Promise.withResolvers<"granted">();
+  #grantSent = Promise.withResolvers<"granted">();
   #isGranted = false;
 
   constructor(lock: StateLock, clock: Clock) {
@@ -33,7 +33,7 @@ export class SupervisorHandover {
 
   /** Resolves when the answer that allows the next supervisor to take over has been sent. */
   get granted(): Promise<"granted"> {
-    return this.#granted.promise;
+    return this.#grantSent.promise;
   }
 
   /**
@@ -71,7 +71,7 @@ export class SupervisorHandover {
 
   /** Must be called after the answer to the `hand-over` request has been sent. */
   onAnswerSent(): void {
-    if (this.#isGranted) this.#granted.resolve("granted");
+    if (this.#isGranted) this.#grantSent.resolve("granted");
   }
 
   /**
@@ -93,7 +93,7 @@ export class SupervisorHandover {
       else this.#lock.release();
     }
     this.#isGranted = false;
-    this.#granted = Promise.withResolvers();
+    this.#grantSent = Promise.withResolvers();
   }
 }
 

@@ -101,7 +101,7 @@ async function replay(run: CatchUpRun, label: BackupLabel): Promise<void> {
     if (stuck === null) return;
     if (round === ARCHIVE_THEN_STREAM_ROUNDS_MAX)
       throw new Error(`its WAL replay is stuck: ${stuck.problem}`);
-    const missingSegment = parseWalSegment(stuck.wantedWal ?? "", run.control.walSegmentBytes);
+    const missingSegment = parseWalSegment(stuck.missingSegment ?? "", run.control.walSegmentBytes);
     // While `backup_label` exists, the missing segment does not show where to continue. At its first start
     // the server requests the checkpoint record first, and then the WAL before it.
     const hasReplayStarted = !existsSync(join(run.dataDirectory, "backup_label"));
@@ -285,7 +285,7 @@ async function fetchFile({ dataDirectory, backup, signal }: CatchUpRun, wal: str
  */
 async function streamRemainingWal(
   run: CatchUpRun,
-): Promise<Pick<CatchUpStandby, "wantedWal" | "problem"> | null> {
+): Promise<Pick<CatchUpStandby, "missingSegment" | "problem"> | null> {
   run.onProgress("streaming the rest from the primary", null);
   const { flushedLsn } = await run.askPrimary();
   // Replay stops only when it sees the next record after that LSN. On an idle primary, guacamole's write test
@@ -296,9 +296,9 @@ async function streamRemainingWal(
     standby,
     () => standby.hasReachedGoal || standby.missingSegmentRequests > STREAM_MISSING_SEGMENT_REQUESTS_MAX,
   );
-  const { hasReachedGoal, wantedWal, problem } = standby;
+  const { hasReachedGoal, missingSegment: wantedWal, problem } = standby;
   const isClean = await (hasReachedGoal ? standby.exited : standby.stop("fast"));
-  if (!hasReachedGoal) return { wantedWal, problem };
+  if (!hasReachedGoal) return { missingSegment: wantedWal, problem };
   if (!isClean) throw new Error(`its WAL replay failed: ${standby.problem}`);
   return null;
 }

@@ -18,7 +18,7 @@ import type { ReplicationConnection } from "../../postgres/conninfo.ts";
 import { managedDirectoryId } from "../../postgres/data-directory.ts";
 import { initdbWorkDirectory, runInitdb } from "../../postgres/initdb.ts";
 import { askPrimary, type PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
-import { askSource } from "../../postgres/replication/ask-source.ts";
+import { readCloneSourceFacts } from "../../postgres/replication/ask-source.ts";
 import { type CloneRun, runBaseBackup, testBaseBackup } from "../../postgres/replication/clone.ts";
 import { inMemberDatabase } from "../../postgres/site/remote-psql.ts";
 import { replaceSourceConfigFiles } from "../../postgres/site/source-files.ts";
@@ -254,7 +254,7 @@ export class Cloning {
     const { installation, task, log } = this.#parts;
     const { dataDirectory, cloneWorkDirectory } = this.#paths;
     const answer = await inMemberDatabase((database) =>
-      askSource(installation.binDirectory, this.#connection(source, database), program.signal),
+      readCloneSourceFacts(installation.binDirectory, this.#connection(source, database), program.signal),
     );
     if (!answer.ok) log.warn("supervisor.clone.source-not-asked", { epoch, why: answer.error });
     const { major, tablespaces } = answer.ok

@@ -65,7 +65,7 @@ export class BreakGlassEnforcer {
    * The new grants that are still being written to disk, and so are not open yet. A save that happens
    * meanwhile includes them, so that it does not remove them from the file.
    */
-  #newGrants: readonly StoredGrant[] = [];
+  #unsavedGrants: readonly StoredGrant[] = [];
   /** True while PostgreSQL has not received the latest `pg_hba.conf` rules. */
   #areRulesPending = true;
   #applyingRules: Promise<void> | null = null;
@@ -121,13 +121,13 @@ export class BreakGlassEnforcer {
     const next = mergeGrants(this.#grants, wanted, this.#clocks());
     const knownIds = new Set(this.#grants.map(({ id }) => id));
     const newGrants = next.filter(({ id, over }) => over === null && !knownIds.has(id));
-    this.#newGrants = newGrants;
+    this.#unsavedGrants = newGrants;
     if (JSON.stringify(next) === JSON.stringify(this.#grants)) return;
     this.#setGrants(next.filter((grant) => !newGrants.includes(grant)));
-    await this.#save(next);
+    await this.#saveGrants(next);
     // A list that has arrived during the write replaces this one, and opens its own new grants.
-    if (this.#newGrants === newGrants) {
-      this.#newGrants = [];
+    if (this.#unsavedGrants === newGrants) {
+      this.#unsavedGrants = [];
       this.#setGrants([...this.#grants, ...newGrants]);
     }
     await this.#applyRules();
@@ -158,7 +158,9 @@ export class BreakGlassEnforcer {
     if (this.#options.isRunning()) this.#terminateEndedGrantSessions(clocks);
     if (this.#areRulesPending) void this.#applyRules();
     if (justEnded.length > 0)
-      this.#save([...next, ...this.#newGrants]).catch((error: unknown) => this.#logSaveFailure(error));
+      this.#saveGrants([...next, ...this.#unsavedGrants]).catch((error: unknown) =>
+        this.#logSaveFailure(error),
+      );
     this.#lockRoles(clocks);
     if (this.#grants.length === 0 && !this.#areRulesPending) this.stopTicking();
   }
@@ -267,7 +269,7 @@ export class BreakGlassEnforcer {
    * Writes the grants, one write after the other. Each write is synced, because the host must find the grants
    * after a reboot.
    */
-  #save(grants: readonly StoredGrant[]): Promise<void> {
+  #saveGrants(grants: readonly StoredGrant[]): Promise<void> {
     const saved = this.#saving.then(() => writeSynced(this.#options.file, `${JSON.stringify(grants)}\n`));
     this.#saving = saved.catch(() => undefined);
     return saved;

@@ -94,7 +94,7 @@ export class HealthResponder {
    */
   #idleIntervalMs = 0;
   #livenessCheckAtMs = 0;
-  readonly #nextRelease = new PortSharingCheck();
+  readonly #portSharingCheck = new PortSharingCheck();
   #activeListener: ListenerPosition = "first";
   #listenProblem: string | null = null;
   #timer: Timer | undefined;
@@ -150,7 +150,7 @@ export class HealthResponder {
     this.#recordContact();
     this.#routeConnections();
     this.#connectionLimit.check();
-    if (this.#endpoints !== null) void this.#nextRelease.check(this.#endpoints.program);
+    if (this.#endpoints !== null) void this.#portSharingCheck.check(this.#endpoints.program);
   }
 
   /** Handles a closed connection. If it was the member's, the supervisor answers from now on. */
@@ -190,9 +190,9 @@ export class HealthResponder {
     if (this.#endpoints === null) return;
     this.#scheduleLivenessCheck(LIVENESS_CHECK_INTERVAL_MS);
     this.#connectionLimit.check();
-    void this.#nextRelease.check(this.#endpoints.program);
+    void this.#portSharingCheck.check(this.#endpoints.program);
     if (this.#memberConnectionId !== null) return;
-    if (this.#nextRelease.sharesPorts) {
+    if (this.#portSharingCheck.sharesPorts) {
       if (this.#ports.length === 0) this.#openPorts();
       return;
     }

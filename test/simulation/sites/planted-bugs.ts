@@ -1,6 +1,6 @@
 /** Rules of the handover that are left out on purpose: the ledger must notice each. */
 import type { Change } from "../../../src/cluster/command.ts";
-import { NO_SITE_DECISIONS, openOffer } from "../../../src/cluster/site/link.ts";
+import { NO_SITE_DECISIONS, unansweredOfferOf } from "../../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { Site } from "./site.ts";
 
@@ -28,7 +28,7 @@ export function misbehave(bug: PlantedBug, site: Site, other: Site): void {
     world.states[world.end] = { ...state, ...wrong };
   };
   const { offer } = link.own;
-  const open = openOffer(link);
+  const open = unansweredOfferOf(link);
   const take = (): Change | null =>
     open === null || following == null
       ? null

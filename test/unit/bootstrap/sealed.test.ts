@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { SharedSecretCipher } from "../../../src/bootstrap/sealed.ts";
-import { answerEncryptedQuestion, resolveAddresses } from "../../../src/bootstrap/sealed-questions.ts";
+import { answerBootstrapRequest, resolveAddresses } from "../../../src/bootstrap/sealed-questions.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const SECRET = "a secret that all hosts share";
@@ -27,7 +27,7 @@ describe("sealed text", () => {
 
   test("carries a question, and an answer that fits no other question", async () => {
     const asked = seal.encrypt(JSON.stringify({ kind: "presence" }), "question");
-    const answered = await answerEncryptedQuestion(seal, asked, async ({ kind }) => ({
+    const answered = await answerBootstrapRequest(seal, asked, async ({ kind }) => ({
       kind: "refused",
       why: kind,
     }));
@@ -35,13 +35,13 @@ describe("sealed text", () => {
     expect(seal.decrypt(answered ?? "", "question")).toBeNull();
     // Its own answer, sent back as a question.
     expect(
-      await answerEncryptedQuestion(seal, answered ?? "", async () => ({ kind: "refused", why: "" })),
+      await answerBootstrapRequest(seal, answered ?? "", async () => ({ kind: "refused", why: "" })),
     ).toBeNull();
   });
 
   test("of another release is answered with what is wrong", async () => {
     const asked = seal.encrypt('{"kind":"later"}', "question");
-    const answered = await answerEncryptedQuestion(seal, asked, async () => ({
+    const answered = await answerBootstrapRequest(seal, asked, async () => ({
       kind: "join-token",
       token: "t",
     }));

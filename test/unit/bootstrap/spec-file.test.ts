@@ -10,7 +10,7 @@ import type { BootstrapperOptions, ResolvedSiteSpec } from "../../../src/bootstr
 import { decideFirstStart, type FirstStartView } from "../../../src/bootstrap/decide-first-start.ts";
 import { decideLink } from "../../../src/bootstrap/decide-link.ts";
 import { LinkResponder } from "../../../src/bootstrap/link-responder.ts";
-import type { HostSelfReport, Question, SpecFileStatus } from "../../../src/bootstrap/presence.ts";
+import type { BootstrapRequest, HostSelfReport, SpecFileStatus } from "../../../src/bootstrap/presence.ts";
 import { SharedSecretCipher } from "../../../src/bootstrap/sealed.ts";
 import * as reader from "../../../src/cli/spec/read-spec.ts";
 import { apply } from "../../../src/cluster/apply.ts";
@@ -136,7 +136,7 @@ describe("a shared secret", () => {
     const state = { ...east, initialization: null, reign: null };
     const options = { member: () => ({ consensus: { state } }), log: { warn: () => {} } };
     const door = new LinkResponder(options as unknown as BootstrapperOptions, () => "");
-    const ask = async (question: Question, seal = new SharedSecretCipher(WEST.secret, "link")) => {
+    const ask = async (question: BootstrapRequest, seal = new SharedSecretCipher(WEST.secret, "link")) => {
       const asked = seal.encrypt(JSON.stringify(question), "question");
       const answer = await door.answer(asked, ok({ ...PLAN, followers: [WEST] }));
       return answer === null ? null : JSON.parse(seal.decrypt(answer, asked) ?? "").kind;

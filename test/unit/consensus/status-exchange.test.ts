@@ -47,10 +47,10 @@ test("a new leader gets each member's status at once, with its age and the host'
   exchange.publish(status(M1, 1), 900);
   expect(sent).toEqual([]);
   at.leaderId = M2;
-  exchange.leaderChanged();
+  exchange.onLeaderChanged();
   at.leaderId = M3;
   at.nowMs = 1250;
-  exchange.leaderChanged();
+  exchange.onLeaderChanged();
   expect(sent).toEqual([`status to ${M2}`, `status to ${M3}`]);
   expect(statuses.map(({ ageMs, host }) => [ageMs, host])).toEqual([
     [100, HOST],
@@ -88,7 +88,7 @@ test("a changed status is sent at once, an unchanged one to an older release now
 test("a leader forwards what it knows: changes with the next heartbeat, everything to a new connection", () => {
   const { at, sent, exchange } = world();
   at.leaderId = M1;
-  exchange.leaderChanged();
+  exchange.onLeaderChanged();
   exchange.receiveStatus(M2, { status: status(M2, 1), ageMs: 0, host: null });
   exchange.sendDigest(75);
   expect(sent).toEqual([`digest of 1 to ${M2}`, `digest of 1 to ${M3}`]);

@@ -131,7 +131,7 @@ test("a backup that stands still is given up, also if its tool never returns", a
   expect(run.end?.problem).toMatch(
     regex`${wording("stood-still-for-minutes", "20")}.*${wording("not-removed-yet")}`,
   );
-  expect(Bun.peek.status(run.idle)).toBe("pending");
+  expect(Bun.peek.status(run.whenIdle)).toBe("pending");
 });
 
 test("free space is still checked after checks have failed, and the failure is logged once", async () => {

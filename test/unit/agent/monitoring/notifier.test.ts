@@ -59,7 +59,7 @@ function start(from: string): void {
     ...watcher,
     file: join(directory, from),
     receiverIds: [ID],
-    wording,
+    notificationBuilder: wording,
   });
   const send = async (notification: Notification) => {
     if (!failing.has(from)) accepted.push({ ...notification, from });

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { withArchiveKept } from "../../../../src/cluster/parameters/keep-archive.ts";
+import { withArchiveParametersRetained } from "../../../../src/cluster/parameters/keep-archive.ts";
 
 const ARCHIVING = { archive_mode: "on", archive_command: "put %p", restore_command: "get %f %p" };
 const kept = (present: object, wanted?: object): object | undefined =>
-  withArchiveKept({ parameters: present }, wanted && { parameters: wanted })?.parameters;
+  withArchiveParametersRetained({ parameters: present }, wanted && { parameters: wanted })?.parameters;
 
 describe("the parameters of archiving", () => {
   test("stay in each layer, and no others do", () => {
@@ -22,7 +22,9 @@ describe("the parameters of archiving", () => {
 
   test("stay when the whole section leaves, and make none where there are none", () => {
     expect(kept({ cluster: ARCHIVING })).toEqual({ cluster: ARCHIVING });
-    expect(withArchiveKept({ parameters: { cluster: { jit: "on" } }, drift: "report" })).toBeNull();
+    expect(
+      withArchiveParametersRetained({ parameters: { cluster: { jit: "on" } }, drift: "report" }),
+    ).toBeNull();
   });
 
   test("give way to the file only in the layer that names them", () => {

@@ -4,7 +4,7 @@ import type { ChangeOf } from "../../../../src/cluster/applied.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { updateSiteAfterAppointment } from "../../../../src/cluster/site/apply-following.ts";
 import { describeOwnSite } from "../../../../src/cluster/site/exchange.ts";
-import { openOffer } from "../../../../src/cluster/site/link.ts";
+import { unansweredOfferOf } from "../../../../src/cluster/site/link.ts";
 import { FINGERPRINTS_MAX, historyWithFingerprints } from "../../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import {
@@ -305,7 +305,7 @@ describe("a recovery", () => {
   });
 
   test("refuses an open offer, as the lost members may have done", () => {
-    const isOpen = ({ link }: ClusterState) => link != null && openOffer(link) !== null;
+    const isOpen = ({ link }: ClusterState) => link != null && unansweredOfferOf(link) !== null;
     expect([secondSite(OFFER), changed(secondSite(OFFER), recovery())].map(isOpen)).toEqual([true, false]);
   });
 

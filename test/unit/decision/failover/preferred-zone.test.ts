@@ -13,7 +13,7 @@ import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import { chooseTarget } from "../../../../src/decision/failover/choose-target.ts";
 import {
-  failbackImpactKey,
+  dueFailbackCheckId,
   IMPACT_RECHECK_MS,
   updateFailbackCandidates,
   whyNoFailback,
@@ -136,7 +136,7 @@ describe("the return", () => {
     });
     const decision = decideCluster(view);
     const wait = whyNoFailback(view, decideCluster({ ...view, failbackCandidates: [] }));
-    return { decision, wait, lookKey: failbackImpactKey(view, wait) };
+    return { decision, wait, lookKey: dueFailbackCheckId(view, wait) };
   }
   function said(...given: Parameters<typeof look>): string {
     const { decision, wait } = look(...given);

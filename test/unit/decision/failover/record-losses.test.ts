@@ -4,7 +4,7 @@ import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import {
   decideRecordLosses,
-  historyImpactKey,
+  dueLossCheckId,
   updatePrimariesSeen,
 } from "../../../../src/decision/failover/record-losses.ts";
 import { clusterState, clusterView, epoch, id, NOW_MS, primary, reign } from "../../../support/situation.ts";
@@ -77,8 +77,8 @@ test("the slots are not known to a leader that did not see the last primary", ()
 
 test("the look comes after the first commit, soon or never, and needs feature level 7", () => {
   const none = { priceLooks: [] };
-  expect(historyImpactKey(after([record(1)], none))).toBe("history 2");
-  expect(historyImpactKey(after([record(1, false)], none))).toBeNull();
-  expect(historyImpactKey(after([record(1)], { ...none, nowWallMs: NOW_MS + 60_000 }))).toBeNull();
-  expect(historyImpactKey(after([record(1)], none, { featureLevel: 6 }))).toBeNull();
+  expect(dueLossCheckId(after([record(1)], none))).toBe("history 2");
+  expect(dueLossCheckId(after([record(1, false)], none))).toBeNull();
+  expect(dueLossCheckId(after([record(1)], { ...none, nowWallMs: NOW_MS + 60_000 }))).toBeNull();
+  expect(dueLossCheckId(after([record(1)], none, { featureLevel: 6 }))).toBeNull();
 });

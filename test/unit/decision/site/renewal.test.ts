@@ -7,7 +7,7 @@ import {
   directoryArchiveCommands,
 } from "../../../../src/cluster/backup/archive-setting.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { whyMayReuseFormerArchive } from "../../../../src/cluster/major-upgrade/former-archives.ts";
+import { formerArchiveRiskOf } from "../../../../src/cluster/major-upgrade/former-archives.ts";
 import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
 import { parametersOf } from "../../../../src/cluster/parameters/parameters.ts";
 import { changesFromMessage, siteMessageOf } from "../../../../src/cluster/site/exchange.ts";
@@ -182,8 +182,8 @@ describe("afterwards", () => {
     const state = { ...begun, spec: { ...begun.spec, postgres: { parameters } } };
     const after = decided(state, { postgres: COPY });
     expect(after.spec.postgres?.parameters).toEqual({ cluster: { archive_mode: "off", work_mem: "8MB" } });
-    expect(whyMayReuseFormerArchive(after, cluster, true)).toStartWith("archive_library: ");
-    expect(whyMayReuseFormerArchive(after, { archive_library: "basic_archive.so" }, true)).toBeNull();
+    expect(formerArchiveRiskOf(after, cluster, true)).toStartWith("archive_library: ");
+    expect(formerArchiveRiskOf(after, { archive_library: "basic_archive.so" }, true)).toBeNull();
   });
 
   const OWN = { archive_command: "cp %p /wal/%f" };

@@ -80,7 +80,13 @@ function renewal(
   const seen: string[] = [];
   for (let second = 0; second < seconds; second += 1) {
     const step = decideCertificateRollover(
-      { recorded, isLoadedByPoolers: second >= spreadAt, needed, isPresented: isShown, phase },
+      {
+        recordedTrust: recorded,
+        isLoadedByPoolers: second >= spreadAt,
+        neededTrust: needed,
+        isPresented: isShown,
+        phase,
+      },
       second * 1_000,
     );
     [recorded, isShown, phase] = [
