@@ -205,8 +205,8 @@ export class LocalData {
   }
 
   /**
-   * How far this data had confirmed WAL when some of that WAL was last found to be damaged, or null. It is
-   * reported as `confirmedWal`.
+   * The position up to which this member had acknowledged WAL when some of that WAL was last found to be
+   * damaged, or null. It is reported as `confirmedWal`.
    */
   get confirmedWal(): Position | null {
     return this.other === null ? this.#confirmedWal : null;

@@ -217,8 +217,8 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
       reason: "cohort-replacing",
     };
 
-  // A standby can be cloned from a backup or from another standby only once no rule names it
-  // (`replication/clone-from-backup.ts`, `clone-source.ts`).
+  // A standby can be cloned from a backup or from another standby only once no set of synchronous standbys
+  // names it (`replication/clone-from-backup.ts`, `clone-source.ts`).
   const isToBeCloned = (id: MemberId) => view.observations.get(id)?.status.reason === "leaving-cohort";
   const toBeClonedId = standbyIds.find(isToBeCloned);
   if (toBeClonedId !== undefined && presentIds.filter((id) => id !== toBeClonedId).length >= k)
@@ -231,7 +231,7 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
   if (release !== null && release.cohort !== null) return release;
 
   // While enough other standbys stream, a missing standby may stay if it runs and its member responds. It is
-  // only reconnecting, and it can still pledge.
+  // only reconnecting, and in a failover it can still pledge to stop receiving WAL and report its position.
   const missingIds = standbyIds.filter((id) => !streamingIds.includes(id));
   // Only the standbys that the rule names can acknowledge, so other streaming standbys do not count.
   const isEnough = standbyIds.length - missingIds.length >= k;

@@ -21,7 +21,7 @@ export function withholdFailover(view: ClusterView): Hold | null {
   return hold("crash-loop", `${loop.count} primaries in a row`, loop.untilMs);
 }
 
-/** Returns the hold for an epoch that is fenced, but for which no successor can be appointed yet. */
+/** Returns why the failover waits while the old primary is fenced and no successor can be appointed yet. */
 export function awaitSuccessor(
   view: ClusterView,
   reign: EpochState,

@@ -50,9 +50,9 @@ const exposedTablesQuery = (tables: string, codeCondition: string) => `
   WHERE class.oid IN ${withPartitions(tables)} AND NOT rolsuper AND (${codeCondition}) ORDER BY 1 LIMIT ${TABLES_LISTED_MAX}`;
 
 /**
- * Selects the exposed tables of the subscription with the OID `$1`. From PostgreSQL 16 on, a worker writes as
- * the table's owner unless the subscription has `run_as_owner`, so then only the code in indexes and
- * partition keys matters.
+ * Selects the tables whose code the subscription with the OID `$1` would run as the superuser. From
+ * PostgreSQL 16 on, a worker writes as the table's owner unless the subscription has `run_as_owner`, so then
+ * only the code in indexes and partition keys matters.
  */
 const SUBSCRIBED_QUERY = exposedTablesQuery(
   `SELECT srrelid FROM pg_subscription_rel JOIN pg_subscription ON pg_subscription.oid = srsubid
@@ -62,9 +62,9 @@ const SUBSCRIBED_QUERY = exposedTablesQuery(
 );
 
 /**
- * Selects the exposed tables of the publications in `$1`. Only tables with a row filter, partitions or
- * published generated columns matter. The initial sync copies all other tables without a query, so the
- * planner runs none of their code.
+ * Selects the tables of the publications in `$1` whose code would run as the superuser. Only tables with a
+ * row filter, partitions or published generated columns matter. The initial sync copies all other tables
+ * without a query, so the planner runs none of their code.
  */
 const PUBLISHED_QUERY = exposedTablesQuery(
   `SELECT copied.oid FROM pg_publication_tables

@@ -180,8 +180,8 @@ export class DataWatch {
   }
 
   /**
-   * Creates the reset sentinel, unless no other member has data. A failure is only logged, because a full
-   * disk must not prevent the rest of the record.
+   * Creates the sentinel whose absence reveals a run of `pg_resetwal`, unless no other member has data. A
+   * failure is only logged, because the other facts about the data must be saved on a full disk too.
    * @returns whether the data has the sentinel.
    */
   #createSentinel(): boolean {
@@ -200,8 +200,8 @@ export class DataWatch {
   async #compareWithRecord(file: ControlFileVersion): Promise<void> {
     const { data, fencing, clock, log } = this.#options;
     this.#lastRecord = null;
-    // The record is taken before the read. A new record of the running server may be written meanwhile, with
-    // a WAL page that the read has not searched for.
+    // The saved facts are fetched before the directory is read. Newer facts about the running server may be
+    // saved meanwhile, with a WAL page that this read has not searched for.
     const lastRecord = data.noted;
     const read = await this.#readDirectoryState(file, lastRecord);
     if (read === null) return;
