@@ -60,7 +60,7 @@ import { decideFailback } from "./failover/decide-failback.ts";
 import { decideSchedule } from "./failover/decide-schedule.ts";
 import { decideSyncStandbys } from "./failover/decide-sync-standbys.ts";
 import { downtimeSoFarMs } from "./failover/downtime.ts";
-import { awaitSuccessor, withholdFailover } from "./failover/holds.ts";
+import { holdWithoutSuccessor, withholdFailover } from "./failover/holds.ts";
 import { type LostVerdict, lost, type SuspectVerdict } from "./failover/judgement.ts";
 import { isLeasedEpoch } from "./failover/quorum.ts";
 import { decideRecordLosses } from "./failover/record-losses.ts";
@@ -241,7 +241,7 @@ function decideUnfencedEpoch(view: ClusterView, reign: EpochState): ClusterDecis
  */
 function decideSuccession(view: ClusterView, reign: EpochState): ClusterDecision {
   const succession = chooseSuccessor(view, reign);
-  if (succession.kind !== "chosen") return awaitSuccessor(view, reign, succession);
+  if (succession.kind !== "chosen") return holdWithoutSuccessor(view, reign, succession);
   return propose(
     {
       kind: "appoint",

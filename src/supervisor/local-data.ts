@@ -176,7 +176,7 @@ export class LocalData {
    * Declares that the data is consistent again. The data differs from before, so everything that was recorded
    * about the earlier data is discarded.
    */
-  trust(): void {
+  acceptAsOwnData(): void {
     // The new data can have a different timeline with the same number and the same switch point.
     this.#cachedTimelineFingerprint = null;
     this.#needsClone = null;
@@ -197,7 +197,7 @@ export class LocalData {
     return this.#dataRecord;
   }
 
-  recordData(dataRecord: RecordedData): void {
+  saveDataFacts(dataRecord: RecordedData): void {
     const text = JSON.stringify(dataRecord);
     if (text === JSON.stringify(this.#dataRecord)) return;
     writeAtomically(this.#paths.notedDataFile, `${text}\n`, 0o600);

@@ -12,7 +12,7 @@ import type { SiteLimits } from "./readiness-results.ts";
 
 /**
  * How long the other site may fail to answer before it counts as unresponsive. It is long enough to tolerate
- * one lost request.
+ * one request that fails quickly.
  */
 export const SITE_TIMEOUT_MS = 3_000;
 

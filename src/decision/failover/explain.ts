@@ -23,7 +23,7 @@ import type { ClusterView } from "../cluster-view.ts";
 import { couldPledge, hasRecentContact, responsiveStandbyOf } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
 import { chooseSuccessor } from "./choose-successor.ts";
-import { awaitSuccessor, withholdFailover } from "./holds.ts";
+import { holdWithoutSuccessor, withholdFailover } from "./holds.ts";
 import { needsLease } from "./quorum.ts";
 
 export interface ExplainedLoss {
@@ -198,7 +198,7 @@ function explainSuccession(
   const succession = chooseSuccessor(...viewAfterLoss(view, reign, lostIds));
   if (succession.kind !== "chosen") {
     const offer = "offer" in succession ? succession.offer : null;
-    const { reason, detail } = awaitSuccessor(view, reign, succession);
+    const { reason, detail } = holdWithoutSuccessor(view, reign, succession);
     return { outcome: "held", reason, detail, offer };
   }
   const { spec } = view.state;

@@ -22,7 +22,7 @@ export function withholdFailover(view: ClusterView): Hold | null {
 }
 
 /** Returns why the failover waits while the old primary is fenced and no successor can be appointed yet. */
-export function awaitSuccessor(
+export function holdWithoutSuccessor(
   view: ClusterView,
   reign: EpochState,
   succession: Exclude<Succession, { kind: "chosen" }>,

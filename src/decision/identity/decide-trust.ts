@@ -17,7 +17,7 @@ export interface AgreedAuthorities {
    * Whether the second trusted CA (`other`) will sign next. If so, a certificate from that CA shows that the
    * rotation is further along than this member knows.
    */
-  readonly isOtherNext: boolean;
+  readonly willOtherAuthoritySign: boolean;
   /** The CAs that were trusted earlier and have been dropped. */
   readonly former: readonly string[];
 }
@@ -40,7 +40,7 @@ export function authoritiesToTrust(
  */
 export function mayKeepCertificateSignedBy(agreed: AgreedAuthorities, signer: string | null): boolean {
   if (signer === null || agreed.former.includes(signer)) return false;
-  if (signer === agreed.other) return agreed.isOtherNext;
+  if (signer === agreed.other) return agreed.willOtherAuthoritySign;
   return true;
 }
 
@@ -51,8 +51,8 @@ export function mayKeepCertificateSignedBy(agreed: AgreedAuthorities, signer: st
  * older state.
  */
 export function needsLatestStateToRenew(
-  { other, isOtherNext }: AgreedAuthorities,
+  { other, willOtherAuthoritySign }: AgreedAuthorities,
   signer: string | null,
 ): boolean {
-  return signer !== null && signer === other && !isOtherNext;
+  return signer !== null && signer === other && !willOtherAuthoritySign;
 }

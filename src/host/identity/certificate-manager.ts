@@ -343,7 +343,7 @@ function authoritiesOf({
   return {
     signing: textOf(authority.certificatePem),
     other: authorityChange == null ? null : textOf(authorityChange.other.certificatePem),
-    isOtherNext: authorityChange?.step === "trust",
+    willOtherAuthoritySign: authorityChange?.step === "trust",
     former: formerAuthorities.map(textOf),
   };
 }

@@ -44,7 +44,7 @@ const HAS_CODE_IN_WRITES = `${HAS_CODE_IN_CHECKS} OR ${HAS_CODE_IN_TYPES}
   OR EXISTS (SELECT FROM pg_attrdef WHERE adrelid = class.oid AND ${canRunCode("adbin")})
   OR EXISTS (SELECT FROM pg_trigger WHERE tgrelid = class.oid AND tgenabled IN ('A', 'R'))`;
 
-const exposedTablesQuery = (tables: string, codeCondition: string) => `
+const superuserCodeTablesQuery = (tables: string, codeCondition: string) => `
   SELECT format('%I.%I.%I', current_database(), nspname, relname) AS "table", rolname AS role
   FROM pg_class AS class JOIN pg_namespace ON pg_namespace.oid = relnamespace JOIN pg_roles ON pg_roles.oid = relowner
   WHERE class.oid IN ${withPartitions(tables)} AND NOT rolsuper AND (${codeCondition}) ORDER BY 1 LIMIT ${TABLES_LISTED_MAX}`;
@@ -54,7 +54,7 @@ const exposedTablesQuery = (tables: string, codeCondition: string) => `
  * PostgreSQL 16 on, a worker writes as the table's owner unless the subscription has `run_as_owner`, so then
  * only the code in indexes and partition keys matters.
  */
-const SUBSCRIBED_QUERY = exposedTablesQuery(
+const UNSAFE_SUBSCRIBED_TABLES_QUERY = superuserCodeTablesQuery(
   `SELECT srrelid FROM pg_subscription_rel JOIN pg_subscription ON pg_subscription.oid = srsubid
     JOIN pg_roles AS owner ON owner.oid = subowner WHERE srsubid = $1::text::oid AND owner.rolsuper`,
   `${HAS_CODE_IN_KEYS} OR (${HAS_CODE_IN_WRITES}) AND NOT EXISTS (
@@ -66,7 +66,7 @@ const SUBSCRIBED_QUERY = exposedTablesQuery(
  * row filter, partitions or published generated columns matter. The initial sync copies all other tables
  * without a query, so the planner runs none of their code.
  */
-const PUBLISHED_QUERY = exposedTablesQuery(
+const UNSAFE_PUBLISHED_TABLES_QUERY = superuserCodeTablesQuery(
   `SELECT copied.oid FROM pg_publication_tables
     JOIN pg_namespace AS place ON place.nspname = schemaname
     JOIN pg_class AS copied ON copied.relnamespace = place.oid AND copied.relname = tablename
@@ -83,7 +83,7 @@ export async function readSuperuserCodeTablesAtSubscriber(
   sql: postgres.Sql,
   id: number,
 ): Promise<readonly TableWithSuperuserCode[]> {
-  return [...(await sql.unsafe<TableWithSuperuserCode[]>(SUBSCRIBED_QUERY, [String(id)]))];
+  return [...(await sql.unsafe<TableWithSuperuserCode[]>(UNSAFE_SUBSCRIBED_TABLES_QUERY, [String(id)]))];
 }
 
 /**
@@ -94,5 +94,9 @@ export async function readSuperuserCodeTablesAtSource(
   sql: postgres.Sql,
   publications: readonly string[],
 ): Promise<readonly TableWithSuperuserCode[]> {
-  return [...(await sql.unsafe<TableWithSuperuserCode[]>(PUBLISHED_QUERY, [JSON.stringify(publications)]))];
+  return [
+    ...(await sql.unsafe<TableWithSuperuserCode[]>(UNSAFE_PUBLISHED_TABLES_QUERY, [
+      JSON.stringify(publications),
+    ])),
+  ];
 }

@@ -173,7 +173,7 @@ export class RestoreManager {
     this.#job.save({ ...recordOfFoundData(other), phase: "recovering" });
     renameDurably(dataDirectory, restoreDirectory);
     data.invalidateControl();
-    data.trust();
+    data.acceptAsOwnData();
     this.#startRecoveryOfFoundData(recordOfFoundData(other));
     throw unavailable(RECOVERY_RUNNING_MESSAGE);
   }
@@ -633,6 +633,6 @@ export class RestoreManager {
     installation.follow(this.#paths.dataDirectory);
     fencing.save({ ...fencing.current, timelines: [{ timeline, epoch: EPOCH_ZERO }] });
     data.invalidateControl();
-    data.trust();
+    data.acceptAsOwnData();
   }
 }

@@ -38,7 +38,7 @@ export interface DataWatchOptions {
   readonly paths: StatePaths;
   readonly installation: Installation;
   readonly fencing: FencingStore;
-  readonly data: Pick<LocalData, "isDistrusted" | "needsClone" | "recordData" | "noted" | "other">;
+  readonly data: Pick<LocalData, "isDistrusted" | "needsClone" | "saveDataFacts" | "noted" | "other">;
   /** Returns true while the data is being replaced or repaired. */
   readonly isChanging: () => boolean;
   /** Returns true if a PostgreSQL that guacamole does not manage runs in the data directory. */
@@ -328,7 +328,7 @@ export class DataWatch {
     // removes the sentinel later.
     if (isMinimal) return;
     const trace = { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary };
-    data.recordData({
+    data.saveDataFacts({
       ...trace,
       clusterId,
       walEpoch,

@@ -316,7 +316,7 @@ export class HostUpgrade {
     );
     fencing.save(fencingState.dataId === dataId ? fencingState : withNewData(fencingState, dataId));
     data.invalidateControl();
-    data.trust();
+    data.acceptAsOwnData();
     rmSync(bundleFile, { force: true });
     this.#job.save(null);
     log.info("supervisor.upgrade.in-place", { major: installation.major });

@@ -100,7 +100,7 @@ const CHECKPOINT_START_GRACE_MS = 1_000;
  */
 const SESSIONS_EXIT_MS_MAX = 60_000;
 /** Matches the titles of the processes that keep running after the sessions have exited. */
-const OUTLIVES_SESSIONS_TITLE = /^postgres: (?:\S+: )?(?:walsender |archiver\b|logger$|io worker\b)/;
+const NON_SESSION_PROCESS_TITLE = /^postgres: (?:\S+: )?(?:walsender |archiver\b|logger$|io worker\b)/;
 
 interface TitledProcess extends OwnProcess {
   readonly title: string;
@@ -356,7 +356,7 @@ function hasStoppedCommitting(processes: readonly TitledProcess[]): boolean {
  * checkpoint starts.
  */
 function isSession(title: string): boolean {
-  return !OUTLIVES_SESSIONS_TITLE.test(title) && !WORKER_TITLES.checkpoint.test(title);
+  return !NON_SESSION_PROCESS_TITLE.test(title) && !WORKER_TITLES.checkpoint.test(title);
 }
 
 // During a shutdown no SQL session can ask for a logical consumer's position. So the behaviour of its WAL

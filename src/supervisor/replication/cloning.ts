@@ -396,7 +396,7 @@ export class Cloning {
       isNewData ? withNewData(fencingState, cloneRecord.dataId, cloneRecord.formerDataId) : fencingState,
     );
     data.invalidateControl();
-    data.trust();
+    data.acceptAsOwnData();
     this.#job.save(null);
   }
 }

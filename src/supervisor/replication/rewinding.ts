@@ -156,7 +156,7 @@ export class Rewinding {
       ensureStandbySignal(this.#paths.dataDirectory);
       markDataDirectory(this.#paths.dataDirectory, clusterId);
       if (rewound.ok) fencing.save(withWalEpoch(fencing.current, request));
-      data.trust();
+      data.acceptAsOwnData();
       requireSuccess(rewound);
     } finally {
       putLogsBack(this.#paths.keptLogsDirectory, this.#paths.dataDirectory, log);

@@ -37,7 +37,7 @@ class Notes {
   readonly needsClone = null;
   readonly isDistrusted = false;
 
-  recordData(noted: RecordedData): void {
+  saveDataFacts(noted: RecordedData): void {
     this.noted = noted;
   }
 }
@@ -75,11 +75,14 @@ test("a note that is written meanwhile makes no other data of it", async () => {
 
   changeControlFile();
   const looked = look();
-  notes.recordData({ ...noted, page: { lsn: (noted.page.lsn - 8_192) as Lsn, hash: "of the page before" } });
+  notes.saveDataFacts({
+    ...noted,
+    page: { lsn: (noted.page.lsn - 8_192) as Lsn, hash: "of the page before" },
+  });
   await looked;
   expect(notes.other).toBeNull();
 
-  notes.recordData({ ...noted, page: { ...noted.page, hash: "of other data" } });
+  notes.saveDataFacts({ ...noted, page: { ...noted.page, hash: "of other data" } });
   changeControlFile();
   await look();
   expect(notes.other?.why).toContain(wording("is-other-than-this-member"));

@@ -134,7 +134,7 @@ export class ModelCertificateKeeper {
     return {
       signing: authority.certificatePem,
       other: authorityChange?.other.certificatePem ?? null,
-      isOtherNext: authorityChange?.step === "trust",
+      willOtherAuthoritySign: authorityChange?.step === "trust",
       former: formerAuthorities,
     };
   }

@@ -6,10 +6,25 @@ import {
   needsLatestStateToRenew,
 } from "../../../../src/decision/identity/decide-trust.ts";
 
-const settled: AgreedAuthorities = { signing: "old", other: null, isOtherNext: false, former: [] };
-const trusting: AgreedAuthorities = { signing: "old", other: "new", isOtherNext: true, former: [] };
-const signing: AgreedAuthorities = { signing: "new", other: "old", isOtherNext: false, former: [] };
-const replaced: AgreedAuthorities = { signing: "new", other: null, isOtherNext: false, former: ["old"] };
+const settled: AgreedAuthorities = { signing: "old", other: null, willOtherAuthoritySign: false, former: [] };
+const trusting: AgreedAuthorities = {
+  signing: "old",
+  other: "new",
+  willOtherAuthoritySign: true,
+  former: [],
+};
+const signing: AgreedAuthorities = {
+  signing: "new",
+  other: "old",
+  willOtherAuthoritySign: false,
+  former: [],
+};
+const replaced: AgreedAuthorities = {
+  signing: "new",
+  other: null,
+  willOtherAuthoritySign: false,
+  former: ["old"],
+};
 
 describe("which CAs to trust", () => {
   test.each([
