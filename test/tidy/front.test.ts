@@ -89,7 +89,7 @@ test.each([
   ],
   [
     "a look into a process's directory",
-    'import { signalOwnProcess } from "../system/own-processes.ts"; signalOwn();',
+    'import { signalOwnProcess } from "../system/own-processes.ts"; signalOwnProcess();',
   ],
   ["a write to the log's file", 'console.log("x");'],
 ])("the check finds %s", (_what, text) => {

@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { join } from "node:path";
 
 const SCRIPT = `
-import { readerGoneSignal } from ${JSON.stringify(join(import.meta.dir, "../../../src/main/process/reader-gone.ts"))};
-const gone = readerGoneSignal();
+import { stdoutClosedSignal } from ${JSON.stringify(join(import.meta.dir, "../../../src/main/process/reader-gone.ts"))};
+const gone = stdoutClosedSignal();
 gone.addEventListener("abort", () => {
   process.stderr.write("gone");
   process.exit(0);
