@@ -114,7 +114,7 @@ async function die({ cluster, primary }: Scene): Promise<Injected> {
     lastsMs: FULL_MS,
     mend: async () => {
       await cluster.killAllOf(primary);
-      FreezableDisk.revive(place);
+      await FreezableDisk.revive(place);
       await cluster.boot(primary);
     },
   };

@@ -63,7 +63,7 @@ for (const installation of postgresMajors())
         await m1.ask({ kind: "rewind", epoch: epoch(2), timelines: [], ...place });
         FreezableDisk.die(disk.directory);
         await m1.endSupervisor("SIGKILL");
-        FreezableDisk.revive(disk.directory);
+        await FreezableDisk.revive(disk.directory);
         await m1.supervise();
 
         expect((await m1.look()).needsClone).toBeNull();

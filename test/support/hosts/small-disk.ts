@@ -5,6 +5,7 @@ import { closeSync, mkdirSync, mkdtempSync, openSync, rmdirSync, rmSync, writeSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { GroupMember } from "../consensus/consensus-group.ts";
+import { untilTrue } from "../until.ts";
 
 const FILLER = "filler";
 
@@ -131,9 +132,9 @@ export class FreezableDisk {
     if (done !== 0) throw new Error(`the file system of ${directory} cannot be shut down`);
   }
 
-  /** A disk that died is there again, with what had been synced. Nobody may have a file open there. */
-  static revive(directory: string): void {
-    run(["umount", directory]);
+  /** A disk that died is there again, with what had been synced. A killed process may still have a file open for a moment. */
+  static async revive(directory: string): Promise<void> {
+    await untilTrue(`${directory} is unmounted`, async () => Bun.spawnSync(["umount", directory]).success);
     run(["mount", "-o", "loop", `${directory}.image`, directory]);
   }
 
