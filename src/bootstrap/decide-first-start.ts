@@ -85,5 +85,5 @@ function whySpecFilesDiffer(
 }
 
 function describeAwaitedSite(site: string): string {
-  return `it waits until the site ${site}, its future standby cluster, reports that it has no data: see 'guacamole status' there. If ${site} has data, this site was lost and must not begin empty: see "Rebuild a lost site" in docs/second-site.md. To begin without ${site}, take its 'follow' out of the spec file for now`;
+  return `it waits until the site ${site}, its future standby cluster, reports that it has no data: see 'guacamole status' there. If ${site} has data, this site was lost and must not begin empty: see "Rebuild a lost site" in docs/reference/site-links.md. To begin without ${site}, take its 'follow' out of the spec file for now`;
 }

@@ -45,7 +45,9 @@ export async function runPooledSwitchover({
 }: DemoContext): Promise<PooledSwitchover> {
   const from = await primary();
   await cluster.chooseTransactionPooling(from);
-  print("the demo uses transaction pooling; docs/pooler.md lists the drivers that do not support it");
+  print(
+    "the demo uses transaction pooling; docs/reference/pgbouncer.md lists the drivers that do not support it",
+  );
   const login = {
     username: ROLE_AND_DATABASE_NAME,
     password: randomBytes(18).toString("hex"),

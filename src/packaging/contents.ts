@@ -44,7 +44,7 @@ export function generatePackageContents(
     ["usr/share/man/man1/guacamole.1.gz", gzip(commandsPage(runGuacamole))],
     [
       "usr/share/man/man5/guacamole.toml.5.gz",
-      gzip(configurationPage(readFileSync(join(ROOT, "docs/configuration.md"), "utf8"))),
+      gzip(configurationPage(readFileSync(join(ROOT, "docs/reference/configuration.md"), "utf8"))),
     ],
     ["usr/share/doc/guacamole/NEWS.gz", gzip(readFileSync(join(ROOT, "CHANGELOG.md"), "utf8"))],
   ];

@@ -1,4 +1,4 @@
-/** Generates the manual pages from the executable's help output and from docs/configuration.md. */
+/** Generates the manual pages from the executable's help output and from docs/reference/configuration.md. */
 
 /**
  * Renders guacamole(1), which contains the help of every command.

@@ -65,7 +65,7 @@ export function chooseLostClusterBackup(
   const other = chooseBackup(backups.filter(keyOf), target, undefined, null);
   return err(
     other === null
-      ? `${why} This key decrypts no other backup either. The data alone needs no key: see "Without a key" in docs/lost-cluster.md.`
+      ? `${why} This key decrypts no other backup either. The data alone needs no key: see "Without a key" in docs/reference/lost-cluster.md.`
       : `${why} This key decrypts another backup, which has the cluster state as of that backup: --backup ${other.name}`,
   );
 }

@@ -1,4 +1,4 @@
-/** docs/ansible.md: the role, run over SSH from a fourth host against three bare ones. */
+/** docs/guide/ansible.md: the role, run over SSH from a fourth host against three bare ones. */
 import { expect } from "bun:test";
 import { cpSync, readFileSync, realpathSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -11,7 +11,7 @@ import { regex, verbatim, wording } from "../support/wording/wording.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/ansible.md");
+const page = new Page("docs/guide/ansible.md");
 const FAILED = 2;
 const SPEC = "/root/files/spec.yaml";
 let packages: { readonly before: DebianPackage; readonly present: DebianPackage };

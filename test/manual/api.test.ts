@@ -1,4 +1,4 @@
-/** The recipes of docs/api.md from a host that is no member, and the example of docs/spec.md. */
+/** The recipes of docs/reference/api.md from a host that is no member, and the example of docs/reference/spec.md. */
 import { expect } from "bun:test";
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,8 +6,8 @@ import { describeManual, type ManualHosts, tokenIn } from "./runner/manual-hosts
 import { Page, succeed } from "./runner/page.ts";
 import { Terminal } from "./runner/terminal.ts";
 
-const page = new Page("docs/api.md");
-const spec = new Page("docs/spec.md");
+const page = new Page("docs/reference/api.md");
+const spec = new Page("docs/reference/spec.md");
 
 /** The lines of the first recipe that the others presuppose. */
 let prelude = "";

@@ -1,4 +1,4 @@
-/** docs/guide/backups.md and docs/backup-and-restore.md with guacamole's own backups, from the README's cluster. The table lies in a tablespace. */
+/** docs/guide/backups.md and docs/reference/archive-and-restore.md with guacamole's own backups, from the README's cluster. The table lies in a tablespace. */
 import { expect } from "bun:test";
 import { readdirSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";

@@ -1,11 +1,11 @@
-/** docs/guide/backups.md and docs/backup-retention.md, from a cluster with its first backup. */
+/** docs/guide/backups.md and docs/reference/archive-and-restore.md, from a cluster with its first backup. */
 import { expect } from "bun:test";
 import { wording } from "../support/wording/wording.ts";
 import { newestBackup, setUpBackups } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
-const page = new Page("docs/guide/backups.md", "docs/backup-retention.md");
+const page = new Page("docs/guide/backups.md", "docs/reference/archive-and-restore.md");
 
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("a backup within the window stays", async (story) => {

@@ -1,4 +1,4 @@
-/** "Copy the data into a new cluster" of docs/existing-databases.md, both ways, from Debian's cluster on `old-host`. */
+/** "Copy the data into a new cluster" of docs/reference/adoption.md, both ways, from Debian's cluster on `old-host`. */
 import { expect } from "bun:test";
 import { join } from "node:path";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
@@ -8,7 +8,7 @@ import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 import { Terminal } from "./runner/terminal.ts";
 
-const page = new Page("docs/existing-databases.md");
+const page = new Page("docs/reference/adoption.md");
 const AS_OWNER = { user: "postgres" };
 const PASSWORD = "of-the-old-host";
 const CONTENTS = "SELECT count(*), md5(string_agg(id || item, ',' ORDER BY id)) FROM sales";

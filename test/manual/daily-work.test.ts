@@ -1,4 +1,4 @@
-/** docs/guide/operations.md and docs/daily-work.md: their blocks, and the command in the first column of each row of their tables, on one cluster. */
+/** docs/guide/operations.md and docs/reference/cluster-changes.md: their blocks, and the command in the first column of each row of their tables, on one cluster. */
 import { expect } from "bun:test";
 import { copyFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, type Running, succeed } from "./runner/page.ts";
 import { newPassword, Terminal } from "./runner/terminal.ts";
 
-const PATHS = ["docs/guide/operations.md", "docs/daily-work.md"];
+const PATHS = ["docs/guide/operations.md", "docs/reference/cluster-changes.md"];
 const page = new Page(...PATHS);
 const PASSWORD = "for-daily-work";
 const typed = new Set<string>();
@@ -93,13 +93,13 @@ describeManual(import.meta.path, {}, (part) => {
     expect(await succeed(app, completes)).toStartWith("complete ");
   });
 
-  part("a failover is shown as docs/how-it-works.md has it", async (story) => {
+  part("a failover is shown as docs/reference/failover.md has it", async (story) => {
     const m1 = story.host("m1");
     await story.untilWhole();
     await m1.succeed("kill", "-KILL", await story.postmaster(m1));
     await story.seen("a failover", ({ failoverCount }) => failoverCount === 1);
     await story.untilWhole();
-    const how = new Page("docs/how-it-works.md");
+    const how = new Page("docs/reference/failover.md");
     const open = [
       wording("failover-steps-not-known"),
       wording("it-is-not-known-whether-slots"),

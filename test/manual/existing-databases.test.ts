@@ -28,7 +28,7 @@ import {
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/guide/migrating.md", "docs/existing-databases.md");
+const page = new Page("docs/guide/migrating.md", "docs/reference/adoption.md");
 const AS_ROOT = wording("as-root");
 
 /** As Red Hat's, but it restarts its server. */

@@ -1,5 +1,5 @@
 /**
- * docs/guide/install.md and docs/install.md with the package, on three bare hosts, with an application that writes through HAProxy: the package is installed,
+ * docs/guide/install.md and docs/reference/systemd-and-containers.md with the package, on three bare hosts, with an application that writes through HAProxy: the package is installed,
  * upgraded and removed, and hosts reboot. `readme.test.ts` has the program alone.
  */
 import { expect } from "bun:test";
@@ -11,7 +11,7 @@ import { HeldSession, HeldSessions, holdReader, WRITING } from "../support/postg
 import { describeManual, tokenIn } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/guide/install.md", "docs/install.md");
+const page = new Page("docs/guide/install.md", "docs/reference/systemd-and-containers.md");
 let packages: { readonly before: DebianPackage; readonly present: DebianPackage };
 
 function held(story: DebianCluster, sessions: readonly HeldSession[]): HeldSessions {

@@ -1,10 +1,10 @@
-/** docs/logical-replication.md, on a PostgreSQL whose slots outlast a failover. */
+/** docs/guide/logical-replication.md, on a PostgreSQL whose slots outlast a failover. */
 import { expect } from "bun:test";
 import { ExampleTable, NEW_PASSWORD, PASSWORD } from "./runner/example-data.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
-const page = new Page("docs/logical-replication.md");
+const page = new Page("docs/guide/logical-replication.md");
 const salesOf = (story: ManualHosts) => new ExampleTable(story, "sales", "orders");
 const reportsOf = (story: ManualHosts) => new ExampleTable(story, "reports", "orders");
 const COPIES = "SELECT count(*) FROM pg_replication_slots WHERE synced AND NOT temporary";

@@ -1,4 +1,4 @@
-/** docs/backup-and-restore.md in a cluster of one member, with `async` durability: its primary can hand over to nobody. */
+/** docs/reference/archive-and-restore.md in a cluster of one member, with `async` durability: its primary can hand over to nobody. */
 import { expect } from "bun:test";
 import { BACKUP, newestBackup, page, restoreByHand, setUpBackups } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, isUp } from "./runner/example-data.ts";

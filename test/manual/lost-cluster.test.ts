@@ -1,4 +1,4 @@
-/** docs/guide/disaster-recovery.md and docs/lost-cluster.md with pgBackRest, from the README's cluster. The table lies in a tablespace. */
+/** docs/guide/disaster-recovery.md and docs/reference/lost-cluster.md with pgBackRest, from the README's cluster. The table lies in a tablespace. */
 import { expect } from "bun:test";
 import { appendFileSync, readdirSync, rmSync } from "node:fs";
 import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
@@ -7,7 +7,7 @@ import { archiveNow, ExampleTable, TABLESPACE, writersOf } from "./runner/exampl
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/guide/disaster-recovery.md", "docs/lost-cluster.md");
+const page = new Page("docs/guide/disaster-recovery.md", "docs/reference/lost-cluster.md");
 const PGBACKREST_CONF =
   "[global]\nrepo1-path=/backup/pgbackrest\n[orders]\npg1-path=/var/lib/postgresql/15/orders\n";
 const customersOf = (story: ManualHosts) => new ExampleTable(story, "orders", "customers");

@@ -1,11 +1,11 @@
-/** "Manual upgrade with pg_upgrade" of docs/major-upgrade.md: from 15 to 18 without the command, with `async` durability. */
+/** "Manual upgrade with pg_upgrade" of docs/reference/major-upgrade.md: from 15 to 18 without the command, with `async` durability. */
 import { expect } from "bun:test";
 import { TAKE_IT_OVER } from "./runner/former-servers.ts";
 import { runsPostgres, threeOf, untilAllStream, untilEachSays } from "./runner/looks.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { addKeys, Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/major-upgrade.md");
+const page = new Page("docs/reference/major-upgrade.md");
 const AS_OWNER = { user: "postgres" };
 
 describeManual(import.meta.path, {}, (part) => {

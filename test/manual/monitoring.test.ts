@@ -1,10 +1,10 @@
-/** docs/guide/monitoring.md and docs/monitoring.md: from the README's cluster to an alert for a killed primary, with Debian's Prometheus. */
+/** docs/guide/monitoring.md and docs/reference/alerts-and-metrics.md: from the README's cluster to an alert for a killed primary, with Debian's Prometheus. */
 import { expect } from "bun:test";
 import { wording } from "../support/wording/wording.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/guide/monitoring.md", "docs/monitoring.md");
+const page = new Page("docs/guide/monitoring.md", "docs/reference/alerts-and-metrics.md");
 
 describeManual(import.meta.path, {}, (part) => {
   part("a killed primary is one alert, whose link leads to its remedy", async (story) => {
@@ -42,7 +42,7 @@ describeManual(import.meta.path, {}, (part) => {
     await story.until("m1 misses the majority", async () =>
       ((await story.seenBy(m1))?.warnings ?? []).some(({ code }) => code === "majority-lost"),
     );
-    expect(await new Page("docs/troubleshooting.md").run("first", m1)).toContain(
+    expect(await new Page("docs/reference/warnings.md").run("first", m1)).toContain(
       wording("there-is-no-majority"),
     );
   });

@@ -1,10 +1,10 @@
-/** The guide's webhook and docs/notifications.md, with a receiver on a host of its own. */
+/** The guide's webhook and docs/reference/alerts-and-metrics.md, with a receiver on a host of its own. */
 import { expect } from "bun:test";
 import { regex, wording } from "../support/wording/wording.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
-const page = new Page("docs/guide/monitoring.md", "docs/notifications.md");
+const page = new Page("docs/guide/monitoring.md", "docs/reference/alerts-and-metrics.md");
 
 /** One request on standard input, as systemd hands it over. It keeps what a signature is made of. */
 const RECEIVER = `#!/bin/bash

@@ -1,4 +1,4 @@
-/** The tables of docs/from-patroni.md, which has no blocks: each command that stands there for one of Patroni's does what that one does. */
+/** The tables of docs/guide/from-patroni.md, which has no blocks: each command that stands there for one of Patroni's does what that one does. */
 import { expect } from "bun:test";
 import { describeStory } from "../support/cluster-story.ts";
 import { documentAt } from "../support/documents.ts";
@@ -18,7 +18,7 @@ import {
 import { ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, type Running, succeed } from "./runner/page.ts";
 
-const PAGE = "docs/from-patroni.md";
+const PAGE = "docs/guide/from-patroni.md";
 const typed = new Set<string>();
 
 /** @param more what a reader adds where the table has only the beginning of a command. */

@@ -1,4 +1,4 @@
-/** The guide's pooler and docs/pooler.md: node-postgres behind one address, through a switchover, maintenance and the loss of a host. */
+/** The guide's pooler and docs/reference/pgbouncer.md: node-postgres behind one address, through a switchover, maintenance and the loss of a host. */
 import { expect } from "bun:test";
 import { appendFileSync, cpSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -11,7 +11,7 @@ import { wording, wordingLike } from "../support/wording/wording.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/guide/connecting.md", "docs/pooler.md");
+const page = new Page("docs/guide/pooling.md", "docs/reference/pgbouncer.md");
 const CLIENTS = 4;
 const LOAD = join(import.meta.dir, "../support/pooler/node-postgres-load.mjs");
 /** What node-postgres connects with. */

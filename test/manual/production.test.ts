@@ -1,4 +1,4 @@
-/** docs/production.md: two sites from six bare hosts, and then a killed primary, a handover and back, an upgrade and a restore. */
+/** docs/guide/ansible.md: two sites from six bare hosts, and then a killed primary, a handover and back, an upgrade and a restore. */
 import { afterAll, expect } from "bun:test";
 import { chmodSync, copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -17,7 +17,7 @@ import { answerOf, dataInodes, startTimes, untilEachSays } from "./runner/looks.
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/production.md");
+const page = new Page("docs/guide/ansible.md");
 const COMMANDS_MAX = 10;
 const SECRETS = "/etc/guacamole/secrets";
 const MAJOR = "SELECT current_setting('server_version_num')::int / 10000";
@@ -180,17 +180,17 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
     receiver = new WebhookReceiver(MACHINE_ADDRESS, secret(story, "webhook"));
     const fill = {
       "guacamole_VERSION_amd64.deb": basename((await story.package).file),
-      [/deb \[.*/.exec(page.text("playbook"))?.[0] ?? "its source"]: POSTGRES_SOURCE,
+      [/deb \[.*/.exec(page.text("sites-playbook"))?.[0] ?? "its source"]: POSTGRES_SOURCE,
       "https://alerts.example/guacamole": receiver.url,
       "s3.example": `${MACHINE_ADDRESS}:${store.port}`,
       "ACCESS-KEY": S3.key,
     };
     await page.write("inventory", admin);
-    await page.write("playbook", admin, { fill });
-    await page.write("spec", admin);
-    const told = await page.run("play", admin, { only: "ansible-playbook" });
+    await page.write("sites-playbook", admin, { fill });
+    await page.write("sites-spec", admin);
+    const told = await page.run("sites-play", admin, { only: "ansible-playbook" });
 
-    const commands = ["prepare", "play"].flatMap((name) => commandsOf({ text: page.text(name) }));
+    const commands = ["prepare", "sites-play"].flatMap((name) => commandsOf({ text: page.text(name) }));
     expect(commands.length).toBeLessThanOrEqual(COMMANDS_MAX);
     expect(commands).toHaveLength(8);
     const list = (path: string) => readdirSync(join(admin.root, path)).filter((name) => name[0] !== ".");
@@ -205,7 +205,7 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
   });
 
   part("each host has its own files, and the spec was in force from the first start", async (story) => {
-    const [, key = ""] = /signed-by=([^\]]+)/.exec(page.text("playbook")) ?? [];
+    const [, key = ""] = /signed-by=([^\]]+)/.exec(page.text("sites-playbook")) ?? [];
     for (const host of allOf(story)) {
       const names = ["app", "company.crt", "link", `${host.name}.crt`, `${host.name}.key`, "state.pub"];
       expect(readdirSync(join(host.root, SECRETS)).toSorted()).toEqual(
@@ -250,7 +250,7 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
 
   part("doctor lacks nothing once the first backup is rehearsed", async (story) => {
     await untilDoctorLacksNothing(story, [story.host("m1"), story.host("s1")]);
-    const said = await page.run("play", story.host("admin"), { only: "doctor" });
+    const said = await page.run("sites-play", story.host("admin"), { only: "doctor" });
     expect(said.match(/^ok +production /gm)).toHaveLength(6);
     const key = read(story.host("admin"), "/root/state.key");
     story.host("m1").write("/root/state.key", key);
@@ -279,7 +279,7 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
   });
 
   part("a second run of the playbook changes nothing, also while the other site writes", async (story) => {
-    const said = await page.run("play", story.host("admin"), { only: "ansible-playbook" });
+    const said = await page.run("sites-play", story.host("admin"), { only: "ansible-playbook" });
     expect(said.match(/^changed: .*/gm) ?? []).toEqual([]);
     expect(said.match(/^[ms]\d +: ok=\d+ +changed=0 /gm)).toHaveLength(6);
     await untilAllStream(story, westOf(story));
@@ -309,7 +309,7 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
     const [key, before] = [read(admin, "/root/secrets/m1.key"), read(m2, `${SECRETS}/m2.crt`)];
     handIn(story, admin);
     admin.write("/root/secrets/m1.key", key);
-    const said = await page.run("play", admin, { only: "ansible-playbook", exitCode: 2 });
+    const said = await page.run("sites-play", admin, { only: "ansible-playbook", exitCode: 2 });
     expect(said).toMatch(regex`WRONG +${wording("postgresqls-certificate")}`);
     expect(read(m2, `${SECRETS}/m2.crt`)).toBe(before);
     expect(await write(story, "e")).toStartWith("10.0.0.");
@@ -328,10 +328,10 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
     await lost.succeed("dpkg", "--purge", "guacamole");
     handIn(story, admin);
     // With the paths that 'spec export --full' writes.
-    const spec = page.text("spec").replaceAll(SECRETS, "secrets");
+    const spec = page.text("sites-spec").replaceAll(SECRETS, "secrets");
     admin.write("/root/spec.yaml", spec.replace("max_connections: 200", "$&, work_mem: 9MB"));
 
-    await page.run("play", admin, { only: "ansible-playbook" });
+    await page.run("sites-play", admin, { only: "ansible-playbook" });
     await untilAllStream(story, story.hosts);
     await untilEachSays(story, `${MAJOR}, current_setting('work_mem')`, "18|9MB", { hosts: allOf(story) });
     for (const { name, address } of allOf(story))

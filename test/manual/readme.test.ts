@@ -1,4 +1,4 @@
-/** The README, on three bare hosts, with the program alone and the units that docs/install.md prints. */
+/** The README, on three bare hosts, with the program alone and the units that docs/reference/systemd-and-containers.md prints. */
 import { expect } from "bun:test";
 import { copyFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { Page, succeed } from "./runner/page.ts";
 import { newPassword } from "./runner/terminal.ts";
 
 const readme = new Page("README.md");
-const install = new Page("docs/guide/install.md", "docs/install.md");
+const install = new Page("docs/guide/install.md", "docs/reference/systemd-and-containers.md");
 const PASSWORD = "read-it-in-the-readme";
 
 describeManual(import.meta.path, { image: "bare" }, (part) => {
@@ -32,7 +32,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     const [m1, m2, m3] = [story.host("m1"), story.host("m2"), story.host("m3")];
     await readme.write("five-keys", m1);
     await readme.write("five-keys", m2, { fill: { m1: "m2", "10.0.0.1": "10.0.0.2" } });
-    await new Page("docs/configuration.md").write("typical", m3, {
+    await new Page("docs/reference/configuration.md").write("typical", m3, {
       path: "/etc/guacamole/guacamole.toml",
       fill: { m1: "m3", "10.0.0.1": "10.0.0.3" },
     });

@@ -1,4 +1,4 @@
-/** docs/guide/backups.md and docs/rehearsals.md, from a cluster with its first backup. */
+/** docs/guide/backups.md and docs/reference/archive-and-restore.md, from a cluster with its first backup. */
 import { expect } from "bun:test";
 import { isWritableAndAllStreaming } from "../../src/demo/local-cluster.ts";
 import { wording } from "../support/wording/wording.ts";
@@ -6,7 +6,7 @@ import { setUpBackups } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
-const page = new Page("docs/guide/backups.md", "docs/rehearsals.md");
+const page = new Page("docs/guide/backups.md", "docs/reference/archive-and-restore.md");
 
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("the first backup is rehearsed", async (story) => {

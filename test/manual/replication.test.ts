@@ -1,4 +1,4 @@
-/** docs/replication.md, on five members that archive their WAL, while an application writes. */
+/** docs/reference/standbys.md, on five members that archive their WAL, while an application writes. */
 import { expect } from "bun:test";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { regex, wording } from "../support/wording/wording.ts";
@@ -8,7 +8,7 @@ import { runsPostgres, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
-const page = new Page("docs/replication.md");
+const page = new Page("docs/reference/standbys.md");
 const RECEIVED = "/var/lib/received-wal";
 const ordersOf = (story: ManualHosts) => new ExampleTable(story, "sales", "orders");
 const RECEIVERS = `SELECT string_agg(host(client_addr), ' ' ORDER BY client_addr) FROM pg_stat_replication

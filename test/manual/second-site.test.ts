@@ -1,4 +1,4 @@
-/** docs/guide/disaster-recovery.md and docs/second-site.md: two sites of two members hand over and back, and one is lost. Then a cluster follows a plain server, and leaves it. */
+/** docs/guide/standby-clusters.md and docs/reference/site-links.md: two sites of two members hand over and back, and one is lost. Then a cluster follows a plain server, and leaves it. */
 import { expect } from "bun:test";
 import { LOGIN } from "../support/cluster-story.ts";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
@@ -8,7 +8,7 @@ import { answerOf, dataInodes, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/guide/disaster-recovery.md", "docs/second-site.md");
+const page = new Page("docs/guide/standby-clusters.md", "docs/reference/site-links.md");
 const STREAMS = "SELECT status FROM pg_stat_wal_receiver";
 const NOTES = "SELECT string_agg(note, ',' ORDER BY note) FROM notes";
 

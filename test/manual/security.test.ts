@@ -1,4 +1,4 @@
-/** docs/guide/security.md and docs/security.md, on the README's cluster: each part meets what those before it have set. */
+/** docs/guide/security.md and docs/reference/access-control.md, on the README's cluster: each part meets what those before it have set. */
 import { afterAll, expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { archiveNow, ExampleTable, PASSWORD } from "./runner/example-data.ts";
 import { describeManual, type ManualHosts, tokenIn } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/guide/security.md", "docs/security.md");
+const page = new Page("docs/guide/security.md", "docs/reference/access-control.md");
 /** The tests' own end of the hosts' network. */
 const ISSUER = { name: "id.example.org", address: "10.0.0.254" };
 const COMPANY_CA = "/root/corp-ca.pem";

@@ -1,6 +1,6 @@
 /**
  * docs/guide/production.md: one site from three bare Debian 13 hosts, by hand. Then TLS, the poolers, a killed primary and a PITR on that cluster,
- * the restricted rules of docs/guide/operations.md, and the recovery without a key of docs/lost-cluster.md.
+ * the restricted rules of docs/guide/operations.md, and the recovery without a key of docs/reference/lost-cluster.md.
  */
 import { afterAll, expect } from "bun:test";
 import { mkdirSync, rmSync } from "node:fs";
@@ -17,7 +17,7 @@ import { Page, succeed } from "./runner/page.ts";
 
 const page = new Page("docs/guide/production.md");
 const operations = new Page("docs/guide/operations.md");
-const lostCluster = new Page("docs/lost-cluster.md");
+const lostCluster = new Page("docs/reference/lost-cluster.md");
 const NOTES = "SELECT string_agg(note, ',' ORDER BY note) FROM notes";
 const POOLER_PORT = 6432;
 const RANDOM = "the output of: openssl rand -hex 32";

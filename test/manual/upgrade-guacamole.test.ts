@@ -1,6 +1,6 @@
 /**
  * "Upgrade guacamole" of docs/guide/upgrades.md: up from the latest release, back, and up again, with the program alone under the unit of
- * docs/install.md. That release has taken Debian's cluster over, so `adopt --complete` of docs/upgrade-notes.md follows.
+ * docs/reference/systemd-and-containers.md. That release has taken Debian's cluster over, so `adopt --complete` of docs/upgrade-notes.md follows.
  */
 import { expect } from "bun:test";
 import { testedRelease } from "../support/releases/installed-binary.ts";
@@ -42,7 +42,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     await createDebiansCluster(m1, ["work_mem = 7MB"]);
     await m1.succeed("pg_ctlcluster", "15", "main", "start");
     await startApplication(story, m1);
-    const unit = new Page("docs/install.md").text("unit");
+    const unit = new Page("docs/reference/systemd-and-containers.md").text("unit");
     for (const host of story.hosts) {
       const fill = { m1: host.name, "10.0.0.1": host.address };
       new Page("README.md").configure("five-keys", host, { fill });

@@ -1,4 +1,4 @@
-/** docs/upgrades-and-maintenance.md, and the guide's recipes for members and a minor upgrade, while an application writes. */
+/** docs/reference/cluster-changes.md, and the guide's recipes for members and a minor upgrade, while an application writes. */
 import { expect } from "bun:test";
 import { join } from "node:path";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
@@ -17,7 +17,8 @@ import { addKeys, Page, succeed } from "./runner/page.ts";
 const page = new Page(
   "docs/guide/operations.md",
   "docs/guide/upgrades.md",
-  "docs/upgrades-and-maintenance.md",
+  "docs/reference/cluster-changes.md",
+  "docs/reference/lost-cluster.md",
 );
 const EMPTY_STATE = "find /var/lib/guacamole -mindepth 1 -delete";
 

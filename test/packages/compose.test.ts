@@ -1,4 +1,4 @@
-/** "Compose" of docs/install.md, with Docker: psql outside the containers writes through newer sidecars, a failover and a reboot. */
+/** "Compose" of docs/reference/systemd-and-containers.md, with Docker: psql outside the containers writes through newer sidecars, a failover and a reboot. */
 import { afterAll, expect } from "bun:test";
 import { appendFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { PodImages } from "../support/hosts/pod-images.ts";
 import { writeAnotherBuild } from "../support/releases/installed-binary.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
-const page = new Page("docs/install.md");
+const page = new Page("docs/reference/systemd-and-containers.md");
 /** The first has the name that the file takes by default. */
 const [BEFORE, PRESENT] = [`docker.io/library/guacamole:${version}`, "localhost/guacamole:present"];
 const PORTS = [5441, 5442, 5443];

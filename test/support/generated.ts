@@ -9,7 +9,7 @@ const END = "<!-- generated: end -->";
 /**
  * Expects `text` between `<!-- generated: NAME -->` and the next `<!-- generated: end -->`. With `RECORD=1` it is written there.
  *
- * @param page From the repository's root: `docs/api.md`.
+ * @param page From the repository's root: `docs/reference/api.md`.
  * @param recording The command that writes it.
  */
 export function expectGenerated(

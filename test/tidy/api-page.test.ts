@@ -1,4 +1,4 @@
-/** The tables of docs/api.md are generated from the code. `test/manual/api.test.ts` runs its recipes. */
+/** The tables of docs/reference/api.md are generated from the code. `test/manual/api.test.ts` runs its recipes. */
 import { expect, test } from "bun:test";
 import type { Endpoint } from "../../src/api/http/endpoint.ts";
 import { ENDPOINT_GROUPS } from "../../src/api/http/groups.ts";
@@ -8,7 +8,7 @@ import { endpointsOf, type Services } from "../../src/api/server/endpoints.ts";
 import { expectGenerated, markdownTable } from "../support/generated.ts";
 import { readTypeScript } from "../support/source-tree.ts";
 
-const PAGE = "docs/api.md";
+const PAGE = "docs/reference/api.md";
 
 test("the page has each problem code", () => {
   const refusals = Object.entries(REFUSAL_SENTENCES).map(([code, { message }]) => [code, message]);

@@ -1,4 +1,4 @@
-/** docs/commands.md is generated from the program, and the help of each command is complete. */
+/** docs/reference/commands.md is generated from the program, and the help of each command is complete. */
 import { expect, test } from "bun:test";
 import type { Argument, CommandUnknownOpts as Command, Option } from "@commander-js/extra-typings";
 import { clientCommand } from "../../src/cli/client/client-command.ts";
@@ -7,7 +7,7 @@ import * as member from "../../src/consensus/worker-protocol.ts";
 import { helpOf, PROGRAM } from "../support/command-flaws.ts";
 import { expectGenerated, markdownTable } from "../support/generated.ts";
 
-const PAGE = "docs/commands.md";
+const PAGE = "docs/reference/commands.md";
 const SHARED: readonly Option[] = clientCommand("any").options;
 
 const EXITS_OF_RUN: Readonly<Record<Extract<keyof typeof member, `EXIT_${string}`>, string>> = {

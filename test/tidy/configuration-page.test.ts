@@ -1,4 +1,4 @@
-/** docs/configuration.md lists each key of guacamole.toml once, with its type and its default, and no other. */
+/** docs/reference/configuration.md lists each key of guacamole.toml once, with its type and its default, and no other. */
 import { describe, expect, test } from "bun:test";
 import { parseMemberConfig } from "../../src/config/config.ts";
 import { documentAt } from "../support/documents.ts";
@@ -31,7 +31,7 @@ const WITHOUT_DEFAULT: readonly string[] = [
   "that of `listen`, or PostgreSQL's host with its port",
 ];
 
-const rows = rowsOf(documentAt("docs/configuration.md").text);
+const rows = rowsOf(documentAt("docs/reference/configuration.md").text);
 
 describe("the page about the configuration", () => {
   test("has each key that the parser knows, with its type, and no other", () => {

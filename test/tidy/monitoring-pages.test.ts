@@ -1,4 +1,4 @@
-/** The tables of docs/monitoring.md and docs/troubleshooting.md are the code's. */
+/** The tables of docs/reference/alerts-and-metrics.md and docs/reference/warnings.md are the code's. */
 import { expect, test } from "bun:test";
 import { METRICS } from "../../src/api/monitoring/metrics.ts";
 import { alertRules, DEFAULT_RULE_OPTIONS } from "../../src/cli/monitoring/alert-rules.ts";
@@ -9,8 +9,8 @@ import { REASONS, type Reason } from "../../src/decision/reasons.ts";
 import { documentAt } from "../support/documents.ts";
 import { expectGenerated, markdownTable } from "../support/generated.ts";
 
-const MONITORING = "docs/monitoring.md";
-const TROUBLESHOOTING = "docs/troubleshooting.md";
+const MONITORING = "docs/reference/alerts-and-metrics.md";
+const TROUBLESHOOTING = "docs/reference/warnings.md";
 
 const withCode = (text: string) =>
   text.replaceAll(/(?<![\w])'((?:guacamole|journalctl|pg_ctl) [^']*)'/g, "`$1`");
@@ -23,7 +23,7 @@ test("every metric is listed", () => {
 test("every alert is listed, with the link to its remedy", () => {
   const rows = alertRules(DEFAULT_RULE_OPTIONS).flatMap(
     ({ alert, for: lasts, labels: { code, severity = "" } }) =>
-      code === undefined ? [] : [[`[${alert}](troubleshooting.md#${code})`, severity, lasts]],
+      code === undefined ? [] : [[`[${alert}](warnings.md#${code})`, severity, lasts]],
   );
   const sorted = rows.toSorted((one, other) => rank(one) - rank(other));
   expectGenerated(MONITORING, "alerts", markdownTable(["alert", "severity", "fires after"], sorted));

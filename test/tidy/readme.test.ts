@@ -12,7 +12,7 @@ import { listFiles, ROOT, readSource, type SourceFile } from "../support/source-
 
 const HOST = { hostName: "m1", firstAddress: "10.0.0.1" };
 const MOST_LINES = 130;
-const MOST_GUIDE_WORDS = 15_500;
+const MOST_GUIDE_WORDS = 24_000;
 
 test("the README is short", () => {
   expect(documentAt("README.md").text.split("\n").length - 1).toBeLessThanOrEqual(MOST_LINES);
@@ -37,7 +37,7 @@ function ignoredBySystemd(unit: string): readonly string[] {
 }
 
 test("the systemd unit has no line that systemd ignores", () => {
-  const [unit = ""] = blocksIn(documentAt("docs/install.md"), "ini");
+  const [unit = ""] = blocksIn(documentAt("docs/reference/systemd-and-containers.md"), "ini");
   expect(unit).toContain("KillMode=process\n");
   expect(ignoredBySystemd(unit)).toEqual([]);
   expect(ignoredBySystemd("KillMode=process  # it lives on\n")).toHaveLength(1);

@@ -1,4 +1,4 @@
-/** docs/spec.md is generated from the schemas of the sections. `test/manual/api.test.ts` applies its example. */
+/** docs/reference/spec.md is generated from the schemas of the sections. `test/manual/api.test.ts` applies its example. */
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import type { Schema } from "../../src/api/server/openapi-schema.ts";
@@ -8,7 +8,7 @@ import type { ClusterState } from "../../src/cluster/state.ts";
 import { blocksIn, documentAt } from "../support/documents.ts";
 import { expectGenerated, markdownTable } from "../support/generated.ts";
 
-const PAGE = "docs/spec.md";
+const PAGE = "docs/reference/spec.md";
 
 const NEW_CLUSTER = { spec: NEW_CLUSTER_SPEC, members: [] } as unknown as ClusterState;
 /** What a new cluster exports. */

@@ -1,5 +1,5 @@
 /**
- * Every `code` of a problem document. Programs rely on them, so none is ever renamed. `docs/api.md` lists
+ * Every `code` of a problem document. Programs rely on them, so none is ever renamed. `docs/reference/api.md` lists
  * them.
  */
 import type { RefusalCode } from "../../cluster/command.ts";

@@ -104,7 +104,7 @@ export function adviceOnUndetectableFailures(snapshot: ClusterSnapshot): Cluster
   return [
     {
       text: `${text} in PostgreSQL's log on ${memberName(state, state.reign.primaryId)}: ${why}.`,
-      hint: `Have PostgreSQL log errors to a file (docs/pooler-lost-commits.md), or use session pooling: ${SESSION_MODE_COMMAND}.`,
+      hint: `Have PostgreSQL log errors to a file (docs/reference/pgbouncer.md), or use session pooling: ${SESSION_MODE_COMMAND}.`,
     },
   ];
 }

@@ -178,6 +178,6 @@ export async function requireUsableSource(
   throw conflict(
     "source-unfit",
     `This cluster cannot replicate from the source. ${sentences.join(" ")}`,
-    "Nothing was changed. Every member's host must reach the source, and its pg_hba.conf must let them in: see docs/second-site.md.",
+    "Nothing was changed. Every member's host must reach the source, and its pg_hba.conf must let them in: see docs/reference/site-links.md.",
   );
 }

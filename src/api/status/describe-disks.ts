@@ -132,7 +132,7 @@ function remedyFor({ by, path }: SpaceUsage, disk: LowDisk, status: MemberStatus
     case "logs":
       return `The largest log is ${path}.`;
     case "kept":
-      return `Most of the kept data is in ${path}: see docs/install.md before you remove any.`;
+      return `Most of the kept data is in ${path}: see docs/reference/systemd-and-containers.md before you remove any.`;
     case "backups":
       return `Old backups in ${path} are removed only by a retention policy: 'guacamole backup expire --dry-run' shows why they are kept.`;
     case "own":

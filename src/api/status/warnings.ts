@@ -207,7 +207,7 @@ function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"]
       : [
           {
             text: `The logical replication slot ${slot}: ${problem}.`,
-            hint: "'guacamole slot list' shows all consumers; docs/logical-replication.md explains how they continue after a failover.",
+            hint: "'guacamole slot list' shows all consumers; docs/guide/logical-replication.md explains how they continue after a failover.",
           },
         ],
   );

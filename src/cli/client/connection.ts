@@ -205,7 +205,11 @@ export function targetName(target: Target): string {
 export async function readNamedCluster(ports: CliPorts, name: string): Promise<NamedCluster> {
   const read = await ports.readClusters();
   if (!read.ok)
-    throw new CliError(EXIT.usage, read.error, "See 'All clusters in one file' in docs/daily-work.md.");
+    throw new CliError(
+      EXIT.usage,
+      read.error,
+      "See 'All clusters in one file' in docs/reference/cluster-changes.md.",
+    );
   const { path, clusters } = read.value;
   const entry = clusters[name];
   if (typeof entry !== "object" || entry === null) {

@@ -17,7 +17,7 @@ export interface RuleOptions {
   readonly lagSeconds: number;
   readonly backupAgeSeconds: number;
   /**
-   * The URL of the user's copy of docs/troubleshooting.md. If null, alerts link to the remedies page of a
+   * The URL of the user's copy of docs/reference/warnings.md. If null, alerts link to the remedies page of a
    * member that answers.
    */
   readonly runbook: string | null;

@@ -30,7 +30,7 @@ function rulesCommand(ports: CliPorts) {
     .option("--backup-age <duration>", "the maximum age of the newest backup (default: 26h)", parseSeconds)
     .option(
       "--runbook <url>",
-      "link to your copy of docs/troubleshooting.md (default: to /remedies of a member that answers)",
+      "link to your copy of docs/reference/warnings.md (default: to /remedies of a member that answers)",
       parseRunbookUrl,
     )
     .addHelpText(

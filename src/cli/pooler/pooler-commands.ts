@@ -53,7 +53,7 @@ type Host = PoolerDocument["hosts"][number];
 const APPLY_WAIT_MS_MAX = 15_000;
 
 export const NO_POOLER_HINT =
-  "To run one, add the section [pooler] to the host's guacamole.toml, and restart guacamole there: see docs/guide/connecting.md.";
+  "To run one, add the section [pooler] to the host's guacamole.toml, and restart guacamole there: see docs/guide/pooling.md.";
 
 /** `guacamole pooler` */
 export function poolerCommand(ports: CliPorts) {

@@ -68,7 +68,8 @@ export async function sendSpec(
       const isFieldError = fieldError !== undefined && text.startsWith(fieldError.field);
       return isFieldError ? `${spec.locationOf({ detail: text, errors: [fieldError] })}: ${text}` : text;
     });
-    const remedy = hint?.startsWith("/openapi.json") === true ? "docs/spec.md lists the fields." : hint;
+    const remedy =
+      hint?.startsWith("/openapi.json") === true ? "docs/reference/spec.md lists the fields." : hint;
     throw new CliError(
       EXIT.refused,
       `${spec.locationOf(problem)}: ${error.message}`,

@@ -348,7 +348,7 @@ class Site {
       throw new CliError(
         EXIT.refused,
         first,
-        "docs/spec.md lists the fields.",
+        "docs/reference/spec.md lists the fields.",
         null,
         others.slice(0, ERRORS_SHOWN_MAX),
       );

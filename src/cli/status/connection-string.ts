@@ -371,7 +371,7 @@ function nodePostgres([address]: readonly string[], request: ConnectionRequest):
     throw new CliError(
       EXIT.usage,
       "node-postgres takes one host, and cannot find the primary.",
-      "Add --pooler, or name HAProxy with --address: see docs/drivers.md.",
+      "Add --pooler, or name HAProxy with --address: see docs/reference/drivers.md.",
     );
   // node-postgres decodes the path with `decodeURI`, which leaves `?` and `#` encoded.
   if (/[?#]/.test(database))

@@ -11,7 +11,7 @@ import {
 } from "./connection-string.ts";
 
 const NO_TIMEOUTS_NOTICE =
-  "This string has no time limits, so a dead host can block a client for minutes. To add timeouts, name your driver with --format: see docs/drivers.md.\n";
+  "This string has no time limits, so a dead host can block a client for minutes. To add timeouts, name your driver with --format: see docs/reference/drivers.md.\n";
 
 /**
  * The drivers that do not try the next host after a dead one, whatever the connection string or the options
@@ -83,7 +83,7 @@ export function dsnCommand(ports: CliPorts) {
         options.address === undefined ? DRIVERS_BLOCKED_BY_DEAD_HOST[options.format] : undefined;
       if (blockedDriver !== undefined)
         ports.terminal.err(
-          `${blockedDriver} does not try the next host if one is dead. Put HAProxy in front, and name it with --address: see docs/drivers.md.\n`,
+          `${blockedDriver} does not try the next host if one is dead. Put HAProxy in front, and name it with --address: see docs/reference/drivers.md.\n`,
         );
       const isGenericFormat = options.format === "uri" || options.format === "keywords";
       if (isGenericFormat && ports.terminal.isInteractive) ports.terminal.err(NO_TIMEOUTS_NOTICE);

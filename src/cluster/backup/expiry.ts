@@ -1,5 +1,5 @@
 /**
- * The types for the removal of old backups and WAL (`docs/backup-retention.md`): what the hosts report, what
+ * The types for the removal of old backups and WAL (`docs/reference/archive-and-restore.md`): what the hosts report, what
  * the leader decides, and what the Raft log records.
  */
 import type { TimelineId } from "../../base/ids.ts";

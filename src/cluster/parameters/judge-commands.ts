@@ -95,6 +95,6 @@ export function describeKeysInCommands(
   );
   return [...new Set(names)].map(
     (name) =>
-      `${name} seems to hold a key or a password. Every user of a host sees it in the process list, and PostgreSQL's log has it too. Put it in a file that only PostgreSQL's system user reads (docs/security.md), and replace the key.`,
+      `${name} seems to hold a key or a password. Every user of a host sees it in the process list, and PostgreSQL's log has it too. Put it in a file that only PostgreSQL's system user reads (docs/reference/access-control.md), and replace the key.`,
   );
 }

@@ -19,7 +19,7 @@ import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { documentAt } from "../../support/documents.ts";
 import { regex, wording } from "../../support/wording/wording.ts";
 
-const BLOCKS = blocksOf(documentAt("docs/backup-and-restore.md"));
+const BLOCKS = blocksOf(documentAt("docs/reference/archive-and-restore.md"));
 const block = (name: string) =>
   BLOCKS.find(({ mark }) => mark.kind === "run" && mark.name === name)?.text ?? "";
 

@@ -1,6 +1,6 @@
 /**
  * Real drivers on PostgreSQL's port and through the poolers in both modes, side by side, with what `guacamole dsn` prints. Rows are counted.
- * docs/drivers.md has the results.
+ * docs/reference/drivers.md has the results.
  */
 
 import { afterAll, expect } from "bun:test";

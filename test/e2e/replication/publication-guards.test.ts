@@ -35,7 +35,10 @@ describeLife(
         "CREATE TABLE orders (id int PRIMARY KEY, total int); CREATE TABLE customers (id int PRIMARY KEY, name text, country text)",
       );
       const help = (await life.command("publication", "set", "--help")).match(/(?<=^ +guacamole ).*/gm) ?? [];
-      const manual = readFileSync(join(import.meta.dir, "../../../docs/logical-replication.md"), "utf8");
+      const manual = readFileSync(
+        join(import.meta.dir, "../../../docs/guide/logical-replication.md"),
+        "utf8",
+      );
       const examples = [
         ...help,
         ...new Set(manual.match(/(?<=guacamole )publication set sales [^`\n]*/g)),

@@ -1,4 +1,4 @@
-/** What `guacamole dsn` prints and docs/connect.md advises, with real drivers, through a host whose packets vanish. */
+/** What `guacamole dsn` prints and docs/reference/drivers.md advises, with real drivers, through a host whose packets vanish. */
 
 import { afterAll, expect, test } from "bun:test";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ import {
 } from "../../support/status/drivers.ts";
 import { Haproxy, whyNoHaproxy } from "../../support/status/haproxy.ts";
 
-const page = new Page("docs/connect.md");
+const page = new Page("docs/reference/drivers.md");
 const refusal = NamespaceNetwork.refusal();
 /** Three members, and two hosts of applications: the second has the manual's settings of the kernel. */
 const network = refusal === null ? new NamespaceNetwork(5) : null;

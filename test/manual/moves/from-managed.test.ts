@@ -1,4 +1,4 @@
-/** "Move in from a managed service" of docs/existing-databases.md. The service is a plain PostgreSQL whose superuser no other host can use. */
+/** "Move in from a managed service" of docs/reference/adoption.md. The service is a plain PostgreSQL whose superuser no other host can use. */
 import { expect } from "bun:test";
 import { appendFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { describeManual, type ManualHosts } from "../runner/manual-hosts.ts";
 import { Page } from "../runner/page.ts";
 import { Terminal } from "../runner/terminal.ts";
 
-const page = new Page("docs/existing-databases.md");
+const page = new Page("docs/reference/adoption.md");
 const ETC = "/etc/postgresql/17/main";
 const ADMINS_PASSWORD = "of-the-service";
 const SCHEMA = `CREATE EXTENSION citext;

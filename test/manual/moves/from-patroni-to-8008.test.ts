@@ -1,5 +1,5 @@
 /**
- * "Move the API to port 8008" of docs/existing-databases.md, a variant of the guide's migration. This Patroni is set up by Debian's own
+ * "Move the API to port 8008" of docs/reference/adoption.md, a variant of the guide's migration. This Patroni is set up by Debian's own
  * script: PostgreSQL's configuration is in /etc/postgresql, the service is `patroni@15-main`, and replication is asynchronous.
  */
 import { expect } from "bun:test";
@@ -18,7 +18,7 @@ import {
   untilChecked,
 } from "../runner/patroni.ts";
 
-const page = new Page("docs/guide/migrating.md", "docs/existing-databases.md");
+const page = new Page("docs/guide/migrating.md", "docs/reference/adoption.md");
 const FILE = "/etc/patroni/15-main.yml";
 
 describeManual(import.meta.path, { data: "main" }, (part) => {

@@ -27,7 +27,7 @@ import {
   usualFile,
 } from "../runner/patroni.ts";
 
-const page = new Page("docs/guide/migrating.md", "docs/existing-databases.md");
+const page = new Page("docs/guide/migrating.md", "docs/reference/adoption.md");
 const DYNAMIC = { synchronous_mode: true, failsafe_mode: true, slots: { barman: { type: "physical" } } };
 
 const untilAnswers = (story: ManualHosts, host: DebianHost, path: string, answer: string) =>

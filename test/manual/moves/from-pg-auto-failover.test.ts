@@ -1,4 +1,4 @@
-/** A formation of pg_auto_failover from Debian's packages, with its monitor on a fourth host, is taken over as docs/existing-databases.md has it. */
+/** A formation of pg_auto_failover from Debian's packages, with its monitor on a fourth host, is taken over as docs/reference/adoption.md has it. */
 import { expect } from "bun:test";
 import { LOGIN } from "../../support/cluster-story.ts";
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
@@ -7,7 +7,7 @@ import { dataInodes, expectSound, failOver, threeOf, untilEachSays } from "../ru
 import { describeManual } from "../runner/manual-hosts.ts";
 import { Page, succeed } from "../runner/page.ts";
 
-const page = new Page("docs/guide/migrating.md", "docs/existing-databases.md");
+const page = new Page("docs/guide/migrating.md", "docs/reference/adoption.md");
 const AS_OWNER = { user: "postgres" };
 
 /** As its own manual has it, with the unit that it writes. */

@@ -1,4 +1,4 @@
-/** A cluster of repmgr from Debian's packages, with repmgrd on each host, is taken over as docs/existing-databases.md has it. */
+/** A cluster of repmgr from Debian's packages, with repmgrd on each host, is taken over as docs/reference/adoption.md has it. */
 import { expect } from "bun:test";
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import {
@@ -23,7 +23,7 @@ import {
 import { describeManual } from "../runner/manual-hosts.ts";
 import { Page, succeed } from "../runner/page.ts";
 
-const page = new Page("docs/guide/migrating.md", "docs/existing-databases.md");
+const page = new Page("docs/guide/migrating.md", "docs/reference/adoption.md");
 const FILE = "/etc/repmgr.conf";
 
 const repmgr = (host: DebianHost, words: string) =>

@@ -1,9 +1,9 @@
-/** The steps of docs/guide/backups.md and docs/backup-and-restore.md that several tests need. */
+/** The steps of docs/guide/backups.md and docs/reference/archive-and-restore.md that several tests need. */
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import type { ManualHosts } from "./manual-hosts.ts";
 import { Page } from "./page.ts";
 
-export const page = new Page("docs/guide/backups.md", "docs/backup-and-restore.md");
+export const page = new Page("docs/guide/backups.md", "docs/reference/archive-and-restore.md");
 
 /** The placeholders of the examples. */
 export const MOMENT = "2027-01-31 14:03";

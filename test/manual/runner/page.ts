@@ -48,7 +48,7 @@ export class Page {
   /** For messages. */
   readonly #path: string;
 
-  /** @param paths such as `docs/guide/install.md` and `docs/install.md`. A block's name stands in one of them only. */
+  /** @param paths such as `docs/guide/install.md` and `docs/reference/systemd-and-containers.md`. A block's name stands in one of them only. */
   constructor(...paths: readonly string[]) {
     this.#documents = paths.map(documentAt);
     this.#path = paths.join(", ");

@@ -16,7 +16,7 @@ const FALL = 3;
 const RISE = 2;
 const ETCD = `${BALANCER.host}:2379`;
 
-const page = new Page("docs/guide/migrating.md", "docs/existing-databases.md");
+const page = new Page("docs/guide/migrating.md", "docs/reference/adoption.md");
 
 /** @param startOn configures Patroni on a host, and starts it. The first is m1, which becomes the primary. */
 export async function startPatroni(

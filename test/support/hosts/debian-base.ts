@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../source-tree.ts";
 
-/** `postgres` has the release's own PostgreSQL as docs/install.md installs it: without a cluster. */
+/** `postgres` has the release's own PostgreSQL as docs/reference/systemd-and-containers.md installs it: without a cluster. */
 export type DebianImage = "bare" | "postgres";
 export type DebianRelease = 12 | 13;
 

@@ -1,9 +1,9 @@
-/** The tables of docs/drivers.md, from the results of the drivers' clients. */
+/** The tables of docs/reference/drivers.md, from the results of the drivers' clients. */
 import { expectGenerated, markdownTable } from "../generated.ts";
 import { DRIVERS, type Driver, NODE_POSTGRES, type Printed, poolOfManual } from "../status/drivers.ts";
 import type { DriverClient, Way } from "./driver-client.ts";
 
-const PAGE = "docs/drivers.md";
+const PAGE = "docs/reference/drivers.md";
 const RECORDING = "make record TESTS=test/e2e/pooler/both-ports.test.ts";
 
 const WAY_NAMES: Readonly<Record<Way, string>> = {

@@ -122,7 +122,7 @@ export const DRIVERS: readonly Driver[] = [
 ];
 
 /** How the manual makes a pool of node-postgres. Its `ca` is `CA` in the application's environment. */
-export const poolOfManual = (): string => new Page("docs/connect.md").code("new pg.Pool");
+export const poolOfManual = (): string => new Page("docs/reference/drivers.md").code("new pg.Pool");
 
 function compile(command: string[], environment: Readonly<Record<string, string>> = {}): void {
   const { success, stderr } = Bun.spawnSync(command, { env: { ...bareEnvironment(), ...environment } });
@@ -149,7 +149,7 @@ export class Application {
 
   connect(driver: Driver, { dsn, options = "" }: Printed): Promise<string> {
     if (driver !== NODE_POSTGRES) return this.ask("connect", dsn, options);
-    const handler = new Page("docs/connect.md").code("pool.on(");
+    const handler = new Page("docs/reference/drivers.md").code("pool.on(");
     return this.ask("connect", dsn, `const pool = ${poolOfManual()}; ${handler}; return pool;`);
   }
 

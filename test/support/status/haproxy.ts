@@ -28,7 +28,7 @@ export interface HaproxyOptions {
   readonly authority: string;
   /** Sections that follow the manual's. */
   readonly more?: string;
-  /** With the section of docs/pooler.md. */
+  /** With the section of docs/reference/pgbouncer.md. */
   readonly hasPoolers?: true;
   /** Absent: checks are slower and wait longer. */
   readonly hasManualsTimes?: true;
@@ -60,7 +60,7 @@ export class Haproxy {
     ]);
     const binding: Change = ["bind :6432", `bind 127.0.0.1:${this.pooledPort}`];
     const pooled = hasPoolers
-      ? section("docs/pooler.md", servers, "poolerPort", authorityFile, [...times, binding])
+      ? section("docs/reference/pgbouncer.md", servers, "poolerPort", authorityFile, [...times, binding])
       : "";
     writeFileSync(file, direct + pooled + more);
     this.#log = join(directory, "haproxy.log");

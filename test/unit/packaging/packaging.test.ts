@@ -25,7 +25,7 @@ describe("the manual pages", () => {
   });
 
   test("have every key of the configuration", () => {
-    const page = configurationPage(documentAt("docs/configuration.md").text);
+    const page = configurationPage(documentAt("docs/reference/configuration.md").text);
     expect(page).toContain(".SH [cluster]\n");
     expect(page).toContain(".TP\n.B failover\\-priority\n");
     expect(page).not.toMatch(/`|\]\(|^\|/m);
@@ -44,7 +44,7 @@ test.each(["guacamole.service", "guacamole-handover.service"])(
   "the package's %s does all that the manual's does",
   (name) => {
     const unit = readFileSync(join(ROOT, "src/packaging/systemd", name), "utf8").split("\n");
-    const blocks = blocksIn(documentAt("docs/install.md"), "ini");
+    const blocks = blocksIn(documentAt("docs/reference/systemd-and-containers.md"), "ini");
     const manual = blocks.find((block) => block.startsWith(`# /etc/systemd/system/${name}\n`)) ?? "";
     const settings = manual.split("\n").filter((line) => /^\w+=/.test(line));
     expect(settings.length).toBeGreaterThan(5);

@@ -1,4 +1,4 @@
-# The Helm release name is the cluster's name. See docs/kubernetes.md.
+# The Helm release name is the cluster's name. See docs/guide/kubernetes.md.
 
 # Required: a Secret whose key cluster-secret holds the output of `openssl rand -hex 32`.
 existingSecret: ""
@@ -88,7 +88,7 @@ terminationGracePeriodSeconds: 180
 pooler:
   enabled: false
   # The initial pool mode. session works with every driver, but a switchover ends its sessions. transaction keeps clients
-  # connected, but PHP's and Perl's drivers then lose commits: read docs/pooler.md first.
+  # connected, but PHP's and Perl's drivers then lose commits: read docs/reference/pgbouncer.md first.
   # Running poolers keep their mode; change it with spec.pooler.mode.
   firstMode: session
 

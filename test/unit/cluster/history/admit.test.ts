@@ -97,7 +97,7 @@ describe("the matrix of operations", () => {
       ];
     });
     expectGenerated(
-      "docs/daily-work.md",
+      "docs/reference/cluster-changes.md",
       "exclusions",
       markdownTable(["while this runs", "it refuses", "and on its member"], rows),
     );
