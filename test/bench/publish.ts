@@ -1,22 +1,33 @@
 /** Measured figures stand between two marks in a page, and only a benchmark writes there. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { overviewOf } from "./overview.ts";
 import { say } from "./program.ts";
 
-/** Replaces what stands between `<!-- NAME, measured: written by … -->` and `<!-- NAME, measured: end -->`. */
-export function publishTables(name: string, tables: string, page = "docs/benchmarks.md"): void {
+const BENCHMARKS = "docs/benchmarks.md";
+
+/** Rewrites the tables of one benchmark, and with them the overview. */
+export function publishTables(name: string, tables: string, page = BENCHMARKS): void {
   const file = join(import.meta.dir, "../..", page);
-  const text = readFileSync(file, "utf8");
+  const text = withTables(readFileSync(file, "utf8"), name, tables);
+  writeFileSync(file, page === BENCHMARKS ? withOverview(text) : text);
+  say(`bench: wrote the tables of ${name} in ${page}`);
+}
+
+export function withOverview(page: string): string {
+  const { rows, builds } = overviewOf(page);
+  const overview = table(["figure", "guacamole", "compared with", "its figure"], rows);
+  return withTables(page, "overview", `${overview}\n\nMeasured on ${builds.join(" and ")}.`);
+}
+
+/** Replaces what stands between `<!-- NAME, measured: written by … -->` and `<!-- NAME, measured: end -->`. */
+function withTables(page: string, name: string, tables: string): string {
   const marked = new RegExp(
     `(<!-- ${name}, measured: written by .*? -->).*?(<!-- ${name}, measured: end -->)`,
     "s",
   );
-  if (!marked.test(text)) throw new Error(`${page} has no marks for the tables of ${name}`);
-  writeFileSync(
-    file,
-    text.replace(marked, (_, begin, end) => `${begin}\n\n${tables}\n\n${end}`),
-  );
-  say(`bench: wrote the tables of ${name} in ${page}`);
+  if (!marked.test(page)) throw new Error(`the page has no marks for the tables of ${name}`);
+  return page.replace(marked, (_, begin, end) => `${begin}\n\n${tables}\n\n${end}`);
 }
 
 /** A table in Markdown. */
