@@ -91,7 +91,10 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
       await story.boot();
       const secret = await succeed(story.host("m1"), "openssl rand -hex 32");
       await page.write("forms-by-itself", story.hosts, {
-        fill: { "the output of: openssl rand -hex 32": secret.trim() },
+        fill: {
+          "the output of: openssl rand -hex 32": secret.trim(),
+          "/var/lib/postgresql/orders": story.dataDirectory,
+        },
       });
       const install = (host: DebianHost) =>
         page.inline("apt install ./", host, {
