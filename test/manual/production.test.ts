@@ -149,13 +149,13 @@ function untilNothingWarns(story: ManualHosts): Promise<void> {
   });
 }
 
-/** Types what the page has once the other site is ready, as its dry run says. */
+/** Runs a site switchover once its dry run says that the other site is ready. */
 async function handOver(story: ManualHosts, from: DebianHost, to: readonly DebianHost[]): Promise<void> {
   await story.untilNoneOf("the other site is ready", async () => {
     const { exitCode, stdout, stderr } = await from.run("guacamole", "site", "handover", "--dry-run");
     return exitCode === 0 ? [] : [`${stdout}${stderr}`];
   });
-  await page.run("handover", from);
+  await succeed(from, "guacamole site handover");
   await untilAllStream(story, to);
   await expectNothingMissed(story);
 }
@@ -293,9 +293,9 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
   part("the upgrade keeps every row, the consumer and the link", async (story) => {
     await page.run("install-18", story.host("admin"));
     await untilArchived(story, await story.primary());
-    await page.run("upgrade", story.host("m1"), { only: "--to 18" });
+    await succeed(story.host("m1"), "guacamole postgres upgrade --to 18");
     await expectNothingMissed(story);
-    await page.run("upgrade", story.host("m1"), { only: "finish" });
+    await succeed(story.host("m1"), "guacamole postgres finish");
     await untilEachSays(story, MAJOR, "18", { hosts: allOf(story) });
     await untilAllStream(story, story.hosts);
     expect(await write(story, "d")).toStartWith("10.0.0.");
@@ -361,7 +361,7 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
     await expect(story.ledger.findMissingRows()).resolves.toEqual([]);
     const moment = await story.sql(primary, "SELECT clock_timestamp() AT TIME ZONE 'UTC'");
     await write(story, "too late");
-    await page.run("restore", primary, { fill: { "2027-01-31 14:03": moment } });
+    await succeed(primary, `guacamole restore begin --to '${moment}'`);
     await untilEachSays(story, NOTES, "a,b,c,d,e", { hosts: allOf(story), database: "orders" });
     await untilAllStream(story, story.hosts);
     await story.expectNothingLost();

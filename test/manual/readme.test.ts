@@ -32,10 +32,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     const [m1, m2, m3] = [story.host("m1"), story.host("m2"), story.host("m3")];
     await readme.write("five-keys", m1);
     await readme.write("five-keys", m2, { fill: { m1: "m2", "10.0.0.1": "10.0.0.2" } });
-    await new Page("docs/reference/configuration.md").write("typical", m3, {
-      path: "/etc/guacamole/guacamole.toml",
-      fill: { m1: "m3", "10.0.0.1": "10.0.0.3" },
-    });
+    await readme.write("five-keys", m3, { fill: { m1: "m3", "10.0.0.1": "10.0.0.3" } });
     await install.write("unit", story.hosts);
     await install.write("handover-unit", story.hosts);
     await install.run("doctor", [m1, m2]);
