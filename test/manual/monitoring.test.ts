@@ -42,7 +42,7 @@ describeManual(import.meta.path, {}, (part) => {
     await story.until("m1 misses the majority", async () =>
       ((await story.seenBy(m1))?.warnings ?? []).some(({ code }) => code === "majority-lost"),
     );
-    expect(await new Page("docs/reference/warnings.md").run("first", m1)).toContain(
+    expect(await new Page("docs/guide/troubleshooting.md").run("first", m1)).toContain(
       wording("there-is-no-majority"),
     );
   });
