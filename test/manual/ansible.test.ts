@@ -40,10 +40,7 @@ async function play(story: ManualHosts, options = "", exitCode = 0): Promise<str
 
 /** The playbook gets further sections of guacamole.toml, in place of those that it got before. */
 function configure(story: ManualHosts, sections: Readonly<Record<string, unknown>>): void {
-  const fill = {
-    "guacamole_VERSION_amd64.deb": basename(packages.before.file),
-    "/var/lib/postgresql/orders": story.dataDirectory,
-  };
+  const fill = { "guacamole_VERSION_amd64.deb": basename(packages.before.file) };
   const more = Object.entries(sections).map(([name, keys]) => `      ${name}: ${JSON.stringify(keys)}\n`);
   story.host("admin").write("/root/orders.yml", [page.text("playbook", { fill }), ...more].join(""));
 }

@@ -1,4 +1,4 @@
-/** docs/guide/backups.md and docs/reference/archive-and-restore.md with guacamole's own backups, from the README's cluster. The table lies in a tablespace. */
+/** docs/guide/backups.md and docs/reference/archive-and-restore.md with guacamole's own backups, from the quick start's cluster. The table lies in a tablespace. */
 import { expect } from "bun:test";
 import { readdirSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -49,7 +49,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     );
     expect(Date.parse(archive?.restorable?.from ?? "")).toBeGreaterThan(Date.parse(`${moment}Z`));
 
-    const kept = () => story.host("m3").succeed("ls", "/var/lib/postgresql/15");
+    const kept = () => story.host("m3").succeed("ls", "/var/lib/postgresql");
     expect(await kept()).toContain("orders.before-restore");
     await page.run("forget", story.host("m1"));
     expect(await kept()).not.toContain("orders.before-restore");

@@ -55,7 +55,7 @@ async function debiansSql(host: DebianHost, text: string): Promise<string> {
   return (await host.succeed(...AS_POSTGRES, "psql", "-XAtqc", text)).trim();
 }
 
-describeManual(import.meta.path, { data: "main" }, (part) => {
+describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part) => {
   part("Debian's cluster runs on untouched while guacamole's is formed", async (story) => {
     const { m1, m2, m3 } = threeOf(story);
     await story.boot();

@@ -21,7 +21,7 @@ describeManual(import.meta.path, { members: 1, shared: ["/backup"] }, (part) => 
     const fill = { [BACKUP]: await newestBackup(story) };
     const { output } = await page.start("put-in-place", m1, { user: "postgres", fill }).ended;
     expect(output).toContain("server is running");
-    expect(await m1.succeed("ls", "/var/lib/postgresql/15")).not.toContain("orders.old");
+    expect(await m1.succeed("ls", "/var/lib/postgresql")).not.toContain("orders.old");
     expect(await customersOf(story).rowsOn(m1)).toBeNull();
     await m1.succeed("systemctl", "start", "guacamole");
   });

@@ -1,4 +1,4 @@
-/** docs/guide/disaster-recovery.md and docs/reference/lost-cluster.md with pgBackRest, from the README's cluster. The table lies in a tablespace. */
+/** docs/guide/disaster-recovery.md and docs/reference/lost-cluster.md with pgBackRest, from the quick start's cluster. The table lies in a tablespace. */
 import { expect } from "bun:test";
 import { appendFileSync, readdirSync, rmSync } from "node:fs";
 import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
@@ -9,14 +9,15 @@ import { Page, succeed } from "./runner/page.ts";
 
 const page = new Page("docs/guide/disaster-recovery.md", "docs/reference/lost-cluster.md");
 const PGBACKREST_CONF =
-  "[global]\nrepo1-path=/backup/pgbackrest\n[orders]\npg1-path=/var/lib/postgresql/15/orders\n";
+  "[global]\nrepo1-path=/backup/pgbackrest\n[orders]\npg1-path=/var/lib/postgresql/orders\n";
 const customersOf = (story: ManualHosts) => new ExampleTable(story, "orders", "customers");
 
 async function loseAll({ hosts }: ManualHosts): Promise<void> {
   await Promise.all(hosts.map((host) => host.cutPower()));
   for (const { root } of hosts) {
     const tablespaces = readdirSync(`${root}${TABLESPACE}`).map((name) => `${TABLESPACE}/${name}`);
-    for (const place of ["/var/lib/guacamole", "/var/lib/postgresql/15", ...tablespaces])
+    const data = readdirSync(`${root}/var/lib/postgresql`).map((name) => `/var/lib/postgresql/${name}`);
+    for (const place of ["/var/lib/guacamole", ...data, ...tablespaces])
       rmSync(`${root}${place}`, { recursive: true, force: true });
   }
   await Promise.all(hosts.map((host) => host.boot()));

@@ -41,7 +41,7 @@ describeManual(import.meta.path, {}, (part) => {
   part("a new cluster takes it over, with its rows and settings", async (story) => {
     const { m1, m2, m3 } = threeOf(story);
     for (const host of story.hosts) {
-      addKeys(host, '[postgres]\ndata-dir = "/var/lib/postgresql/18/orders"');
+      addKeys(host, '[postgres]\ndata-dir = "/var/lib/postgresql/orders-18"');
       await succeed(host, "mv /var/lib/guacamole /var/lib/guacamole.old && systemctl start guacamole");
     }
     await succeed(m1, "guacamole form --name orders");

@@ -1,4 +1,4 @@
-/** docs/guide/monitoring.md and docs/reference/alerts-and-metrics.md: from the README's cluster to an alert for a killed primary, with Debian's Prometheus. */
+/** docs/guide/monitoring.md and docs/reference/alerts-and-metrics.md: from the quick start's cluster to an alert for a killed primary, with Debian's Prometheus. */
 import { expect } from "bun:test";
 import { wording } from "../support/wording/wording.ts";
 import { describeManual } from "./runner/manual-hosts.ts";

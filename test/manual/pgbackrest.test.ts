@@ -1,4 +1,4 @@
-/** pgBackRest in docs/guide/backups.md and docs/reference/archive-and-restore.md, from the README's cluster. */
+/** pgBackRest in docs/guide/backups.md and docs/reference/archive-and-restore.md, from the quick start's cluster. */
 import { expect } from "bun:test";
 import { MOMENT, page, restoreByHand } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, makeM1Primary, writersOf } from "./runner/example-data.ts";

@@ -172,7 +172,7 @@ async function untilArchived(story: ManualHosts, primary: DebianHost): Promise<v
   });
 }
 
-describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/orders" }, (part) => {
+describeManual(import.meta.path, { image: "bare" }, (part) => {
   part("three files, the secrets and at most ten commands make two sites", async (story) => {
     const admin = await provide(story);
     await page.run("prepare", admin);

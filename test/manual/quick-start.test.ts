@@ -9,7 +9,7 @@ import { newPassword } from "./runner/terminal.ts";
 const page = new Page("docs/guide/quick-start.md");
 const PASSWORD = "only-on-the-first-day";
 
-describeManual(import.meta.path, { data: "/var/lib/postgresql/orders" }, (part) => {
+describeManual(import.meta.path, {}, (part) => {
   part("three hosts form a cluster", async (story) => {
     await story.boot();
     const { file } = await story.package;

@@ -1,15 +1,14 @@
-/** The README, on three bare hosts, with the program alone and the units that docs/reference/systemd-and-containers.md prints. */
+/** The README's demo, and a cluster on three bare hosts, with the program alone and the units that docs/reference/systemd-and-containers.md prints. */
 import { expect } from "bun:test";
 import { copyFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { testedBinary } from "../support/tested-binary.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
-import { newPassword } from "./runner/terminal.ts";
 
 const readme = new Page("README.md");
 const install = new Page("docs/guide/install.md", "docs/reference/systemd-and-containers.md");
-const PASSWORD = "read-it-in-the-readme";
+const quickStart = new Page("docs/guide/quick-start.md");
 
 describeManual(import.meta.path, { image: "bare" }, (part) => {
   part("PostgreSQL is installed without a server of its own, and so is the program", async (story) => {
@@ -29,15 +28,12 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
   });
 
   part("guacamole starts on each host", async (story) => {
-    const [m1, m2, m3] = [story.host("m1"), story.host("m2"), story.host("m3")];
-    await readme.write("five-keys", m1);
-    await readme.write("five-keys", m2, { fill: { m1: "m2", "10.0.0.1": "10.0.0.2" } });
-    await readme.write("five-keys", m3, { fill: { m1: "m3", "10.0.0.1": "10.0.0.3" } });
+    for (const host of story.hosts)
+      await quickStart.write("host-file", host, { fill: { m1: host.name, "10.0.0.1": host.address } });
     await install.write("unit", story.hosts);
     await install.write("handover-unit", story.hosts);
-    await install.run("doctor", [m1, m2]);
-    await install.run("enable", [m1, m2]);
-    await readme.run("start", m3);
+    await install.run("doctor", story.hosts);
+    await install.run("enable", story.hosts);
     for (const host of story.hosts) {
       expect(await host.succeed("systemctl", "is-active", "guacamole", "guacamole-handover")).toBe(
         "active\nactive\n",
@@ -46,22 +42,12 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     }
   });
 
-  part("an application that names all hosts writes on the primary, with TLS", async (story) => {
+  part("the members form a cluster", async (story) => {
     const m1 = story.host("m1");
-    await readme.run("form", m1, { only: "form" });
-    for (const host of story.hosts.slice(1)) {
-      const printed = await readme.run("form", m1, { only: "member add" });
-      await succeed(host, /^ +(.*guacamole join .*)$/m.exec(printed)?.[1] ?? "false");
-    }
-    await readme.run("init", story.host("m2"), { answers: newPassword(PASSWORD) });
-    await readme.run("psql", story.host("m3"), {
-      answers: {
-        "Password for user app:": PASSWORD,
-        "orders=>":
-          "CREATE TABLE seen AS SELECT user, ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid() \\g \\q",
-      },
-    });
-    expect(await story.sql(await story.primary(), "TABLE seen", "orders")).toBe("app|t");
+    await succeed(m1, "guacamole form --name orders --require-tls");
+    for (const host of story.hosts.slice(1)) await story.join(host, m1);
+    await succeed(m1, "guacamole init");
+    await story.sql(await story.primary(), "CREATE TABLE seen AS SELECT 1");
   });
 
   part("the first unit leaves PostgreSQL alone when guacamole is restarted", async (story) => {
@@ -79,7 +65,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     const before = await story.untilWhole();
     await m1.reboot();
     const after = await story.untilWhole();
-    expect(await story.sql(m1, "SELECT pg_is_in_recovery(), count(*) FROM seen", "orders")).toBe("t|1");
+    expect(await story.sql(m1, "SELECT pg_is_in_recovery(), count(*) FROM seen")).toBe("t|1");
     expect(after).toMatchObject({ switchoverCount: before.switchoverCount + 1, failoverCount: 0 });
   });
 });

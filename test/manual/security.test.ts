@@ -1,4 +1,4 @@
-/** docs/guide/security.md and docs/reference/access-control.md, on the README's cluster: each part meets what those before it have set. */
+/** docs/guide/security.md and docs/reference/access-control.md, on the quick start's cluster: each part meets what those before it have set. */
 import { afterAll, expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

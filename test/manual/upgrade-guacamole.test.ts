@@ -33,7 +33,7 @@ async function replaceBinary(story: ManualHosts, binary: string): Promise<void> 
   expect(await startTimes(story)).toEqual(started);
 }
 
-describeManual(import.meta.path, { data: "main" }, (part) => {
+describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part) => {
   let spec = "";
 
   part(`release ${RELEASE_0_3_0.version} has taken Debian's cluster over`, async (story) => {
@@ -45,7 +45,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     const unit = new Page("docs/reference/systemd-and-containers.md").text("unit");
     for (const host of story.hosts) {
       const fill = { m1: host.name, "10.0.0.1": host.address };
-      new Page("README.md").configure("five-keys", host, { fill });
+      new Page("docs/guide/quick-start.md").configure("host-file", host, { fill });
       takeovers.configure("data-dir", host);
       await host.succeed("install", host.receive(releasedBinary(RELEASE_0_3_0)), "/usr/local/bin/guacamole");
       host.write("/etc/systemd/system/guacamole.service", unit);

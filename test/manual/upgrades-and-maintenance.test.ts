@@ -195,7 +195,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("a lost host is replaced by one with empty disks", async (story) => {
     const { m1, m3 } = threeOf(story);
     await m3.cutPower();
-    await Bun.$`rm -r ${m3.root}/var/lib/guacamole ${m3.root}/var/lib/postgresql/15`;
+    await Bun.$`rm -r ${m3.root}/var/lib/guacamole ${m3.root}/var/lib/postgresql/orders*`;
     const said = await page.inline("guacamole member replace m3", m1);
     await m3.boot();
     await joinAsSaid(m3, said);

@@ -21,7 +21,7 @@ import {
 const page = new Page("docs/guide/migrating.md", "docs/reference/adoption.md");
 const FILE = "/etc/patroni/15-main.yml";
 
-describeManual(import.meta.path, { data: "main" }, (part) => {
+describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part) => {
   part("guacamole answers health checks at 8007 beside Patroni", async (story) => {
     const { m1, m2 } = threeOf(story);
     await startPatroni(story, async (host, etcd) => {

@@ -36,7 +36,7 @@ const untilAnswers = (story: ManualHosts, host: DebianHost, path: string, answer
     async () => (await check(host, path)) === answer,
   );
 
-describeManual(import.meta.path, { data: "main" }, (part) => {
+describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part) => {
   part("Patroni has port 8008, and guacamole with its defaults says what to do", async (story) => {
     const { m1, m3 } = threeOf(story);
     await startPatroni(story, async (host, etcd) => {

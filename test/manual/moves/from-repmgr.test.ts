@@ -56,7 +56,7 @@ async function install(host: DebianHost, at: number): Promise<void> {
   );
 }
 
-describeManual(import.meta.path, { data: "main" }, (part) => {
+describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part) => {
   part("repmgr's cluster runs, and guacamole's is formed", async (story) => {
     const { m1, m2, m3 } = threeOf(story);
     await story.boot();

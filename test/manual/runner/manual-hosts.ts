@@ -1,7 +1,7 @@
 /** The hosts that the manual speaks of, m1 at 10.0.0.1 and so on, and the steps that its pages presuppose. */
 import { expect, test } from "bun:test";
 import { mkdirSync } from "node:fs";
-import { basename, join, resolve } from "node:path";
+import { basename, join } from "node:path";
 import { createLedgerDatabase } from "../../../src/postgres/ledger-writer.ts";
 import { describeStory, LOGIN } from "../../support/cluster-story.ts";
 import { type DebianImage, type DebianRelease, RELEASES } from "../../support/hosts/debian-base.ts";
@@ -19,7 +19,7 @@ export interface Shape {
   readonly debian?: DebianRelease;
   /** Of the data; that of Debian's own PostgreSQL if it does not say. */
   readonly major?: number;
-  /** The data directory's path, or its last part; `orders` if it does not say. */
+  /** The data directory's path; the quick start's if it does not say. */
   readonly data?: string;
   /** Directories that all hosts share, such as /backup. They belong to PostgreSQL's user. */
   readonly shared?: readonly string[];
@@ -34,10 +34,10 @@ export class ManualHosts extends DebianCluster {
     image = "postgres",
     debian = 12,
     major = RELEASES[debian].major,
-    data = "orders",
+    data = "/var/lib/postgresql/orders",
     shared = [],
   }: Shape) {
-    super(resolve(`/var/lib/postgresql/${major}`, data), members, image);
+    super(data, members, image);
     this.#shape = { members, image, debian, major, data, shared };
   }
 
@@ -86,12 +86,12 @@ export class ManualHosts extends DebianCluster {
     await Promise.all(hosts.map((host) => host.succeed("dpkg", "--install", host.receive(file))));
   }
 
-  /** Booted if they are off, with the README's file of five keys and these further keys, and guacamole runs. There is no cluster yet. */
+  /** Booted if they are off, with the quick start's file of five keys and these further keys, and guacamole runs. There is no cluster yet. */
   async startGuacamole(hosts: readonly DebianHost[] = this.hosts, keys = ""): Promise<void> {
     await this.boot(hosts.filter((host) => !host.isRunning));
     for (const host of hosts) {
-      const fill = { m1: host.name, "10.0.0.1": host.address, "/15/": `/${this.#shape.major}/` };
-      new Page("README.md").configure("five-keys", host, { fill });
+      const fill = { m1: host.name, "10.0.0.1": host.address };
+      new Page("docs/guide/quick-start.md").configure("host-file", host, { fill });
       addKeys(host, keys);
     }
     await this.installGuacamole(hosts);

@@ -33,7 +33,7 @@ async function open(story: ManualHosts, host: DebianHost, command: string | unde
 }
 
 async function expectNoCopy(host: DebianHost): Promise<void> {
-  expect(await host.succeed("ls", "/var/lib/postgresql/15")).not.toContain("guacamole-copy");
+  expect(await host.succeed("ls", "/var/lib/postgresql")).not.toContain("guacamole-copy");
   expect(await host.succeed("ps", "-eo", "args")).not.toContain("guacamole-copy");
 }
 
@@ -139,7 +139,7 @@ export function tellOneTable(
     await primary.succeed("guacamole", "member", "remove", home.name, "--yes");
     await story.until(
       "the copy is gone",
-      async () => !(await home.succeed("ls", "/var/lib/postgresql/15")).includes("guacamole-copy"),
+      async () => !(await home.succeed("ls", "/var/lib/postgresql")).includes("guacamole-copy"),
     );
     await expectNoCopy(home);
   });
