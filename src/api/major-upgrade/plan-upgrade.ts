@@ -1,14 +1,20 @@
 /** Validates an API request for a major upgrade, and turns it into an `UpgradePlan`. */
 
-import { archiveDirectoryOf, directoryArchiveCommands } from "../../cluster/backup/archive-setting.ts";
+import type { MemberId } from "../../base/ids.ts";
+import {
+  archiveDirectoryOf,
+  directoryArchiveCommands,
+  isArchiveModeOn,
+} from "../../cluster/backup/archive-setting.ts";
+import { isNoOpCommand } from "../../cluster/backup/protections.ts";
 import { unusedArchiveDirectoryOf } from "../../cluster/major-upgrade/former-archives.ts";
 import type { UpgradePlan } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { whyUntested } from "../../cluster/members/tested-majors.ts";
 import { describeKeysInCommands } from "../../cluster/parameters/judge-commands.ts";
-import { namesOf, type Parameters } from "../../cluster/parameters/parameters.ts";
+import { namesOf, type Parameters, parametersOf } from "../../cluster/parameters/parameters.ts";
 import { upgradedSiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { draftUpgrade } from "../../decision/major-upgrade/draft-upgrade.ts";
 import { archiveDirectoryFrom, requireWalCommand } from "../backup/archive-setting.ts";
 import { archiveChecksOf } from "../backup/describe-restorable.ts";
@@ -45,6 +51,11 @@ export function planUpgrade(
   if (clonedMembers.some(({ id, kind }) => id === reign.primaryId || kind !== "data"))
     throw invalidField("clone", "names the primary, or a witness");
   const archive = newArchiveCommandsOf(state, request);
+  if (archive === null && hasUnusedArchiveCommand(snapshot, reign.primaryId))
+    throw invalidField(
+      "archiveCommand",
+      "is needed, unless you reset archive_command: otherwise the WAL of two major versions would mix in one archive",
+    );
   // `apply()` would refuse the new archive commands of a drill only at the commit point, after the downtime
   // has begun.
   if (archive !== null && state.isDrill === true) throw outcomeProblem({ ok: false, code: "drill" });
@@ -73,6 +84,16 @@ export function planUpgrade(
     ...(request.interrupt === true ? { interrupts: true } : {}),
   };
   return { plan, notes: [...draft.value.notes, ...describeKeysInCommands(Object.entries(archive ?? {}))] };
+}
+
+/**
+ * Checks whether the spec has an `archive_command` while `archive_mode` is off. The hosts' checks do not see
+ * such a command. The primary's status counts too, because `postgresql.conf` may turn the mode on.
+ */
+function hasUnusedArchiveCommand(snapshot: ClusterSnapshot, primaryId: MemberId): boolean {
+  const parameters = parametersOf(snapshot.state.spec.postgres?.parameters, primaryId, "primary") ?? {};
+  const isArchiving = isArchiveModeOn(parameters) || statusOf(snapshot, primaryId)?.archive !== undefined;
+  return !isArchiving && !isNoOpCommand(parameters["archive_command"] ?? "");
 }
 
 /**
@@ -107,15 +128,7 @@ function newArchiveCommandsOf(state: ClusterState, request: UpgradeRequest): Par
     archive_command: archiveCommand = request.archiveCommand,
     restore_command: restoreCommand = request.restoreCommand,
   } = directory === null ? {} : directoryArchiveCommands(directory);
-  if (archiveCommand === undefined && restoreCommand === undefined) {
-    // With `archive_mode` off, the hosts' checks do not see the `archive_command`, so it is checked here.
-    if (cluster["archive_command"] && /^(off|false|no|0)$/i.test(cluster["archive_mode"] ?? ""))
-      throw invalidField(
-        "archiveCommand",
-        "is needed, unless you reset archive_command: otherwise the WAL of two major versions would mix in one archive",
-      );
-    return null;
-  }
+  if (archiveCommand === undefined && restoreCommand === undefined) return null;
   if (archiveCommand === undefined) throw invalidField("archiveCommand", "is needed with restoreCommand");
   if (restoreCommand === undefined)
     throw invalidField("restoreCommand", "is needed to check whether the new archive is empty");

@@ -130,3 +130,19 @@ test("without a way back there is nothing to finish or to roll back", async () =
   for (const path of ["/v1/postgres/major/finish", "/v1/postgres/major/rollback"])
     expect(await refusalOf(on16(), {}, path)).toContain(wording("no-standby-is-kept"));
 });
+
+test.each<[string, Record<string, string>, boolean, number]>([
+  ["is unset", {}, false, 422],
+  ["is off", { archive_mode: "off" }, false, 422],
+  ["is on", { archive_mode: "on" }, false, 202],
+  ["is on in postgresql.conf", {}, true, 202],
+  ["is unset, and the command does nothing", { archive_command: "/bin/true" }, false, 202],
+])(
+  "the hosts judge an archive_command only if they can see it: archive_mode %s",
+  async (_how, more, isArchiving, status) => {
+    const cluster = { archive_command: "pgbackrest --stanza=main archive-push %p", ...more };
+    const fake = on16({ spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } } });
+    if (isArchiving && fake.local !== null) fake.local = { ...fake.local, archive: { lastWal: null } };
+    expect((await request(fake, "POST", PATH, { to: 18 })).status).toBe(status);
+  },
+);
