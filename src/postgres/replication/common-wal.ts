@@ -34,8 +34,8 @@ const ARCHIVE_STATUS_DIRECTORY = "archive_status";
  * Hard-links every segment that ends before the point of divergence into the directory for the links, with
  * its archive status file.
  *
- * @throws errors of the file system, for example if that directory and the WAL are on different file systems.
- * Then no link remains.
+ * @throws errors of the file system, for example if that directory and the WAL are on different file systems,
+ * and an error if that directory is inside `pg_wal`. Then no link remains.
  */
 export function preserveCommonWal({
   dataDirectory,
@@ -44,6 +44,10 @@ export function preserveCommonWal({
 }: CommonWal): void {
   rmSync(keptDirectory, { recursive: true, force: true });
   const walDirectory = realpathSync(join(dataDirectory, "pg_wal"));
+  if (keptDirectory.startsWith(`${walDirectory}/`))
+    throw new Error(
+      `pg_rewind empties ${walDirectory}, which is a mount point or has a parent that is not writable, so this member may need a clone`,
+    );
   mkdirSync(join(keptDirectory, ARCHIVE_STATUS_DIRECTORY), { recursive: true, mode: 0o700 });
   try {
     for (const name of readdirSync(walDirectory))

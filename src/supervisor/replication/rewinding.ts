@@ -183,7 +183,7 @@ export class Rewinding {
     const { dataDirectory } = this.#paths;
     const [keptDirectory] = this.#commonWalDirectories();
     try {
-      if (keptDirectory === undefined) throw new Error("its directory is a mount point of its own");
+      if (keptDirectory === undefined) throw new Error("the target of the link pg_wal cannot be found");
       preserveCommonWal({
         dataDirectory,
         hardLinkDirectory: keptDirectory,

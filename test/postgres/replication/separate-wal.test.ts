@@ -6,6 +6,7 @@ import {
   lstatSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   readlinkSync,
   renameSync,
   rmSync,
@@ -13,6 +14,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import { defined } from "../../../src/base/assert.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -132,3 +134,44 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     });
   },
 );
+
+for (const installation of postgresMajors())
+  test.each([
+    ["is writable", 0o755, true],
+    ["is not writable", 0o555, false],
+  ])(
+    `PostgreSQL ${installation.major}: a rewind keeps the common WAL or warns, if the WAL directory's parent %s`,
+    async (_how, mode, isKept) => {
+      const farm = await PostgresFarm.create(installation);
+      await using cleanup = new AsyncDisposableStack();
+      cleanup.defer(() => farm.remove());
+      const m1 = await farm.addPrimary("m1");
+      await m1.probe.provision(WAIT_MS_MAX);
+      const m2 = await farm.addStandby("m2", m1);
+      await m2.ask({ kind: "pledge", epoch: epoch(1) });
+      await m2.ask({ kind: "promote", epoch: epoch(2), timelines: [], needsLease: false });
+      await m2.probed("primary");
+      await m2.probe.checkpoint(WAIT_MS_MAX);
+      m1.sql("CREATE TABLE diverged ()");
+      await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+      const [link, disk] = [
+        join(m1.paths.dataDirectory, "pg_wal"),
+        join(dirname(m1.paths.dataDirectory), "wal-disk"),
+      ];
+      // Only m1 has this segment from before the fork, so pg_rewind removes it.
+      const common = "000000010000000000000000";
+      m1.runAsOwner(["truncate", "-s", "16M", join(link, common)]);
+      m1.runAsOwner(["mkdir", disk]);
+      m1.runAsOwner(["mv", link, disk]);
+      m1.runAsOwner(["ln", "-s", join(disk, "pg_wal"), link]);
+      chmodSync(disk, mode);
+      cleanup.defer(() => chmodSync(disk, 0o755));
+
+      const fork = defined((await m2.look()).ancestors.at(-1), "m2 has left a timeline");
+      const place = { source: m2.upstream, forkTimeline: fork.timeline, forkLsn: fork.endLsn };
+      await m1.ask({ kind: "rewind", epoch: epoch(2), timelines: [], ...place });
+      expect(existsSync(join(link, common))).toBe(isKept);
+      const log = readFileSync(m1.paths.supervisorLogFile, "utf8");
+      expect(log.includes("supervisor.rewind.wal-not-kept")).toBe(!isKept);
+    },
+  );
