@@ -122,10 +122,10 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
   #timelineGaps = this.#createTimelineGaps();
   #unarchivedAttemptedAtMs = new Map<string, number>();
   /**
-   * True if the archive has different contents under the name of one of this member's unarchived files. The
-   * gap in the archive then stays.
+   * The latest of this member's unarchived files under whose name the archive has different contents. A gap
+   * that includes this file stays. Null if there is no such file.
    */
-  #hasConflict = false;
+  #conflictingWal: string | null = null;
   /**
    * The gap in the archive that this member has filled as a former primary, as in `ArchiveStatus`. Null if it
    * has filled no gap.
@@ -251,7 +251,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     this.#lastReportedJson = null;
     this.#timelineWithNoPendingWal = null;
     this.#unarchivedAttemptedAtMs.clear();
-    this.#hasConflict = false;
+    this.#conflictingWal = null;
     this.#filledGap = null;
   }
 
@@ -321,11 +321,12 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
           archiveCommand: command,
           restoreCommand,
         });
-        this.#hasConflict ||= archived === "other";
+        if (archived === "other") this.#conflictingWal = laterWal(this.#conflictingWal, wal);
+        const hasConflict = this.#conflictingWal !== null && this.#conflictingWal >= (knownFrom ?? "");
         const isLastFileOfGap = !files.some(
           (each) => each.wal > wal && fromWal !== null && each.wal < fromWal,
         );
-        if (isLastFileOfGap && !this.#hasConflict && fromWal !== null && knownFrom !== null)
+        if (isLastFileOfGap && !hasConflict && fromWal !== null && knownFrom !== null)
           this.#filledGap = { fromWal: knownFrom, filledBefore: fromWal };
       }
       await this.#askSupervisor({ kind: "forget-wal", wal });

@@ -1,12 +1,14 @@
-/** A member in a cluster that follows tells its supervisor of the archive, although no primary speaks of one. */
+/** What a standby tells its supervisor and the other members about the archive. */
 import { expect, test } from "bun:test";
 import { ArchiveLoop } from "../../../../src/agent/backup/archive-loop.ts";
 import type { SupervisorPort } from "../../../../src/agent/ports.ts";
+import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { ArchiverReport, RecordedArchive } from "../../../../src/cluster/backup/archive.ts";
 import type { StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
+import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { answering } from "../../../support/answering.ts";
 import { ownMember } from "../../../support/own-member.ts";
-import { clusterState, observation, standby } from "../../../support/situation.ts";
+import { clusterState, id, observation, primary, standby, timeline } from "../../../support/situation.ts";
 
 const OWN_WAL = "000000020000000000000007";
 const ARCHIVER = { segmentBytes: 2 ** 24, tablespaceMark: "" } as ArchiverReport;
@@ -52,4 +54,42 @@ test("a member that starts again keeps what its supervisor knows from when the s
 test("a supervisor that does not say what it knows is told only of an archive that is switched on", async () => {
   expect((await turns({}, ARCHIVER)).notes).toEqual([]);
   expect((await turns({}, null, ARCHIVER)).notes).toEqual([null, { lastWal: null, fromWal: null }]);
+});
+
+test("a file that differs in the archive keeps its own gap open, and no later one", async () => {
+  const wal = (number: number) => `00000002${String(number).padStart(16, "0")}`;
+  const spec = { ...DEFAULT_SPEC, postgres: { parameters: { cluster: { restore_command: "cp /a/%f %p" } } } };
+  const state = clusterState({ spec });
+  const observations = new Map();
+  let unarchived: readonly string[] = [];
+  let knownFrom = "";
+  let postgres: ReturnType<typeof standby | typeof primary> = standby();
+  const request = answering(async (asked) => {
+    if (asked.kind === "forget-wal") unarchived = unarchived.filter((each) => each !== asked.wal);
+    const files = unarchived.map((each) => ({ wal: each, timeline: timeline(2), endLsn: 1 as Lsn }));
+    const archived = asked.kind === "archive-wal" && asked.wal === wal(2) ? "other" : "same";
+    return { ok: true, look: null as never, archived, unarchivedWal: { files, fromWal: knownFrom } };
+  });
+  const loop = new ArchiveLoop({
+    ...ownMember({ state, observations }),
+    status: () => observation("m2", { postgres }).status,
+    supervisor: { request } as SupervisorPort,
+    archiver: async () => (postgres.kind === "primary" ? null : { ...ARCHIVER, command: "cp %p /a/%f" }),
+    ask: async () => ({ ok: false, error: "nobody is asked" }),
+    backupTool: null,
+    checkedStore: { read: () => null, write: () => {} },
+  });
+  /** The member is the primary, and returns as a standby with the two files before `next`. */
+  const returnsBefore = async (next: number) => {
+    postgres = primary(1, []);
+    await loop.iterate();
+    [postgres, knownFrom, unarchived] = [standby(), wal(next - 3), [wal(next - 2), wal(next - 1)]];
+    const archive = { lastWal: wal(next), fromWal: wal(next) };
+    observations.set(id("m1"), observation("m1", { postgres: primary(1, []), more: { archive } }));
+    await loop.iterate();
+    expect(unarchived).toEqual([]);
+    return loop.status;
+  };
+  expect(await returnsBefore(4)).toEqual({ lastWal: wal(4), fromWal: wal(4) });
+  expect(await returnsBefore(7)).toEqual({ lastWal: wal(7), fromWal: wal(4), filledBefore: wal(7) });
 });
