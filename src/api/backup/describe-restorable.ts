@@ -183,7 +183,7 @@ function describeReplacedHistory(atMs: number): string {
  */
 function historyReplacedAtMs({ replacedHistories = [], failovers = [] }: ClusterState): number | null {
   const restore = failovers.findLast(({ loss }) => loss === RESTORE_LOSS_TEXT);
-  const afterMs = restore?.phases.find(({ phase }) => phase === "appointed")?.afterMs ?? 0;
+  const afterMs = restore?.phases.find(({ phase }) => phase === "revoked")?.afterMs ?? 0;
   const moments = [
     replacedHistories.at(-1)?.untilMs ?? [],
     restore === undefined ? [] : restore.atMs + afterMs,

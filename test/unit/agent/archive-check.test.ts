@@ -363,7 +363,7 @@ test("after a failover the new timeline's history is needed too", async () => {
 
 const RESTORE = {
   atMs: 19_000,
-  phases: [{ phase: "appointed", afterMs: 1_000 }],
+  phases: [{ phase: "revoked", afterMs: 1_000 }],
   loss: "the data was restored to an earlier time",
 };
 
