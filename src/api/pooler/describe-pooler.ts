@@ -3,7 +3,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
-import { type PoolerReport, type PoolerStatus, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
+import { isReaderPool, type PoolerReport, type PoolerStatus } from "../../cluster/pooler/pooler.ts";
 import {
   MODE_CHOICE_FEATURE_LEVEL,
   POOLER_FEATURE_LEVEL,
@@ -64,11 +64,11 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
     member: name,
     ...describeMemberPooler(status),
     hasSettings: status.spec !== undefined && isSameJson(status.spec, poolerSpecForSupervisor(spec)),
-    pools: (await poolerReportOf(snapshot, id, ports))?.pools.slice() ?? null,
+    pools: (await poolerReportOf(snapshot, id, ports))?.pools ?? null,
   }));
   const [described, budget] = [await Promise.all(hosts), budgetIn(snapshot)];
   const primaryPools = described.flatMap(({ pools, primary, standby }) =>
-    (pools ?? []).filter(({ database }) => standby === primary || !database.endsWith(READ_SUFFIX)),
+    (pools ?? []).filter((pool) => standby === primary || !isReaderPool(pool)),
   );
   return {
     settings: {
@@ -79,7 +79,10 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
         : { reset: false }),
     },
     budget,
-    hosts: described,
+    hosts: described.map((host) => ({
+      ...host,
+      pools: host.pools?.map(({ isRealName, ...pool }) => pool) ?? null,
+    })),
     unheard: members
       .filter(({ id, kind }) => kind === "data" && statusOf(snapshot, id) === null)
       .map(({ name }) => name),

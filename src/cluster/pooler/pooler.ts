@@ -199,6 +199,16 @@ export interface Pool {
   readonly activeServers: number;
   readonly idleServers: number;
   readonly longestWaitMs: number;
+  /**
+   * Set if `database` ends with `READ_SUFFIX`, but is the name of a real database. A host that runs an older
+   * release never sets it.
+   */
+  readonly isRealName?: true;
+}
+
+/** Checks whether a pool's clients have asked for the readers' name of a database. */
+export function isReaderPool({ database, isRealName }: Pool): boolean {
+  return database.endsWith(READ_SUFFIX) && isRealName !== true;
 }
 
 export interface PoolerReport extends Omit<PoolerStatus, "address"> {

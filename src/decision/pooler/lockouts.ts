@@ -2,7 +2,7 @@
 import { containsNetwork, parseIpNetwork } from "../../base/ip-network.ts";
 import { expandGroupsInRules, groupsIn } from "../../cluster/pooler/group-members.ts";
 import { rulesOfPoolers } from "../../cluster/pooler/pooled-rules.ts";
-import { type Pool, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
+import { isReaderPool, type Pool, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import type { PooledRule } from "../../cluster/pooler/pooler-access.ts";
 import { modeOf, poolerSpecByLogin } from "../../cluster/pooler/pooler-spec.ts";
 import { PASSWORD_CHANGED, type Refusal, type RoleAccessChange } from "../../cluster/pooler/refusals.ts";
@@ -74,11 +74,11 @@ export function findLockouts(
  */
 function isAdmittedByRules(
   rules: ReturnType<typeof rulesOfPoolers>,
-  { role, database: name }: Pool,
+  pool: Pool,
   groups: readonly string[],
 ): boolean {
-  const isReader = name.endsWith(READ_SUFFIX);
-  const [serverRules, database] = isReader
+  const { role, database: name } = pool;
+  const [serverRules, database] = isReaderPool(pool)
     ? [rules.standbyRules, name.slice(0, -READ_SUFFIX.length)]
     : [rules.primaryRules, name];
   const asked = groupsIn(serverRules);

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { hashJson } from "../../base/json-hash.ts";
 import {
   PGBOUNCER_NAME_PATTERN,
+  type Pool,
   type PooledDatabase,
   type PooledServer,
   type PoolerSettings,
@@ -126,6 +127,16 @@ export function databaseEntriesOf(databases: readonly PooledDatabase[]): readonl
 export function readersOf(names: readonly DatabaseEntry[]): ReadonlyMap<string, string> {
   const readers = names.filter(({ name, database }) => name !== database.name);
   return new Map(readers.map(({ name, database }) => [name, database.name]));
+}
+
+/** Marks the pools of real databases whose names look like readers' names. */
+export function withRealNamesMarked(
+  pools: readonly Pool[],
+  names: readonly DatabaseEntry[],
+): readonly Pool[] {
+  const isRealName = (name: string) =>
+    name.endsWith(READ_SUFFIX) && names.some(({ database }) => database.name === name);
+  return pools.map((pool) => (isRealName(pool.database) ? { ...pool, isRealName: true } : pool));
 }
 
 /**

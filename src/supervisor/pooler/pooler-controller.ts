@@ -23,7 +23,12 @@ import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { modeOf } from "../../cluster/pooler/pooler-spec.ts";
 import { includesLogin } from "../../cluster/pooler/renewal.ts";
 import { READ_ONLY_PARAMETER } from "../../cluster/status/read-only.ts";
-import { type DatabaseEntry, INTERNAL_NAMES, readersOf } from "../../postgres/pooler/render-pooler.ts";
+import {
+  type DatabaseEntry,
+  INTERNAL_NAMES,
+  readersOf,
+  withRealNamesMarked,
+} from "../../postgres/pooler/render-pooler.ts";
 import { type StartedProcess, signalProcess } from "../../system/own-processes.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { AccessWatch } from "./access-watch.ts";
@@ -177,7 +182,7 @@ export class PoolerController {
   }
 
   async readPools(): Promise<void> {
-    this.pools = await this.#console.pools();
+    this.pools = withRealNamesMarked(await this.#console.pools(), this.#options.files.names);
   }
 
   /**

@@ -1,9 +1,11 @@
 /** A command says first whom it would put out of the poolers; the same password changes nothing; only an admin admits. */
 import { afterAll, beforeEach, expect, test } from "bun:test";
+import type { PoolerDocument } from "../../../../src/api/pooler/pooler-documents.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
 import type { ObservedRole } from "../../../../src/cluster/roles/catalog.ts";
 import { predictRoleAccess } from "../../../../src/decision/pooler/judge-roles.ts";
+import { databaseEntriesOf, withRealNamesMarked } from "../../../../src/postgres/pooler/render-pooler.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, OPERATOR, read, request, SECRET, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
@@ -160,4 +162,26 @@ test("an admission needs an admin, on each way to it", async () => {
   expect((await member.guacamole(["pooler", "admit", "boss"])).err).toContain(
     wording("has-not-confirmed-it"),
   );
+});
+
+test.each([
+  ["a real database", ["orders", "orders_ro"], "orders_ro", "orders"],
+  ["the readers' name", ["orders"], "orders", "orders_ro"],
+])("the rules for orders_ro are those of %s", async (_what, databases, lockingName, otherName) => {
+  const names = databaseEntriesOf(databases.map((name, oid) => ({ name, oid, isOpen: true })));
+  const pools = withRealNamesMarked(
+    REPORT.pools.map((pool) => ({ ...pool, database: "orders_ro" })),
+    names,
+  );
+  fake.hosts["describe-pooler"] = () => ok({ ...REPORT, pools });
+  const rejecting = async (name: string) =>
+    (await member.guacamole(`hba add host ${name} app all reject --at 1 --dry-run`.split(" "))).err;
+  expect(await rejecting(lockingName)).toContain(wording("this-puts-out", "app"));
+  expect(await rejecting(otherName)).not.toContain(wording("this-puts-out", "app"));
+  const limits = { maxConnections: 100, privileged: 3, reserve: 90, own: 6, connections: 1 };
+  const budget = { ...limits, available: 1, used: 1, waiting: 0 };
+  setPooler(fake, M1, { budget });
+  const shown = await read<PoolerDocument>(await request(fake, "GET", "/v1/pooler"));
+  expect(shown.notices).toHaveLength(lockingName === "orders_ro" ? 1 : 0);
+  expect(shown.hosts[0]?.pools?.[0]).not.toHaveProperty("isRealName");
 });
