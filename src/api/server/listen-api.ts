@@ -77,12 +77,10 @@ interface SecureServer {
   stop(isAbrupt: boolean): Promise<void>;
 }
 
-/**
- * The number of seconds without traffic after which a connection is closed. No response may take longer than
- * that. Bun's types allow `idleTimeout` only for TCP. But it is also the only setting that has an effect on a
- * Unix socket, where `server.timeout()` does nothing and the default is ten seconds.
- */
-const IDLE_TIMEOUT_OPTION: object = { idleTimeout: 60 };
+/** The number of seconds without traffic after which a TCP connection without a request is closed. */
+const IDLE_SECONDS_MAX = 60;
+/** How long a response may take. This is longer than any command waits for one. */
+const RESPONSE_SECONDS_MAX = 210;
 /** How long a listener continues to answer after it has been replaced or told to stop. */
 const CLOSE_GRACE_MS = 100;
 /** This limit is higher than that of `readJsonBody`, so that the client gets that function's explanation. */
@@ -91,8 +89,13 @@ const TRANSPORT_BODY_BYTES_MAX = 2 * SPEC_BYTES_MAX;
 const COMMON_SERVE_OPTIONS = {
   maxRequestBodySize: TRANSPORT_BODY_BYTES_MAX,
   development: false,
-  ...IDLE_TIMEOUT_OPTION,
 } as const;
+const TCP_SERVE_OPTIONS = { ...COMMON_SERVE_OPTIONS, idleTimeout: IDLE_SECONDS_MAX } as const;
+/**
+ * Bun's types allow `idleTimeout` only for TCP. But it is also the only setting that has an effect on a Unix
+ * socket, where `server.timeout()` does nothing and the default is ten seconds.
+ */
+const UNIX_SERVE_OPTIONS: object = { ...COMMON_SERVE_OPTIONS, idleTimeout: RESPONSE_SECONDS_MAX };
 
 const NOT_SHARED: SharedPorts = { ports: [], open: (open) => open(), free: async () => undefined };
 
@@ -239,7 +242,7 @@ function listenTcp(api: Api, hostname: string, port: number, tls: TlsMaterial): 
       hostname,
       port,
       tls: [...certificatesOf(tls)],
-      ...COMMON_SERVE_OPTIONS,
+      ...TCP_SERVE_OPTIONS,
       reusePort: true,
       async fetch(request, self) {
         const response = await serve(api, request, self, "network");
@@ -265,7 +268,7 @@ function listenWithoutTls(api: Api, hostname: string, port: number): Result<Serv
       Bun.serve({
         hostname,
         port,
-        ...COMMON_SERVE_OPTIONS,
+        ...TCP_SERVE_OPTIONS,
         reusePort: true,
         fetch: (request, server) => serve(api, request, server, "in-clear"),
       }),
@@ -276,13 +279,12 @@ function listenWithoutTls(api: Api, hostname: string, port: number): Result<Serv
 }
 
 function serve(api: Api, request: Request, server: Server, origin: Origin): Promise<Response> {
-  disableTimeoutForStreams(request, server);
+  const isStream = (request.headers.get("accept") ?? "").includes("text/event-stream");
+  server.timeout(request, isStream ? 0 : RESPONSE_SECONDS_MAX);
   const addressOf = () => (origin === "local" ? null : (server.requestIP(request)?.address ?? null));
-  return api.handle(request, origin, addressOf);
-}
-
-function disableTimeoutForStreams(request: Request, server: Server): void {
-  if ((request.headers.get("accept") ?? "").includes("text/event-stream")) server.timeout(request, 0);
+  return api
+    .handle(request, origin, addressOf)
+    .finally(() => server.timeout(request, isStream ? 0 : IDLE_SECONDS_MAX));
 }
 
 /** The client of a connection whose TLS is terminated elsewhere in this process. */
@@ -305,7 +307,7 @@ export function serveProxiedConnection(
 ): () => Promise<void> {
   const server = Bun.serve({
     unix: path,
-    ...COMMON_SERVE_OPTIONS,
+    ...UNIX_SERVE_OPTIONS,
     fetch: (request) => api.handle(request, "network", () => address, shown),
   });
   return () => server.stop(true);
@@ -366,7 +368,7 @@ async function listenUnix(api: Api, path: string): Promise<Result<Stoppable, str
     const temporary = join(privateDirectory, "s");
     const server = Bun.serve({
       unix: temporary,
-      ...COMMON_SERVE_OPTIONS,
+      ...UNIX_SERVE_OPTIONS,
       fetch: (request, self) => serve(api, request, self, "local"),
     });
     await chmod(temporary, 0o600);

@@ -1,22 +1,24 @@
 import { Option } from "@commander-js/extra-typings";
 import type { ExistingServerDocument } from "../../api/adopt/existing-server-documents.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
+import { DESCRIBE_HOST, DISABLE_FORMER_STARTS } from "../../cluster/adopt/calls.ts";
 import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderOperation } from "../client/render-operation.ts";
 import { renderLines, withoutControls } from "../client/render-table.ts";
-import type { Client } from "../client/typed-client.ts";
+import { type Client, VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
 import { withWaitOptions } from "../client/wait.ts";
 import { renderExistingServer, renderPlan } from "./render-adoption.ts";
 
 const COMPLETION_PATH = "/v1/cluster/takeover";
 /**
- * The timeout of `--complete`. The member asks the hosts for their facts twice, and has them test the
- * parameters in between.
+ * The timeout of `--complete`. The member asks the hosts for their facts twice, each time the primary first.
+ * In between they test the parameters, and disable the former ways to start PostgreSQL.
  */
-const COMPLETION_DEADLINE_MS = 120_000;
+const COMPLETION_DEADLINE_MS =
+  4 * DESCRIBE_HOST.deadlineMs + VALIDATION_DEADLINE_MS + DISABLE_FORMER_STARTS.deadlineMs;
 
 /** Defines `guacamole adopt`. */
 export function adoptCommand(ports: CliPorts) {
@@ -89,10 +91,10 @@ function renderAdopted(member: string, { toDo }: ExistingServerDocument): string
 }
 
 /**
- * The timeout of a request that computes the plan. The member waits for the hosts' facts, and then for their
- * tests of the parameters.
+ * The timeout of a request that computes the plan. The member waits for the primary's facts, then for those
+ * of the other hosts, and then for their tests of the parameters.
  */
-const PLAN_DEADLINE_MS = 60_000;
+const PLAN_DEADLINE_MS = 2 * DESCRIBE_HOST.deadlineMs + VALIDATION_DEADLINE_MS;
 
 async function confirm(ports: CliPorts, member: string, existing: ExistingServerDocument): Promise<void> {
   const consequence = `A takeover restarts PostgreSQL on ${member}, and disconnects its clients for a few seconds`;
