@@ -152,10 +152,14 @@ function whyImpossible({ name, spec, present, declared, observed }: DatabaseCont
   if (missing !== undefined)
     return `The role ${missing} does not exist: create it with 'guacamole role set ROLE' or with SQL.`;
   if (present === undefined) return null;
-  const { encoding, locale } = spec;
-  if (encoding !== undefined && encoding.toUpperCase() !== present.encoding.toUpperCase())
+  const { encoding = present.encoding, locale = present.locale } = spec;
+  const hasOtherEncoding = encoding.toUpperCase() !== present.encoding.toUpperCase();
+  // A database that differs from its declaration may not be the one that was meant.
+  if (spec.isAbsent === true && (hasOtherEncoding || locale !== present.locale))
+    return "Its encoding or locale is not the declared one, so it is not dropped: declare it with 'state: absent' and no other fields.";
+  if (hasOtherEncoding)
     return `Its encoding is ${present.encoding}, which cannot be changed: dump the database, and create a new one.`;
-  if (locale !== undefined && locale !== present.locale)
+  if (locale !== present.locale)
     return `Its locale is ${present.locale}, which cannot be changed: dump the database, and create a new one.`;
   return present.inside === null ? null : whyExtensionIsImpossible(spec, present.inside);
 }

@@ -61,6 +61,17 @@ describe("a plan for databases", () => {
     ]);
   });
 
+  test.each([{ encoding: "LATIN1" }, { locale: "de_DE" }])(
+    "says why a database that is declared absent with %j stays",
+    (fields) => {
+      const plan = planCatalog(declared({ old: { isAbsent: true, ...fields } }), catalog({ old: {} }));
+      expect(plan.steps).toEqual([]);
+      expect(plan.impossible).toMatchObject([
+        { name: "old", reason: expect.stringContaining(wording("differs-so-is-not-dropped")) },
+      ]);
+    },
+  );
+
   test("creates a database with another encoding from the empty template", () => {
     const [step] = planCatalog(declared({ latin: { encoding: "LATIN1", locale: "C" } }), catalog()).steps;
     expect(step?.statement).toMatchObject({ template: "template0", encoding: "LATIN1" });
