@@ -93,7 +93,7 @@ export class PostgresStarter {
     try {
       log.error("supervisor.start.falls-back", { why });
       const fallbackAttempt = await postmaster.start(await commandOf(), isWanted, role);
-      if (!fallbackAttempt.ok && fallbackAttempt.error !== "unwanted") return firstAttempt;
+      if (!fallbackAttempt.ok) return fallbackAttempt.error === "unwanted" ? fallbackAttempt : firstAttempt;
       this.#problem = { why: `${why}; ${OLD_PARAMETERS_SUFFIX}`, desiredParameters };
       return fallbackAttempt;
     } finally {

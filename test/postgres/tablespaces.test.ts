@@ -4,7 +4,9 @@ import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import type { TimelineId } from "../../src/base/ids.ts";
-import { chooseTablespaceCopyPaths } from "../../src/postgres/tablespaces.ts";
+import type { Lsn } from "../../src/base/lsn.ts";
+import { usedBytesIn } from "../../src/disk/disk-space.ts";
+import { chooseTablespaceCopyPaths, tablespacesOf } from "../../src/postgres/tablespaces.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
@@ -58,6 +60,24 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       expect(placeOf(m2.paths.dataDirectory)).toBe(join(location, "guacamole-1"));
       await streams();
       expect(m2.sql("SELECT count(*) FROM big")).toBe("1000");
+    });
+
+    test("it counts when the missing WAL is weighed against a clone", async () => {
+      const { dataDirectory } = m2.paths;
+      const toLsn = ((await usedBytesIn(dataDirectory)) + 2 ** 25) as Lsn;
+      const missing = { timeline: 2 as TimelineId, ancestors: [], fromLsn: 0 as Lsn, toLsn };
+      const fetch = () =>
+        m2
+          .ask({ kind: "fetch-wal", epoch: epoch(1), restoreCommand: "false", ...missing })
+          .then(() => "", String);
+      expect(await fetch()).toContain(wording("clone-copies-less"));
+      const [tablespace = ""] = tablespacesOf(dataDirectory);
+      const filler = join(tablespace, "filler");
+      m2.runAsOwner(["fallocate", "-l", "64M", filler]);
+      const refusal = await fetch();
+      m2.runAsOwner(["rm", filler]);
+      // The fetch has begun, and names the first file that the archive does not return.
+      expect(refusal).toContain("000000020000000000000000");
     });
 
     test("a standby goes on where its clone could not begin", async () => {

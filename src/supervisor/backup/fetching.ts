@@ -22,6 +22,7 @@ import {
 } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
+import { tablespacesOf } from "../../postgres/tablespaces.ts";
 import { parseWalSegment, type WalSegment, type WalSizes } from "../../postgres/wal/wal-segments.ts";
 import type { JobProgramOptions } from "../../system/program.ts";
 import type { SupervisorComponents } from "../components.ts";
@@ -95,13 +96,16 @@ export class StandbyWalFetcher {
   /**
    * Checks that fetching `bytes` of WAL is worthwhile.
    * @throws {RequestRefused} if there is too little free space, or if the WAL is larger than the data
-   * directory, so that a clone would copy less.
+   * directory and its tablespaces, so that a clone would copy less.
    */
   async #requireWorthFetching(bytes: number): Promise<void> {
+    const { dataDirectory } = this.#parts.paths;
+    let dataBytes = 0;
+    for (const path of [dataDirectory, ...tablespacesOf(dataDirectory)]) dataBytes += await usedBytesIn(path);
     const why =
       (await freeBytesIn(this.#walDirectory)) < 2 * bytes
         ? "there is not enough free space for the WAL"
-        : bytes > (await usedBytesIn(this.#parts.paths.dataDirectory))
+        : bytes > dataBytes
           ? "the missing WAL is larger than the data, so a clone copies less"
           : null;
     if (why !== null) throw new RequestRefused("program-failed", `not fetched from the archive: ${why}`);
