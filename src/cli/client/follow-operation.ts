@@ -27,7 +27,7 @@ export async function followOperation(
   client: Client,
   initial: OperationDocument,
 ): Promise<OperationDocument> {
-  const progress = createProgress(ports);
+  using progress = createProgress(ports);
   let operation = initial;
   let unreachableSinceMs: number | null = null;
   while (true) {
@@ -45,7 +45,6 @@ export async function followOperation(
         throw stoppedFollowingError(operation, error.message);
     }
   }
-  progress.end();
   if (operation.status === "failed") {
     const lastMessage = operation.log.at(-1)?.message ?? operation.phase;
     throw new CliError(
@@ -87,14 +86,23 @@ function stoppedFollowingError(operation: OperationDocument, reason: string): Cl
 const SPINNER = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏"] as const;
 const CLEAR_LINE = "\r\u001b[K";
 
-function createProgress({ terminal }: CliPorts): { show(operation: OperationDocument): void; end(): void } {
-  let printedLineCount = 0;
+function createProgress({ terminal }: CliPorts): Disposable & { show(operation: OperationDocument): void } {
+  const printedKeys = new Set<string>();
   let frame = 0;
   let lastLine = "";
-  const showLog = (operation: OperationDocument) => {
-    const newLines = operation.log.slice(printedLineCount);
-    for (const { message } of newLines) terminal.err(`${message}\n`);
-    printedLineCount = operation.log.length;
+  const showLog = ({ log }: OperationDocument) => {
+    // A full log drops its oldest line for each new one, so a line is identified by its time, and by its place
+    // among the lines of that time.
+    const newLines = log
+      .map(({ at, message }, index) => ({
+        message,
+        key: `${at} ${index - log.findIndex((each) => each.at === at)}`,
+      }))
+      .filter(({ key }) => !printedKeys.has(key));
+    for (const { message, key } of newLines) {
+      terminal.err(`${message}\n`);
+      printedKeys.add(key);
+    }
     return newLines.length > 0;
   };
   if (terminal.isInteractive) {
@@ -106,7 +114,7 @@ function createProgress({ terminal }: CliPorts): { show(operation: OperationDocu
         frame += 1;
         terminal.err(`${SPINNER[frame % SPINNER.length] ?? ""} ${renderOperationProgress(operation)}`);
       },
-      end: () => terminal.err(CLEAR_LINE),
+      [Symbol.dispose]: () => terminal.err(CLEAR_LINE),
     };
   }
   return {
@@ -118,7 +126,7 @@ function createProgress({ terminal }: CliPorts): { show(operation: OperationDocu
       if (line !== lastLine && !hasNewLines) terminal.err(`${line}\n`);
       lastLine = line;
     },
-    end() {
+    [Symbol.dispose]() {
       // Without a terminal there is no status line to clear.
     },
   };

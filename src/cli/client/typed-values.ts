@@ -102,17 +102,15 @@ export function mapNamesTo<T>(names: readonly string[] = [], value: T): Readonly
 
 /**
  * Merges `--set` and `--reset` into one record, in which a parameter to reset has the value null. The names
- * in `set` are converted to lower case, as PostgreSQL ignores their case. The names in `reset` stay as typed.
+ * are converted to lower case, as PostgreSQL ignores their case.
  * @throws {CliError}
  */
 export function parseSetAndReset(
   set: readonly string[] | undefined,
   reset: readonly string[] | undefined,
 ): Readonly<Record<string, string | null>> {
-  const entries = Object.entries(parseNameValuePairs(set)).map(
-    ([name, value]) => [name.toLowerCase(), value] as const,
-  );
-  return { ...Object.fromEntries(entries), ...mapNamesTo(reset, null) };
+  const entries = [...Object.entries(parseNameValuePairs(set)), ...Object.entries(mapNamesTo(reset, null))];
+  return Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), value]));
 }
 
 /** Returns the fields that the user has given, that is, without undefined values and empty records. */

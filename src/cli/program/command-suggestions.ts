@@ -45,7 +45,8 @@ export function explainUnknownCommand(program: CommandUnknownOpts, argv: readonl
       continue;
     }
     if (command.commands.length === 0 || word.startsWith("-")) return null;
-    const suggestion = SUGGESTIONS[path.join(" ")];
+    const typed = path.join(" ");
+    const suggestion = Object.hasOwn(SUGGESTIONS, typed) ? SUGGESTIONS[typed] : undefined;
     if (command === program)
       return suggestion === undefined ? null : `there is no command '${word}'. Use: ${suggestion}\n`;
     const names = command.commands.map((each) => each.name()).join(", ");

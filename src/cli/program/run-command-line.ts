@@ -3,7 +3,7 @@ import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typ
 import { adjustErrorAfterChange } from "../client/after-change.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { withoutControls } from "../client/render-table.ts";
+import { printError } from "../client/print-error.ts";
 
 /**
  * Runs one command line (without the program's name), and returns the exit code.
@@ -41,24 +41,11 @@ export async function runCommandLine(
   }
 }
 
-function printError({ terminal }: CliPorts, error: CliError, isJson: boolean): void {
-  if (isJson) {
-    const problem = error.problem ?? {
-      detail: error.message,
-      ...(error.hint === null ? {} : { hint: error.hint }),
-    };
-    terminal.err(`${JSON.stringify(problem)}\n`);
-    return;
-  }
-  terminal.err(`guacamole: ${error.message}\n`);
-  for (const line of error.furtherErrors) terminal.err(`  ${withoutControls(line)}\n`);
-  if (error.hint !== null) terminal.err(`  ${error.hint}\n`);
-}
-
 function isJsonWanted(argv: readonly string[]): boolean {
   return argv.some(
     (each, at) =>
-      each === "--output=json" || (each === "json" && ["--output", "-o"].includes(argv[at - 1] ?? "")),
+      ["--output=json", "-ojson"].includes(each) ||
+      (each === "json" && ["--output", "-o"].includes(argv[at - 1] ?? "")),
   );
 }
 

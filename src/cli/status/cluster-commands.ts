@@ -13,6 +13,7 @@ import {
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { printError } from "../client/print-error.ts";
 import { checkedByServer } from "../client/typed-client.ts";
 import { sleepUnlessInterrupted, withInterruptOnStdoutClose, withWaitOptions } from "../client/wait.ts";
 import { renderConsensus } from "../members/render-members.ts";
@@ -148,17 +149,18 @@ export function statusCommand(ports: CliPorts, finish: (exitCode: number) => voi
       const watchPorts = withInterruptOnStdoutClose(ports);
       const clear = terminal.isInteractive && options.output === "table" ? CLEAR_SCREEN : "";
       do {
-        const text = await watchOnce(read, options.output, render);
+        const text = await watchOnce(ports, read, options.output, render);
         terminal.out(`${clear}${text}`);
       } while (await sleepUnlessInterrupted(watchPorts, WATCH_INTERVAL_MS));
     });
 }
 
 /**
- * Reads and renders the status once for `--watch`. If the member cannot be reached, it returns the error's
- * text, so that the watch continues.
+ * Reads and renders the status once for `--watch`. If the member cannot be reached, the watch continues.
+ * The error then takes the place of the table, or goes to standard error if a program reads the output.
  */
 async function watchOnce(
+  ports: CliPorts,
   read: () => Promise<ClusterDocument>,
   format: OutputFormat,
   render: (cluster: ClusterDocument) => string,
@@ -168,8 +170,10 @@ async function watchOnce(
     // JSON is printed as one document per line, so that programs can read the stream.
     return format === "json" ? `${JSON.stringify(cluster)}\n` : formatResult(format, cluster, render);
   } catch (error) {
-    if (error instanceof CliError && error.exitCode === EXIT.unreachable) return `${error.message}\n`;
-    throw error;
+    if (!(error instanceof CliError) || error.exitCode !== EXIT.unreachable) throw error;
+    if (format === "table") return `${error.message}\n`;
+    printError(ports, error, format === "json");
+    return "";
   }
 }
 

@@ -30,6 +30,7 @@ describe("usage", () => {
     [["stauts"], "Did you mean status?"],
     [["status", "--wach"], "Did you mean --watch?"],
     [["status", "--output", "xml"], "Allowed choices are table, json, yaml"],
+    [["constructor"], "unknown command 'constructor'"],
     [["join"], "missing required argument"],
     [["list"], wording("there-is-no-command-use", "list", "guacamole status")],
     [["reinit", "m3"], wording("other-words-there-is-no-command-use", "guacamole member reinit MEMBER")],
@@ -267,6 +268,20 @@ describe("status", () => {
     expect(code).toBe(0);
     expect(out.trimEnd().split("\n")).toHaveLength(3);
   });
+
+  test("--watch keeps errors out of a stream of JSON", async () => {
+    member.onSleep = () => member.interrupt.abort();
+    const { code, out, err } = await member.guacamole([
+      "status",
+      "--watch",
+      "-o",
+      "json",
+      "--socket",
+      "/nowhere/api.sock",
+    ]);
+    expect([code, out]).toEqual([0, ""]);
+    expect(JSON.parse(err).detail).toContain(wording("nothing-answers-there"));
+  });
 });
 
 describe("exit codes", () => {
@@ -278,6 +293,7 @@ describe("exit codes", () => {
     expect(err).toContain("'guacamole form'");
     const asJson = await member.guacamole(["status", "--output", "json"]);
     expect(JSON.parse(asJson.err)).toMatchObject({ code: "not-formed", status: 409 });
+    expect((await member.guacamole(["status", "-ojson"])).err).toBe(asJson.err);
   });
 
   test("4: no member answers", async () => {

@@ -40,7 +40,7 @@ test("guacamole database: set, show, list, drop, forget", async () => {
       "--set",
       "search_path=reports, public",
       "--reset",
-      "jit",
+      "JIT",
     ],
   ]);
   expect(set).toMatchObject({ code: 0 });
