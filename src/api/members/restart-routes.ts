@@ -91,7 +91,8 @@ export const restartRoutes = [
     takesKey: false,
     async run({ ports, params }) {
       const member = requireMemberNamed(readSnapshot(ports).state, params.name);
-      if (member.kind === "witness") throw unsuitableMemberProblem(`${member.name} has no PostgreSQL`);
+      if (member.kind === "witness")
+        throw unsuitableMemberProblem(`${member.name} has no PostgreSQL`, "reloaded");
       const reloaded = await ports.ask(member.id, RELOAD, null);
       if (reloaded.ok) return describeMember(readSnapshot(ports), member);
       throw new ApiProblem({
@@ -237,10 +238,10 @@ function requireServerInstanceId(snapshot: ClusterSnapshot, member: Member): str
   throw unsuitableMemberProblem(`PostgreSQL on ${member.name} does not run, or the member does not answer`);
 }
 
-function unsuitableMemberProblem(why: string): ApiProblem {
+function unsuitableMemberProblem(why: string, action: "restarted" | "reloaded" = "restarted"): ApiProblem {
   return conflict(
     "member-unsuitable",
-    `${why}. Nothing was restarted.`,
+    `${why}. Nothing was ${action}.`,
     "'guacamole status' shows the state of each member.",
   );
 }

@@ -4,6 +4,7 @@ import type { Member } from "../../cluster/member.ts";
 import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
+import { parseHostAndPort } from "../../decision/desired-settings.ts";
 import { stateOf } from "../members/describe-member.ts";
 import { describeScheduledSwitchover } from "./describe-cluster.ts";
 
@@ -131,7 +132,6 @@ function describePatroniMember(snapshot: ClusterSnapshot, member: Member): Recor
   const status = statusOf(snapshot, member.id);
   const postgres = status?.postgres;
   const lag = lagOf(snapshot, status);
-  const colonIndex = member.postgresAddress.lastIndexOf(":");
   const isPrimary = snapshot.state.reign?.primaryId === member.id;
   return {
     name: member.name,
@@ -144,8 +144,7 @@ function describePatroniMember(snapshot: ClusterSnapshot, member: Member): Recor
           : "replica",
     state: stateOf(snapshot, member, status),
     api_url: `https://${member.apiAddress}/patroni`,
-    host: member.postgresAddress.slice(0, colonIndex),
-    port: Number(member.postgresAddress.slice(colonIndex + 1)),
+    ...parseHostAndPort(member.postgresAddress),
     ...(postgres !== undefined && "timeline" in postgres ? { timeline: postgres.timeline } : {}),
     ...(postgres?.kind === "primary" ? { lsn: formatLsn(postgres.writtenLsn) } : {}),
     ...(isPrimary

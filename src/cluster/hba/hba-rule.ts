@@ -300,7 +300,7 @@ function isHostName(text: string): boolean {
 }
 
 function whyMethodInvalid(type: HbaType, method: string): string | null {
-  if (OPTIONS_BY_METHOD[method] === undefined) {
+  if (!Object.hasOwn(OPTIONS_BY_METHOD, method)) {
     const knownMethods = Object.keys(OPTIONS_BY_METHOD).join(", ");
     return `'${method.slice(0, 40)}' is not a known authentication method (${knownMethods})`;
   }

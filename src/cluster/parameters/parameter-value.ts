@@ -90,7 +90,7 @@ const NUMBER = /^\s*([+-]?(?:0[xX][0-9a-fA-F]+|(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d
 function parseNumber(text: string, definition: ValueDefinition): Result<string, string> {
   const [, digits = "", unit = ""] = NUMBER.exec(text) ?? [];
   if (digits === "") return err(`must be a number${describeAllowedUnits(definition.unit)}`);
-  const scaled = convertUnit(parseCNumber(digits), unit, definition.unit);
+  const scaled = convertUnit(parseCNumber(digits, definition.type), unit, definition.unit);
   if (scaled === null) return err(describeWrongUnit(definition.unit));
   const value = definition.type === "integer" ? roundEven(scaled) : scaled;
   const min = definition.min === null ? Number.NEGATIVE_INFINITY : Number(definition.min);
@@ -99,10 +99,13 @@ function parseNumber(text: string, definition: ValueDefinition): Result<string, 
   return ok(formatNumber(value));
 }
 
-/** Parses a number like C's `strtol` with base 0, where a leading zero makes a whole number octal. */
-export function parseCNumber(digits: string): number {
+/**
+ * Parses a number as PostgreSQL does. A leading zero makes an `integer` octal (C's `strtol` with base 0), but
+ * not a `real` (`strtod`).
+ */
+export function parseCNumber(digits: string, type: ValueDefinition["type"]): number {
   const [, sign = "", body = ""] = /^([+-]?)(.*)$/.exec(digits) ?? [];
-  const isOctal = /^0[0-7]+$/.test(body);
+  const isOctal = type === "integer" && /^0[0-7]+$/.test(body);
   const value = isOctal ? Number.parseInt(body, 8) : Number(body);
   return sign === "-" ? -value : value;
 }

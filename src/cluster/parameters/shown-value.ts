@@ -13,7 +13,8 @@ type ShownSetting = Pick<ServerSetting, "name" | "type" | "setting">;
  */
 export function isSameValue(wanted: string, { name, type, setting }: ShownSetting): boolean {
   // Numbers are compared by value, because PostgreSQL shows file modes in octal.
-  if (type === "integer" || type === "real") return parseCNumber(wanted) === parseCNumber(setting);
+  if (type === "integer" || type === "real")
+    return parseCNumber(wanted, type) === parseCNumber(setting, type);
   if (wanted === setting) return true;
   switch (name.toLowerCase()) {
     case "wal_compression":

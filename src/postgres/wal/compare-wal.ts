@@ -11,20 +11,15 @@ import { hasPageAt, parseWalSegment, type WalSizes } from "./wal-segments.ts";
 export function haveSameWal(onePath: string, otherPath: string, name: string, sizes: WalSizes): boolean {
   const segment = parseWalSegment(name, sizes.segmentBytes);
   if (segment === null) return readFileSync(onePath).equals(readFileSync(otherPath));
-  const files = [openSync(onePath, "r"), openSync(otherPath, "r")] as const;
-  try {
-    for (let offset = 0; offset < sizes.segmentBytes; offset += sizes.pageBytes) {
-      const [isWrittenInOne, isWrittenInOther] = files.map((file) =>
-        hasPageAt(file, offset, segment.startLsn),
-      );
-      if (isWrittenInOne !== isWrittenInOther) return false;
-      if (isWrittenInOne && !readPage(files[0], offset, sizes).equals(readPage(files[1], offset, sizes)))
-        return false;
-    }
-    return true;
-  } finally {
-    for (const file of files) closeSync(file);
+  using cleanup = new DisposableStack();
+  const files = [openFile(onePath, cleanup), openFile(otherPath, cleanup)] as const;
+  for (let offset = 0; offset < sizes.segmentBytes; offset += sizes.pageBytes) {
+    const [isWrittenInOne, isWrittenInOther] = files.map((file) => hasPageAt(file, offset, segment.startLsn));
+    if (isWrittenInOne !== isWrittenInOther) return false;
+    if (isWrittenInOne && !readPage(files[0], offset, sizes).equals(readPage(files[1], offset, sizes)))
+      return false;
   }
+  return true;
 }
 
 /**
@@ -32,30 +27,31 @@ export function haveSameWal(onePath: string, otherPath: string, name: string, si
  * power cut has lost its last blocks. An identical copy passes too.
  */
 export function isTruncatedCopyOf(copyPath: string, originalPath: string): boolean {
-  const files = [openSync(copyPath, "r"), openSync(originalPath, "r")] as const;
-  try {
-    const { size } = fstatSync(files[0]);
-    if (size > fstatSync(files[1]).size) return false;
-    let isInZeroTail = false;
-    for (let offset = 0; offset < size; offset += COMPARED_CHUNK.pageBytes) {
-      const [copyBytes, originalBytes] = [
-        readPage(files[0], offset, COMPARED_CHUNK),
-        readPage(files[1], offset, COMPARED_CHUNK),
-      ];
-      if (!isInZeroTail && copyBytes.equals(originalBytes.subarray(0, copyBytes.length))) continue;
-      const rest = copyBytes.subarray(
-        isInZeroTail ? 0 : copyBytes.findIndex((byte, index) => byte !== originalBytes[index]),
-      );
-      if (!rest.equals(Buffer.alloc(rest.length))) return false;
-      isInZeroTail = true;
-    }
-    return true;
-  } finally {
-    for (const file of files) closeSync(file);
+  using cleanup = new DisposableStack();
+  const files = [openFile(copyPath, cleanup), openFile(originalPath, cleanup)] as const;
+  const { size } = fstatSync(files[0]);
+  if (size > fstatSync(files[1]).size) return false;
+  let isInZeroTail = false;
+  for (let offset = 0; offset < size; offset += COMPARED_CHUNK.pageBytes) {
+    const [copyBytes, originalBytes] = [
+      readPage(files[0], offset, COMPARED_CHUNK),
+      readPage(files[1], offset, COMPARED_CHUNK),
+    ];
+    if (!isInZeroTail && copyBytes.equals(originalBytes.subarray(0, copyBytes.length))) continue;
+    const rest = copyBytes.subarray(
+      isInZeroTail ? 0 : copyBytes.findIndex((byte, index) => byte !== originalBytes[index]),
+    );
+    if (!rest.equals(Buffer.alloc(rest.length))) return false;
+    isInZeroTail = true;
   }
+  return true;
 }
 
 const COMPARED_CHUNK = { pageBytes: 2 ** 16 };
+
+function openFile(path: string, cleanup: DisposableStack): number {
+  return cleanup.adopt(openSync(path, "r"), closeSync);
+}
 
 function readPage(file: number, offset: number, { pageBytes }: Pick<WalSizes, "pageBytes">): Buffer {
   const page = Buffer.alloc(pageBytes);

@@ -13,7 +13,7 @@ import {
   unarchivedAmong,
 } from "../../../src/postgres/backup/archive-status.ts";
 import { type ArchiveFetch, fetchFromArchive } from "../../../src/postgres/backup/fetch-from-archive.ts";
-import { haveSameWal } from "../../../src/postgres/wal/compare-wal.ts";
+import { haveSameWal, isTruncatedCopyOf } from "../../../src/postgres/wal/compare-wal.ts";
 
 const SEGMENT = 2 ** 20;
 const name = (timeline: number, segment: number) =>
@@ -156,4 +156,15 @@ test.each([
   } finally {
     jest.useRealTimers();
   }
+});
+
+test("a comparison with a missing file leaves no file open", () => {
+  const [present, missing] = [join(directory, "present"), join(directory, "missing")];
+  writeFileSync(present, "");
+  const openFiles = () => readdirSync("/proc/self/fd").length;
+  const before = openFiles();
+  const sizes = { segmentBytes: SEGMENT, pageBytes: 8192 };
+  expect(() => haveSameWal(present, missing, name(1, 2), sizes)).toThrow("ENOENT");
+  expect(() => isTruncatedCopyOf(present, missing)).toThrow("ENOENT");
+  expect(openFiles()).toBe(before);
 });

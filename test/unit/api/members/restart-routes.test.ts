@@ -157,6 +157,15 @@ describe("POST /v1/members/{name}/reload", () => {
     expect((await ask<{ name: string }>(living(), "/members/m2/reload")).body.name).toBe("m2");
     expect(await codeOf(living(), "/members/m3/reload")).toEqual([503, "member-unreachable"]);
   });
+
+  test("is refused for a witness, without a word of a restart", async () => {
+    const members = stateOf().members.map((each) =>
+      each.id === M3 ? { ...each, kind: "witness" as const } : each,
+    );
+    const { body } = await ask<ProblemDocument>(living([], { members }), "/members/m3/reload");
+    expect(body.code).toBe("member-unsuitable");
+    expect(body.detail).not.toContain("restart");
+  });
 });
 
 describe("POST /v1/operations/{id}/…", () => {

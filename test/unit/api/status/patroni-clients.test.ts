@@ -1,6 +1,6 @@
 /** What programs that were made for Patroni ask, and how they judge the answers. */
 import { describe, expect, test } from "bun:test";
-import { checkedApi, createFake, type Fake, M2, PRIMARY, STANDBY, statusOf } from "../fixture.ts";
+import { checkedApi, createFake, type Fake, M2, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 async function text(fake: Fake, path: string): Promise<{ readonly status: number; readonly body: string }> {
   const answer = await checkedApi(fake.ports).handle(new Request(`http://m1${path}`), "in-clear");
@@ -123,4 +123,11 @@ describe("Prometheus", () => {
     fake.state = null;
     expect((await text(fake, "/metrics")).body).toContain('patroni_postgres_running{scope="",name="m1"} 0\n');
   });
+});
+
+test("/cluster has an IPv6 host without brackets, as libpq takes it", async () => {
+  const fake = createFake();
+  const members = stateOf().members.map((each) => ({ ...each, postgresAddress: "[fd00::1]:5433" }));
+  fake.state = stateOf({ members });
+  expect((await json(fake, "/cluster")).members[0]).toMatchObject({ host: "fd00::1", port: 5433 });
 });

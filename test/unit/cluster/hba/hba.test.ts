@@ -144,6 +144,8 @@ describe("refused rules", () => {
     ["host all all 10.1 md5", `1: ${wording("is-not-address", "10.1")}`],
     ["hsot all all all md5", `1: ${wording("is-not-type-of-connection", "hsot")}`],
     ["\nlocal all all md6", `2: ${wording("is-not-known-authentication-method", "md6")}`],
+    ["local all all constructor", `1: ${wording("is-not-known-authentication-method", "constructor")}`],
+    ["local all all __proto__", `1: ${wording("is-not-known-authentication-method", "__proto__")}`],
     ["local all all all md5", `1: ${wording("is-not-option-must", "md5")}`],
     ["host @admins all all md5", `1: databases: ${wording("names-another-file", "@admins")}`],
     ["include more.conf", `1: ${wording("names-another-file-which-is-not-replicated", "include")}`],

@@ -102,6 +102,8 @@ describe("a parameter's value", () => {
     ["500us", TIMEOUT, "0"],
     ["1.1", COST, "1.1"],
     ["1e1", COST, "10"],
+    ["010", COST, "10"],
+    ["010", TIMEOUT, "8"],
     ["tr", JIT, "on"],
     ["OFF", JIT, "off"],
     ["0", JIT, "off"],
