@@ -9,7 +9,8 @@ BUN_STAMP := $(TOOLS)/bun-$(BUN_VERSION).stamp
 PACKAGES_STAMP := node_modules/.packages.stamp
 
 VERSION = $(shell sed -n 's/^  "version": "\(.*\)",$$/\1/p' package.json)
-COMMIT = $(shell git describe --always --abbrev=12 --dirty 2>/dev/null || echo unknown)
+# Never a tag's name: the executable is the same in a clone with and without tags.
+COMMIT = $(shell git describe --exclude '*' --always --abbrev=12 --dirty 2>/dev/null || echo unknown)
 
 # Caches lie in .tools: a HOME that cannot be written is no trouble, and one that does not exist is not made.
 export npm_config_cache := $(CURDIR)/$(TOOLS)/npm-cache
@@ -33,15 +34,27 @@ SIMULATIONS := test/simulation/raft test/simulation/control-plane
 SEEDS ?= 100
 
 # --use-system-ca: otherwise a host whose CAs are one file, without links named by their hashes, trusts only those that Bun brings.
+# __dirname: pino would embed the clone's path, for its transports, which guacamole does not use.
 COMPILE = $(BUN) build --compile --minify-syntax --minify-whitespace --bytecode --format=esm --splitting --sourcemap \
   --no-compile-autoload-dotenv --no-compile-autoload-bunfig --compile-exec-argv=--use-system-ca \
-  --define GUACAMOLE_VERSION='"$(VERSION)"' --define GUACAMOLE_COMMIT='"$(COMMIT)"' \
+  --define __dirname='"/"' --define GUACAMOLE_VERSION='"$(VERSION)"' --define GUACAMOLE_COMMIT='"$(COMMIT)"' \
   src/main/main.ts src/main/raft-worker.ts src/main/disk-worker.ts
 # What executables for arm64 are made of.
 ARM64_BUN := $(TOOLS)/arm64/package/bin/bun
 # Before its release a version has the number of its commits, so that each build replaces the one before.
-PACKAGE_VERSION = $(VERSION)$(shell git describe --exact-match --match 'v$(VERSION)' >/dev/null 2>&1 || \
-  echo "~$$(git rev-list --count HEAD 2>/dev/null || echo 0).g$$(git rev-parse --short=12 HEAD 2>/dev/null || echo 0)")
+BUILD_NUMBER = $(shell git rev-list --count HEAD 2>/dev/null || echo 0).g$(shell git rev-parse --short=12 HEAD 2>/dev/null || echo 0)
+PACKAGE_VERSION = $(VERSION)$(if $(shell git tag --points-at HEAD 'v$(VERSION)' 2>/dev/null),,~$(BUILD_NUMBER))
+# A trial sorts before every other build of its version.
+IS_TRIAL := $(filter 1,$(value UNTESTED))
+RELEASE_VERSION = $(if $(IS_TRIAL),$(VERSION)~0.untested.$(BUILD_NUMBER),$(PACKAGE_VERSION))
+# The packages' files have the time of the commit.
+package: export SOURCE_DATE_EPOCH = $(shell git log -1 --no-show-signature --format=%ct 2>/dev/null || date +%s)
+# These reach the scripts as they were typed: neither make nor a shell expands them.
+unexport ADDRESS KEY RESULTS UNTESTED
+release: export RELEASE_ADDRESS := $(value ADDRESS)
+release release-key: export RELEASE_KEY := $(value KEY)
+release: export RELEASE_RESULTS := $(value RESULTS)
+release: export RELEASE_UNTESTED := $(value UNTESTED)
 
 BUILDER ?= $(firstword $(shell for tool in buildah podman docker; do command -v $$tool; done))
 BASE_IMAGE ?= debian:bookworm-slim
@@ -51,7 +64,7 @@ IMAGE ?= guacamole:$(VERSION)
 IMAGE_CONTEXT := dist
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-long test-table test-release test-some simulate simulate-long faults soak record record-release record-pages picture bench bench-failover bench-api build build-arm64 prepare package image clean distclean
+.PHONY: help setup demo check static format test test-long test-table test-release test-some simulate simulate-long faults soak record record-release record-pages picture bench bench-failover bench-api build build-arm64 prepare package site release release-key image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -100,7 +113,7 @@ format: setup ## Format the code, sort imports, and apply the linter's safe fixe
 test: static build ## Run the main test suite, which includes real PostgreSQL (about twelve minutes)
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@# No shell in between: make waits until the runner has counted what a signal cut short.
-	@exec $(RUN_TESTS) $(RUNNER_ARGS) test
+	@exec $(RUN_TESTS) $(RUNNER_ARGS) --for-release test
 
 test-long: build ## Run the long tests (about three hours on two cores), without the files that have passed on this source: PART=faults (PART=--help lists them), SHARD=2/8, JOBS=4
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
@@ -187,11 +200,23 @@ build-arm64: setup $(ARM64_BUN) ## Compile the executable for arm64, dist/arm64/
 	@rm -f dist/arm64/*.js.map
 	@$(COMPILE) --target=bun-linux-arm64 --compile-executable-path=$(ARM64_BUN) --outfile dist/arm64/guacamole
 
-package: build build-arm64 ## Build packages for Debian and Red Hat (amd64, arm64) and for npm, with SHA-256 sums, in dist/packages
+package: build build-arm64 ## Build packages for Debian and Red Hat (amd64, arm64), npm, Helm and Ansible, with SHA-256 sums, in dist/packages
 	@command -v dpkg-deb >/dev/null || { echo "make package: dpkg-deb is missing (Debian: apt-get install dpkg)" >&2; exit 1; }
 	@command -v rpmbuild >/dev/null || { echo "make package: rpmbuild is missing (Debian: apt-get install rpm)" >&2; exit 1; }
 	@$(BUN) src/packaging/make-package.ts $(PACKAGE_VERSION) dist/packages amd64=dist/guacamole arm64=dist/arm64/guacamole
 	@cat dist/packages/SHA256SUMS
+
+site: setup ## Build the manual as a site with a search, in dist/site
+	@$(BUN) src/packaging/site/make-site.ts dist/site
+
+release-key: setup ## Create the key that signs releases: KEY=DIRECTORY
+	@$(BUN) src/packaging/release/make-key.ts
+
+release: setup ## Make everything that is published, in dist/release: ADDRESS=https://… KEY=DIRECTORY (RESULTS=DIRECTORY, UNTESTED=1)
+	@$(BUN) src/packaging/release/make-release.ts check $(RELEASE_VERSION)
+	@$(if $(IS_TRIAL),,$(BUN) test/support/runner/release-gate.ts)
+	@$(MAKE) --no-print-directory package PACKAGE_VERSION=$(RELEASE_VERSION)
+	@$(BUN) src/packaging/release/make-release.ts assemble $(RELEASE_VERSION)
 
 image: build ## Build container images: the sidecar, and PostgreSQL with the supervisor (BASE_IMAGE, POSTGRES_IMAGE, SECOND_MAJOR, PACKAGES, MINIMAL, BUILDER)
 	@test -n "$(BUILDER)" || { echo "make image: none of buildah, podman, docker is here; install one" >&2; exit 1; }

@@ -1,4 +1,5 @@
 import { existsSync, statSync } from "node:fs";
+import { dirname } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
 import { readTextFile } from "../cli/client/read-text.ts";
 import { readRecordedName } from "../store/member-name.ts";
@@ -29,6 +30,12 @@ export function loadMemberConfig(
   if (!text.ok) return err([text.error]);
   const config = parseMemberConfig(text.value, environment, { ...hostFacts(), readRecordedName });
   if (config.ok) return ok(withWarnings(config.value, path, text.value));
+  // The file seems to be missing if its directory is closed, as that of an Apache Guacamole may be.
+  const directory = dirname(path);
+  if (existsSync(directory) && !existsSync(`${directory}/.`))
+    return err([
+      `${path} cannot be read, because this user cannot enter its directory: for the user postgres, run 'setfacl -m u:postgres:x ${directory}'`,
+    ]);
   // An error that names a line is about the file, so it gets the file's path. Other errors may be about
   // environment variables.
   return err(config.error.map((each) => (each.startsWith("line ") ? `${path}: ${each}` : each)));

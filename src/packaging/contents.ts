@@ -7,21 +7,9 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { licences } from "./licences.ts";
 import { commandsPage, configurationPage } from "./man-pages.ts";
+import { type Files, filesIn, type PackageContents } from "./package-tree.ts";
 
 const ROOT = join(import.meta.dir, "../..");
-
-/** A list of files with their contents. Each path is the installed path without the leading slash. */
-export type Files = readonly (readonly [path: string, content: string | Uint8Array])[];
-
-export interface PackageContents {
-  /**
-   * The files that have the same path on every distribution. Each package format has its own paths for
-   * `zshCompletion` and `licences`.
-   */
-  readonly files: Files;
-  readonly zshCompletion: string;
-  readonly licences: string;
-}
 
 /**
  * Generates the contents that all packages share.
@@ -39,6 +27,7 @@ export function generatePackageContents(
     ["usr/share/bash-completion/completions/guacamole", runGuacamole("completion", "bash")],
     ["usr/share/fish/vendor_completions.d/guacamole.fish", runGuacamole("completion", "fish")],
     ["usr/share/guacamole/before-removal.sh", readSystemdFile("before-removal.sh")],
+    ["usr/share/guacamole/prepare-directory.sh", readSystemdFile("prepare-directory.sh")],
     ["usr/share/guacamole/prometheus-rules.yml", runGuacamole("monitoring", "rules")],
     ["usr/share/guacamole/grafana-dashboard.json", runGuacamole("monitoring", "dashboard")],
     ["usr/share/man/man1/guacamole.1.gz", gzip(commandsPage(runGuacamole))],
@@ -47,6 +36,12 @@ export function generatePackageContents(
       gzip(configurationPage(readFileSync(join(ROOT, "docs/reference/configuration.md"), "utf8"))),
     ],
     ["usr/share/doc/guacamole/NEWS.gz", gzip(readFileSync(join(ROOT, "CHANGELOG.md"), "utf8"))],
+    // Messages cite these pages by their paths, so they are not compressed.
+    ...filesIn(join(ROOT, "docs"))
+      .filter((path) => /\.(?:md|png|svg)$/.test(path))
+      .map(
+        (path) => [`usr/share/doc/guacamole/docs/${path}`, readFileSync(join(ROOT, "docs", path))] as const,
+      ),
   ];
   return { files, zshCompletion: runGuacamole("completion", "zsh"), licences: licences(ROOT) };
 }

@@ -2,7 +2,7 @@
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { TESTED_MAJORS } from "../cluster/members/tested-majors.ts";
-import { type PackageInputs, run, write, writeTree } from "./package-tree.ts";
+import { normalizeTree, type PackageInputs, run, write, writeTree } from "./package-tree.ts";
 
 const MAINTAINER = "guacamole developers <guacamole@localhost>";
 /**
@@ -48,6 +48,7 @@ Description: high availability for PostgreSQL
   write(join(tree, "DEBIAN/conffiles"), "/etc/needrestart/conf.d/guacamole.conf\n");
   for (const script of ["postinst", "prerm", "postrm"])
     write(join(tree, "DEBIAN", script), readDebianFile(script), 0o755);
+  normalizeTree(tree);
   run(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z3", "--build", tree, output]);
   rmSync(tree, { recursive: true });
   return join(output, `guacamole_${version}_${architecture}.deb`);

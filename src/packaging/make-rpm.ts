@@ -6,7 +6,7 @@ import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { TESTED_MAJORS } from "../cluster/members/tested-majors.ts";
-import { type PackageInputs, run, writeTree } from "./package-tree.ts";
+import { normalizeTree, type PackageInputs, run, writeTree } from "./package-tree.ts";
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { amd64: "x86_64", arm64: "aarch64" };
 /** The name prefixes of the PostgreSQL project's (PGDG) packages, one for each tested major version. */
@@ -31,6 +31,7 @@ export function buildRpmPackage({
       ["usr/share/zsh/site-functions/_guacamole", contents.zshCompletion],
       ["usr/share/licenses/guacamole/LICENSE", contents.licences],
     ]);
+    normalizeTree(join(buildDirectory, "SOURCES"));
     const spec = join(buildDirectory, "guacamole.spec");
     copyFileSync(join(import.meta.dir, "rpm/guacamole.spec"), spec);
     // `_dbpath` gives `rpmbuild` a private database, so that it creates none in the home directory of the

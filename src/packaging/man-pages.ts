@@ -29,6 +29,9 @@ ${commandsIn(programHelp)
 .TP
 .I /etc/guacamole/guacamole.toml
 The configuration of this host.
+.TP
+.I /usr/share/doc/guacamole/docs/
+The manual, whose pages messages cite as docs/...
 .SH SEE ALSO
 .BR guacamole.toml (5)
 `;

@@ -1,7 +1,28 @@
 /** Writes the directory tree from which a packaging tool builds a package, and runs such tools. */
-import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import {
+  chmodSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
-import type { Files, PackageContents } from "./contents.ts";
+
+/** A list of files with their contents. Each path is the installed path without the leading slash. */
+export type Files = readonly (readonly [path: string, content: string | Uint8Array])[];
+
+export interface PackageContents {
+  /**
+   * The files that have the same path on every distribution. Each package format has its own paths for
+   * `zshCompletion` and `licences`.
+   */
+  readonly files: Files;
+  readonly zshCompletion: string;
+  readonly licences: string;
+}
 
 /** The inputs for building one package. */
 export interface PackageInputs {
@@ -17,9 +38,7 @@ export interface PackageInputs {
 /** Writes the executable and the given files below `tree`, at the paths that they have when installed. */
 export function writeTree(tree: string, executable: string, files: Files): void {
   for (const [path, content] of files) write(join(tree, path), content);
-  mkdirSync(join(tree, "usr/bin"), { recursive: true });
-  copyFileSync(executable, join(tree, "usr/bin/guacamole"));
-  chmodSync(join(tree, "usr/bin/guacamole"), 0o755);
+  write(join(tree, "usr/bin/guacamole"), readFileSync(executable), 0o755);
 }
 
 /**
@@ -32,9 +51,36 @@ export function write(path: string, content: string | Uint8Array, mode = 0o644):
   chmodSync(path, mode);
 }
 
+/**
+ * Gives everything in a tree the same time and one of two modes, so that a package depends neither on the
+ * clock nor on the umask. The Makefile sets `SOURCE_DATE_EPOCH` to the time of the commit.
+ */
+export function normalizeTree(tree: string): void {
+  const seconds = Number(process.env["SOURCE_DATE_EPOCH"] ?? Date.now() / 1000);
+  for (const name of [".", ...readdirSync(tree, { recursive: true, encoding: "utf8" })]) {
+    const path = join(tree, name);
+    chmodSync(path, statSync(path).mode & 0o100 ? 0o755 : 0o644);
+    utimesSync(path, seconds, seconds);
+  }
+}
+
+/** Returns the paths of all files below a directory, relative to it and sorted. */
+export function filesIn(directory: string): readonly string[] {
+  return readdirSync(directory, { recursive: true, encoding: "utf8" })
+    .filter((path) => statSync(join(directory, path)).isFile())
+    .toSorted();
+}
+
+/** Writes `SHA256SUMS` with a line for every file below the directory, as `sha256sum` does. */
+export function writeChecksums(directory: string): void {
+  const sha256 = (path: string) => createHash("sha256").update(readFileSync(path)).digest("hex");
+  const lines = filesIn(directory).map((path) => `${sha256(join(directory, path))}  ${path}\n`);
+  write(join(directory, "SHA256SUMS"), lines.join(""));
+}
+
 /** Runs a command and returns its standard output. @throws {Error} if the command fails. */
-export function run(command: readonly string[]): string {
-  const { exitCode, stdout, stderr } = Bun.spawnSync([...command]);
+export function run(command: readonly string[], cwd = "."): string {
+  const { exitCode, stdout, stderr } = Bun.spawnSync([...command], { cwd });
   if (exitCode !== 0) throw new Error(`${command.join(" ")} ended with ${exitCode}: ${stderr}`);
   return stdout.toString();
 }

@@ -58,10 +58,11 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
     return success;
   }
 
-  test("has its files in Red Hat's places, and owns neither guacamole.toml nor data", () => {
+  test("has its files in Red Hat's places, and owns neither /etc/guacamole nor data", () => {
     const format = "[%{FILEMODES:perms} %{FILEUSERNAME}:%{FILEGROUPNAME} %{FILENAMES}\n]";
-    expect(query(`--queryformat=${format}`)).toEqual([
-      "drwxr-x--- root:postgres /etc/guacamole",
+    const files = query(`--queryformat=${format}`);
+    expect(files).toContain("-rw-r--r-- root:root /usr/share/doc/guacamole/docs/guide/install.md");
+    expect(files.filter((line) => !line.includes("/guacamole/docs"))).toEqual([
       "-rwxr-xr-x root:root /usr/bin/guacamole",
       "-rw-r--r-- root:root /usr/lib/systemd/system/guacamole-handover.service",
       "-rw-r--r-- root:root /usr/lib/systemd/system/guacamole.service",
@@ -74,6 +75,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
       "drwxr-xr-x root:root /usr/share/guacamole",
       "-rw-r--r-- root:root /usr/share/guacamole/before-removal.sh",
       "-rw-r--r-- root:root /usr/share/guacamole/grafana-dashboard.json",
+      "-rw-r--r-- root:root /usr/share/guacamole/prepare-directory.sh",
       "-rw-r--r-- root:root /usr/share/guacamole/prometheus-rules.yml",
       "drwxr-xr-x root:root /usr/share/licenses/guacamole",
       "-rw-r--r-- root:root /usr/share/licenses/guacamole/LICENSE",
@@ -123,7 +125,9 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
   test("has scripts for the shell that name no tool of Debian's, and no macro", () => {
     const scripts = query("--scripts");
     expect(scripts.filter((line) => line.includes(" scriptlet "))).toEqual(
-      ["postinstall", "preuninstall", "postuninstall"].map((name) => `${name} scriptlet (using /bin/sh):`),
+      ["postinstall", "preuninstall", "postuninstall", "posttrans"].map(
+        (name) => `${name} scriptlet (using /bin/sh):`,
+      ),
     );
     expect(scripts.filter((line) => /deb-systemd|dpkg|%/.test(line))).toEqual([]);
   });

@@ -96,8 +96,8 @@ export const LAYERS: readonly Layer[] = [
   },
   // Runs in the browser. Of the API it loads only words for documents; the rest are types.
   { folder: "console", mayImport: ["api", "cluster", "base"], owns: ["preact", "@preact/signals"] },
-  // Run by `make package`, and no part of the executable. It takes the tested majors from `cluster`.
-  { folder: "packaging", mayImport: ["cluster"], owns: [] },
+  // Run by `make package`, and no part of the executable. It takes the tested majors from `cluster`, and the schemas from `api`.
+  { folder: "packaging", mayImport: ["api", "cluster", "base"], owns: [] },
   // The host's file and environment, read and checked.
   {
     folder: "config",

@@ -17,9 +17,8 @@ const ALLOWED: readonly string[] = [
   "src/logging/text-line.ts",
   // Patroni's YAML. The parser refuses what is too deep for it, and only named keys are read.
   "src/supervisor/adopt/patroni-files.ts",
-  // These read package.json at build time, and are no part of the program.
-  "src/packaging/licences.ts",
-  "src/packaging/make-package.ts",
+  // Reads package.json at build time, and is no part of the program.
+  "src/packaging/dependencies.ts",
 ];
 
 test("JSON is parsed by parseJson", () => {

@@ -46,7 +46,7 @@ describe("the parts of the tests", () => {
       new Set(
         all.filter(
           (name) =>
-            !/^(packages|images|shutdowns|production|kube|helm-|manual-|newest-postgres|(newest-)?ansible)/.test(
+            !/^(packages|release$|images|shutdowns|production|kube|helm-|manual-|newest-postgres|(newest-)?ansible)/.test(
               name,
             ),
         ),

@@ -39,7 +39,8 @@ const BANS: readonly Ban[] = [
     sample: "nodes.map(f)",
   },
   {
-    word: /\b(?:utils|helpers|misc)\b/i,
+    // Debian has a package apt-utils.
+    word: /\b(?:(?<!apt-)utils|helpers|misc)\b/i,
     instead: "the name of the idea",
     within: CODE,
     outside: /^test\/tidy\//,

@@ -80,7 +80,8 @@ export function openApiRoute(endpoints: readonly Endpoint[]): Endpoint {
   });
 }
 
-function describeApi(endpoints: readonly Endpoint[], version: string): object {
+/** Returns the OpenAPI document. `make release` publishes it as a file, too. */
+export function describeApi(endpoints: readonly Endpoint[], version: string): object {
   const schemas = new SchemaComponents();
   const paths: Record<string, object> = {};
   for (const endpoint of endpoints.filter(({ group }) => group !== null)) {

@@ -64,6 +64,8 @@ The first five minutes, on three hosts:
 
 To try it on this machine: 'guacamole demo'. It removes everything at the end.
 
+Messages cite the manual as docs/…: the packages install it in /usr/share/doc/guacamole/docs.
+
 On a member's own host no token is needed. From elsewhere:
   export GUACAMOLE_ENDPOINT=10.0.0.1:8008,10.0.0.2:8008 GUACAMOLE_TOKEN=gcm_… GUACAMOLE_CA=ca.crt
 

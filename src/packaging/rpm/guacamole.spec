@@ -9,7 +9,10 @@
 %global _binary_filedigest_algorithm 8
 # From 4.19 on rpmbuild requires "group(postgres)", which PostgreSQL's packages for RHEL 8 and 9 do not provide.
 %global _use_weak_usergroup_deps 1
+# Two builds of a commit are equal: neither the host nor the clock is recorded.
 %global _buildhost localhost
+%global use_source_date_epoch_as_buildtime 1
+%global source_date_epoch_from_changelog 0
 
 # PGDG's packages, or AppStream's from a stream that is new enough. PGDG's 14 provides ">= 14", which overlaps ">= 15".
 %global servers (%{pgdg_servers} or (postgresql-server >= 15 without postgresql-server < 15))
@@ -40,7 +43,7 @@ One program beside each PostgreSQL makes a cluster that fails over by itself,
 loses no acknowledged commit, and is run through one API.
 
 %install
-mkdir -p %{buildroot}/etc/guacamole
+mkdir -p %{buildroot}
 cp -a %{_sourcedir}/usr %{buildroot}/
 
 %post
@@ -78,9 +81,12 @@ if [ -d /run/systemd/system ]; then sh /usr/share/guacamole/before-removal.sh sy
 # Data stays: guacamole.toml, /var/lib/guacamole and PostgreSQL's are removed by hand.
 if [ "$1" -eq 0 ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 
+%posttrans
+# This runs last, because an upgrade removes the directory if an earlier package owned it and it is empty.
+sh /usr/share/guacamole/prepare-directory.sh
+
 %files
 %defattr(0644,root,root,0755)
-%dir %attr(0750,root,postgres) /etc/guacamole
 %attr(0755,root,root) /usr/bin/guacamole
 /usr/lib/systemd/system/guacamole.service
 /usr/lib/systemd/system/guacamole-handover.service
@@ -92,7 +98,6 @@ if [ "$1" -eq 0 ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; f
 /usr/share/guacamole
 %doc /usr/share/man/man1/guacamole.1.gz
 %doc /usr/share/man/man5/guacamole.toml.5.gz
-%dir /usr/share/doc/guacamole
-%doc /usr/share/doc/guacamole/NEWS.gz
+%doc /usr/share/doc/guacamole
 %dir /usr/share/licenses/guacamole
 %license /usr/share/licenses/guacamole/LICENSE

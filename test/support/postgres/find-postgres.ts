@@ -27,6 +27,8 @@ const PROGRAMS = [
 const LEAST_MAJOR = 15;
 const DEFAULT_MAJOR = "18";
 const FETCHED_MAJORS: readonly string[] = ["16", "17", "18"];
+/** A complete run of the tests has all of these. */
+export const REQUIRED_MAJORS: readonly number[] = [LEAST_MAJOR, ...FETCHED_MAJORS.map(Number)];
 const PACKAGED_ROOT = "/usr/lib/postgresql";
 
 /**
@@ -50,9 +52,7 @@ export function choosePostgres(
 
 /** Null: every major that guacamole is tested with is among them. */
 export function whyNotAllMajors(found: readonly { readonly major: number }[]): string | null {
-  const missing = [LEAST_MAJOR, ...FETCHED_MAJORS.map(Number)].filter(
-    (wanted) => !found.some(({ major }) => major === wanted),
-  );
+  const missing = REQUIRED_MAJORS.filter((wanted) => !found.some(({ major }) => major === wanted));
   if (missing.length === 0) return null;
   return `there is no PostgreSQL ${missing.join(", ")}: install micromamba, and run 'bun test/support/postgres/fetch-postgres.ts ${missing.join(" ")}'`;
 }

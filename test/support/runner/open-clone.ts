@@ -42,6 +42,8 @@ const NOT_COPIED: readonly string[] = [".git", ".tools", "coverage"];
 const LINKED: readonly string[] = [
   ".git",
   ".tools/micromamba",
+  ".tools/arm64",
+  ".tools/site",
   SEAWEEDFS_DIRECTORY,
   EMULATOR_DIRECTORY,
   NEWEST_ANSIBLE.directory,

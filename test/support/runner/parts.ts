@@ -320,6 +320,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     ...e2e("host-changes", "cut-off", "data-volume", "full-disks", "trouble", "hosts", "at-rest"),
   ],
   packages: [...filesIn(PACKAGES, "compose", "rpm-file", "rpm-on-hosts"), ...filesIn(MANUAL, "install")],
+  release: filesIn(PACKAGES, "release"),
   images: filesIn(PACKAGES, "image", "arm64"),
   shutdowns: [...filesIn(PACKAGES, "reboot"), ...e2e("orderly-end", "clean-stops", "container-logs")],
   ansible: filesIn(MANUAL, "ansible"),
@@ -497,7 +498,12 @@ export function debianOf({ path }: TestRun): DebianRelease {
 
 /** Whether a run may build container images. */
 export function needsImages({ path }: TestRun): boolean {
-  return path.includes(PACKAGES) && !path.includes("rpm-");
+  return path.includes(PACKAGES) && !path.includes("rpm-") && !needsRelease({ path });
+}
+
+/** Whether a run makes a release. */
+export function needsRelease({ path }: TestRun): boolean {
+  return path.includes(`${PACKAGES}/release`);
 }
 
 /** Whether a run boots the guest that has a kubelet. */

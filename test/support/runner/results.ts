@@ -4,8 +4,11 @@
  */
 
 import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
+import { ROOT } from "../source-tree.ts";
 import type { Counts } from "./test-report.ts";
+
+export const RESULTS_DIRECTORY = join(ROOT, ".tools/results");
 
 export interface Try {
   /** For whoever reads the directory. */
@@ -31,17 +34,25 @@ export function standingOf(tries: readonly Try[], maySkip: boolean): Standing {
 
 export class Results {
   readonly #directory: string;
+  readonly #handedIn: readonly string[];
 
-  constructor(directory: string) {
+  /** @param handedIn a directory with the results of other machines, at any depth. It is only read. */
+  constructor(directory: string, handedIn: string | null = null) {
     this.#directory = directory;
     mkdirSync(directory, { recursive: true });
+    this.#handedIn = handedIn === null ? [] : pathsBelow(handedIn);
   }
 
   /** Oldest first. */
   triesOf(key: string): readonly Try[] {
-    return readdirSync(this.#directory)
-      .filter((name) => name.startsWith(`${key}.`) && name.endsWith(".json"))
-      .map((name) => JSON.parse(readFileSync(join(this.#directory, name), "utf8")) as Try)
+    const isOfKey = (name: string) => name.startsWith(`${key}.`) && name.endsWith(".json");
+    return [
+      ...readdirSync(this.#directory)
+        .filter(isOfKey)
+        .map((name) => join(this.#directory, name)),
+      ...this.#handedIn.filter((path) => isOfKey(basename(path))),
+    ]
+      .map((path) => JSON.parse(readFileSync(path, "utf8")) as Try)
       .toSorted((one, other) => one.atMs - other.atMs);
   }
 
@@ -50,4 +61,8 @@ export class Results {
     writeFileSync(path, `${JSON.stringify(made)}\n`, { flush: true });
     renameSync(path, `${path}.json`);
   }
+}
+
+function pathsBelow(directory: string): readonly string[] {
+  return readdirSync(directory, { recursive: true, encoding: "utf8" }).map((path) => join(directory, path));
 }

@@ -15,6 +15,7 @@ import { fetchSeaweedFs } from "../backup/s3-store.ts";
 import { makeGuestBase } from "../guest/guest-root.ts";
 import { needsArm64, prepareArm64 } from "../hosts/arm64-emulator.ts";
 import { type DebianRelease, makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
+import { prepareRelease } from "../hosts/release-clone.ts";
 import { makeStockImages } from "../hosts/stock-images.ts";
 import { fetchKubernetes } from "../kubernetes/programs.ts";
 import { fetchPgBouncers } from "../pooler/pgbouncer.ts";
@@ -40,18 +41,20 @@ import {
   needsNewestPostgres,
   needsPatroni,
   needsPgvector,
+  needsRelease,
   needsSeaweedFs,
   partOfCommit,
   type Runs,
   runsOf,
   runsOfPart,
   startsServers,
+  TEST,
   type TestRun,
 } from "./parts.ts";
-import { Results } from "./results.ts";
-import { Tally } from "./tally.ts";
+import { MAKE_TEST, readKeys } from "./result-keys.ts";
+import { RESULTS_DIRECTORY, Results } from "./results.ts";
+import { type Ended, Tally, whenAllHaveEnded } from "./tally.ts";
 import { add, closingLine, isSuccess } from "./test-report.ts";
-import { TestedContent } from "./tested-content.ts";
 
 const USAGE = `usage: bun test/support/runner/run-tests.ts [OPTION…] NAME|PATH…
 
@@ -61,6 +64,7 @@ NAME is check, test, before-release, long (all that these leave out), or a part 
   --remember              of long parts: keep each file's result, run only files that have none or have failed, and print a table
   --shard N/OF            with --remember: only this machine's share of the files, such as 2/8
   --table                 with --remember: run nothing
+  --for-release           of test, after the static checks: keep its result, which make release asks for
   --then-part-of COMMIT   one of these parts afterwards, chosen by the commit's hash
   --complete              the machine should have all that tests need: a skipped test fails, and so does a missing PostgreSQL
   --closing-line-to FILE  the last line goes there instead
@@ -70,13 +74,12 @@ const OPTIONS = {
   remember: { type: "boolean", default: false },
   shard: { type: "string" },
   table: { type: "boolean", default: false },
+  "for-release": { type: "boolean", default: false },
   "then-part-of": { type: "string" },
   complete: { type: "boolean", default: false },
   "closing-line-to": { type: "string" },
   help: { type: "boolean" },
 } as const;
-
-const RESULTS = join(ROOT, ".tools/results");
 
 /** Most tests of real servers wait for a third of their time or more. */
 const JOBS_PER_CORE = 1.5;
@@ -135,18 +138,27 @@ function longRunOf(names: readonly string[], shard: string, maySkip: boolean): L
         return [name, fileByFile(LONG_PARTS[name] ?? [])];
       }),
   );
-  // Tests loop over the majors that are there. And a binary that was not built from this clone is another product.
+  return rememberedRun(parts, shard, maySkip);
+}
+
+function rememberedRun(parts: ReadonlyMap<string, Runs>, shard: string, maySkip: boolean): LongRun {
   const majors = allMajors().map(({ major }) => major);
   const { TESTED_BINARY: binary, ...environment } = process.env;
-  const other = binary === undefined || resolve(binary) === join(ROOT, "dist/guacamole") ? null : binary;
-  const readKeys = () => {
-    const content = new TestedContent();
-    return (run: TestRun) => {
-      const hash = content.hashOf(run.path, { ...environment, ...run.environment });
-      return Bun.SHA256.hash(JSON.stringify([run, hash, majors, other]), "hex").slice(0, 32);
-    };
-  };
-  return new LongRun({ parts, shard: parseShare(shard), results: new Results(RESULTS), readKeys, maySkip });
+  const otherBinary =
+    binary === undefined || resolve(binary) === join(ROOT, "dist/guacamole") ? null : binary;
+  return new LongRun({
+    parts,
+    shard: parseShare(shard),
+    results: new Results(RESULTS_DIRECTORY),
+    readKeys: () => readKeys({ majors, environment, otherBinary }),
+    maySkip,
+  });
+}
+
+/** Returns a listener that keeps one result for all of `make test`, once its last run has ended. */
+function rememberMakeTest(maySkip: boolean): (run: TestRun, ended: Ended) => void {
+  const remembered = rememberedRun(new Map([["test", [MAKE_TEST]]]), "1/1", maySkip);
+  return whenAllHaveEnded(TEST, (sum) => remembered.note(MAKE_TEST, sum, Date.now()));
 }
 
 async function main(args: string[]): Promise<number> {
@@ -163,6 +175,7 @@ async function main(args: string[]): Promise<number> {
   const jobs = jobsFor(names, values.jobs);
   const long = values.remember ? longRunOf(names, values.shard ?? "1/1", !complete) : null;
   const all = values.table ? [] : (long?.remaining ?? chosen(names));
+  const noteMakeTest = values["for-release"] ? rememberMakeTest(!complete) : null;
   for (const part of rest) say(`of the rest, '${part}' follows, by this commit's hash`);
 
   const interrupted = new AbortController();
@@ -189,6 +202,7 @@ async function main(args: string[]): Promise<number> {
   if (all.some(needsPgvector)) prepare(fetchPgvector);
   if (all.some(needsSeaweedFs)) prepare(fetchSeaweedFs);
   if (all.some(needsImages)) prepare(makeStockImages);
+  if (all.some(needsRelease)) prepare(prepareRelease);
   if (all.some(needsArm64)) prepare(prepareArm64);
   for (const release of new Set(all.filter(needsDebian).map(debianOf))) prepareDebian(release);
   const clone = all.some(startsServers) ? openClone() : ownClone;
@@ -203,7 +217,10 @@ async function main(args: string[]): Promise<number> {
     maySkip: !complete,
     write,
     isResumable: long !== null,
-    onEnded: (run, ended) => long?.note(run, ended, Date.now()),
+    onEnded(run, ended) {
+      long?.note(run, ended, Date.now());
+      noteMakeTest?.(run, ended);
+    },
   });
   // Tests that loop over the majors are not even skipped where one is missing.
   const lack = complete ? whyNotAllMajors(allMajors()) : null;

@@ -13,6 +13,25 @@ export interface Ended {
   readonly isInterrupted: boolean;
 }
 
+/** Returns a listener for `onEnded` that passes on the sum of these runs when the last of them has ended. It ignores other runs. */
+export function whenAllHaveEnded(
+  runs: Runs,
+  tell: (sum: Ended) => void,
+): (run: TestRun, ended: Ended) => void {
+  const waiting = new Set(runs);
+  let sum: Ended = { counts: NOTHING, seconds: 0, cpuSeconds: 0, isInterrupted: false };
+  return (run, ended) => {
+    if (!waiting.delete(run)) return;
+    sum = {
+      counts: add(sum.counts, ended.counts),
+      seconds: sum.seconds + ended.seconds,
+      cpuSeconds: sum.cpuSeconds + ended.cpuSeconds,
+      isInterrupted: sum.isInterrupted || ended.isInterrupted,
+    };
+    if (waiting.size === 0) tell(sum);
+  };
+}
+
 export interface TallySettings extends Omit<Surroundings, "clone" | "hear"> {
   readonly cloneOf: (run: TestRun) => Clone;
   readonly write: (text: string) => void;

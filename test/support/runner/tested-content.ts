@@ -21,10 +21,18 @@ const IS_CODE = /\.(?:tsx?|mjs)$/;
 /** A literal, or the beginning of a template up to its first expression. Imports are such literals, too. */
 const LITERAL = /["`](?:\$\{import\.meta\.dir\}\/)?([\w./-]+)(["`]|\$\{)/g;
 const VARIABLE = /process\.env\["(\w+)"\]/g;
-/** These say where things are, and not what is tested. */
-const OF_THE_MACHINE: ReadonlySet<string> = new Set(["PATH", "TMPDIR", "CHROMIUM", "ENCLOSURE_MARK"]);
+/** These say where things are or what is printed, or the test sets them itself. */
+const OF_THE_MACHINE: ReadonlySet<string> = new Set([
+  "PATH",
+  "TMPDIR",
+  "CHROMIUM",
+  "ENCLOSURE_MARK",
+  "TZ",
+  "LOCPATH",
+  "SHOW",
+]);
 /** Some tests read these through a helper. */
-const NARROWING = /SEEDS?$|^GUACAMOLE_TEST_/;
+const NARROWING = /(?:^|_)SEEDS?$|^GUACAMOLE_TEST_/;
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -43,17 +51,7 @@ export class TestedContent {
   /** @param environment the variables of the run. Those that the file reads, such as a seed, are part of what is tested. */
   hashOf(path: string, environment: Environment): string {
     const used = this.usedBy(path);
-    const read = new Set(
-      used
-        .filter((each) => IS_CODE.test(each))
-        .flatMap((each) => [...this.#text(each).matchAll(VARIABLE)].map(([, name]) => name)),
-    );
-    const variables = Object.entries(environment)
-      .filter(
-        ([name, value]) =>
-          value !== undefined && (read.has(name) || NARROWING.test(name)) && !OF_THE_MACHINE.has(name),
-      )
-      .toSorted();
+    const variables = this.#variablesOf(used, environment);
     this.#product ??= this.#hash([...this.#files.keys()].filter((each) => PRODUCT.test(each)));
     return Bun.SHA256.hash(
       JSON.stringify([this.#product, this.#hash(used), this.#wordingOf(used), variables]),
@@ -61,11 +59,32 @@ export class TestedContent {
     );
   }
 
+  /** The same for tests that read every file. In a worktree `.git` is a file, which names a path of the machine. */
+  hashOfAll(environment: Environment): string {
+    const all = [...this.#files.keys()].filter((path) => path !== ".git");
+    const tests = all.filter((path) => path.startsWith("test/"));
+    return Bun.SHA256.hash(JSON.stringify([this.#hash(all), this.#variablesOf(tests, environment)]), "hex");
+  }
+
   /** The file itself and all that it uses besides the product, sorted. */
   usedBy(path: string): readonly string[] {
     const used = new Set([path, ...this.#at(outputsPathOf(path), false)]);
     for (const each of used) for (const named of this.#namedIn(each)) used.add(named);
     return [...used].toSorted();
+  }
+
+  #variablesOf(used: readonly string[], environment: Environment): readonly unknown[] {
+    const read = new Set(
+      used
+        .filter((each) => IS_CODE.test(each))
+        .flatMap((each) => [...this.#text(each).matchAll(VARIABLE)].map(([, name]) => name)),
+    );
+    return Object.entries(environment)
+      .filter(
+        ([name, value]) =>
+          value !== undefined && (read.has(name) || NARROWING.test(name)) && !OF_THE_MACHINE.has(name),
+      )
+      .toSorted();
   }
 
   #wordingOf(used: readonly string[]): readonly Recording[] {

@@ -1,11 +1,14 @@
 /** The Helm chart as Helm renders it. `test/packages/kubernetes.test.ts` runs it. */
 import { describe, expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse, parseAllDocuments } from "yaml";
 import { TRANSACTION_POOLING_CAVEATS } from "../../../src/cluster/pooler/mode-notices.ts";
 import { parseMemberConfig } from "../../../src/config/config.ts";
 import { CHART_SECRETS_DIRECTORY, readChartSpec } from "../../../src/host/members/read-plan.ts";
+import { buildChart } from "../../../src/packaging/make-archives.ts";
+import { run } from "../../../src/packaging/package-tree.ts";
 import { CHART, programPath, whyNoKubernetes } from "../../support/kubernetes/programs.ts";
 import { ROOT } from "../../support/source-tree.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -14,11 +17,11 @@ const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
 
 function render(values: object, name = "orders") {
   const stdin = Buffer.from(JSON.stringify({ existingSecret: "orders", ...values }));
-  const run = Bun.spawnSync([programPath("helm"), "template", name, CHART, "--values=-"], { stdin });
-  const objects = parseAllDocuments(run.stdout.toString()).map((each) => each.toJSON());
+  const done = Bun.spawnSync([programPath("helm"), "template", name, CHART, "--values=-"], { stdin });
+  const objects = parseAllDocuments(done.stdout.toString()).map((each) => each.toJSON());
   const hooks = objects.filter((each) => each?.metadata.annotations?.["helm.sh/hook"] !== undefined);
   const find = (kind: string) => objects.find((each) => each.kind === kind);
-  return { find, hooks, error: run.stderr.toString() };
+  return { find, hooks, error: done.stderr.toString() };
 }
 
 test("the chart and compose.yaml name the images of this version", () => {
@@ -46,6 +49,19 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
     [{ spec: "initialize: { tune: oltp }\n" }, "postgres.resources.limits.memory"],
   ])("refuses %j", (values, words) => {
     expect(render(values).error).toContain(words);
+  });
+
+  test("is published as an archive that Helm renders, with the release's version", () => {
+    const output = mkdtempSync(join(tmpdir(), "guacamole-chart-"));
+    try {
+      buildChart("1.2.3~4.gabc", output);
+      const helm = (...args: readonly string[]) =>
+        run([programPath("helm"), ...args, join(output, "helm-guacamole-1.2.3-4.gabc.tgz")]);
+      expect(parse(helm("show", "chart"))).toMatchObject({ version: "1.2.3-4.gabc" });
+      expect(helm("template", "--set=existingSecret=orders", "orders")).toContain("kind: StatefulSet");
+    } finally {
+      rmSync(output, { recursive: true });
+    }
   });
 
   test("tunes a container that has a memory limit", () => {

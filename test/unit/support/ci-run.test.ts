@@ -9,7 +9,7 @@ import { untilTrue } from "../../support/until.ts";
 
 /** `count LINE` leaves it where the runner would. */
 const MAKE = `
-echo "$2 RECORD=$RECORD" >"$TMPDIR/asked"
+echo "$* RECORD=$RECORD" >"$TMPDIR/asked"
 eval "set -- \${2#RUNNER_ARGS=}"
 for file; do :; done
 count() { echo "$1" >"$file"; }
@@ -26,7 +26,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-function start(make: string, standIns: Readonly<Record<string, string>> = {}) {
+function start(make: string, standIns: Readonly<Record<string, string>> = {}, args: readonly string[] = []) {
   const all = {
     ...{ id: "echo 1000", git: "echo 0123abcd", node: "", npm: "" },
     ...{ "apt-get": "exit 100", "dpkg-query": "echo installed", make: `${MAKE}${make}` },
@@ -34,7 +34,7 @@ function start(make: string, standIns: Readonly<Record<string, string>> = {}) {
   };
   for (const [name, script] of Object.entries(all))
     writeFileSync(join(directory, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
-  return Bun.spawn(["bash", join(ROOT, ".ci/run")], {
+  return Bun.spawn(["bash", join(ROOT, ".ci/run"), ...args], {
     env: { PATH: `${directory}:${process.env["PATH"]}`, TMPDIR: directory, RECORD: "1" },
     stdio: ["ignore", "pipe", "ignore"],
   });
@@ -86,3 +86,23 @@ test("lets no test be skipped where it can install, and none record", async () =
   await endOf(start(""));
   expect(asked()).not.toContain("--complete");
 });
+
+test("runs one shard of the long tests, in which none may be skipped", async () => {
+  const run = start('count "7 passed, 0 failed"', {}, ["--shard", "2/8"]);
+  expect(await endOf(run)).toMatchObject({ last: "7 passed, 0 failed", code: 0 });
+  expect(asked()).toMatch(/^test-long RUNNER_ARGS=--complete .* SHARD=2\/8 RECORD=$/m);
+});
+
+test("runs no test if it is only to install", async () => {
+  const run = start("", { id: "echo 0" }, ["--install"]);
+  expect(await endOf(run)).toMatchObject({ last: "ci: nothing to install", code: 0 });
+  expect(existsSync(join(directory, "asked"))).toBe(false);
+});
+
+test.each(["--install", "--shard", "--shard 0/8", "--shard 2", "--shards 2/8"])(
+  "refuses %s without root",
+  async (args) => {
+    expect(await start("", {}, args.split(" ")).exited).toBe(2);
+    expect(existsSync(join(directory, "asked"))).toBe(false);
+  },
+);

@@ -7,6 +7,7 @@ import { dirname, join } from "node:path";
 import { LongRun, type LongRunSettings } from "../../support/runner/long-run.ts";
 import type { TestRun } from "../../support/runner/parts.ts";
 import { Results } from "../../support/runner/results.ts";
+import { whenAllHaveEnded } from "../../support/runner/tally.ts";
 import { TestedContent } from "../../support/runner/tested-content.ts";
 import { parseShare } from "../../support/share.ts";
 import { listFiles } from "../../support/source-tree.ts";
@@ -164,4 +165,35 @@ test("in this repository each fixture and each helper belongs to some file's con
   expect(supporting.filter((path) => !used.has(path))).toEqual([]);
   expect(content.usedBy("test/manual/quick-start.test.ts")).toContain("docs/guide/quick-start.md");
   expect(content.usedBy("test/e2e/failover/failover.test.ts")).not.toContain("docs/guide/quick-start.md");
+});
+
+describe("the result of make test", () => {
+  const hashOf = (paths: readonly string[], environment = {}) =>
+    new TestedContent(paths.map((path) => ({ path, absolutePath: join(root, path) }))).hashOfAll(environment);
+
+  test("depends on every file and on narrowing variables, and on nothing of the machine", () => {
+    const paths = Object.keys(FILES);
+    const before = hashOf(paths);
+    write(".git", "gitdir: /elsewhere");
+    expect(hashOf([...paths, ".git"], { TZ: "UTC", CI: "true", PYTHONHASHSEED: "0" })).toBe(before);
+    expect(hashOf(paths, { SWITCHOVERS: "1" })).not.toBe(before);
+    write("docs/other.md", "changed");
+    expect(hashOf(paths)).not.toBe(before);
+  });
+
+  test("is the sum of its own runs, once all have ended", () => {
+    const told: unknown[] = [];
+    const listen = whenAllHaveEnded([A, B], (sum) => told.push(sum));
+    const ended = {
+      counts: { passed: 2, failed: 1, skipped: 0 },
+      seconds: 1,
+      cpuSeconds: 1,
+      isInterrupted: false,
+    };
+    listen(A, { ...ended, isInterrupted: true });
+    listen(C, ended);
+    expect(told).toEqual([]);
+    listen(B, ended);
+    expect(told).toMatchObject([{ counts: { passed: 4, failed: 2 }, isInterrupted: true }]);
+  });
 });

@@ -1,0 +1,106 @@
+/**
+ * Implements `make release`, which passes its variables as `RELEASE_ADDRESS`, `RELEASE_KEY` and
+ * `RELEASE_UNTESTED`. The Makefile checks the tests and builds the packages between the two steps.
+ *
+ * Usage: `make-release.ts check|assemble VERSION`
+ */
+import { cpSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { endpointsOf, type Services } from "../../api/server/endpoints.ts";
+import { describeApi } from "../../api/server/openapi.ts";
+import { licences } from "../licences.ts";
+import { type Files, normalizeTree, run, write, writeChecksums } from "../package-tree.ts";
+import { aptSources, writeAptRepository } from "./apt-repository.ts";
+import { notesOf, type Release, TRIAL_NOTICE } from "./notes.ts";
+import {
+  parseAddress,
+  parseKeyDirectory,
+  parseUntested,
+  ROOT,
+  requireCleanCommit,
+  requireCountableHistory,
+  requirePrograms,
+  runTarget,
+} from "./release-inputs.ts";
+import { sbomOf } from "./sbom.ts";
+import { checkKey, type PublicKeys, signWithMinisign } from "./signing-key.ts";
+import { specFileSchema } from "./spec-schema.ts";
+
+const PACKAGES = join(ROOT, "dist/packages");
+const OUTPUT = join(ROOT, "dist/release");
+
+function main([step, version = ""]: readonly string[]): void {
+  const isTrial = parseUntested(process.env["RELEASE_UNTESTED"] ?? "");
+  const address = parseAddress(process.env["RELEASE_ADDRESS"] ?? "", isTrial);
+  const key = parseKeyDirectory(process.env["RELEASE_KEY"] ?? "");
+  if (process.arch !== "x64")
+    throw new Error("Only an x86-64 machine compiles both executables. Run it on one.");
+  requirePrograms("git", "minisign", "gpg", "gpg-agent", "apt-ftparchive", "dpkg-deb", "rpmbuild");
+  const release = { version, commit: requireCleanCommit(), address, isTrial };
+  if (!isTrial) requireCountableHistory(version);
+  const notes = notesOf(readFileSync(join(ROOT, "CHANGELOG.md"), "utf8"), release);
+  const publicKeys = checkKey(key);
+  if (step === "check") return;
+  assemble(release, key, [
+    ["RELEASE-NOTES.md", notes],
+    ...installationFiles(release, publicKeys),
+    ...descriptions(release),
+  ]);
+  process.stdout.write(`release: dist/release has guacamole ${version}. Serve it at ${address}\n`);
+  if (isTrial) process.stdout.write(`release: ${TRIAL_NOTICE}\n`);
+}
+
+/** Replaces `dist/release` only by a directory that is complete and signed. */
+function assemble({ version, commit, address }: Release, key: string, files: Files): void {
+  const unfinished = `${OUTPUT}.unfinished`;
+  rmSync(unfinished, { recursive: true, force: true });
+  try {
+    cpSync(PACKAGES, unfinished, { recursive: true });
+    rmSync(join(unfinished, "SHA256SUMS"));
+    for (const [path, content] of files) write(join(unfinished, path), content);
+    writeAptRepository(unfinished, key);
+    const makeSite = join(import.meta.dir, "../site/make-site.ts");
+    run([process.execPath, makeSite, join(unfinished, "manual"), new URL(`${address}/manual/`).pathname]);
+    writeChecksums(unfinished);
+    signWithMinisign(key, join(unfinished, "SHA256SUMS"), `guacamole ${version}, commit ${commit}`);
+    normalizeTree(unfinished);
+    rmSync(OUTPUT, { recursive: true, force: true });
+    renameSync(unfinished, OUTPUT);
+  } finally {
+    rmSync(unfinished, { recursive: true, force: true });
+  }
+}
+
+function installationFiles({ address, isTrial }: Release, { minisign, openPgp }: PublicKeys): Files {
+  const [, publicKey = ""] = minisign.split(/\r?\n/);
+  const script = readFileSync(join(import.meta.dir, "install.sh"), "utf8");
+  return [
+    ["install.sh", script.replace("@ADDRESS@", address).replace("@PUBLIC_KEY@", publicKey)],
+    ["guacamole.sources", aptSources(address, openPgp)],
+    ["guacamole.asc", openPgp],
+    ["minisign.pub", minisign],
+    ...(isTrial ? [["UNTESTED", `${TRIAL_NOTICE}\n`] as const] : []),
+  ];
+}
+
+/** Returns the files that describe the executables: their API, their spec and their parts. */
+function descriptions({ version, commit }: Release): Files {
+  const json = (document: object) => `${JSON.stringify(document, null, 2)}\n`;
+  const build = run([join(PACKAGES, "guacamole-linux-amd64"), "version"])
+    .replace("guacamole ", "")
+    .trim();
+  if (!build.endsWith(`(${commit.slice(0, 12)})`))
+    throw new Error(
+      `The executable is ${build}, so the clone has changed during the build. Run 'make release' again.`,
+    );
+  // Only the endpoints' declarations are read, so no service has to run.
+  const endpoints = endpointsOf({ auditor: {} } as Services);
+  return [
+    ["openapi.json", json(describeApi(endpoints, build))],
+    ["spec.schema.json", json(specFileSchema())],
+    ["sbom.cdx.json", json(sbomOf(ROOT, version))],
+    ["LICENCES.txt", licences(ROOT)],
+  ];
+}
+
+runTarget("release", () => main(process.argv.slice(2)));
