@@ -226,8 +226,8 @@ export class Supervisor {
     this.#existingData = new ExistingDataAdopter(parts);
     const cloning = new Cloning(parts, () => this.#restoring.onReplacedByClone());
     this.#spareWal = new SpareWal({ ...parts, isCutOff: () => this.#isDisconnectedStandby });
-    const rewinding = new Rewinding(parts, this.#spareWal);
     this.#inheritedWal = new InheritedWal(parts);
+    const rewinding = new Rewinding(parts, this.#spareWal, this.#inheritedWal.unarchived);
     this.#backups = new Backups(parts);
     this.#restoring = new RestoreManager({ ...parts, pledge: (epoch) => this.#pledge(epoch) });
     const expiring = new ExpiryRunner(parts);

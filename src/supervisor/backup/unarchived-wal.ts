@@ -6,19 +6,20 @@
  * removed, this member has the last copies. So they are retained as hard links until the archive has them.
  */
 import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { copyFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { ArchiveComparison, UnarchivedWal as Unarchived } from "../../cluster/backup/archive.ts";
-import { syncDirectory, writeDurably } from "../../disk/durable-file.ts";
+import { renameDurably, syncDirectory, syncPath, writeDurably } from "../../disk/durable-file.ts";
 import { readArchiveStatusFiles, setArchiveStatusFile } from "../../postgres/backup/archive-status.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { readJson } from "../json-file.ts";
 import type { LocalData } from "../local-data.ts";
 import { separateWalOf } from "../replication/separate-wal.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { RequestRefused, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { ArchiveFiles } from "./archive-files.ts";
 
@@ -67,12 +68,36 @@ export class UnarchivedWal {
     }
   }
 
-  async list(): Promise<Unarchived> {
+  /**
+   * Copies the retained files to the data's disk if they lie inside `pg_wal`, where `pg_rewind` would remove
+   * them. They do if the WAL directory is a mount point, or if its parent is not writable.
+   * @throws {RequestRefused} if they cannot be copied. The rewind must then not begin.
+   */
+  async protectFromRewind(): Promise<void> {
+    const { dataDirectory, unarchivedDirectory } = this.#options.paths;
     const linkDirectory = this.#linkDirectory();
-    const control = existsSync(linkDirectory) ? await this.#options.data.readControl() : null;
+    if (!existsSync(linkDirectory)) return;
+    if (!linkDirectory.startsWith(`${realpathSync(join(dataDirectory, "pg_wal"))}/`)) return;
+    try {
+      mkdirSync(unarchivedDirectory, { recursive: true, mode: 0o700 });
+      syncDirectory(dirname(unarchivedDirectory));
+      for (const name of readdirSync(linkDirectory)) {
+        const copy = join(unarchivedDirectory, name);
+        if (!existsSync(copy)) await copyWhole(join(linkDirectory, name), copy);
+      }
+    } catch (error) {
+      throw unavailable(
+        `pg_rewind would remove WAL that is not archived yet, and it cannot be copied to ${unarchivedDirectory}: ${messageOf(error)}`,
+      );
+    }
+  }
+
+  async list(): Promise<Unarchived> {
+    const control = this.isKept ? await this.#options.data.readControl() : null;
     if (control === null) return { files: [], fromWal: null };
-    const storedFromWal = readJson(join(linkDirectory, FROM_WAL_FILE));
-    const files = readdirSync(linkDirectory).flatMap((name) => {
+    const storedFromWal = readJson(this.#pathOf(FROM_WAL_FILE));
+    const names = new Set(this.#directories().flatMap((directory) => readdirSync(directory)));
+    const files = [...names].flatMap((name) => {
       const segment = SEGMENT_NAME.test(name) ? parseWalSegment(name, control.walSegmentBytes) : null;
       if (segment === null) return [];
       const endLsn = (segment.startLsn + control.walSegmentBytes) as Lsn;
@@ -97,7 +122,7 @@ export class UnarchivedWal {
     // Backup tools expect the file in `pg_wal`, so it is linked there for the duration of the call.
     const file = join(walDirectory, wal);
     const needsTemporaryLink = !existsSync(file);
-    if (needsTemporaryLink) linkSync(join(this.#linkDirectory(), wal), file);
+    if (needsTemporaryLink) linkSync(await this.#linkablePathOf(wal), file);
     try {
       const result = await archive.offer(request, `pg_wal/${wal}`, () =>
         setArchiveStatusFile(walDirectory, wal, "ready"),
@@ -117,16 +142,16 @@ export class UnarchivedWal {
 
   /** Removes a retained file, because the archive has it or nobody needs it. */
   forget(wal: string): void {
-    const linkDirectory = this.#linkDirectory();
-    if (!existsSync(linkDirectory)) return;
-    rmSync(join(linkDirectory, wal), { force: true });
-    if (readdirSync(linkDirectory).every((name) => name === FROM_WAL_FILE))
-      rmSync(linkDirectory, { recursive: true });
+    for (const directory of this.#directories()) {
+      rmSync(join(directory, wal), { force: true });
+      if (!readdirSync(directory).some((name) => SEGMENT_NAME.test(name)))
+        rmSync(directory, { recursive: true });
+    }
   }
 
   /** Removes all retained files, because their data is being replaced by data of another major version. */
   forgetAll(): void {
-    rmSync(this.#linkDirectory(), { recursive: true, force: true });
+    for (const directory of this.#directories()) rmSync(directory, { recursive: true });
   }
 
   /**
@@ -134,7 +159,28 @@ export class UnarchivedWal {
    * its contents with the file in `pg_wal`.
    */
   get isKept(): boolean {
-    return existsSync(this.#linkDirectory());
+    return this.#directories().length > 0;
+  }
+
+  /** Returns the directories with retained files. The copies from before a rewind are older, and come first. */
+  #directories(): readonly string[] {
+    const directories = new Set([this.#options.paths.unarchivedDirectory, this.#linkDirectory()]);
+    return [...directories].filter((directory) => existsSync(directory));
+  }
+
+  #pathOf(name: string): string {
+    const paths = this.#directories().map((directory) => join(directory, name));
+    return paths.find((path) => existsSync(path)) ?? join(this.#linkDirectory(), name);
+  }
+
+  /** Returns the path of a retained file on the WAL's disk. A file that a rewind has removed is copied back. */
+  async #linkablePathOf(wal: string): Promise<string> {
+    const linkDirectory = this.#linkDirectory();
+    const path = join(linkDirectory, wal);
+    if (existsSync(path)) return path;
+    mkdirSync(linkDirectory, { recursive: true, mode: 0o700 });
+    await copyWhole(this.#pathOf(wal), path);
+    return path;
   }
 
   /**
@@ -145,5 +191,17 @@ export class UnarchivedWal {
     const { dataDirectory, unarchivedDirectory } = this.#options.paths;
     const wal = existsSync(dataDirectory) ? separateWalOf(dataDirectory) : null;
     return wal?.ok === true && wal.value !== null ? `${wal.value}.guacamole-unarchived` : unarchivedDirectory;
+  }
+}
+
+/** Copies a file durably. The target exists only when it is complete. */
+async function copyWhole(source: string, target: string): Promise<void> {
+  const incomplete = `${target}.tmp`;
+  try {
+    await copyFile(source, incomplete);
+    await syncPath(incomplete);
+    renameDurably(incomplete, target);
+  } finally {
+    rmSync(incomplete, { force: true });
   }
 }

@@ -25,6 +25,7 @@ import {
 import { mayWorkInOtherDatabase, runRewind } from "../../postgres/replication/rewind.ts";
 import { saveLocalConfigFiles } from "../../postgres/site/source-files.ts";
 import type { JobProgramOptions, ProgramFailure } from "../../system/program.ts";
+import type { UnarchivedWal } from "../backup/unarchived-wal.ts";
 import type { SupervisorComponents } from "../components.ts";
 import { requireSuccess } from "../current-task.ts";
 import { refusePledged, withNewestEpoch, withWalEpoch } from "../failover/fencing-state.ts";
@@ -56,9 +57,11 @@ export class Rewinding {
   readonly #parts: SupervisorComponents;
   readonly #paths: StatePaths;
   readonly #job: HostJob<never>;
+  readonly #unarchivedWal: UnarchivedWal;
   readonly #spareWal: SpareWal;
 
-  constructor(parts: SupervisorComponents, spareWal: SpareWal) {
+  constructor(parts: SupervisorComponents, spareWal: SpareWal, unarchivedWal: UnarchivedWal) {
+    this.#unarchivedWal = unarchivedWal;
     this.#spareWal = spareWal;
     this.#parts = parts;
     this.#paths = parts.paths;
@@ -95,6 +98,7 @@ export class Rewinding {
       await data.completeFirstWalSegment();
       const divergence = { timeline: request.forkTimeline, lsn: request.forkLsn };
       const kept = await data.saveDivergedWal(divergence, request.forkCare);
+      await this.#unarchivedWal.protectFromRewind();
       await trimForRewind(this.#parts, control, divergence);
       await this.#spareWal.putAsideForRewind(control);
       const [firstDatabase, secondDatabase] = REWIND_DATABASES;

@@ -140,7 +140,7 @@ for (const installation of postgresMajors())
     ["is writable", 0o755, true],
     ["is not writable", 0o555, false],
   ])(
-    `PostgreSQL ${installation.major}: a rewind keeps the common WAL or warns, if the WAL directory's parent %s`,
+    `PostgreSQL ${installation.major}: a rewind keeps the unarchived WAL, and the common WAL or warns, if the WAL directory's parent %s`,
     async (_how, mode, isKept) => {
       const farm = await PostgresFarm.create(installation);
       await using cleanup = new AsyncDisposableStack();
@@ -164,6 +164,12 @@ for (const installation of postgresMajors())
       m1.runAsOwner(["mkdir", disk]);
       m1.runAsOwner(["mv", link, disk]);
       m1.runAsOwner(["ln", "-s", join(disk, "pg_wal"), link]);
+      // The supervisor makes these links before it starts a former primary.
+      const unarchived = "000000010000000000000001";
+      const retained = `${isKept ? join(disk, "pg_wal") : join(link, "wal")}.guacamole-unarchived`;
+      const [archive, content] = [join(dirname(disk), "archive"), readFileSync(join(link, unarchived))];
+      m1.runAsOwner(["mkdir", retained, archive]);
+      m1.runAsOwner(["cp", join(link, unarchived), retained]);
       chmodSync(disk, mode);
       cleanup.defer(() => chmodSync(disk, 0o755));
 
@@ -173,5 +179,15 @@ for (const installation of postgresMajors())
       expect(existsSync(join(link, common))).toBe(isKept);
       const log = readFileSync(m1.paths.supervisorLogFile, "utf8");
       expect(log.includes("supervisor.rewind.wal-not-kept")).toBe(!isKept);
+
+      rmSync(join(link, unarchived), { force: true });
+      const listed = async () => (await m1.answer({ kind: "list-unarchived-wal" })).unarchivedWal.files;
+      expect(await listed()).toMatchObject([{ wal: unarchived }]);
+      const commands = { archiveCommand: `cp %p ${archive}/%f`, restoreCommand: `cp ${archive}/%f %p` };
+      await m1.ask({ kind: "archive-wal", wal: unarchived, ...commands });
+      expect(readFileSync(join(archive, unarchived)).equals(content)).toBe(true);
+      await m1.ask({ kind: "forget-wal", wal: unarchived });
+      expect(await listed()).toEqual([]);
+      expect([retained, m1.paths.unarchivedDirectory].filter(existsSync)).toEqual([]);
     },
   );
