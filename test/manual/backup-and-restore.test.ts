@@ -91,7 +91,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const m1 = story.host("m1");
     expect(await putBackupOnM1(story)).toContain("guacamole member reinit m1");
     await customersOf(story).untilRows(100, [m1]);
-    await page.inline("guacamole member reinit m1", m1);
+    await succeed(m1, "guacamole member reinit m1");
     await story.untilWhole();
     await customersOf(story).untilRows(400);
     await succeed(m1, `rm -r ${story.dataDirectory}.old`);

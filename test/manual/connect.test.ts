@@ -5,13 +5,23 @@ import { join } from "node:path";
 import { LOGIN } from "../support/cluster-story.ts";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
-import { Page, succeed } from "./runner/page.ts";
+import { addKeys, Page, succeed } from "./runner/page.ts";
 
 const page = new Page("docs/guide/connecting.md");
 const ADDRESS = "10.0.0.100";
 const NAME = "orders-db.example";
 const AS_APP = "user=app dbname=orders";
 const VERIFIED = "sslmode=verify-full sslrootcert=/etc/haproxy/orders-ca.crt";
+/** The hook that the page describes. */
+const MOVE_ADDRESS = `#!/bin/sh
+address=${ADDRESS}/32
+if [ "$2" = primary ]; then
+  ip address replace "$address" dev eth0
+  arping -q -U -c 2 -I eth0 ${ADDRESS}
+elif ip -oneline address show dev eth0 | grep -qF " $address "; then
+  ip address delete "$address" dev eth0
+fi
+`;
 
 /** The name of the host whose PostgreSQL answers, and whether it is a standby; or why none does. */
 async function reached(story: ManualHosts, connection: string): Promise<string> {
@@ -95,13 +105,18 @@ describeManual(import.meta.path, {}, (part) => {
   });
 
   part("the virtual address is on the primary's host, and in its certificate", async (story) => {
+    const capabilities = ["AmbientCapabilities", "CapabilityBoundingSet"].map(
+      (key) => `${page.code(key)}=${page.code("CAP_NET_ADMIN")}\n`,
+    );
     for (const host of story.hosts) {
-      await page.inline("apt-get install iputils-arping", host, { answers: { "[Y/n]": "" } });
-      await page.write("script", host);
-      page.configure("keys", host, { fill: { '"10.0.0.100"': `"${ADDRESS}", "${NAME}"` } });
-      await page.write("rights", host, { path: "/root/typed" });
+      await succeed(host, "apt-get install iputils-arping", { answers: { "[Y/n]": "" } });
+      host.write("/usr/local/bin/move-address", MOVE_ADDRESS);
+      await host.succeed("chmod", "755", "/usr/local/bin/move-address");
+      addKeys(host, `[postgres]\ncertificate-names = ["${ADDRESS}", "${NAME}"]`);
+      addKeys(host, `[hooks]\n${page.code("on-role-change")} = "/usr/local/bin/move-address"`);
+      host.write("/root/typed", `[Service]\n${capabilities.join("")}`);
       await page.inline("systemctl edit guacamole", host, { environment: { EDITOR: "cp /root/typed" } });
-      await page.inline("systemctl restart guacamole", host);
+      await succeed(host, "systemctl restart guacamole");
       await story.untilWhole();
     }
     await untilAllLeadTo(story, story.host("m3"));

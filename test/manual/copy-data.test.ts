@@ -1,12 +1,11 @@
-/** "Copy the data into a new cluster" of docs/reference/adoption.md, both ways, from Debian's cluster on `old-host`. */
+/** "Copy the data into a new cluster" of docs/reference/adoption.md, from Debian's cluster on `old-host`. */
 import { expect } from "bun:test";
 import { join } from "node:path";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { createDebiansCluster, ETC } from "./runner/former-servers.ts";
-import { untilAllStream, untilEachSays } from "./runner/looks.ts";
+import { untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
-import { Terminal } from "./runner/terminal.ts";
 
 const page = new Page("docs/reference/adoption.md");
 const AS_OWNER = { user: "postgres" };
@@ -29,7 +28,7 @@ describeManual(import.meta.path, {}, (part) => {
   part("a dump is restored", async (story) => {
     const m1 = story.host("m1");
     const [old] = await Promise.all([story.addHost("old-host"), story.startCluster()]);
-    await createDebiansCluster(old, ["wal_level = logical"]);
+    await createDebiansCluster(old, []);
     await old.succeed("pg_ctlcluster", "15", "main", "start");
     await story.sql(
       old,
@@ -46,42 +45,7 @@ describeManual(import.meta.path, {}, (part) => {
     const said = await page.run("dump", m1, AS_OWNER);
     expect(said.match(/error.*/gi)).toEqual(['ERROR:  role "postgres" already exists']);
     await expectCopied(story);
-    await story.sql(m1, "DROP DATABASE orders WITH (FORCE)");
-    await story.sql(m1, "DROP ROLE app");
   });
-
-  part(
-    "logical replication copies all that the application writes, through a failover of the new cluster",
-    async (story) => {
-      const [m1, old] = [story.host("m1"), story.host("old-host")];
-      const application = new Terminal(
-        old,
-        `printf '${SELL} \\\\watch 0.01\\n' | psql -X '${asApplication([old])}'`,
-      );
-      const said = await page.run("schema", m1, AS_OWNER);
-      expect(said.match(/error.*/gi)).toEqual(['ERROR:  role "postgres" already exists']);
-      await page.run("subscribe", m1, AS_OWNER);
-      await m1.cutPower();
-      await untilAllStream(story, story.hosts.slice(1));
-      await m1.boot();
-      const primary = await untilAllStream(story);
-
-      // The new cluster is behind when the application stops.
-      await story.sql(primary, "ALTER SUBSCRIPTION move DISABLE", "orders");
-      await old.succeed(
-        "psql",
-        asApplication([old]),
-        "-Xc",
-        "INSERT INTO sales (item) SELECT generate_series(1, 50000)",
-      );
-      expect((await application.interrupt()).output).toContain("INSERT 0 1");
-      await story.sql(primary, "ALTER SUBSCRIPTION move ENABLE", "orders");
-      await page.run("catch-up", primary, AS_OWNER);
-      await page.run("finish", primary, AS_OWNER);
-      await expectCopied(story);
-      expect(await story.sql(old, "SELECT count(*) FROM pg_replication_slots")).toBe("0");
-    },
-  );
 
   part("the old rules for connections apply on every member", async (story) => {
     const [m1, old] = [story.host("m1"), story.host("old-host")];

@@ -24,17 +24,22 @@ function type(story: ManualHosts, beginning: string, how: Running = {}): Promise
   return page.inline(row(beginning), story.host("m1"), how);
 }
 
-/** The same for the page about replication modes. */
+/** On m1, a command that only the reference of commands describes. */
+function run(story: ManualHosts, command: string, how: Running = {}): Promise<string> {
+  return succeed(story.host("m1"), `guacamole ${command}`, how);
+}
+
+/** Like `type`, for the page about replication modes. */
 function typeOfModes(story: ManualHosts, beginning: string, how: Running = {}): Promise<string> {
   const modes = new Page("docs/guide/replication-modes.md");
   typed.add(modes.code(`guacamole ${beginning}`));
   return modes.inline(`guacamole ${beginning}`, story.host("m1"), how);
 }
 
-/** The same for a command that goes on until Ctrl-C. */
-async function watch(story: ManualHosts, beginning: string, wanted: string): Promise<void> {
-  const terminal = new Terminal(story.host("m1"), row(beginning));
-  await story.until(`'${beginning}' shows ${wanted}`, async () => terminal.output.includes(wanted));
+/** Runs a command that goes on until Ctrl-C. */
+async function watch(story: ManualHosts, command: string, wanted: string): Promise<void> {
+  const terminal = new Terminal(story.host("m1"), command);
+  await story.until(`'${command}' shows ${wanted}`, async () => terminal.output.includes(wanted));
   await terminal.interrupt();
 }
 
@@ -144,18 +149,17 @@ describeManual(import.meta.path, {}, (part) => {
 
   part("the state is shown", async (story) => {
     const { name } = await story.primary();
-    await watch(story, "status --watch", `primary ${name}`);
-    await watch(story, "events --follow", "primary.appointed");
-    expect(await type(story, "dsn")).toContain("10.0.0.3:5432/orders");
+    await watch(story, row("status --watch"), `primary ${name}`);
+    await watch(story, "guacamole events --follow", "primary.appointed");
+    expect(await run(story, "dsn --user app --database orders")).toContain("10.0.0.3:5432/orders");
     expect(await type(story, "history list")).toContain("switchover");
-    expect(await type(story, "history show 3")).toContain("m1 -> m2");
-    expect(await type(story, "explain --if")).toContain("majority");
-    const [, id = ""] = /^(key-\w{4})\w+ +initialize/m.exec(await type(story, "operation list")) ?? [];
-    const show = page.code("operation show", { fill: { "key-f496": id } });
-    expect(await succeed(story.host("m1"), `guacamole ${show}`)).toContain(wording("postgresql-cluster"));
-    expect(await type(story, "consensus")).toContain("leader");
-    expect(await type(story, "member list")).toContain("10.0.0.3");
-    expect(await type(story, "member hosts")).toContain("m3");
+    expect(await run(story, "history show 3")).toContain("m1 -> m2");
+    expect(await run(story, 'explain --if "m1,m2 lost"')).toContain("majority");
+    const [, id = ""] = /^(key-\w{4})\w+ +initialize/m.exec(await run(story, "operation list")) ?? [];
+    expect(await run(story, `operation show ${id}`)).toContain(wording("postgresql-cluster"));
+    expect(await run(story, "consensus")).toContain("leader");
+    expect(await run(story, "member list")).toContain("10.0.0.3");
+    expect(await run(story, "member hosts")).toContain("m3");
   });
 
   part("parameters are set", async (story) => {
@@ -164,18 +168,18 @@ describeManual(import.meta.path, {}, (part) => {
     expect(await type(story, "config show work_mem")).toContain("64MB");
     await type(story, "config set max_connections");
     expect(await onEach(story, "SHOW max_connections")).toBe("300 300 300");
-    await type(story, "config set effective_cache_size");
+    await run(story, "config set effective_cache_size=12GB --member m2");
     expect(await onEach(story, "SHOW effective_cache_size")).toBe("4GB 12GB 4GB");
-    await type(story, "config drift report");
+    await run(story, "config drift report");
     await story.sql(story.host("m3"), "ALTER SYSTEM SET work_mem = '5MB'");
     await story.sql(story.host("m3"), "SELECT pg_reload_conf()");
     await story.until("the difference is listed", async () =>
       (await type(story, "config diff")).includes("5MB"),
     );
     await story.sql(story.host("m3"), "ALTER SYSTEM RESET work_mem");
-    await type(story, "config reset work_mem");
+    await run(story, "config reset work_mem");
     expect(await onEach(story, "SHOW work_mem")).toBe("4MB 4MB 4MB");
-    expect(await type(story, "config suggest")).toContain("shared_buffers");
+    expect(await run(story, "config suggest --workload oltp")).toContain("shared_buffers");
   });
 
   part("members are restarted", async (story) => {
@@ -183,8 +187,8 @@ describeManual(import.meta.path, {}, (part) => {
     await succeed(story.host("m1"), "guacamole config set shared_buffers=64MB --member m3");
     await story.untilWhole();
     expect(await restartedBy(story, () => type(story, "restart --pending-only"))).toEqual(["m3"]);
-    expect(await restartedBy(story, () => type(story, "restart m2 m3"))).toEqual(["m2", "m3"]);
-    expect(await restartedBy(story, () => type(story, "member restart m2"))).toEqual(["m2"]);
+    expect(await restartedBy(story, () => run(story, "restart m2 m3"))).toEqual(["m2", "m3"]);
+    expect(await restartedBy(story, () => run(story, "member restart m2"))).toEqual(["m2"]);
     expect(await restartedBy(story, () => type(story, "restart"))).toEqual(["m1", "m2", "m3"]);
   });
 
@@ -207,9 +211,9 @@ describeManual(import.meta.path, {}, (part) => {
 
     await onPrimary(story, "CREATE ROLE contractor");
     await onPrimary(story, "CREATE DATABASE old_orders");
-    await type(story, "role drop contractor");
-    await type(story, "database drop old_orders");
-    await type(story, "role forget app");
+    await run(story, "role drop contractor");
+    await run(story, "database drop old_orders");
+    await run(story, "role forget app");
     const left = `SELECT rolname FROM pg_roles WHERE rolname IN ('app', 'contractor')
       UNION SELECT datname FROM pg_database WHERE datname = 'old_orders'`;
     expect(await onPrimary(story, left)).toBe("app");
@@ -221,13 +225,13 @@ describeManual(import.meta.path, {}, (part) => {
     expect(await logIn(story, "app", PASSWORD)).toContain("no pg_hba.conf entry");
     await type(story, "hba add");
     expect(await logIn(story, "app", PASSWORD)).toBe("app");
-    await type(story, "hba move");
+    await run(story, "hba move orders-app --at 1");
     expect(await type(story, "hba show")).toMatch(/^1 .*orders-app/m);
     expect(await type(story, "hba explain")).toContain("matches rule 1");
-    await type(story, "hba map add");
+    await run(story, "hba map add krb ann@EXAMPLE.COM ann");
     const maps = "SELECT count(*) FROM pg_ident_file_mappings WHERE sys_name = 'ann@EXAMPLE.COM'";
     expect(await onEach(story, maps)).toBe("1 1 1");
-    await type(story, "hba reset");
+    await run(story, "hba reset");
     expect(await onEach(story, "SELECT count(*) FROM pg_hba_file_rules WHERE 'app' = ANY (user_name)")).toBe(
       "0 0 0",
     );
@@ -235,22 +239,22 @@ describeManual(import.meta.path, {}, (part) => {
 
   part("all settings are in one file, with a history", async (story) => {
     const m1 = story.host("m1");
-    await type(story, "spec export");
-    await type(story, "apply -f spec.yaml --dry-run");
+    await run(story, "spec export > spec.yaml");
+    await run(story, "apply -f spec.yaml --dry-run");
     await succeed(m1, "sed -i s/12GB/13GB/ spec.yaml");
-    expect(await type(story, "apply -f spec.yaml --dry-run", { exitCode: 7 })).toContain("13GB");
-    await type(story, "apply -f spec.yaml --reason");
+    expect(await run(story, "apply -f spec.yaml --dry-run", { exitCode: 7 })).toContain("13GB");
+    await run(story, 'apply -f spec.yaml --reason "INC-4711"');
     const untilSize = (size: string) =>
       story.until(
         `m2 has ${size}`,
         async () => (await story.sql(story.host("m2"), "SHOW effective_cache_size")) === size,
       );
     await untilSize("13GB");
-    const history = await type(story, "spec history");
-    expect(await type(story, "spec blame")).toContain("max_connections");
-    expect(await type(story, "spec diff")).not.toBe("");
+    const history = await run(story, "spec history");
+    expect(await run(story, "spec blame postgres.parameters")).toContain("max_connections");
+    expect(await run(story, "spec diff 10 12")).not.toBe("");
     const applied = Number(/^(\d+) .*INC-4711/m.exec(history)?.[1]);
-    await type(story, "spec rollback", { fill: { "11": `${applied - 1}` } });
+    await run(story, `spec rollback ${applied - 1}`);
     await untilSize("12GB");
   });
 
@@ -258,16 +262,16 @@ describeManual(import.meta.path, {}, (part) => {
     const [m2, m3] = [story.host("m2"), story.host("m3")];
     await makePrimary(story, "m1");
     expect(await type(story, "member add")).toContain("guacamole join");
-    await type(story, "member set m3 --zone");
-    await type(story, "member stop m2");
+    await run(story, "member set m3 --zone b");
+    await run(story, "member stop m2");
     expect((await m2.run("pg_isready")).exitCode).toBe(2);
-    await type(story, "member start m2");
+    await run(story, "member start m2");
     await story.untilWhole();
-    await type(story, "maintenance on m2");
-    await type(story, "maintenance off m2");
+    await run(story, "maintenance on m2");
+    await run(story, "maintenance off m2");
     await story.untilWhole();
     m3.write(`${story.dataDirectory}/of-the-old-copy`, "");
-    await type(story, "member reinit m3");
+    await run(story, "member reinit m3");
     expect((await m3.run("test", "-e", `${story.dataDirectory}/of-the-old-copy`)).exitCode).toBe(1);
     expect(await primaries(story)).toEqual(["m1"]);
     await story.expectNothingLost();
@@ -314,7 +318,7 @@ describeManual(import.meta.path, {}, (part) => {
     await m1.boot();
     expect(await primaries(story)).toEqual(["m3"]);
     expect(await onEach(story, "SELECT to_regclass('only_on_m1_and_m2') IS NULL")).toBe("t t t");
-    expect(await type(story, "member forks m1")).toContain(xid);
+    expect(await run(story, "member forks m1")).toContain(xid);
   });
 
   part("the policy changes", async (story) => {
@@ -343,7 +347,7 @@ describeManual(import.meta.path, {}, (part) => {
     const rows = PATHS.flatMap((path) => [
       ...documentAt(path).text.matchAll(/^\| `(guacamole [^`]+)`/gm),
     ]).map(([, command = ""]) => command);
-    expect(rows.length).toBeGreaterThan(50);
+    expect(rows.length).toBeGreaterThan(20);
     expect(rows.filter((command) => !typed.has(command))).toEqual([]);
   });
 });

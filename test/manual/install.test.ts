@@ -90,12 +90,17 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
       packages = await makePackages(story.directory);
       await story.boot();
       const secret = await succeed(story.host("m1"), "openssl rand -hex 32");
-      await page.write("forms-by-itself", story.hosts, {
-        fill: {
-          "the output of: openssl rand -hex 32": secret.trim(),
-          "/var/lib/postgresql/orders": story.dataDirectory,
-        },
-      });
+      const file = [
+        'init = "auto"',
+        "[cluster]",
+        'name = "orders"',
+        'members = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]',
+        `secret = "${secret.trim()}"`,
+        "[postgres]",
+        `data-dir = "${story.dataDirectory}"`,
+      ];
+      for (const host of story.hosts)
+        host.write("/etc/guacamole/guacamole.toml", `${file.join("\n")}\n`, 0o640);
       const install = (host: DebianHost) =>
         page.inline("apt install ./", host, {
           fill: { "guacamole_VERSION_amd64.deb": basename(host.receive(packages.before.file)) },

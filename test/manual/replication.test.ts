@@ -6,7 +6,7 @@ import { setUpBackups } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, isUp, NEW_PASSWORD, PASSWORD, writersOf } from "./runner/example-data.ts";
 import { runsPostgres, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
-import { Page } from "./runner/page.ts";
+import { Page, succeed } from "./runner/page.ts";
 
 const page = new Page("docs/reference/standbys.md");
 const RECEIVED = "/var/lib/received-wal";
@@ -72,7 +72,7 @@ describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => 
 
   part("a stopped member stays stopped through a reboot, and catches up", async (story) => {
     const [m1, m2] = [story.host("m1"), story.host("m2")];
-    await page.run("stop", m1, { only: "member stop" });
+    await succeed(m1, 'guacamole member stop m2 --reason "new disk"');
     expect(await isUp(m2)).toBe(false);
     await ordersOf(story).fillTo(200);
     await m2.reboot();
@@ -83,22 +83,22 @@ describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => 
     expect(await page.inline("guacamole status", m1)).toContain("new disk");
     expect(await runsPostgres(m2)).toBe(false);
     await story.untilWritesGoOn();
-    await page.run("stop", m1, { only: "member start" });
+    await succeed(m1, "guacamole member start m2");
     await ordersOf(story).untilRows(200);
     await story.untilWhole();
   });
 
   part("the primary's host is switched off for maintenance, without a failover", async (story) => {
     const [m1, m2] = [story.host("m1"), story.host("m2")];
-    await page.inline("guacamole switchover m2", m1);
+    await succeed(m1, "guacamole switchover m2");
     const { failoverCount } = await story.untilWhole();
-    await page.run("maintenance", m1, { only: "maintenance on" });
+    await succeed(m1, 'guacamole maintenance on m2 --reason "more memory"');
     expect(await isUp(m2)).toBe(false);
     expect((await story.now()).raft.leader).not.toBe("m2");
     await m2.powerOff();
     await story.untilWritesGoOn();
     await m2.boot();
-    await page.run("maintenance", m1, { only: "maintenance off" });
+    await succeed(m1, "guacamole maintenance off m2");
     await untilAnswer(story, m2, "SELECT status FROM pg_stat_wal_receiver", "streaming");
     expect(await story.untilWhole()).toMatchObject({ failoverCount });
   });

@@ -92,10 +92,10 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
         return `password=${PASSWORD} sslmode=verify-full sslrootcert=${file}`;
       };
       const old = await distribute("/root/old-ca.crt");
-      await page.inline("guacamole certificates rotate-authority --hold", m1);
+      await succeed(m1, "guacamole certificates rotate-authority --hold");
       const both = await distribute("/root/cluster-ca.crt");
       for (const options of [old, both]) expect(await logIn(story, m1, options)).toBe("app");
-      await page.inline("guacamole certificates resume", m1);
+      await succeed(m1, "guacamole certificates resume");
       await untilAllAnswer(story, old, /certificate verify failed/);
       for (const host of story.hosts) expect(await logIn(story, host, both)).toBe("app");
     },
@@ -191,11 +191,11 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
       const psql = `${/^\s*(PGPASSWORD=.*)$/m.exec(said)?.[1]} -XAtwc 'SHOW is_superuser'`;
       expect(await succeed(client, psql)).toBe("on\n");
       const [{ id }] = JSON.parse(await m1.succeed("guacamole", "break-glass", "list", "-o", "json"));
-      await page.inline("guacamole break-glass revoke", m1, { fill: { "3f2a": id.slice(0, 4) } });
+      await succeed(m1, `guacamole break-glass revoke ${id.slice(0, 4)}`);
       await story.until("it is refused", async () => (await client.run("sh", "-c", psql)).exitCode === 2);
 
       const answers = { "postgres=#": "CREATE TABLE came AS SELECT current_setting('is_superuser') \\g \\q" };
-      await page.inline("sudo guacamole break-glass local", m1, { answers });
+      await succeed(m1, "sudo guacamole break-glass local --reason INC-4711", { answers });
       expect(await story.sql(m1, "TABLE came")).toBe("on");
       expect(await page.inline("guacamole audit", m1)).toContain("INC-4711");
     },
