@@ -6,6 +6,7 @@ import { sitePathOf } from "./pages.ts";
 /** These are the parts of markdown-it that are used here. Its own types are installed only with the generator. */
 interface Token {
   type: string;
+  tag: string;
   content: string;
   readonly children: Token[] | null;
   attrGet(name: string): string | null;
@@ -34,6 +35,7 @@ export function githubMarkdown(root: string) {
           for (const token of [block, ...(block.children ?? [])]) showHtmlAsText(token);
           redirectLinks(block.children ?? [], join(root, posix.dirname(state.env.relativePath ?? "")));
         }
+        demoteEmptyHeaders(state.tokens);
         if (!state.inlineMode) hideFromVue(state);
       });
     },
@@ -64,6 +66,14 @@ function redirectLinks(tokens: readonly Token[], directory: string): void {
       if (file) token.attrSet("href", `${sitePathOf(file)}${anchor}`);
     }
     if (isFolder && token.type.startsWith("link_")) token.type = "text";
+  }
+}
+
+/** Markdown has only header cells in a table's first row, but screen readers expect each to have a text. */
+function demoteEmptyHeaders(tokens: readonly Token[]): void {
+  for (const [at, token] of tokens.entries()) {
+    const inside = tokens[token.type === "th_open" ? at + 1 : at - 1];
+    if (token.tag === "th" && inside?.content === "") token.tag = "td";
   }
 }
 

@@ -1,6 +1,5 @@
 /** The site's configuration, as VitePress takes it. */
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { githubMarkdown } from "./github-markdown.ts";
 import { sidebarOf } from "./pages.ts";
 
@@ -21,9 +20,9 @@ export function vitepressConfig(root: string, base: string) {
     head: [
       // Without an icon, browsers ask for one outside of the base path.
       ["link", { rel: "icon", href: "data:," }],
-      ["style", {}, readFileSync(join(root, "src/packaging/site/site.css"), "utf8")],
+      ["style", {}, readFileSync(new URL("site.css", import.meta.url), "utf8")],
     ],
-    // Otherwise each page has its own copy of the sidebar.
+    // Otherwise each page has its own copy of this configuration.
     metaChunk: true,
     // Pages that are indexed at the same time enter the search index in an order that differs between builds.
     buildConcurrency: 1,
@@ -45,8 +44,23 @@ export function vitepressConfig(root: string, base: string) {
         provider: "local",
         options: {
           detailedView: true,
-          // A name such as `pages-damaged` is indexed as its words, and a result must have all of them.
-          miniSearch: { searchOptions: { combineWith: "AND", fuzzy: 0.1 } },
+          // A name such as `data-dir` is indexed both whole and as its words, and is searched for whole.
+          // VitePress sends these functions to the browser as text, so they can use nothing from outside.
+          miniSearch: {
+            options: {
+              tokenize: (text: string) => [
+                ...(text.match(/[\p{L}\p{N}]+/gu) ?? []),
+                ...(text.match(/[\p{L}\p{N}]+(?:[-_][\p{L}\p{N}]+)+/gu) ?? []),
+              ],
+            },
+            searchOptions: {
+              tokenize: (query: string) => query.match(/[\p{L}\p{N}]+(?:[-_][\p{L}\p{N}]+)*/gu) ?? [],
+              combineWith: "AND",
+              fuzzy: 0.1,
+              // A key has no heading of its own, so each page that only mentions it would come first.
+              boostDocument: (url: string) => (url.includes("/reference/configuration.") ? 2 : 1),
+            },
+          },
           _render: (text: string, page: { readonly relativePath: string }, renderer: Renderer) =>
             SEARCHED.test(page.relativePath) ? renderer.render(text, page) : "",
         },
