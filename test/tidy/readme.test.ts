@@ -118,7 +118,7 @@ function commandsIn(document: SourceFile): readonly string[] {
 
 describe("links", () => {
   const pages = listFiles()
-    .filter(({ path }) => /^(?:README|CHANGELOG|CONTRIBUTING|(?:docs|roadmap)\/.*)\.md$/.test(path))
+    .filter(({ path }) => /^(?:README|CHANGELOG|CONTRIBUTING|SECURITY|(?:docs|roadmap)\/.*)\.md$/.test(path))
     .map(readSource);
 
   test("lead to existing files and headings", () => {

@@ -411,7 +411,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
 
   extensions: e2e("extensions"),
 
-  console: e2e("maintenance-in-a-browser", "tickets"),
+  console: [...paths("test/project"), ...e2e("maintenance-in-a-browser", "tickets")],
 
   majors: [
     ...using(NEWEST, SLOW_POSTGRES),
