@@ -1,19 +1,15 @@
 /** Clones in which a test runs `make release` and `make package`, which would otherwise replace the binary that other tests are running. */
-import { cpSync, existsSync, mkdirSync, utimesSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { filesIn, run } from "../../../src/packaging/package-tree.ts";
-import {
-  GENERATOR_DIRECTORY,
-  installGenerator,
-  isGeneratorInstalled,
-} from "../../../src/packaging/site/generator.ts";
+import { installGenerator, isGeneratorInstalled } from "../../../src/packaging/site/generator.ts";
 import { listFiles, ROOT } from "../source-tree.ts";
 import { bareEnvironment, type Run } from "../tested-binary.ts";
 
 const ARM64_BUN = ".tools/arm64/package/bin/bun";
 const PROGRAMS = ["minisign", "gpg", "apt-ftparchive", "rpmbuild"];
 /** What a clone would download. Tests have no network. */
-const DOWNLOADS = ["node_modules", ".tools/node_modules", ".tools/arm64"];
+const DOWNLOADS = ["node_modules", ".tools/node_modules", ".tools/arm64", ".tools/site"];
 export const GIT_IDENTITY = ["-c", "user.name=test", "-c", "user.email=test@localhost"];
 export const COMMIT_SECONDS = 1_700_000_000;
 
@@ -79,7 +75,7 @@ export class ReleaseClone {
 
   /**
    * Dates the sources before the downloads, so that make takes those for current. The downloads are mounted, because the bundler would see
-   * through a link to their real path. The mounts end with the test's enclosure.
+   * through a link to their real path. What a build writes there stays in the test's enclosure.
    */
   #setUp(seconds: number): void {
     const stamp = `.tools/bun-${Bun.version}.stamp`;
@@ -87,9 +83,14 @@ export class ReleaseClone {
     writeFileSync(join(this.directory, stamp), "");
     for (const path of filesIn(this.directory).filter((each) => !each.startsWith(".git/")))
       utimesSync(join(this.directory, path), seconds, seconds);
-    const mount = (from: string, to: string, options: string) =>
-      run(["mount", "-n", "--mkdir", "-o", options, from, join(this.directory, to)]);
-    for (const path of DOWNLOADS) mount(join(ROOT, path), path, "bind,ro");
-    mount(GENERATOR_DIRECTORY, ".tools/site", "bind");
+    for (const path of DOWNLOADS) {
+      const layers = mkdtempSync("/tmp/guacamole-layers-");
+      for (const name of ["changes", "work"]) mkdirSync(join(layers, name));
+      const options = `lowerdir=${path},upperdir=${layers}/changes,workdir=${layers}/work`;
+      run(
+        ["mount", "-n", "--mkdir", "-t", "overlay", "-o", options, "overlay", join(this.directory, path)],
+        ROOT,
+      );
+    }
   }
 }
