@@ -9,6 +9,7 @@ export interface Manifest {
   readonly description?: string;
   readonly license?: string;
   readonly dependencies?: Readonly<Record<string, string>>;
+  readonly optionalDependencies?: Readonly<Record<string, string>>;
   readonly peerDependencies?: Readonly<Record<string, string>>;
   readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional?: boolean }>>;
 }
@@ -28,7 +29,7 @@ export interface Dependency {
 export function runtimeDependencies(root: string): readonly Dependency[] {
   const found = new Map<string, Dependency>();
   const visitDependenciesOf = (parent: string): void => {
-    for (const name of requiredNames(manifestAt(parent))) {
+    for (const name of importedNames(manifestAt(parent))) {
       const directory = installedDirectory(name, parent);
       const { version, license } = manifestAt(directory);
       if (license === undefined) throw new Error(`${name} does not say which licence it has`);
@@ -45,14 +46,11 @@ export function manifestAt(directory: string): Manifest {
   return JSON.parse(readFileSync(join(directory, "package.json"), "utf8")) as Manifest;
 }
 
-/** A package also imports its peers, unless it calls them optional. */
-function requiredNames({
-  dependencies,
-  peerDependencies,
-  peerDependenciesMeta,
-}: Manifest): readonly string[] {
-  const peers = Object.keys(peerDependencies ?? {}).filter((name) => !peerDependenciesMeta?.[name]?.optional);
-  return [...Object.keys(dependencies ?? {}), ...peers];
+/** A package also imports its optional dependencies, which Bun installs, and the peers that it requires. */
+function importedNames(manifest: Manifest): readonly string[] {
+  const { dependencies, optionalDependencies, peerDependencies = {}, peerDependenciesMeta } = manifest;
+  const peers = Object.keys(peerDependencies).filter((name) => !peerDependenciesMeta?.[name]?.optional);
+  return [...Object.keys({ ...dependencies, ...optionalDependencies }), ...peers];
 }
 
 /** Searches as the bundler does, because a package may have its own version of a dependency. */

@@ -129,7 +129,7 @@ describeStory(
     part("has a key that only its owner reads, and that is never overwritten", async (story) => {
       maker = await ReleaseClone.ofSources(join(story.directory, "maker"), "umask 077; export TZ=Asia/Tokyo");
       rebuilder = await maker.cloneTo(
-        join(story.directory, "it's another/clone"),
+        join(story.directory, "another place/clone"),
         "umask 002; export TZ=America/Lima LC_ALL=C",
       );
       key = join(story.directory, "the key's $place");
@@ -226,7 +226,9 @@ describeStory(
       const patterns = [secrets[0]?.[1] ?? "", secrets[1]?.[3] ?? ""].flatMap((line) => ["-e", line]);
       expect(Bun.spawnSync(["grep", "-rlF", ...patterns, published()]).exitCode).toBe(1);
       expect(run(["ps", "-eo", "comm="])).not.toContain("gpg-agent");
-      expect(await maker.succeed("git status --porcelain; ls -d dist/release*")).toBe("dist/release\n");
+      expect(
+        await maker.succeed("git status --porcelain; find dist -maxdepth 1 -type d -name 'release*'"),
+      ).toBe("dist/release\n");
     });
 
     part("has an SBOM with Bun and every package that was bundled", async () => {

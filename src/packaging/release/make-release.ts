@@ -8,6 +8,7 @@ import { cpSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { endpointsOf, type Services } from "../../api/server/endpoints.ts";
 import { describeApi } from "../../api/server/openapi.ts";
+import { manifestAt } from "../dependencies.ts";
 import { licences } from "../licences.ts";
 import { type Files, normalizeTree, run, write, writeChecksums } from "../package-tree.ts";
 import { aptSources, writeAptRepository } from "./apt-repository.ts";
@@ -41,13 +42,22 @@ function main([step, version = ""]: readonly string[]): void {
   const notes = notesOf(readFileSync(join(ROOT, "CHANGELOG.md"), "utf8"), release);
   const publicKeys = checkKey(key);
   if (step === "check") return;
+  requireBuiltFrom(release.commit);
   assemble(release, key, [
     ["RELEASE-NOTES.md", notes],
     ...installationFiles(release, publicKeys),
-    ...descriptions(release),
+    ...descriptions(version),
   ]);
   process.stdout.write(`release: dist/release has guacamole ${version}. Serve it at ${address}\n`);
   if (isTrial) process.stdout.write(`release: ${TRIAL_NOTICE}\n`);
+}
+
+function requireBuiltFrom(commit: string): void {
+  const build = run([join(PACKAGES, "guacamole-linux-amd64"), "version"]).trim();
+  if (!build.endsWith(`(${commit.slice(0, 12)})`))
+    throw new Error(
+      `The executable is ${build}, so the clone has changed during the build. Run 'make release' again.`,
+    );
 }
 
 /** Replaces `dist/release` only by a directory that is complete and signed. */
@@ -84,19 +94,12 @@ function installationFiles({ address, isTrial }: Release, { minisign, openPgp }:
 }
 
 /** Returns the files that describe the executables: their API, their spec and their parts. */
-function descriptions({ version, commit }: Release): Files {
+function descriptions(version: string): Files {
   const json = (document: object) => `${JSON.stringify(document, null, 2)}\n`;
-  const build = run([join(PACKAGES, "guacamole-linux-amd64"), "version"])
-    .replace("guacamole ", "")
-    .trim();
-  if (!build.endsWith(`(${commit.slice(0, 12)})`))
-    throw new Error(
-      `The executable is ${build}, so the clone has changed during the build. Run 'make release' again.`,
-    );
   // Only the endpoints' declarations are read, so no service has to run.
   const endpoints = endpointsOf({ auditor: {} } as Services);
   return [
-    ["openapi.json", json(describeApi(endpoints, build))],
+    ["openapi.json", json(describeApi(endpoints, manifestAt(ROOT).version))],
     ["spec.schema.json", json(specFileSchema())],
     ["sbom.cdx.json", json(sbomOf(ROOT, version))],
     ["LICENCES.txt", licences(ROOT)],
