@@ -10,6 +10,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { fetchProjectTools } from "../../project/tools.ts";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { fetchSeaweedFs } from "../backup/s3-store.ts";
 import { makeGuestBase } from "../guest/guest-root.ts";
@@ -203,6 +204,7 @@ async function main(args: string[]): Promise<number> {
   if (all.some(needsSeaweedFs)) prepare(fetchSeaweedFs);
   if (all.some(needsImages)) prepare(makeStockImages);
   if (all.some(needsRelease)) prepare(prepareRelease);
+  if (all.some(({ path }) => path.includes("test/project"))) prepare(fetchProjectTools);
   if (all.some(needsArm64)) prepare(prepareArm64);
   for (const release of new Set(all.filter(needsDebian).map(debianOf))) prepareDebian(release);
   const clone = all.some(startsServers) ? openClone() : ownClone;
