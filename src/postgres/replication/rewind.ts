@@ -15,8 +15,16 @@ import {
   runProgram,
 } from "../../system/program.ts";
 import { type ReplicationConnection, renderCopyConninfo } from "../conninfo.ts";
+import type { ControlData } from "../control-data.ts";
+import { newestTimelineWithHistory } from "../wal/timeline-history.ts";
 import { countWrittenPages } from "../wal/wal-pages.ts";
-import { openIfExists, segmentsFrom, type WalSegment, type WalSizes } from "../wal/wal-segments.ts";
+import {
+  openIfExists,
+  parseWalSegment,
+  segmentsFrom,
+  type WalSegment,
+  type WalSizes,
+} from "../wal/wal-segments.ts";
 import { type CopyProgress, parseCopyProgress } from "./clone.ts";
 
 export interface RewindRun {
@@ -78,6 +86,22 @@ export function mayWorkInOtherDatabase(stderr: string): boolean {
   // a clone.
   if (isServerUnavailableMessage(stderr) || stderr.includes("servers diverged")) return false;
   return /could not fetch remote file|connection to server .*failed|could not translate host/s.test(stderr);
+}
+
+/**
+ * Removes the segments of timelines above the newest one of a rewound data directory. `pg_rewind` keeps the
+ * segment in which the server left its source's history, but not the history file of that segment's timeline.
+ * PostgreSQL ignores such a segment, but a standby without a WAL receiver would be taken to be on its timeline
+ * (`probe-query.ts`), and so to have diverged, or to be ahead of all other standbys.
+ */
+export function removeAbandonedSegments(dataDirectory: string, control: ControlData): void {
+  const walDirectory = join(dataDirectory, "pg_wal");
+  const newest = Math.max(control.timeline, newestTimelineWithHistory(dataDirectory) ?? 0);
+  for (const name of readdirSync(walDirectory)) {
+    const segment = parseWalSegment(name, control.walSegmentBytes);
+    if (segment !== null && segment.timeline > newest) rmSync(join(walDirectory, name));
+  }
+  syncDirectory(walDirectory);
 }
 
 /** What `archiveDivergedWal` needs to save the WAL that a server wrote after it diverged at `forkLsn`. */

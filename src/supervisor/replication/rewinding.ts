@@ -22,7 +22,11 @@ import {
   removeCommonWalLinks,
   restoreCommonWal,
 } from "../../postgres/replication/common-wal.ts";
-import { mayWorkInOtherDatabase, runRewind } from "../../postgres/replication/rewind.ts";
+import {
+  mayWorkInOtherDatabase,
+  removeAbandonedSegments,
+  runRewind,
+} from "../../postgres/replication/rewind.ts";
 import { saveLocalConfigFiles } from "../../postgres/site/source-files.ts";
 import type { JobProgramOptions, ProgramFailure } from "../../system/program.ts";
 import type { UnarchivedWal } from "../backup/unarchived-wal.ts";
@@ -155,6 +159,7 @@ export class Rewinding {
         data.distrustNow(why, directory);
         throw unavailable(why);
       }
+      if (rewound.ok) removeAbandonedSegments(this.#paths.dataDirectory, await data.requireControl());
       if (rewound.ok && keptDirectory !== null) this.#restoreCommonWal(keptDirectory);
       if (rewound.ok && areLogsAside) dropCopiedLogs(this.#paths.dataDirectory, log);
       ensureStandbySignal(this.#paths.dataDirectory);
