@@ -3,6 +3,7 @@
   ansible.builtin.command:
     cmd: install -d -m 0755 /etc/guacamole
     creates: /etc/guacamole
+  when: guacamole_secrets != []
 
 # guacamole and pgBackRest reread these automatically, so none of them needs a restart.
 - name: Make the directory for secrets
