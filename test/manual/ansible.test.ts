@@ -103,7 +103,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     admin.write(SPEC, page.text("spec").replace("work_mem", "work_men"));
     const output = await play(story, "-e guacamole_retries=15", FAILED);
     expect(output).toMatch(
-      new RegExp(regex`Fail with what the member says.*line 4: work_men ${wording("is-not-parameter")}`, "s"),
+      new RegExp(regex`Fail with what the member says.*line 5: work_men ${wording("is-not-parameter")}`, "s"),
     );
     expect((await story.now()).systemIdentifier).toBeNull();
     await page.write("spec", admin);
