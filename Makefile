@@ -64,7 +64,7 @@ IMAGE ?= guacamole:$(VERSION)
 IMAGE_CONTEXT := dist
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-long test-table test-release test-some simulate simulate-long faults soak record record-release record-pages picture bench bench-failover bench-api build build-arm64 prepare package site release release-key image clean distclean
+.PHONY: help setup demo check static format test test-long test-table test-some simulate simulate-long faults soak record record-release record-pages picture bench bench-failover bench-api build build-arm64 prepare package site release release-key image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -122,10 +122,6 @@ test-long: build ## Run the long tests (about three hours on two cores), without
 test-table: setup ## Show which files of the long tests have passed, have failed or have not run on this source
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@$(RUN_TESTS) --remember --table $(addprefix --shard ,$(SHARD)) $(RUNNER_ARGS) $(or $(PART),long)
-
-test-release: build ## Run three members of the Helm chart under a real kubelet in QEMU; it has never passed in full (root; about an hour)
-	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
-	@$(RUN_TESTS) --complete before-release
 
 test-some: build ## Run some test files or folders: TESTS="test/e2e/failover/failover.test.ts test/unit/raft"
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null

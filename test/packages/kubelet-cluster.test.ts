@@ -1,5 +1,5 @@
 /**
- * Three members under a real kubelet, with kube-proxy and CoreDNS: `make test-release`. Writers in a pod of their own know only the Services'
+ * Three members under a real kubelet, with kube-proxy and CoreDNS. Writers in a pod of their own know only the Services'
  * names, from the first part to the last.
  */
 import { expect } from "bun:test";
@@ -17,7 +17,7 @@ import { ROOT } from "../support/source-tree.ts";
 import { wording } from "../support/wording/wording.ts";
 
 const PODS = ["orders-0", "orders-1", "orders-2"] as const;
-/** Some three times what it takes. */
+/** Over four times what it takes. */
 const PROCESSOR_MINUTES = 120;
 /** Of the guest's clock: much longer than a pooler needs to withdraw, and well within the grace period. */
 const HELD_SECONDS = 15;

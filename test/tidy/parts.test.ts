@@ -4,7 +4,6 @@ import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import {
-  BEFORE_RELEASE,
   CHECK,
   fileByFile,
   filesOf,
@@ -21,12 +20,12 @@ const files = readTypeScript("test")
   .filter((path) => path.endsWith(".test.ts"));
 
 const pathsOf = (runs: Runs): readonly string[] => runs.map(({ path }) => path);
-const everything = [TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flatMap(pathsOf);
+const everything = [TEST, ...Object.values(LONG_PARTS)].flatMap(pathsOf);
 
 describe("the parts of the tests", () => {
   test("contain each file", () => {
     expect(files.length).toBeGreaterThan(100);
-    const run = new Set([TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flat().flatMap(filesOf));
+    const run = new Set([TEST, ...Object.values(LONG_PARTS)].flat().flatMap(filesOf));
     expect(files.filter((file) => !run.has(file))).toEqual([]);
   });
 
@@ -56,7 +55,7 @@ describe("the parts of the tests", () => {
   });
 
   test("run no file twice in the same way", () => {
-    const runs = fileByFile([TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flat());
+    const runs = fileByFile([TEST, ...Object.values(LONG_PARTS)].flat());
     const ways = runs.map(
       ({ path, environment = {} }) => `${path} ${Object.entries(environment).toSorted()}`,
     );

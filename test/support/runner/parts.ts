@@ -237,6 +237,8 @@ const WITH_NEWEST_PGBOUNCER: Runs = [
  * two quiet cores. All chosen parts make one queue in this order: it should not end with a long file.
  */
 export const LONG_PARTS: Readonly<Record<string, Runs>> = {
+  // This one story cannot be cut, and takes half an hour of one core.
+  "kubelet-cluster": filesIn(PACKAGES, "kubelet-cluster"),
   histories: using({ CLUSTER_SEEDS: "672" }, paths(HISTORIES, UNTHEMED)),
   soak: inShares(6, "test/soak/soak.test.ts"),
   "soak-judges": paths("test/soak/judges.test.ts"),
@@ -440,14 +442,10 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   ]),
 };
 
-/** `make test-release`: too slow for a part, so no commit's hash chooses it. */
-export const BEFORE_RELEASE: Runs = filesIn(PACKAGES, "kubelet-cluster");
-
 /** What each name on the command line stands for; null: it is none of these, but a path. */
 export function runsOfPart(name: string): Runs | null {
   if (name === "check") return CHECK;
   if (name === "test") return TEST;
-  if (name === "before-release") return BEFORE_RELEASE;
   return Object.hasOwn(LONG_PARTS, name) ? fileByFile(LONG_PARTS[name] ?? []) : null;
 }
 

@@ -59,7 +59,7 @@ import { add, closingLine, isSuccess } from "./test-report.ts";
 
 const USAGE = `usage: bun test/support/runner/run-tests.ts [OPTION…] NAME|PATH…
 
-NAME is check, test, before-release, long (all that these leave out), or a part of it: ${Object.keys(LONG_PARTS).join(", ")}.
+NAME is check, test, long (all that these leave out), or a part of it: ${Object.keys(LONG_PARTS).join(", ")}.
 
   --jobs N                so many runs at once: by default one and a half for each core, but one if only paths are named
   --remember              of long parts: keep each file's result, run only files that have none or have failed, and print a table
