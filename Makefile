@@ -2,7 +2,7 @@
 # machine or, where there is none, one from conda-forge, brought by micromamba. No root, no writable HOME.
 
 BUN_VERSION := 1.4.5
-# Relative, as every path that make or a shell reads here: the directory of the clone may have blanks and quotes in its name.
+# Relative, as every path that make or a shell reads here: the directory of the clone may have blanks in its name.
 TOOLS := .tools
 BUN := $(TOOLS)/node_modules/bun/bin/bun.exe
 BUN_STAMP := $(TOOLS)/bun-$(BUN_VERSION).stamp

@@ -286,13 +286,18 @@ describeStory(
       expect(JSON.parse(textOf("openapi.json"))).toEqual(JSON.parse(served));
     });
 
-    part("lets Apache Guacamole read its files, if that is installed later", async (story) => {
-      const host = story.host("m1");
-      await installApache(host);
-      expect((await host.run("runuser", "-u", "tomcat", "--", "cat", CONFIGURATION)).exitCode).toBe(1);
-      const steps = ["install --reinstall", "remove", "purge"];
-      await expectApacheUntouched(host, ...steps.map((step) => `apt-get ${step} --yes guacamole`));
-    });
+    part(
+      "closes a directory that it creates, and leaves it open once it was opened for Apache Guacamole",
+      async (story) => {
+        const host = story.host("m1");
+        expect(await host.succeed("stat", "-c", "%a %U:%G", "/etc/guacamole")).toBe("750 root:postgres\n");
+        await installApache(host);
+        await host.succeed("chmod", "o+rx", "/etc/guacamole");
+        expect((await host.run("runuser", "-u", "tomcat", "--", "cat", CONFIGURATION)).exitCode).toBe(1);
+        const steps = ["install --reinstall", "remove", "purge"];
+        await expectApacheUntouched(host, ...steps.map((step) => `apt-get ${step} --yes guacamole`));
+      },
+    );
 
     part("leaves the directory of an Apache Guacamole alone, and says so if it is closed", async (story) => {
       const host = story.host("m2");
@@ -318,7 +323,7 @@ describeStory(
       const install = `rpm --nodeps --upgrade --force /root/${rpm}`;
       await expectApacheUntouched(host, install, install, "rpm --nodeps --erase guacamole");
       await host.succeed("sh", "-ec", `rm -r /etc/guacamole; umask 077; ${install}`);
-      expect(await host.succeed("stat", "-c", "%a %U:%G", "/etc/guacamole")).toBe("755 root:root\n");
+      expect(await host.succeed("stat", "-c", "%a %U:%G", "/etc/guacamole")).toBe("750 root:postgres\n");
     });
 
     part("is installed by the script with minisign, which refuses a changed byte", async (story) => {

@@ -1,10 +1,3 @@
-# The next task would create it with its own mode, which locks Apache Guacamole out. An existing one stays as it is.
-- name: Make /etc/guacamole, if it is missing
-  ansible.builtin.command:
-    cmd: install -d -m 0755 /etc/guacamole
-    creates: /etc/guacamole
-  when: guacamole_secrets != []
-
 # guacamole and pgBackRest reread these automatically, so none of them needs a restart.
 - name: Make the directory for secrets
   ansible.builtin.file:
