@@ -254,7 +254,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     expect(said.match(/^ok +production /gm)).toHaveLength(6);
     const key = read(story.host("admin"), "/root/state.key");
     story.host("m1").write("/root/state.key", key);
-    expect(await succeed(story.host("m1"), "guacamole backup key check state.key")).toContain("fits");
+    expect(await succeed(story.host("m1"), "guacamole backup key check state.key")).toMatch(/\d{8}-\d{6}F/);
   });
 
   part("a killed primary loses nothing, and the receiver is told", async (story) => {

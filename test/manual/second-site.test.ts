@@ -59,7 +59,9 @@ describeManual(import.meta.path, { members: 2 }, (part) => {
     expect(await healthOf([s1, s2], page.code("/standby-leader"))).toEqual(["200", "503"]);
     expect(await healthOf([s1, s2], page.code("/replica"))).toEqual(["200", "200"]);
     expect(await s2.succeed("guacamole", "role", "list")).toContain("app");
-    expect((await s2.run("guacamole", "role", "set", "another")).stderr).toContain("follows");
+    expect((await s2.run("guacamole", "role", "set", "another")).stderr).toContain(
+      wording("follows-one-elsewhere"),
+    );
   });
 
   part("a client that trusts both CAs finds the writing site, through a handover and back", async (story) => {

@@ -132,7 +132,7 @@ describeManual(import.meta.path, { debian: 13, image: "bare" }, (part) => {
     await untilEachSays(story, "SELECT current_setting('shared_buffers') <> '128MB'", "t");
     await untilNothingLacks(story);
     expect(await page.inline("guacamole operation list", m1)).toMatch(/rehearsal .*succeeded/);
-    expect(await succeed(m1, "guacamole backup key check /root/orders.key")).toContain("fits");
+    expect(await succeed(m1, "guacamole backup key check /root/orders.key")).toMatch(/\d{8}-\d{6}F/);
     expect(await succeed(m1, "sudo -u postgres pgbackrest info")).toContain("cipher: aes-256-cbc");
   });
 
