@@ -12,6 +12,7 @@ import { backupsAfterTimeline, historyOf, replacedHistoryAt } from "../../cluste
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
 import { type ParsedTarget, restoreExpectationOf } from "../../cluster/backup/restore-plan.ts";
 import type { Member } from "../../cluster/member.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import {
   backupsInListings,
   chooseForRestore,
@@ -78,14 +79,30 @@ export async function planRestore(
 /**
  * Has the primary archive its current WAL. For the target `latest`, the result then also says where the
  * archive ends.
- * @throws {ApiProblem} 409 if the target needs WAL that is not archived.
+ * @param plannedIn the cluster state from before the restore was planned.
+ * @throws {ApiProblem} 409 if the target needs WAL that is not archived, or lies on a timeline that has begun
+ * since the planning.
  */
-export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): Promise<RestoreRequest> {
+export async function withArchiveEnd(
+  ports: ApiPorts,
+  restore: RestoreRequest,
+  plannedIn: ClusterState,
+): Promise<RestoreRequest> {
   const { lastWal, endLsn, whyIncomplete: lack, isEndUnknown } = await archiveNow(jobLaunchPortsOf(ports));
   if (restore.target.kind !== "latest") return restore;
-  const { reign } = readSnapshot(ports).state;
-  if (reign === null || historyOf(reign)?.timeline !== restore.history?.timeline)
+  const { state } = readSnapshot(ports);
+  const timeline = restore.history?.timeline ?? null;
+  if (state.reign === null || currentTimelineOf(state) !== timeline) {
+    // Listing the backups and archiving can outlast a failover. The planned timeline then lacks the new
+    // primary's commits, and the chosen standby may be that primary.
+    if (timeline !== null && currentTimelineOf(plannedIn) === timeline)
+      throw conflict(
+        "restore-refused",
+        `The primary has changed while the restore was prepared, so the latest WAL is no longer on timeline ${timeline}. Nothing was changed.`,
+        "Run the command again.",
+      );
     return { ...restore, lastWal: null };
+  }
   if (lack === null || restore.acceptsShorter === true)
     return {
       ...restore,
@@ -98,6 +115,10 @@ export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): 
     `The latest WAL is not known to be archived: ${lack}. Nothing was changed.`,
     "'guacamole status' shows the primary and the archive. Run the command again when both work, or add --accept-shorter: the restore then reports what is missing.",
   );
+}
+
+function currentTimelineOf({ reign }: ClusterState): TimelineId | null {
+  return reign === null ? null : (historyOf(reign)?.timeline ?? null);
 }
 
 /** Validates and parses the recovery target of a request. @throws {ApiProblem} 422 */

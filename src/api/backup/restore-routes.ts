@@ -52,7 +52,7 @@ export const restoreRoutes = [
     needsBody: true,
     answers: { 202: RestoreSchema },
     operationKind: "restore",
-    async plan({ ports, snapshot, body }) {
+    async plan({ ports, snapshot, state, body }) {
       requireRestoreFeatureLevel(snapshot);
       const { member, restore } = await planRestore(ports, body);
       return {
@@ -60,7 +60,7 @@ export const restoreRoutes = [
         detail: restoreDetailOf(restore),
         async run(operation) {
           requireGranted(refuseIfBackupIsBeingRemoved(readSnapshot(ports).state, restore.source));
-          const request = { ...(await withArchiveEnd(ports, restore)), ...operation };
+          const request = { ...(await withArchiveEnd(ports, restore, state)), ...operation };
           return describeRestore(
             member,
             await askToRestore(ports, member, { kind: "begin-restore", restore: request }),

@@ -99,7 +99,7 @@ export const searchAndCopyRoutes = [
       };
       const work = async () => {
         requireGranted(refuseIfBackupIsBeingRemoved(readSnapshot(ports).state, restore.source));
-        return { copy: { ...(await withArchiveEnd(ports, restore)), ...copyOptions } };
+        return { copy: { ...(await withArchiveEnd(ports, restore, state)), ...copyOptions } };
       };
       return {
         member,

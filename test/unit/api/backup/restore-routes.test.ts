@@ -1,7 +1,7 @@
 import { expect, spyOn, test } from "bun:test";
 import * as adopting from "../../../../src/api/backup/adopt-restored.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
-import type { MemberId } from "../../../../src/base/ids.ts";
+import type { MemberId, TimelineId } from "../../../../src/base/ids.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { RestoreRequest } from "../../../../src/cluster/backup/restore.ts";
@@ -18,12 +18,14 @@ import {
   M2,
   M3,
   OPERATOR,
+  observed,
   PRIMARY,
   pollingClock,
   read,
   reignOf,
   request,
   stateOf,
+  statusOf,
   VIEWER,
 } from "../fixture.ts";
 
@@ -144,6 +146,45 @@ test("a primary that cannot be asked for its last WAL is no sign that the archiv
   expect([(await read<ProblemDocument>(refused)).code, asked]).toEqual(["archive-behind", []]);
   await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup", acceptShorter: true });
   expect(asked[0]?.restore).toMatchObject({ endLsn: PRIMARY.writtenLsn, isEndUnknown: true });
+});
+
+/** A cluster in which m3 is promoted while the primary is asked to archive its WAL. */
+function clusterThatFailsOver() {
+  const { fake, asked } = cluster(8);
+  const ancestors = [{ timeline: PRIMARY.timeline, endLsn: PRIMARY.writtenLsn }];
+  const lineage = { timeline: (PRIMARY.timeline + 1) as TimelineId, ancestors };
+  fake.hosts.prepare = () => {
+    fake.state = stateOf({ ...fake.state, reign: reignOf({ primaryId: M3, lineage }) });
+    fake.observations.set(M3, observed(statusOf(M3, { ...PRIMARY, ...lineage })));
+    return ok(null);
+  };
+  return { fake, asked };
+}
+
+test.each([
+  ["/v1/restore", {}],
+  ["/v1/restore", { acceptShorter: true }],
+  ["/v1/restore/copies", {}],
+])("%s with %j does not take the timeline from before a failover for the latest", async (path, more) => {
+  const { fake, asked } = clusterThatFailsOver();
+  const body = { latest: true, from: "/backup", ...more };
+  const refused = await request(fake, "POST", path, body);
+  expect([(await read<ProblemDocument>(refused)).code, asked]).toEqual(["restore-refused", []]);
+  expect(fake.state?.operations).toMatchObject([{ status: "failed" }]);
+});
+
+test("a restore that is repeated after a failover follows the new timeline on a standby", async () => {
+  const { fake, asked } = clusterThatFailsOver();
+  const send = () => request(fake, "POST", "/v1/restore", { latest: true, from: "/backup" });
+  expect([(await send()).status, (await send()).status]).toEqual([409, 202]);
+  expect(asked).toMatchObject([{ memberId: M2, restore: { history: { timeline: PRIMARY.timeline + 1 } } }]);
+});
+
+test("a failover does not refuse the restore of an earlier timeline, whose end stays unknown", async () => {
+  const { fake, asked } = clusterThatFailsOver();
+  const timeline = PRIMARY.timeline - 1;
+  await request(fake, "POST", "/v1/restore", { latest: true, from: "/backup", timeline });
+  expect(asked[0]?.restore).toMatchObject({ history: { timeline }, lastWal: null });
 });
 
 test("without a majority no data changes places", async () => {
