@@ -180,11 +180,15 @@ describeLife(
         [two, three],
       ] as const)
         network?.cutBothWays(from, to);
+      // The fence comes first, because on a busy machine a login can run out of time without it.
+      await life.until(
+        "the primary is fenced",
+        async () => (await life.sql(m1, "SHOW guacamole.cut_off")) === "on",
+      );
       await life.until(
         "the primary's pooler lets writers pass on",
         async () => (await through(life, m1, "SELECT", { more: "connect_timeout=2" })).exitCode !== 0,
       );
-      expect(await life.sql(m1, "SHOW guacamole.cut_off")).toBe("on");
       network?.mend();
       await life.untilWhole();
       await untilPooled(life);

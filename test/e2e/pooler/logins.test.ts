@@ -99,7 +99,7 @@ describeLife(
         await life.until("each server has it", async () => (await life.sql(member, ITS_OWN)) === "1|1|3");
       await life.seen("nothing is warned of", ({ warnings }) => warnings.length === 0);
       const refused = await life.ask(host(life), "database", "set", "guacamole_pooler", "--owner", "app");
-      expect(refused.stderr).toContain("guacamole's own");
+      expect(refused).toMatchObject({ exitCode: 3, stderr: expect.stringContaining("guacamole_pooler") });
     });
 
     part("a new password, a lock and an end count at the next login", async (life) => {

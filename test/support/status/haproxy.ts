@@ -79,8 +79,7 @@ export class Haproxy {
 
   /** It takes every server for good until it has asked. */
   get knowsRoles(): boolean {
-    const downs = this.said.matchAll(/orders_write\/(m\d) is DOWN/g);
-    return new Set([...downs].map(([, name]) => name)).size === 2;
+    return this.writesTo !== undefined;
   }
 
   /** The server that new writers reach. Undefined: it has none, or several. */
