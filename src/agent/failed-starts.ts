@@ -27,6 +27,8 @@ export function hasStarted(postgres: PostgresStatus): boolean {
 export class FailedStarts {
   #count = 0;
   #fatal: string | null = null;
+  /** Whether a postmaster was started and has not been seen up. It may exit before any status shows it. */
+  #isStartUnconfirmed = false;
 
   get seen(): Pick<MemberView, "failedStarts" | "isDamaged"> {
     return { failedStarts: this.#count, isDamaged: this.#fatal !== null && showsDamage(this.#fatal) };
@@ -44,9 +46,12 @@ export class FailedStarts {
    * own warning.
    */
   recordEvent(event: SupervisorEvent, wasStarting: boolean, isOutOfSpace: boolean): void {
+    if (event.kind === "postmaster-started") this.#isStartUnconfirmed = true;
     if (event.kind !== "postmaster-exited") return;
+    const isDuringStart = wasStarting || this.#isStartUnconfirmed;
+    this.#isStartUnconfirmed = false;
     // The supervisor itself reports a start that fails before PostgreSQL has read the data.
-    if (event.isBeforeData !== true && wasStarting && !isOutOfSpace) this.#count += 1;
+    if (event.isBeforeData !== true && isDuringStart && !isOutOfSpace) this.#count += 1;
   }
 
   /**
@@ -61,5 +66,6 @@ export class FailedStarts {
   reset(): void {
     this.#count = 0;
     this.#fatal = null;
+    this.#isStartUnconfirmed = false;
   }
 }
