@@ -4,6 +4,7 @@ import { chmodSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { FailoverDocument } from "../../../src/api/failover/failover-documents.ts";
+import { failoverOf, NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { mountInstead, placeOf } from "../../faults/setups.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
@@ -36,10 +37,11 @@ async function whileFrozen(member: LocalMember, body: () => Promise<unknown>): P
   }
 }
 
-/** Commits that change a cached page, for more than twice the limit of a stall (3 s). */
+/** Commits that change a cached page, for twice the time after which a disk counts as stalled. */
 async function expectToCommit(life: ClusterLife, primary: LocalMember): Promise<void> {
   const { reign } = await life.now();
-  const loop = "for i in 1..40 loop update counter set n = i; commit; perform pg_sleep(0.2); end loop";
+  const pauseSeconds = (2 * failoverOf(NEW_CLUSTER_SPEC).diskStallMs) / 40 / 1_000;
+  const loop = `for i in 1..40 loop update counter set n = i; commit; perform pg_sleep(${pauseSeconds}); end loop`;
   await life.sql(primary, `do $$ begin ${loop}; end $$`);
   expect(await life.sql(primary, "select n from counter")).toBe("40");
   expect((await life.now()).reign?.epoch).toBe(reign?.epoch ?? 0);
@@ -72,7 +74,7 @@ describeLife(
       await life.sql(primary, "update counter set n = 0; checkpoint");
       await whileFrozen(primary, async () => {
         await expectToCommit(life, primary);
-        expect((await life.now()).decision?.reason).toBe("disk-stalled");
+        await life.seen("status names the disk", ({ decision }) => decision?.reason === "disk-stalled");
       });
     });
 
