@@ -7,7 +7,7 @@ import {
   isArchiveModeOn,
 } from "../../cluster/backup/archive-setting.ts";
 import { isNoOpCommand } from "../../cluster/backup/protections.ts";
-import { unusedArchiveDirectoryOf } from "../../cluster/major-upgrade/former-archives.ts";
+import { isOnlyPgBackRest, unusedArchiveDirectoryOf } from "../../cluster/major-upgrade/former-archives.ts";
 import type { UpgradePlan } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { whyUntested } from "../../cluster/members/tested-majors.ts";
 import { describeKeysInCommands } from "../../cluster/parameters/judge-commands.ts";
@@ -92,8 +92,12 @@ export function planUpgrade(
  */
 function hasUnusedArchiveCommand(snapshot: ClusterSnapshot, primaryId: MemberId): boolean {
   const parameters = parametersOf(snapshot.state.spec.postgres?.parameters, primaryId, "primary") ?? {};
+  const { archive_mode: mode, archive_command: command = "" } = parameters;
+  // No status shows an `archive_mode = always` in `postgresql.conf`. In that case the hosts accept only
+  // pgBackRest, which never mixes two major versions.
+  if (mode === undefined && isOnlyPgBackRest(command)) return false;
   const isArchiving = isArchiveModeOn(parameters) || statusOf(snapshot, primaryId)?.archive !== undefined;
-  return !isArchiving && !isNoOpCommand(parameters["archive_command"] ?? "");
+  return !isArchiving && !isNoOpCommand(command);
 }
 
 /**

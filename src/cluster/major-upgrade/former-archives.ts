@@ -21,6 +21,10 @@ const OPTIONS_PATTERN = '(?:[^;&|"]|"[^"]*")*';
  */
 export const PGBACKREST_ONLY_PATTERN = `^\\s*(\\S*/)?pgbackrest\\s${OPTIONS_PATTERN}archive-push${OPTIONS_PATTERN}$`;
 
+export function isOnlyPgBackRest(archiveCommand: string): boolean {
+  return new RegExp(PGBACKREST_ONLY_PATTERN).test(archiveCommand);
+}
+
 /**
  * Returns the hashes of the former archives' commands after `next` has replaced the current commands. Every
  * spelling of a command in the spec's history is included.

@@ -9,7 +9,7 @@ import { archiveDirectoryOf, directoryArchiveCommands } from "../backup/archive-
 import { isNoOpCommand } from "../backup/protections.ts";
 import type { Command } from "../command.ts";
 import { updatedFormerSystemIds, withArchiveSettings } from "../major-upgrade/commit-upgrade.ts";
-import { PGBACKREST_ONLY_PATTERN, unusedArchiveDirectoryOf } from "../major-upgrade/former-archives.ts";
+import { isOnlyPgBackRest, unusedArchiveDirectoryOf } from "../major-upgrade/former-archives.ts";
 import { withoutRecordedData } from "../member.ts";
 import { withDataState } from "../members/apply-members.ts";
 import {
@@ -114,7 +114,8 @@ export function archiveChangesForMajor(state: ClusterState, major: number): Para
   const { cluster = {}, primary, standby, members = {} } = layers;
   const directory = archiveDirectoryOf(state.spec);
   const { archive_command: archive = "", restore_command: restore = "" } = cluster;
-  const canKeepRestoreCommand = isNoOpCommand(restore) || isPgBackRest(archive) || /pgbackrest/.test(restore);
+  const canKeepRestoreCommand =
+    isNoOpCommand(restore) || isOnlyPgBackRest(archive) || /pgbackrest/.test(restore);
   const commands =
     directory !== null
       ? directoryArchiveCommands(unusedArchiveDirectoryOf(state, directory, major))
@@ -164,11 +165,7 @@ function withoutArchivers({
   archive_library: library,
 }: Parameters = {}): ParameterChanges {
   return {
-    ...(isNoOpCommand(command) || isPgBackRest(command) ? {} : { archive_command: null }),
+    ...(isNoOpCommand(command) || isOnlyPgBackRest(command) ? {} : { archive_command: null }),
     ...(library ? { archive_library: null } : {}),
   };
-}
-
-function isPgBackRest(command: string): boolean {
-  return new RegExp(PGBACKREST_ONLY_PATTERN).test(command);
 }

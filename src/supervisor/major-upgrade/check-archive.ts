@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { chmod, mkdir, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { directoryInCommand, withoutMajorSubdirectory } from "../../cluster/backup/archive-setting.ts";
-import { PGBACKREST_ONLY_PATTERN } from "../../cluster/major-upgrade/former-archives.ts";
+import { isOnlyPgBackRest } from "../../cluster/major-upgrade/former-archives.ts";
 import type { UpgradeFacts } from "../../cluster/major-upgrade/major-upgrade.ts";
 import {
   createArchiveMarker,
@@ -41,11 +41,7 @@ export async function checkArchive(
   if (archive === "none") return [];
   // An archive of pgBackRest cannot be tested, because its stanza accepts the new major version's files only
   // after the upgrade.
-  if (
-    archiveCommand === undefined ||
-    restoreCommand === undefined ||
-    new RegExp(PGBACKREST_ONLY_PATTERN).test(archiveCommand)
-  )
+  if (archiveCommand === undefined || restoreCommand === undefined || isOnlyPgBackRest(archiveCommand))
     return (archive !== "pgbackrest" && archiveCommand === undefined) || tool?.kind === "pgbackrest"
       ? []
       : [

@@ -132,10 +132,11 @@ test("without a way back there is nothing to finish or to roll back", async () =
 });
 
 test.each<[string, Record<string, string>, boolean, number]>([
-  ["is unset", {}, false, 422],
+  ["is unset", { archive_command: "cp %p /archive/%f" }, false, 422],
+  ["may be 'always' in postgresql.conf, with pgBackRest", {}, false, 202],
   ["is off", { archive_mode: "off" }, false, 422],
   ["is on", { archive_mode: "on" }, false, 202],
-  ["is on in postgresql.conf", {}, true, 202],
+  ["is on in postgresql.conf", { archive_command: "cp %p /archive/%f" }, true, 202],
   ["is unset, and the command does nothing", { archive_command: "/bin/true" }, false, 202],
 ])(
   "the hosts judge an archive_command only if they can see it: archive_mode %s",
