@@ -32,7 +32,7 @@ export function loadMemberConfig(
   if (config.ok) return ok(withWarnings(config.value, path, text.value));
   // The file seems to be missing if its directory is closed, as that of an Apache Guacamole may be.
   const directory = dirname(path);
-  if (existsSync(directory) && !existsSync(`${directory}/.`))
+  if (existsSync(directory) && statSync(directory).isDirectory() && !existsSync(`${directory}/.`))
     return err([
       `${path} cannot be read, because this user cannot enter its directory: for the user postgres, run 'setfacl -m u:postgres:x ${directory}'`,
     ]);
