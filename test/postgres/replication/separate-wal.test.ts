@@ -175,7 +175,15 @@ for (const installation of postgresMajors())
 
       const fork = defined((await m2.look()).ancestors.at(-1), "m2 has left a timeline");
       const place = { source: m2.upstream, forkTimeline: fork.timeline, forkLsn: fork.endLsn };
-      await m1.ask({ kind: "rewind", epoch: epoch(2), timelines: [], ...place });
+      const rewind = { kind: "rewind", epoch: epoch(2), timelines: [], ...place } as const;
+      if (!isKept) {
+        // The rewind must not begin while the unarchived WAL cannot be copied out of its reach.
+        m1.runAsOwner(["mkdir", "--mode=500", m1.paths.unarchivedDirectory]);
+        expect(await m1.refusal(rewind)).toBe("unavailable");
+        expect(readFileSync(join(retained, unarchived)).equals(content)).toBe(true);
+        chmodSync(m1.paths.unarchivedDirectory, 0o700);
+      }
+      await m1.ask(rewind);
       expect(existsSync(join(link, common))).toBe(isKept);
       const log = readFileSync(m1.paths.supervisorLogFile, "utf8");
       expect(log.includes("supervisor.rewind.wal-not-kept")).toBe(!isKept);
