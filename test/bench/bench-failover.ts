@@ -35,7 +35,8 @@ import { measureIndependence } from "./failover/independence.ts";
 import { CONTENDERS, chosenContenders } from "./failover/mishaps/contenders.ts";
 import { measureMishaps } from "./failover/mishaps/measure-mishaps.ts";
 import { chosenMishaps, MISHAPS } from "./failover/mishaps/mishap.ts";
-import { type MishapsReport, mishapsMarkdown } from "./failover/mishaps/mishaps-report.ts";
+import { type MishapSample, type MishapsReport, mishapsMarkdown } from "./failover/mishaps/mishaps-report.ts";
+import { measureSideBySide } from "./failover/mishaps/side-by-side.ts";
 import { measurePooled, pooledMarkdown } from "./failover/pooled-switchovers.ts";
 import { type FailoverReport, lostRows, markdown, type Sample, summary } from "./failover/report.ts";
 import { MODES, type Rival, type Tuning } from "./failover/rival.ts";
@@ -92,6 +93,7 @@ but frozen-agent. patroni-default gets only the README's failures, and pg_auto_f
   --mishaps              only transient incidents: write downtime and sessions ended, each set-up synchronous and with its default
                          timeouts, in ${MISHAP_ROUNDS} rounds of one run (100 min); set-ups and --scenarios choose among those above;
                          --json, --continue and --publish then apply to its samples and table only
+  --side-by-side         with --mishaps: all set-ups at the same time (35 min); --json gets a set-up's samples when it ends
   --json FILE            save all samples as JSON, after each run
   --continue             add to the samples in that file, or else to the published ones; with --rounds 0, add nothing
   --publish              rewrite the chart, its data and the tables of docs/benchmarks.md and the README
@@ -123,6 +125,7 @@ const { values: flags, positionals } = parseArgs({
     "dirty-mb": { type: "string" },
     "segment-mb": { type: "string" },
     mishaps: { type: "boolean", default: false },
+    "side-by-side": { type: "boolean", default: false },
     json: { type: "string" },
     continue: { type: "boolean", default: false },
     publish: { type: "boolean", default: false },
@@ -146,6 +149,7 @@ async function main(): Promise<void> {
   const place = `PostgreSQL ${postgresVersion}, ${cpus().length} cores, Linux ${release()}, Bun ${Bun.version}`;
   say(`bench: ${place}`);
   const common = { binDirectory, postgresVersion, clock: systemClock };
+  if (flags["side-by-side"] && !flags.mishaps) throw new Error("--side-by-side needs --mishaps");
   if (flags["only-pooled"]) return comparePooled(common, place);
   if (flags.grown && flags.mishaps) throw new Error("--grown and --mishaps are two runs");
   if (flags.grown) return compareGrown(common, place);
@@ -266,22 +270,35 @@ async function compareMishaps(
   const samples = [...(before?.samples ?? [])];
   const report: MishapsReport = { place, samples };
   const rounds = chosenRounds(MISHAP_ROUNDS);
-  for (let round = 0; round < rounds; round += 1) {
-    for (const contender of contenders) {
-      const isComplete = await measureMishaps({
-        contender,
-        newRival: () => newRival(contender, { ...common, mode: "sync", isStrict: true, parameters: {} }),
-        mishaps,
-        phase: (round + 0.5) / rounds,
-        cleanUps,
-        clock: systemClock,
-        say,
-        keep: (sample) => {
-          samples.push(sample);
-          keep(report);
-        },
-      });
-      if (!isComplete) process.exitCode = 1;
+  const keepSample = (sample: MishapSample): void => {
+    samples.push(sample);
+    keep(report);
+  };
+  if (flags["side-by-side"]) {
+    const logs = flags["keep-logs"] === undefined ? [] : ["--keep-logs", flags["keep-logs"]];
+    const command = [
+      import.meta.path,
+      "--mishaps",
+      `--rounds=${rounds}`,
+      `--scenarios=${flags.scenarios}`,
+      ...logs,
+    ];
+    if (!(await measureSideBySide({ contenders, command, cleanUps, keep: keepSample }))) process.exitCode = 1;
+  } else {
+    for (let round = 0; round < rounds; round += 1) {
+      for (const contender of contenders) {
+        const isComplete = await measureMishaps({
+          contender,
+          newRival: () => newRival(contender, { ...common, mode: "sync", isStrict: true, parameters: {} }),
+          mishaps,
+          phase: (round + 0.5) / rounds,
+          cleanUps,
+          clock: systemClock,
+          say,
+          keep: keepSample,
+        });
+        if (!isComplete) process.exitCode = 1;
+      }
     }
   }
   if (samples.length === 0) throw new Error("nothing was measured");

@@ -6,7 +6,7 @@ import { nameOf } from "./effort.ts";
 import type { Rival, RivalServer } from "./rival.ts";
 import { isBusy, type Scenario } from "./scenario.ts";
 import { Servers } from "./servers.ts";
-import { createLedger, Writers } from "./writers.ts";
+import { createLedger, FAST, Writers } from "./writers.ts";
 
 export interface Arena {
   readonly rival: Rival;
@@ -23,7 +23,7 @@ const PREPARED_MS = 500;
 const WAIT_MS_MAX = 120_000;
 
 /** From nothing to three that stream; the writers are not started. `cleanUps` removes all of it. */
-export async function openArena(rival: Rival, cleanUps: CleanUps, clock: Clock): Promise<Arena> {
+export async function openArena(rival: Rival, cleanUps: CleanUps, clock: Clock, pace = FAST): Promise<Arena> {
   cleanUps.add(() => rival.remove());
   await rival.bringUp();
   const password = randomBytes(18).toString("hex");
@@ -32,7 +32,7 @@ export async function openArena(rival: Rival, cleanUps: CleanUps, clock: Clock):
   await until(clock, `${nameOf(rival)}: three stream (first ${primary.name})`, () =>
     servers.areWhole(rival.mode),
   );
-  const writers = new Writers({ servers: rival.servers, password, clock });
+  const writers = new Writers({ servers: rival.servers, password, clock, pace });
   let isClosed = false;
   const close = async (): Promise<void> => {
     if (isClosed) return;

@@ -14,13 +14,21 @@ import type { RivalServer } from "./rival.ts";
 
 export const WRITER_COUNT = 4;
 export const BENCH_USER = "bench";
-/** Between two rows of one writer: together about 500 rows a second. */
-const PAUSE_MS = 5;
 const PATIENCE_MS = 100;
 export const STALL_MS = 100;
 const ASK_MS_MAX = 1_000;
-const RETRY_MS = 3;
-const RECONNECT_MS = 20;
+
+/** How long a writer sleeps after a row, after a standby's answer, and after a server that did not answer. */
+export interface Pace {
+  readonly pauseMs: number;
+  readonly retryMs: number;
+  readonly reconnectMs: number;
+}
+
+/** The writers together insert about 500 rows a second, and find a new primary within milliseconds. */
+export const FAST: Pace = { pauseMs: 5, retryMs: 3, reconnectMs: 20 };
+/** This pace is exact to a tenth of a second, and leaves the cores to other clusters. */
+export const SLOW: Pace = { pauseMs: 50, retryMs: 50, reconnectMs: 100 };
 
 export type Habit = "watchful" | "ordinary";
 
@@ -53,6 +61,7 @@ export interface WritersOptions {
   readonly servers: readonly RivalServer[];
   readonly password: string;
   readonly clock: Clock;
+  readonly pace: Pace;
 }
 
 export class Writers {
@@ -68,10 +77,7 @@ export class Writers {
 
   constructor(options: WritersOptions) {
     this.#options = options;
-    const { servers, password, clock } = options;
-    this.#connections = this.#latest.map(
-      () => new WriterConnections(servers, password, clock, () => ++this.#connectionsMade),
-    );
+    this.#connections = this.#latest.map(() => new WriterConnections(options, () => ++this.#connectionsMade));
   }
 
   /** Before a failure: each writer has the connections that it should have by this habit. */
@@ -158,7 +164,7 @@ export class Writers {
   }
 
   async #write(writer: number, connections: WriterConnections): Promise<void> {
-    const { clock } = this.#options;
+    const { clock, pace } = this.#options;
     try {
       while (!this.#abort.signal.aborted) {
         const row = this.#nextRow++;
@@ -172,7 +178,7 @@ export class Writers {
           if (end !== "refused") this.#unknown += 1;
           if (end !== "moved") await connections.findPrimary(this.#abort.signal);
         }
-        await clock.sleep(PAUSE_MS);
+        await clock.sleep(pace.pauseMs);
       }
     } finally {
       await connections.close();
@@ -197,15 +203,17 @@ class WriterConnections {
   readonly #servers: readonly RivalServer[];
   readonly #password: string;
   readonly #clock: Clock;
+  readonly #pace: Pace;
   readonly #nextSerial: () => number;
   readonly #connections: Connection[];
   #chosen = 0;
   #habit: Habit = "watchful";
 
-  constructor(servers: readonly RivalServer[], password: string, clock: Clock, nextSerial: () => number) {
+  constructor({ servers, password, clock, pace }: WritersOptions, nextSerial: () => number) {
     this.#servers = servers;
     this.#password = password;
     this.#clock = clock;
+    this.#pace = pace;
     this.#nextSerial = nextSerial;
     this.#connections = servers.map((_, server) => this.#open(server));
   }
@@ -264,7 +272,7 @@ class WriterConnections {
         }
         this.#renew(this.#at(server));
       }
-      await this.#clock.sleep(RECONNECT_MS);
+      await this.#clock.sleep(this.#pace.reconnectMs);
     }
   }
 
@@ -295,7 +303,7 @@ class WriterConnections {
           isFound = true;
           return server;
         }
-        await this.#clock.sleep(answer === "standby" ? RETRY_MS : RECONNECT_MS);
+        await this.#clock.sleep(answer === "standby" ? this.#pace.retryMs : this.#pace.reconnectMs);
       }
       throw new Error("the search is over");
     });

@@ -6,7 +6,7 @@ import type { CleanUps } from "../../clean-ups.ts";
 import { type Arena, openArena, prepareFor, until } from "../arena.ts";
 import type { Rival, RivalServer } from "../rival.ts";
 import { reached } from "../trial.ts";
-import { ask } from "../writers.ts";
+import { ask, SLOW } from "../writers.ts";
 import { ZombieWatch } from "../zombies.ts";
 import type { Contender } from "./contenders.ts";
 import type { Mishap } from "./mishap.ts";
@@ -64,7 +64,7 @@ async function enter({ newRival, cleanUps, clock }: MishapsOptions): Promise<Are
   cleanUps.add(() => rival.hosts.remove());
   for (const [index, { dataDirectory }] of rival.servers.entries())
     rival.hosts.giveDisk(rival.hosts.host(index), dirname(dataDirectory));
-  const arena = await openArena(rival, cleanUps, clock);
+  const arena = await openArena(rival, cleanUps, clock, SLOW);
   arena.writers.start();
   return arena;
 }
