@@ -25,11 +25,11 @@ export async function runClosedLoop(load: Load, call: (client: number) => Promis
   let phase: "warm-up" | "measure" | "end" = "warm-up";
   const loop = async (client: number): Promise<void> => {
     while (phase !== "end") {
-      const isCounted = phase === "measure";
       const fromMs = performance.now();
       await call(client);
       if (phase === "measure") count += 1;
-      if (isCounted) latenciesMs.push(performance.now() - fromMs);
+      // A call that began in the warm-up counts too, or a stall through the whole period would leave no sample.
+      if (phase !== "warm-up") latenciesMs.push(performance.now() - fromMs);
     }
   };
   const loops = Promise.all(Array.from({ length: load.clients }, (_, client) => loop(client)));
