@@ -34,6 +34,7 @@ and, for guacamole only, the cost of many pg_hba.conf rules and many declared ro
   --rules N     number of pg_hba.conf rules (2000)
   --roles N     number of declared roles (10000)
   --only WHAT   'speed' or 'amounts': only that part
+  --keep-logs D keep the logs of guacamole's members in this directory
   --publish     rewrite the tables of docs/benchmarks.md
 
 It needs root, for network namespaces. Patroni and etcd are those on PATH, or else the distribution's, which are unpacked in
@@ -54,6 +55,7 @@ const { values: flags } = parseArgs({
     rules: { type: "string", default: "2000" },
     roles: { type: "string", default: "10000" },
     only: { type: "string", default: "" },
+    "keep-logs": { type: "string" },
     publish: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
   },
@@ -94,7 +96,7 @@ async function main(): Promise<void> {
     tuning: "default",
     binary: resolve(process.env["TESTED_BINARY"] ?? join(ROOT, "dist/guacamole")),
     integer: (min, max) => randomInt(min, max + 1),
-    logsDirectory: null,
+    logsDirectory: flags["keep-logs"] ?? null,
   });
   cleanUps.add(() => ours.remove());
   say("bench: guacamole comes up");
