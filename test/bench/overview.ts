@@ -78,7 +78,7 @@ const FIGURES: readonly Figure[] = [
 
 export interface Overview {
   readonly rows: readonly (readonly string[])[];
-  /** Every build of guacamole that the page's tables name, as `guacamole version` prints it. */
+  /** Every build of guacamole that is named below a table, as `guacamole version` prints it. One that heads a column is only a peer. */
   readonly builds: readonly string[];
 }
 
@@ -94,7 +94,9 @@ export function overviewOf(page: string): Overview {
     const cellIn = (column: string) => findCell(parts.get(part) ?? "", row, column) ?? "not measured";
     return [title, cellIn(ours), peerTitle, cellIn(peer)];
   });
-  const builds = [...parts.values()].flatMap((text) => text.match(/guacamole \d[\d.]+ \([\w-]+\)/g) ?? []);
+  const builds = [...parts.values()].flatMap(
+    (text) => text.replaceAll(/^\|.*/gm, "").match(/guacamole \d[\d.]+ \([\w-]+\)/g) ?? [],
+  );
   return { rows, builds: [...new Set(builds)].toSorted() };
 }
 
