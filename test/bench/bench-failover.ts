@@ -91,9 +91,9 @@ but frozen-agent. patroni-default gets only the README's failures, and pg_auto_f
   --dirty-mb N           with --grown: dirty buffers of each server (${FULL_SIZE.dirtyMb})
   --segment-mb A,B       with --grown: guacamole with each of these WAL segment sizes; --beside keeps its default
   --mishaps              only transient incidents: write downtime and sessions ended, each set-up synchronous and with its default
-                         timeouts, in ${MISHAP_ROUNDS} rounds of one run (100 min); set-ups and --scenarios choose among those above;
+                         timeouts, in ${MISHAP_ROUNDS} rounds of one run (80 min); set-ups and --scenarios choose among those above;
                          --json, --continue and --publish then apply to its samples and table only
-  --side-by-side         with --mishaps: all set-ups at the same time (35 min); --json gets a set-up's samples when it ends
+  --side-by-side         with --mishaps: all set-ups at the same time (30 min); --json gets a set-up's samples when it ends
   --json FILE            save all samples as JSON, after each run
   --continue             add to the samples in that file, or else to the published ones; with --rounds 0, add nothing
   --publish              rewrite the chart, its data and the tables of docs/benchmarks.md and the README
