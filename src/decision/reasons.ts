@@ -64,7 +64,7 @@ export const REASONS = {
     "guacamole does not answer on the primary's host, but PostgreSQL works there: a standby still streams from it.",
   "primary-outlives-lease":
     "The primary's lease has expired, and its PostgreSQL still runs: a standby streams from it, and nothing on its host stops it.",
-  "primary-not-answering": "PostgreSQL does not answer on the primary.",
+  "primary-not-answering": "PostgreSQL or its supervisor does not answer on the primary.",
   "postmaster-frozen": "The primary's postmaster process is suspended, and accepts no connections.",
   "not-taking-connections": "The primary accepts no new connections.",
   "restarting-sick": "PostgreSQL refuses new sessions until it restarts, so it is being restarted.",
