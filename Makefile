@@ -1,6 +1,10 @@
 # Everything here needs node, npm, make and PostgreSQL: Bun is brought by npm into .tools, PostgreSQL is the one found on the
 # machine or, where there is none, one from conda-forge, brought by micromamba. No root, no writable HOME.
 
+ifneq ($(findstring ',$(CURDIR)),)
+$(error Bun cannot load a macro from a path with an apostrophe, such as $(CURDIR). Move the clone to a path without one)
+endif
+
 BUN_VERSION := 1.4.5
 # Relative, as every path that make or a shell reads here: the directory of the clone may have blanks in its name.
 TOOLS := .tools
