@@ -78,7 +78,7 @@ export const memberRoutes = [
     group: "members",
     summary: "List the transactions in a former primary's diverged WAL",
     description:
-      "Before a data directory is rewound, its diverged WAL is kept: the last three times, newest first. None of these transactions was acknowledged, unless an operator accepted a loss.",
+      "Before a data directory is rewound, its diverged WAL is kept: the last three times, newest first. With synchronous replication none of these transactions was acknowledged, unless an operator accepted a loss. After a forced recovery or promotion, the list can include transactions that the primary has too.",
     params: MEMBER_PARAM,
     answers: { 200: t.Array(DivergedWalSchema) },
     async show({ ports, state, params }) {
