@@ -114,7 +114,7 @@ static: setup
 format: setup ## Format the code, sort imports, and apply the linter's safe fixes
 	@$(BIOME) check --write $(BIOME_FLAGS) .
 
-test: static build ## Run the main test suite, which includes real PostgreSQL (about twelve minutes)
+test: static build ## Run the main test suite, which includes real PostgreSQL
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@# No shell in between: make waits until the runner has counted what a signal cut short.
 	@exec $(RUN_TESTS) $(RUNNER_ARGS) --for-release test
