@@ -27,15 +27,21 @@ const SECRET_PATTERNS: readonly RegExp[] = [
   /(passw(?:or)?d\s*=\s*)(?:"(?:[^"\\\n]|\\.)*"?|\\".*|'(?:[^'\\\n]|\\.|'')*'?)/gi,
   SECRET_ASSIGNMENT,
   /\b(https?:\/\/[^\s?"]+\?)[^\s"]+/g,
-  // These patterns mask a hook's output, and everything that an error of a row filter or a subscription
-  // quotes.
+  // These patterns mask the output of hooks and receivers in sentences, which any log line may quote. A log
+  // may still have the sentence of 0.5.0 for a refusal at shutdown.
+  /(the hook \S+ of \S+ (?:ran|failed): ).*/gs,
+  /(do not reach the (?:webhook|on-event hook): ).*/gs,
+  /((?:refuses the switchover|hook refused it|before-switchover refuses): ).*/gs,
+  // These patterns mask everything that an error of a row filter or a subscription quotes.
   /(the row filter of .*?: ).*/gs,
-  /(refuses the switchover: ).*/gs,
   /(PostgreSQL's last error: [^"'«»„“]*)["'«»„“].*/gs,
   /(invalid \w+ value )".*/g,
   // This pattern masks the rows that the errors of subscriptions quote.
   /((?:Key \(.{0,400}?\)=|[Ff]ailing row contains |(?:local|remote) (?:tuple|row) )(?=\()|invalid input (?:syntax|value) for [^:,]{0,200}: (?!\*)).*/gs,
 ];
+/** Matches a log line in the format `text` from the first field that may quote a hook, a receiver or a user. */
+const SENSITIVE_FIELD_AND_REST =
+  /( (?:(?:hook|notify|audit)\.\S+|log\.repeats-ended) .*?\b(?:detail|problem|changes|values)=).*/;
 /** Matches the only part of a hook's or webhook's failure message that is kept. */
 const FAILURE_SUMMARY =
   /\b(?:HTTP|ended with|exit code) \d{1,3}\b|the request failed \(\w+\)|no answer within \d+ s/;
@@ -102,10 +108,10 @@ export function documentWithoutSecrets(
   if (Array.isArray(value))
     return value.map((each) => documentWithoutSecrets(each, knownSecrets, isInsideHook));
   if (!isObject(value)) return value;
-  // The object may be a log line, a warning or an event, including the event of a warning. Each has its kind
-  // in a different field.
-  const { event, code, name, fields } = value;
-  const kind = [event, code, ...(isObject(fields) ? [name, fields["code"]] : [])].join(" ");
+  // The object may be a log line, the summary of a repeated one, a warning or an event, including the event of
+  // a warning. Each has its kind in a different field.
+  const { event, of: repeatedEvent, code, name, fields } = value;
+  const kind = [event, repeatedEvent, code, ...(isObject(fields) ? [name, fields["code"]] : [])].join(" ");
   const isHook = isInsideHook || "hook" in value || "receiver" in value || /\b(?:hook\b|notif)/.test(kind);
   const maskField = (key: string, each: unknown): unknown => {
     if (each === null || each === undefined || each === "") return each;
@@ -133,9 +139,7 @@ export function logWithoutSecrets(log: string, knownSecrets: readonly string[]):
     } catch {
       // The line is in the format `text`, or is the runtime's crash output. The end of a field is not certain
       // there, so the rest of the line is masked after a sensitive field.
-      const truncatedLine = line
-        .replace(/( (?:hook|notify|audit)\.\S+ .*?\b(?:detail|problem|changes|values)=).*/, `$1${MASK}`)
-        .replaceAll("\\n", "\n");
+      const truncatedLine = line.replace(SENSITIVE_FIELD_AND_REST, `$1${MASK}`).replaceAll("\\n", "\n");
       const escapedSecrets = knownSecrets.map((secret) => JSON.stringify(secret).slice(1, -1));
       return textWithoutSecrets(filterEmbeddedServerLog(truncatedLine), [
         ...knownSecrets,

@@ -17,6 +17,7 @@ import {
 import { describeLostMajority } from "../../../../src/api/status/warnings.ts";
 import type { ClusterEvent } from "../../../../src/cluster/command.ts";
 import type { Notification } from "../../../../src/cluster/monitoring/notification.ts";
+import { textWithoutSecrets } from "../../../../src/cluster/monitoring/without-secrets.ts";
 import { CountingClock } from "../../../support/counting-clock.ts";
 import { drive } from "../../../support/drive.ts";
 import { WatchedCluster } from "../../../support/monitoring/watched-cluster.ts";
@@ -126,6 +127,8 @@ test("a host that does not reach the receiver is passed over, and if none does t
   pause("c");
   await cluster.pass(90);
   expect(warnings()).toEqual([recorded("notifications-from-do-not-reach")]);
+  // A support bundle recognizes the receiver's answer by the words before it.
+  expect(textWithoutSecrets(warnings().join(), [])).toEndWith(": ***");
   failing.clear();
   await cluster.pass(40);
   expect([accepted.map(({ details }) => details["reason"]), warnings()]).toEqual([["a", "b", "c"], []]);

@@ -1,9 +1,11 @@
 import { expect, test } from "bun:test";
+import { eventText } from "../../../../src/api/history/describe-event.ts";
 import { filterServerLog } from "../../../../src/cluster/monitoring/server-messages.ts";
 import {
   documentWithoutSecrets,
   logWithoutSecrets,
 } from "../../../../src/cluster/monitoring/without-secrets.ts";
+import { jsonLogLineToText } from "../../../../src/logging/text-line.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
 const AT = "2027-03-01 03:00:00.000 UTC";
@@ -43,6 +45,24 @@ test("a log in the format text loses known secrets and the output of hooks", () 
   expect(logWithoutSecrets(log, ['push "k3y-k3y"'])).toBe(
     'T WARN  hook.failed hook=x detail=***\nT INFO  ran command="***"\n',
   );
+});
+
+const OUTPUT = "+ notify\n+ hunter2";
+const hookEvent = (name: string) =>
+  eventText({ name, atMs: 0, fields: { hook: "on-role-change", member: "m1", detail: OUTPUT } });
+
+test.each([
+  { event: "cluster.event", text: hookEvent("hook.failed") },
+  { event: "cluster.event", text: hookEvent("hook.ran") },
+  { event: "log.repeats-ended", problem: OUTPUT, of: "notify.failed" },
+  { event: "supervisor.end.note", text: wording("hook-before-switchover-refuses", OUTPUT) },
+  { event: "supervisor.end.note", text: `the hook before-switchover refuses: ${OUTPUT}` },
+])("the log line %j loses the hook's output in both formats", (fields) => {
+  const json = JSON.stringify({ level: "warn", time: "T", ...fields });
+  for (const line of [json, jsonLogLineToText(json)]) {
+    expect(logWithoutSecrets(line, [])).toContain(fields.event);
+    expect(logWithoutSecrets(line, [])).not.toContain("hunter2");
+  }
 });
 
 test("the event of a warning loses what a receiver has said", () => {
