@@ -15,8 +15,12 @@ import { CompanyCa } from "../support/identity/company-ca.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 import { regex, verbatim, wording } from "../support/wording/wording.ts";
 
-const PAGES = ["install", "major-upgrade", "backup-and-restore"];
-const BLOCKS = PAGES.flatMap((page) => blocksOf(documentAt(`docs/${page}.md`)));
+const PAGES = [
+  "docs/reference/systemd-and-containers.md",
+  "docs/reference/major-upgrade.md",
+  "docs/reference/archive-and-restore.md",
+];
+const BLOCKS = PAGES.flatMap((page) => blocksOf(documentAt(page)));
 const POOLER_PORT = 6432;
 /** conda-forge's 18 looks for the socket in /tmp. */
 const PSQL = ["psql", "-XAtq", "-h", "/run/postgresql"];
