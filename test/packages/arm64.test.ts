@@ -77,7 +77,8 @@ describeLife(
   (part) => {
     part("it starts its supervisor and PostgreSQL, and the machine learns no new format", async (life) => {
       const m1 = life.cluster.member("m1");
-      await life.form();
+      // Under emulation the answer may come later than the client waits. The status then shows the result.
+      await life.form().catch((error) => expect(error).toMatchObject({ exitCode: 6 }));
       // Under emulation its supervisor may start later than the request would wait.
       await life.seen("it knows its data", ({ members }) => members.every(({ state }) => state === "empty"));
       await life.cluster.initialize();
