@@ -16,6 +16,8 @@ export interface TestRun {
   readonly environment?: Readonly<Record<string, string>>;
   /** The file may have no test for the majors of this run. */
   readonly mayBeEmpty?: true;
+  /** The runner begins it after the others have ended. */
+  readonly needsAllCores?: true;
 }
 
 /** The runner begins them in this order, several at a time. So the longest should come first. */
@@ -328,7 +330,8 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   ansible: filesIn(MANUAL, "ansible"),
   "newest-ansible": using({ GUACAMOLE_TEST_ANSIBLE: "newest" }, filesIn(MANUAL, "ansible")),
   production: filesIn(MANUAL, "production", "three-hosts"),
-  kubernetes: filesIn(PACKAGES, "kubernetes"),
+  // The pods share the weight of one cgroup, while Linux gives that weight to each session of another test. Beside those, a primary starves and is replaced.
+  kubernetes: [{ path: `${PACKAGES}/kubernetes.test.ts`, needsAllCores: true }],
   "helm-checks": filesIn(PACKAGES, "kubernetes-checks"),
   kubelet: filesIn(PACKAGES, "kubelet"),
 

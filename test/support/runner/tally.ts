@@ -49,8 +49,16 @@ export class Tally {
     this.#settings = settings;
   }
 
-  /** Begins the runs in their order, with `jobs` of them under way at once. Only a run that is alone shows its output as it comes. */
+  /** Begins the runs in their order, with `jobs` of them under way at once. Those that need all cores follow, one at a time. */
   async run(runs: Runs, jobs: number): Promise<void> {
+    const sharing = runs.filter(({ needsAllCores }) => !needsAllCores);
+    const alone = runs.filter(({ needsAllCores }) => needsAllCores);
+    await this.#workOff(sharing, jobs);
+    await this.#workOff(alone, 1);
+  }
+
+  /** Only a run that is alone shows its output as it comes. */
+  async #workOff(runs: Runs, jobs: number): Promise<void> {
     const isShown = jobs === 1 || runs.length === 1;
     const waiting = [...runs];
     const work = async (): Promise<void> => {

@@ -138,6 +138,21 @@ test("a job that is free takes the next run, while another one is still under wa
   );
 });
 
+test("a run that needs all cores begins when the others have ended, although a job is free", async () => {
+  const steps: string[] = [];
+  const trial = new Trial({
+    cloneOf: ({ path }) => {
+      steps.push(`begin ${path}`);
+      return { ...ownClone, directory };
+    },
+    onEnded: ({ path }) => steps.push(`end ${path}`),
+  });
+  trial.jobs = 3;
+  const alone = (name: string): TestRun => ({ ...file(name, GOOD), needsAllCores: true });
+  expect(await trial.run(alone("a"), alone("b"), file("c", GOOD))).toBe("3 passed, 0 failed");
+  expect(steps).toEqual(["c", "a", "b"].flatMap((name) => [`begin ${name}.test.ts`, `end ${name}.test.ts`]));
+});
+
 test("a run that leaves with exit code 0 before it is through fails", async () => {
   const run = file("leaves", GOOD, 'test("leaves", () => process.exit(0));', GOOD);
   expect(await new Trial().run(run)).toBe("1 passed, 1 failed");
