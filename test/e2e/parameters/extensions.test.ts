@@ -103,6 +103,9 @@ describeLife(
       const parameters = ["shared_preload_libraries=pg_cron", "cron.database_name=shop"];
       await life.command("config", "set", ...parameters, "--restart");
       await life.command("database", "set", "shop", "--extension", "pg_cron");
+      // The worker fails each second until its database exists. If it started after the job was scheduled, that would be one more run.
+      const worker = "SELECT wait_event_type FROM pg_stat_activity WHERE backend_type = 'pg_cron launcher'";
+      await life.until("pg_cron waits for jobs", async () => (await inShop(life, worker)) === "Extension");
       const primary = await life.primary();
       makeOwned(join(life.cluster.root, "jobs"));
       const job = `COPY (SELECT current_setting('data_directory')) TO PROGRAM 'cat >> ${runsFile(life)}'`;
