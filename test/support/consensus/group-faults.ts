@@ -12,7 +12,11 @@ import type { ConsensusGroup, GroupMember } from "./consensus-group.ts";
 import type { Fault } from "./group-trial.ts";
 
 const PULSES = 3;
-const WRITES_AT_ONCE = 256;
+/**
+ * Bun finishes five TLS handshakes in each turn of its event loop, and closes a connection that has waited for about ten seconds. A busy member would
+ * not get through hundreds.
+ */
+const WRITES_AT_ONCE = 32;
 
 /** Of processes: they are killed, they stand still, they are asked to end. */
 export const PROCESS_FAULTS: readonly Fault[] = [
