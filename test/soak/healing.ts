@@ -114,9 +114,9 @@ export class Healing {
   }
 
   #warningsOf({ warnings }: ClusterDocument): ClusterDocument["warnings"] {
-    const { expectedWarnings, shape } = this.#world;
-    // After a failover between two servers, commits would wait for a standby.
-    const isPair = shape.members === "two-and-witness" && shape.durability === "quorum";
+    const { expectedWarnings, shape, promptServers } = this.#world;
+    // After a failover between two servers, commits would wait for a standby. A delayed standby confirms none.
+    const isPair = promptServers.length === 2 && shape.durability === "quorum";
     // No host is lost for good here, so nobody follows the hint to replace one.
     return warnings
       .filter(({ code }) => !expectedWarnings.has(code) && !(isPair && code === "no-failover"))
