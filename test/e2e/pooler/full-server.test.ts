@@ -10,6 +10,12 @@ import { bringUpPooled, untilPooled } from "../../support/pooler/pooled-life.ts"
 import { nextPort } from "../../support/ports-in-turn.ts";
 import { makeLocales, RUSSIAN, TRANSLATED } from "../../support/postgres/languages.ts";
 
+/**
+ * Half of the server's 100 connections are reserved for superusers, and the test holds as many as the other
+ * half. So the server stays full for poolers while guacamole's own sessions come and go.
+ */
+const HALF_OF_CONNECTIONS = 50;
+
 const refusal =
   NamespaceNetwork.refusal() ??
   whyNoPgBouncer() ??
@@ -35,7 +41,9 @@ describeLife(
   (part) => {
     part("one that gets no connection goes on listening, although the others serve", async (life) => {
       await bringUpPooled(life);
-      await life.command("config", "set", `lc_messages=${RUSSIAN}`);
+      const reserve = `superuser_reserved_connections=${HALF_OF_CONNECTIONS}`;
+      await life.command("config", "set", `lc_messages=${RUSSIAN}`, reserve, "--restart");
+      await untilPooled(life);
       const [primary, m2] = [await life.primary(), life.cluster.member("m2")];
       const place = {
         socketDirectory: primary.socketDirectory,
@@ -44,18 +52,14 @@ describeLife(
         database: "postgres",
       };
       const ofM2 = `usename = 'guacamole_pooler' AND client_addr = '${m2.host.address}'`;
-      const others = `SELECT count(*)::int AS n FROM pg_stat_activity WHERE backend_type = 'client backend' AND (${ofM2}) IS NOT TRUE`;
-      const sessions = [openSession(place, { idleTimeout: 0 })];
-      const ask = async (query: string) => (await sessions.at(-1)?.unsafe(query))?.[0]?.["n"];
+      const open = () => openSession(place, { idleTimeout: 0 });
+      const sessions = Array.from({ length: HALF_OF_CONNECTIONS }, open);
+      const disconnectM2 = `SELECT pg_terminate_backend(pid, 1000) FROM pg_stat_activity WHERE ${ofM2}`;
       const poolers = async () => (await life.now()).members.map(({ pooler }) => pooler);
       try {
+        for (const session of sessions) await session`SELECT`;
         await life.until("its queries fail", async () => {
-          // Of 100 connections, the last three are the superuser's.
-          for (;;) {
-            await ask(`SELECT pg_terminate_backend(pid, 1000) FROM pg_stat_activity WHERE ${ofM2}`);
-            if ((await ask(others)) >= 98) break;
-            sessions.push(openSession(place, { idleTimeout: 0 }));
-          }
+          await sessions[0]?.unsafe(disconnectM2);
           return (await poolers())[1]?.problem?.includes("подключени") === true;
         });
         // Any other failure closes the port within this time.
