@@ -24,6 +24,11 @@ const COMMITS = `$db = new PDO('pgsql:' . $argv[1]); $done = 0;
 /** Fails as a driver does, with any release of PHP, in a transaction that has an id. */
 const FAILS = `$db = new PDO('pgsql:' . $argv[1], options: [PDO::ATTR_ERRMODE => PDO::ERRMODE_SILENT]); $db->beginTransaction();
   $db->exec('SELECT txid_current()'); $db->exec('DEALLOCATE pdo_stmt_00000001'); $db->commit();`;
+/**
+ * Stays in the failed transaction until its input ends. A new role makes the pooler renew its idle server
+ * connections, and a failure on a closed connection gets a warning of its own, which names no role.
+ */
+const FAILS_AND_WAITS = FAILS.replace("$db->commit();", "fgets(STDIN);");
 /** Holds a statement until a line comes, and frees it in a transaction. */
 const HOLDS = `$db = new PDO('pgsql:' . $argv[1]); $held = $db->prepare('SELECT 1'); $held->execute(); echo 'ready'; fgets(STDIN);
   try { $db->beginTransaction(); $db->exec('INSERT INTO t VALUES (0)'); $held = null; $db->commit(); echo 'committed'; }
@@ -82,7 +87,12 @@ describeLife(
       await life.sql(primary, "DEALLOCATE mine");
       await through(life, m2(life), "deallocate oops");
       await through(life, m2(life), `DEALLOCATE ${name}`, { database: `${APP.database}_ro` });
-      await failAs(life, "first");
+      await life.sql(primary, `CREATE ROLE first LOGIN PASSWORD '${APP.password}'`);
+      const failed = php(life, FAILS_AND_WAITS, "first");
+      // This warning shows that the log has been read beyond the statements above.
+      await untilWarned(life, `${wording("describe-deallocate-pooled-client-of-role", "first")} `);
+      await failed.stdin.end();
+      await failed.exited;
       expect((await warnings(life)).split("\n")).toHaveLength(1);
     });
 
