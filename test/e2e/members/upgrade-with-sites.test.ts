@@ -95,6 +95,28 @@ async function unnoticed(site: Site, change: () => Promise<unknown>): Promise<vo
   expect(await load.stop()).toMatchObject({ errors: [], lost: [], connects: load.clientCount });
 }
 
+/**
+ * Switches the first site over while its Raft leader may be of the old release. Releases up to 0.5.0 wait
+ * only one second for the target, and then promote the other standby. Only that result gets a second try.
+ */
+async function switchOverTo(
+  sites: TwoSites,
+  target: LocalMember,
+  command: (...args: string[]) => Promise<string>,
+): Promise<void> {
+  const former = await sites.first.primary();
+  try {
+    await command("switchover", "--to", target.name);
+  } catch (error) {
+    await sites.untilSettled();
+    const { name } = await sites.first.primary();
+    if (name === former.name || name === target.name) throw error;
+    console.warn(`${name} was promoted instead of ${target.name}, so the switchover is repeated: ${error}`);
+    await command("switchover", "--to", target.name);
+  }
+  await sites.untilSettled();
+}
+
 for (const release of releasesFrom(RELEASE_0_4_0))
   describeStory(
     `an upgrade from release ${release.version} with poolers, a backup schedule and a second site`,
@@ -151,10 +173,8 @@ for (const release of releasesFrom(RELEASE_0_4_0))
           await move(sites, second, THIS_BUILD, [await second.memberAs("source")]);
           await unnoticed(first, async () => {
             await move(sites, first, THIS_BUILD, [upgraded]);
-            for (const { name } of [upgraded, primary]) {
-              await old(first, "switchover", "--to", name);
-              await sites.untilSettled();
-            }
+            for (const target of [upgraded, primary])
+              await switchOverTo(sites, target, (...args) => old(first, ...args));
           });
           expect((await first.ask(upgraded, "upgrade", "finish")).stderr).toContain(
             wording("still-runs-old-release"),
@@ -166,8 +186,7 @@ for (const release of releasesFrom(RELEASE_0_4_0))
 
       part("a primary of this build fails over to a member of the old release", async (sites) => {
         const { first } = sites;
-        await first.command("switchover", "--to", upgraded.name);
-        await sites.untilSettled();
+        await switchOverTo(sites, upgraded, (...args) => first.command(...args));
         await first.cluster.killEverything(upgraded);
         await first.untilOfRelease(await first.successorOf(upgraded), nameOf(release));
         await first.cluster.start(upgraded);
