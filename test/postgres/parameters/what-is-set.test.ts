@@ -139,7 +139,10 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const waiting = [1, 2].map((a) =>
         m1.sqlInBackground(`SET track_activities = off; INSERT INTO t VALUES (${a})`),
       );
-      const { waitingCommits } = await m1.probed("primary", (seen) => seen.waitingCommits.length === 2);
+      // PostgreSQL reads a session's transaction id before its wait event, so the first probe that sees a
+      // wait may lack the id.
+      await m1.probed("primary", (seen) => seen.waitingCommits.length === 2);
+      const { waitingCommits } = await m1.probed("primary");
       expect(new Set(waitingCommits).size).toBe(2);
       expect((await m1.probed("primary")).waitingCommits.toSorted()).toEqual(waitingCommits.toSorted());
       await configure(m1, {});
