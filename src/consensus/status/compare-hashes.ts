@@ -40,12 +40,14 @@ export function compareHashes(view: HashView): HashVerdict {
   if (differing.length === 0) return { kind: "equal" };
   const isMajority = (ids: readonly MemberId[]) =>
     voterIds.filter((id) => ids.includes(id)).length * 2 > voterIds.length;
-  // Members may report different indexes. The hashes are chained, so an equal hash at one index shows that
-  // the member has applied the same entries up to there.
-  const agreeingIds = comparableReports
-    .filter((report) => !differing.includes(report))
-    .map(({ memberId }) => memberId);
-  if (isMajority([selfId, ...agreeingIds])) return { kind: "others-differ", minority: differing };
+  // Members may report different indexes. The hashes are chained, so an equal hash confirms this member's
+  // state up to its index. It is no evidence about a later index, at which this member may be the wrong one.
+  const idsAgreeingAt = (index: LogIndex) =>
+    comparableReports
+      .filter((report) => report.index >= index && !differing.includes(report))
+      .map(({ memberId }) => memberId);
+  const minority = differing.filter(({ index }) => isMajority([selfId, ...idsAgreeingAt(index)]));
+  if (minority.length > 0) return { kind: "others-differ", minority };
   for (const { index, hash } of differing) {
     const sameHashReports = differing.filter((other) => other.index === index && other.hash === hash);
     if (isMajority(sameHashReports.map(({ memberId }) => memberId)))

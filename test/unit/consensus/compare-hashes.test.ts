@@ -31,16 +31,24 @@ test("equal if no comparable hash differs; hashes of other indexes do not count"
 });
 
 test("a member that differs from a majority is named, also a learner", () => {
-  expect(compare(3, [at(2, 9, "bad"), at(3, 7, "good")])).toEqual({
+  expect(compare(3, [at(2, 7, "bad"), at(3, 9, "good")])).toEqual({
     kind: "others-differ",
-    minority: [at(2, 9, "bad")],
+    minority: [at(2, 7, "bad")],
   });
   expect(compare(3, [at(2, 9, "good"), at(3, 9, "good"), at(7, 9, "bad")])).toEqual({
     kind: "others-differ",
     minority: [at(7, 9, "bad")],
   });
-  expect(compare(5, [at(2, 9, "bad"), at(3, 9, "worse"), at(4, 9, "good"), at(5, 8, "good")])).toMatchObject({
+  expect(compare(5, [at(2, 9, "bad"), at(3, 9, "worse"), at(4, 9, "good"), at(5, 9, "good")])).toMatchObject({
     minority: [at(2, 9, "bad"), at(3, 9, "worse")],
+  });
+});
+
+test("an equal hash is no evidence about a later index", () => {
+  expect(compare(3, [at(2, 9, "other"), at(3, 8, "good")]).kind).toBe("undecided");
+  expect(compare(5, [at(2, 8, "bad"), at(3, 9, "other"), at(4, 9, "good"), at(5, 8, "good")])).toEqual({
+    kind: "others-differ",
+    minority: [at(2, 8, "bad")],
   });
 });
 

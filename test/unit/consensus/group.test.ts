@@ -234,7 +234,8 @@ describe("a member whose state differs from the majority's", () => {
     expect([...members.fatal.keys()]).toEqual([M3]);
   });
 
-  test("ends itself if it is the leader", async () => {
+  /** Returns a group whose leader, M3, will differ from the others once a command changes the tokens. */
+  async function groupWithAlteredLeader(): Promise<Group> {
     const group = await three();
     const one = group.at(M1);
     expect(await one.propose(tokenCommand("viewer"), WAIT_MS_MAX)).toEqual(APPLIED);
@@ -248,12 +249,36 @@ describe("a member whose state differs from the majority's", () => {
       return back.raft.role === "leader" && back.raft.isReady;
     });
     await publishing(group);
-    expect(await back.propose(tokenCommand("next"), WAIT_MS_MAX)).toEqual(APPLIED);
-    await eventually(() => members.fatal.has(M3));
+    return group;
+  }
+
+  async function expectOnlyM3ToStop(group: Group): Promise<void> {
+    await eventually(() => members.fatal.size > 0);
+    expect([...members.fatal.keys()]).toEqual([M3]);
     expect(members.fatal.get(M3)?.exitCode).toBe(EXIT_DIVERGED);
     const next = await leaderOf(group);
     expect(await next.propose(tokenCommand("after"), WAIT_MS_MAX)).toEqual(APPLIED);
     expect([...members.fatal.keys()]).toEqual([M3]);
+  }
+
+  test("ends itself if it is the leader", async () => {
+    const group = await groupWithAlteredLeader();
+    expect(await group.at(M3).propose(tokenCommand("next"), WAIT_MS_MAX)).toEqual(APPLIED);
+    await expectOnlyM3ToStop(group);
+  });
+
+  test("as the leader, stops no healthy member while the third member is behind", async () => {
+    const group = await groupWithAlteredLeader();
+    const altered = group.at(M3);
+    await until(altered, () => altered.observations.has(M1));
+    await members.stop(M1);
+    expect(await altered.propose(tokenCommand("next"), WAIT_MS_MAX)).toEqual(APPLIED);
+    const isUndecided = (id: MemberId) =>
+      members.journal(id).some((line) => line.startsWith("state.undecided"));
+    await eventually(() => members.fatal.size > 0 || [M2, M3].some(isUndecided));
+    expect([...members.fatal.keys()]).toEqual([]);
+    await members.start(group.setups.get(M1) as MemberSetup);
+    await expectOnlyM3ToStop(group);
   });
 });
 
