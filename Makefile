@@ -119,7 +119,7 @@ test: static build ## Run the main test suite, which includes real PostgreSQL
 	@# No shell in between: make waits until the runner has counted what a signal cut short.
 	@exec $(RUN_TESTS) $(RUNNER_ARGS) --for-release test
 
-test-long: build ## Run the long tests (about three hours on two cores), without the files that have passed on this source: PART=faults (PART=--help lists them), SHARD=2/8, JOBS=4
+test-long: build ## Run the long tests (many hours on two cores), without the files that have passed on this source: PART=faults (PART=--help lists them), SHARD=2/8, JOBS=4
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@exec $(RUN_TESTS) --remember $(addprefix --shard ,$(SHARD)) $(RUNNER_ARGS) $(or $(PART),long)
 
