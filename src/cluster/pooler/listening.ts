@@ -41,6 +41,11 @@ export interface PoolerFailure {
    * pooler's own password or certificate.
    */
   readonly kind: "read-only" | "crowded" | "refused" | "other";
+  /**
+   * When `kind` last changed from `crowded` to another kind, or null if it has not. The grace period restarts
+   * then, because PostgreSQL has several messages for a full server, and each takes time to be recognised.
+   */
+  readonly crowdedUntilMs: number | null;
 }
 
 export interface ListeningView {
@@ -121,8 +126,8 @@ export function decideListening(view: ListeningView): ListeningDecision {
   if (others === "fail") return open("none-better");
   if (check === "none-yet") return unchanged;
   if (others === "wait") return isClosed ? closed(closedFor) : open("none-better");
-  if (!isClosed && !hasGraceExpired(Math.max(check.sinceMs, view.othersFailedAtMs), check.borneMs))
-    return unchanged;
+  const graceSinceMs = Math.max(check.crowdedUntilMs ?? check.sinceMs, view.othersFailedAtMs);
+  if (!isClosed && !hasGraceExpired(graceSinceMs, check.borneMs)) return unchanged;
   // Another pooler would hit the same connection limit, and this pooler still serves with the connections
   // that it has.
   if (!isClosed && check.kind === "crowded") return open("none-better");

@@ -206,15 +206,24 @@ export class PoolerCheck {
       // The factor allows for a timer that fires a little early.
       const hasTimedOut = this.#clock.nowMs() - startedAtMs >= 0.9 * QUERY_DEADLINE_MS;
       const borneMs = Math.max(FAILURE_GRACE_MS, hasTimedOut ? patienceMs + NEXT_CHECK_MARGIN_MS : 0);
-      const kind = [...this.#serverFullPrefixes].some((prefix) => why.includes(prefix))
-        ? "crowded"
-        : failureKindOf(why);
-      if (round === this.#checkGeneration)
-        this.#failure = { why, sinceMs: this.#failure?.sinceMs ?? startedAtMs, borneMs, kind };
+      if (round === this.#checkGeneration) this.#recordFailure(why, startedAtMs, borneMs);
       return null;
     } finally {
       this.#isRunning = false;
     }
+  }
+
+  #recordFailure(why: string, startedAtMs: number, borneMs: number): void {
+    const previous = this.#failure;
+    const isCrowded = [...this.#serverFullPrefixes].some((prefix) => why.includes(prefix));
+    const hasCrowdingEnded = previous?.kind === "crowded" && !isCrowded;
+    this.#failure = {
+      why,
+      sinceMs: previous?.sinceMs ?? startedAtMs,
+      borneMs,
+      kind: isCrowded ? "crowded" : failureKindOf(why),
+      crowdedUntilMs: hasCrowdingEnded ? startedAtMs : (previous?.crowdedUntilMs ?? null),
+    };
   }
 
   /**

@@ -15,6 +15,7 @@ import { makeLocales, RUSSIAN, TRANSLATED } from "../../support/postgres/languag
  * half. So the server stays full for poolers while guacamole's own sessions come and go.
  */
 const HALF_OF_CONNECTIONS = 50;
+const TOO_MANY_CONNECTIONS = "53300";
 
 const refusal =
   NamespaceNetwork.refusal() ??
@@ -56,18 +57,35 @@ describeLife(
       const sessions = Array.from({ length: HALF_OF_CONNECTIONS }, open);
       const disconnectM2 = `SELECT pg_terminate_backend(pid, 1000) FROM pg_stat_activity WHERE ${ofM2}`;
       const poolers = async () => (await life.now()).members.map(({ pooler }) => pooler);
-      try {
-        for (const session of sessions) await session`SELECT`;
-        await life.until("its queries fail", async () => {
-          await sessions[0]?.unsafe(disconnectM2);
-          return (await poolers())[1]?.problem?.includes("подключени") === true;
+      /** Repeats `fill` until m2's pooler fails with `message`, and for as long as its port is watched. */
+      const expectPortToStayOpen = async (message: string, fill: () => Promise<unknown>) => {
+        await life.until(`its queries fail with "${message}"`, async () => {
+          await fill();
+          return (await poolers())[1]?.problem?.includes(message) === true;
         });
         // Any other failure closes the port within this time.
         for (let second = 0; second < 8; second += 1) {
           await Bun.sleep(1_000);
+          await fill();
           expect((await poolers()).map((each) => each?.state)).toEqual(["serving", "failing", "serving"]);
         }
         expect(life.countEvents(m2, "supervisor.pooler.port-closed")).toBe(0);
+      };
+      const fillReserve = async () => {
+        const openUntilRefused = async () => {
+          for (;;) {
+            const session = open();
+            sessions.push(session);
+            await session`SELECT`;
+          }
+        };
+        expect(await openUntilRefused().catch((error) => error.code)).toBe(TOO_MANY_CONNECTIONS);
+      };
+      try {
+        for (const session of sessions) await session`SELECT`;
+        await expectPortToStayOpen("подключени", async () => sessions[0]?.unsafe(disconnectM2));
+        // PostgreSQL has another message once the superusers' connections are taken too.
+        await expectPortToStayOpen("слишком много клиентов", fillReserve);
       } finally {
         await Promise.all(sessions.map((each) => each.end()));
       }

@@ -168,7 +168,12 @@ export class ModelPooler {
 
   #keepPort(settings: PoolerSettings, isAlone: boolean): void {
     const { isPaused } = this;
-    const begun = { sinceMs: this.#world.hostMs(this.#host), borneMs: FAILING_MS, kind: "other" } as const;
+    const begun = {
+      sinceMs: this.#world.hostMs(this.#host),
+      borneMs: FAILING_MS,
+      kind: "other",
+      crowdedUntilMs: null,
+    } as const;
     this.#failure = isPaused || this.#takesWrites(settings.primary) ? null : (this.#failure ?? begun);
     const check = {
       outcome: this.#failure ?? ("passed" as const),

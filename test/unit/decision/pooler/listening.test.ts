@@ -6,7 +6,7 @@ import { areRulesStale } from "../../../../src/cluster/pooler/published-rules.ts
 import { judgeOtherPoolers, type OtherPoolersView } from "../../../../src/decision/pooler/other-poolers.ts";
 import { ALL_LOGINS, ReadOnlyWatch } from "../../../../src/supervisor/pooler/read-only-watch.ts";
 
-const FAILURE = { sinceMs: 0, borneMs: 5_000, kind: "other" } as const;
+const FAILURE = { sinceMs: 0, borneMs: 5_000, kind: "other", crowdedUntilMs: null } as const;
 const FAILED: ListeningView = {
   closedFor: null,
   holdsWriters: false,
@@ -31,6 +31,13 @@ test.each<[string, Partial<ListeningView>, boolean, string]>([
   ["the others wait for a primary", { others: "wait" }, true, "none-better"],
   ["another is the first to recover", { othersFailedAtMs: 5_000 }, true, "borne"],
   ["the server is full", { check: { ...FAILURE, kind: "crowded" } }, true, "none-better"],
+  ["a full server has changed its message", { check: { ...FAILURE, crowdedUntilMs: 1_000 } }, true, "borne"],
+  [
+    "the new message has another cause",
+    { check: { ...FAILURE, crowdedUntilMs: 1_000 }, nowMs: 7_500 },
+    false,
+    "another-serves",
+  ],
   ["it is cut off", { others: "unheard" }, false, "cut-off"],
   ["it is cut off, and serves readers", READ, true, "readers"],
   ["their server has failed too", { ...READ, servedReadersAtMs: 0 }, false, "cut-off"],
