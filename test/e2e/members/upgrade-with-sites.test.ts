@@ -38,9 +38,17 @@ const NEVER = "0 0 29 2 *";
 const installed = new InstalledBinary(testedBinary());
 afterAll(() => installed.remove());
 
+/**
+ * Linux divides the cores among sessions, and each process of PostgreSQL has its own. Six members in the
+ * test's one session would starve, so that their checks time out and healthy primaries are replaced.
+ */
+function inOwnSession(host: MemberHost): MemberHost {
+  return { ...host, enter: [...host.enter, "setsid", "--wait"] };
+}
+
 function makeOldSite(release: Release, hosts: readonly MemberHost[]): LocalCluster {
   installed.replace(releasedBinary(release));
-  const cluster = makeCluster(SIZE, newestPostgres(), hosts, installed.path);
+  const cluster = makeCluster(SIZE, newestPostgres(), hosts.map(inOwnSession), installed.path);
   const key = `backup-dir = "${makeOwned(join(cluster.root, "backups"))}"\n`;
   for (const member of cluster.members) {
     const { configPath } = member;

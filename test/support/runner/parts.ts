@@ -258,7 +258,11 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     ...using(OTHER_RELEASES, filesIn(POSTGRES, "released-supervisor")),
     ...filesIn("test/unit", "store/damage"),
   ],
-  "releases-in-use": e2e("upgrade-with-sites", "upgrade-with-replication"),
+  "releases-in-use": [
+    // Each of its six members has the scheduling weight of a whole test, so other tests would starve beside it.
+    { path: "test/e2e/members/upgrade-with-sites.test.ts", needsAllCores: true },
+    ...e2e("upgrade-with-replication"),
+  ],
   access: e2e(
     ...["break-glass", "declared-roles", "own-certificates", "authority", "certificates"],
     ...["role-certificates", "access", "existing-certificates", "swagger-browser", "fuzzed-api"],
