@@ -117,6 +117,7 @@ export class HealthChecks {
   readonly #deadlockCallbacks: LoginDeadlockCallbacks | null;
   #isChecking = false;
   #wasUp = false;
+  #wasStandby = false;
   #updatedAtMs = Number.POSITIVE_INFINITY;
   #checkStartedAtMs = Number.NEGATIVE_INFINITY;
   #connectionFailingSinceMs: number | null = null;
@@ -219,6 +220,7 @@ export class HealthChecks {
       postgres.kind === "unresponsive" ||
       (isSupervisorUnresponsive && this.#wasUp);
     this.#wasUp = isUp;
+    this.#recordRole(postgres, nowMs);
     this.#postmasterStoppedSinceMs =
       postmasterState === "stopped" ? (this.#postmasterStoppedSinceMs ?? nowMs) : null;
     if (!isUp || instance !== this.#serverInstance) this.#clearResults();
@@ -253,6 +255,17 @@ export class HealthChecks {
         ? {}
         : { admitted: { agoMs: Math.round(nowMs - admission.atMs), replayedLsn: admission.replayedLsn } }),
     };
+  }
+
+  /**
+   * Restarts the timer of failing connections at a promotion, which proves that the postmaster works. A host
+   * is busiest during a failover, and slow logins from that time must not cause a second failover at once.
+   */
+  #recordRole({ kind }: PostgresStatus, nowMs: number): void {
+    if (kind !== "primary" && kind !== "standby") return;
+    const isPromoted = this.#wasStandby && kind === "primary";
+    if (isPromoted && this.#connectionFailingSinceMs !== null) this.#connectionFailingSinceMs = nowMs;
+    this.#wasStandby = kind === "standby";
   }
 
   #isReplayStuck(postgres: PostgresStatus, nowMs: number): boolean {

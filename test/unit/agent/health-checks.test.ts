@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import type { ProbePort } from "../../../src/agent/ports.ts";
 import { HealthChecks } from "../../../src/agent/status/health-checks.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
+import type { PostgresStatus } from "../../../src/cluster/observation.ts";
 import type { CheckResult } from "../../../src/cluster/probed-server.ts";
 import { primary, standby } from "../../support/situation.ts";
 
@@ -105,6 +106,22 @@ test("HealthChecks does not count a pause of its own process as a failure of the
     connectionFailingMs: 0,
     postmasterStoppedMs: 0,
   });
+});
+
+test("HealthChecks counts a new primary's failing logins from its promotion", async () => {
+  const { checks, at, answer } = checked();
+  const failingMsAt = async (timeMs: number, postgres: PostgresStatus) => {
+    at(timeMs);
+    await answer({ connection: "failed", write: "unknown", detail: "no answer in time" });
+    return checks.update(postgres, "running").connectionFailingMs;
+  };
+  const unresponsive = { kind: "unresponsive", detail: "no answer" } as const;
+  checks.update(standby(), "running");
+  expect(await failingMsAt(2_000, standby())).toBe(2_000);
+  expect(await failingMsAt(4_000, unresponsive)).toBe(4_000);
+  expect(await failingMsAt(6_000, PRIMARY)).toBe(0);
+  expect(await failingMsAt(8_000, unresponsive)).toBe(2_000);
+  expect(await failingMsAt(10_000, PRIMARY)).toBe(4_000);
 });
 
 test("HealthChecks forgets failures of a server that has ended", async () => {
