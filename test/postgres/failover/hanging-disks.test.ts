@@ -33,6 +33,11 @@ describe.skipIf(refusal !== null)(`a disk that hangs${refusal === null ? "" : ` 
     });
   }
 
+  /** The supervisor reports the stall until it has answered the looks that were waiting for the disk. */
+  function hasRecovered(): Promise<true> {
+    return until("a look is answered", async () => ((await m1.respond({ kind: "look" })).ok ? true : null));
+  }
+
   /** Runs `meanwhile` while the disk thread waits in a write. */
   async function frozen(meanwhile: () => Promise<unknown>): Promise<void> {
     disk.freeze();
@@ -44,6 +49,7 @@ describe.skipIf(refusal !== null)(`a disk that hangs${refusal === null ? "" : ` 
       disk.thaw();
       await written;
     }
+    await hasRecovered();
   }
 
   async function running(): Promise<void> {
@@ -144,6 +150,7 @@ describe.skipIf(refusal !== null)(`a disk that hangs${refusal === null ? "" : ` 
       uncover();
       await stopped;
     }
+    await hasRecovered();
     await until("it is gone", async () => {
       const answer = await m1.respond({ kind: "look" });
       return answer.ok && answer.look.postmaster === null ? true : null;
