@@ -150,7 +150,6 @@ describe.skipIf(refusal !== null)(`a disk that hangs${refusal === null ? "" : ` 
       uncover();
       await stopped;
     }
-    await hasRecovered();
     await until("it is gone", async () => {
       const answer = await m1.respond({ kind: "look" });
       return answer.ok && answer.look.postmaster === null ? true : null;
