@@ -63,6 +63,8 @@ export class DebianHost {
   readonly #consoleLog: string;
   readonly #cgroup: string;
   readonly #options = [...FURTHER_POSTGRES.values()].map((path) => `--bind-ro=${path}`);
+  /** The `nsenter` of each command that has not ended. */
+  readonly #commands = new Set<Bun.Subprocess>();
   #machine: Bun.Subprocess | null = null;
   #boots = 0;
 
@@ -197,7 +199,15 @@ export class DebianHost {
       "--cgroup",
       "--",
     ];
-    return Bun.spawn([...entry, ...command], { env: ENVIRONMENT, stdin, stdout: "pipe", stderr: "pipe" });
+    const child = Bun.spawn([...entry, ...command], {
+      env: ENVIRONMENT,
+      stdin,
+      stdout: "pipe",
+      stderr: "pipe",
+    });
+    this.#commands.add(child);
+    void child.exited.then(() => this.#commands.delete(child));
+    return child;
   }
 
   /** Runs a command on the host as root. */
@@ -240,6 +250,12 @@ export class DebianHost {
     appendFileSync(this.#consoleLog, `systemctl ${how}\n`);
     // Its answer may be lost: it ends with the host.
     const asked = this.run("systemctl", how);
+    await this.#until("has gone down", async () => {
+      // systemd stops all processes for a moment before it kills them. `nsenter` then stops itself, too, where systemd's SIGCONT cannot
+      // reach it, and the kernel keeps the host until `nsenter` has reaped its command.
+      for (const command of this.#commands) command.kill("SIGCONT");
+      return machine.exitCode !== null || machine.signalCode !== null;
+    });
     const code = await machine.exited;
     await asked;
     this.#machine = null;
