@@ -334,7 +334,7 @@ async function unarchived(life: ClusterLife, member: LocalMember): Promise<reado
 /** All that was written by now is in the archive. */
 async function untilArchived(life: ClusterLife): Promise<void> {
   const primary = await life.primary();
-  const last = await life.sql(primary, "select pg_walfile_name(pg_switch_wal())");
+  const last = await life.sql(primary, "select pg_walfile_name(pg_switch_wal() - 1)");
   await life.until(`${last} is archived, and nothing waits`, async () => {
     // What refuses a file is not settled before others are taken.
     await life.sql(primary, "select pg_logical_emit_message(false, '', ''), pg_switch_wal()");

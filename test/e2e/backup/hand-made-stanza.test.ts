@@ -42,7 +42,7 @@ describeLife(
       await moveMembers(life, installed, null, cluster.members);
       const archiveOne = async () => {
         await life.sql(member, "create table t (); drop table t");
-        const wal = await life.sql(member, "select pg_walfile_name(pg_switch_wal())");
+        const wal = await life.sql(member, "select pg_walfile_name(pg_switch_wal() - 1)");
         await life.until(`${wal} is archived`, async () =>
           readdirSync(repository, { recursive: true }).join().includes(wal),
         );

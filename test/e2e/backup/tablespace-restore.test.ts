@@ -77,7 +77,7 @@ async function passPoint(life: ClusterLife, name: string): Promise<string> {
   const primary = await life.primary();
   const rows = await life.sql(primary, ROWS);
   await onPrimary(life, `select pg_create_restore_point('${name}')`, "update account set n = n * 2");
-  const wal = await life.sql(primary, "select pg_walfile_name(pg_switch_wal())");
+  const wal = await life.sql(primary, "select pg_walfile_name(pg_switch_wal() - 1)");
   await life.until(`${wal} is archived`, async () => {
     return (await life.sql(primary, `select last_archived_wal >= '${wal}' from pg_stat_archiver`)) === "t";
   });

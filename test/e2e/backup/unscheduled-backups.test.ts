@@ -77,7 +77,7 @@ for (const tool of BACKUP_TOOLS)
         for (const command of ["true", working]) {
           await life.command("config", "set", `archive_command=${command}`);
           await life.sql(primary, "select pg_logical_emit_message(true, 'test', '')");
-          const file = await life.sql(primary, "select pg_walfile_name(pg_switch_wal())");
+          const file = await life.sql(primary, "select pg_walfile_name(pg_switch_wal() - 1)");
           const isArchived = `select last_archived_wal >= '${file}' from pg_stat_archiver`;
           await life.until(
             `${file} counts as archived`,

@@ -63,7 +63,7 @@ function makeOldCluster(release: Release): LocalCluster {
 }
 
 async function untilArchived(life: ClusterLife): Promise<void> {
-  const switched = "SELECT pg_walfile_name(pg_switch_wal())";
+  const switched = "SELECT pg_walfile_name(pg_switch_wal() - 1)";
   const file = await life.sql(await life.primary(), switched);
   await life.until(`${file} is archived`, async () => existsSync(join(life.cluster.root, "archive", file)));
 }

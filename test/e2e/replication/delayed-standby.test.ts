@@ -78,7 +78,7 @@ describeLife(
         primary,
         `set synchronous_commit = local;
          insert into load select generate_series(1, 500000);
-         select pg_walfile_name(pg_switch_wal())`,
+         select pg_walfile_name(pg_switch_wal() - 1)`,
       );
       const wal = file.split("\n").at(-1) ?? "";
       await life.until("it is archived", async () => existsSync(join(life.cluster.root, "archive", wal)));
@@ -111,7 +111,7 @@ describeLife(
       await life.cluster.killMemberProcess(late);
       expect((await life.ask(former, "switchover")).stderr).not.toContain("error");
       const primary = await life.successorOf(former);
-      const wal = await life.sql(primary, "select pg_walfile_name(pg_switch_wal())");
+      const wal = await life.sql(primary, "select pg_walfile_name(pg_switch_wal() - 1)");
       await life.cluster.start(late);
       const known = `select count(*) from pg_ls_waldir() where name = '${wal.slice(0, 8)}.history'`;
       await life.until("it knows the timeline", async () => (await life.sql(late, known)) === "1");

@@ -24,7 +24,8 @@ async function untilSlotsOnEach(site: Site, count: number): Promise<void> {
 
 async function writeAndArchive(site: Site, value: string): Promise<void> {
   await write(site, `insert into t values ('${value}')`);
-  const wal = await write(site, "select pg_walfile_name(pg_switch_wal())");
+  // A backup may have just ended the segment. Then the switch returns the start of an empty one, which is not archived.
+  const wal = await write(site, "select pg_walfile_name(pg_switch_wal() - 1)");
   await site.until(`${wal} is archived`, async () => existsSync(join(archiveOf(site), wal)));
 }
 

@@ -149,7 +149,7 @@ describeStory(
       expect(await sites.untilSettled()).toBe(second);
       const primary = await second.primary();
       await second.sql(primary, "create table t ()");
-      const wal = await second.sql(primary, "select pg_walfile_name(pg_switch_wal())");
+      const wal = await second.sql(primary, "select pg_walfile_name(pg_switch_wal() - 1)");
       await second.until(`${wal} is archived`, async () => filesOf(second).join().includes(wal));
       await untilBothSay(sites, "ready", "");
       expect(filesOf(second).filter((name) => /trial(?!.*tmp$)/.test(name))).toHaveLength(2);

@@ -65,7 +65,7 @@ describeStory("a major upgrade of two sites", sitesOf(2), (part) => {
     await first.command("site", "handover", "--yes");
     await write(second, "insert into t values ('d')");
     await untilEachHas(first, NEWEST.major, "a,b,c,d");
-    const wal = await second.sql(await second.primary(), "select pg_walfile_name(pg_switch_wal())");
+    const wal = await second.sql(await second.primary(), "select pg_walfile_name(pg_switch_wal() - 1)");
     await second.until("the new major has an archive of its own", async () =>
       existsSync(join(archiveOf(second), `major-${NEWEST.major}`, wal)),
     );

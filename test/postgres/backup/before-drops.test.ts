@@ -53,7 +53,7 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
 
   async function archive(): Promise<void> {
     m1.sql(WRITE);
-    const wal = m1.sql("SELECT pg_walfile_name(pg_switch_wal())");
+    const wal = m1.sql("SELECT pg_walfile_name(pg_switch_wal() - 1)");
     await until("it is archived", async () => existsSync(join(place("archive"), wal)) || null);
   }
 

@@ -26,7 +26,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       await m2.isStreaming();
 
       const write = () => Number(m1.sql("SELECT pg_logical_emit_message(true, 'test', '') - '0/0'")) as Lsn;
-      const endSegment = () => m1.sql("SELECT pg_walfile_name(pg_switch_wal())");
+      const endSegment = () => m1.sql("SELECT pg_walfile_name(pg_switch_wal() - 1)");
       write();
       const before = endSegment();
       const parted = write();

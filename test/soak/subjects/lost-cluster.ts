@@ -35,7 +35,7 @@ async function archiveAll(world: World): Promise<number> {
   return world.until("the archive takes the primary's WAL", async () => {
     const [atMs, by] = [Date.now(), await world.primary()];
     if (closed?.by !== by) {
-      const wal = await by.ask("select pg_walfile_name(pg_switch_wal())");
+      const wal = await by.ask("select pg_walfile_name(pg_switch_wal() - 1)");
       if (wal === null) return `${by.name} does not answer`;
       closed = { atMs, by, wal };
     }

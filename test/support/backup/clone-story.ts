@@ -73,7 +73,7 @@ export async function writeWal(life: ClusterLife, files: number): Promise<readon
   const names: string[] = [];
   while (names.length < files) {
     await onPrimary(life, "insert into account select n + 1 from account limit 100");
-    names.push(await life.sql(primary, "select pg_walfile_name(pg_switch_wal())"));
+    names.push(await life.sql(primary, "select pg_walfile_name(pg_switch_wal() - 1)"));
   }
   await life.until("the WAL is archived, and all standbys have it", async () => {
     const isDone = `select last_archived_wal >= '${names.at(-1)}' and (select bool_and(pg_walfile_name(flush_lsn) > '${names.at(-1)}') from pg_stat_replication) from pg_stat_archiver`;

@@ -30,7 +30,7 @@ export function rename(member: LocalMember, name: string): void {
 export async function writeArchived(life: ClusterLife): Promise<string> {
   const primary = await life.primary();
   expect(await life.sql(primary, "insert into ledger select count(*) + 1 from ledger")).toBe("");
-  const wal = await life.sql(primary, "select pg_walfile_name(pg_switch_wal())");
+  const wal = await life.sql(primary, "select pg_walfile_name(pg_switch_wal() - 1)");
   const done = `select count(*) from pg_ls_archive_statusdir() where name like '%.ready' and name <= '${wal}.ready'`;
   await life.until(`the archive has ${wal}`, async () => (await life.sql(primary, done)) === "0");
   return wal;
