@@ -536,9 +536,11 @@ export function needsSeaweedFs({ path }: TestRun): boolean {
 /** Whether a run includes the tests of the Helm chart. */
 export function needsKubernetes({ path }: TestRun): boolean {
   const own = path.replace(/^\.\//, "");
-  return [`${PACKAGES}/kubernetes.test.ts`, "test/unit/packaging/chart.test.ts"].some((each) =>
-    each.startsWith(own),
-  );
+  const tests = [
+    ...filesIn(PACKAGES, "kubernetes", "kubernetes-checks"),
+    ...filesIn("test/unit", "packaging/chart"),
+  ];
+  return pathsOf(tests).some((each) => each.startsWith(own));
 }
 
 export function startsServers({ path }: TestRun): boolean {
