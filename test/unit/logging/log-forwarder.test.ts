@@ -105,7 +105,12 @@ test("a copy that cannot be removed does not stop the rotation of other logs", a
 });
 
 test("at the end a flood yields to the last lines, and each line is shown or counted", async () => {
-  const forwarder = start();
+  // Only forwarding takes time on this clock, so the limits of a shutdown do not depend on the machine. The whole flood would take 8 s.
+  const forwarder = new LogForwarder(paths, { TMPDIR: root }, log, {
+    ...realClock,
+    nowMs: () => lines.length / 50,
+    sleep: (ms) => (ms > 1_000 ? new Promise(() => undefined) : realClock.sleep(ms)),
+  });
   write("first\n");
   await untilShown("first");
   write(`${"a message\n\tof two lines\n".repeat(400_000)}last\n`);
