@@ -1,5 +1,11 @@
 /** The kinds of clusters that are drawn. */
-import { RELEASE_0_3_0, RELEASE_0_4_0, RELEASE_0_5_0, type Release } from "../support/releases/releases.ts";
+import {
+  RELEASE_0_3_0,
+  RELEASE_0_4_0,
+  RELEASE_0_5_0,
+  RELEASE_0_6_0,
+  type Release,
+} from "../support/releases/releases.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
 import type { Chosen } from "./subject.ts";
 
@@ -9,7 +15,18 @@ export const SHAPES = {
   durability: ["quorum", "quorum", "degrade", "async"],
   members: ["three", "three", "four", "two-and-witness"],
   /** `from-…`: formed by that release; the first round replaces it. */
-  origin: ["init", "init", "adopted", "init", "init", "adopted", "from-0.3.0", "from-0.4.0", "from-0.5.0"],
+  origin: [
+    "init",
+    "init",
+    "adopted",
+    "init",
+    "init",
+    "adopted",
+    "from-0.3.0",
+    "from-0.4.0",
+    "from-0.5.0",
+    "from-0.6.0",
+  ],
   /** `yes`: into a directory, with backups of `pg_basebackup`. */
   archive: ["yes", "yes", "yes", "pgbackrest", "pgbackrest", "no"],
   logical: ["yes", "yes", "no"],
@@ -47,7 +64,12 @@ const ALL_FEATURES = {
 const ALL_FEATURES_PERCENT = 45;
 
 /** The releases that the soak can play. */
-export const FORMER_RELEASES: readonly Release[] = [RELEASE_0_3_0, RELEASE_0_4_0, RELEASE_0_5_0];
+export const FORMER_RELEASES: readonly Release[] = [
+  RELEASE_0_3_0,
+  RELEASE_0_4_0,
+  RELEASE_0_5_0,
+  RELEASE_0_6_0,
+];
 
 /** The release that forms such a cluster. Null: this build does. */
 export function formerRelease({ origin }: Pick<Shape, "origin">): Release | null {

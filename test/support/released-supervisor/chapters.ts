@@ -27,12 +27,12 @@ const ACCESS = { revision: 1, hba: ["host all app 127.0.0.1/32 scram-sha-256"], 
 const ENDLESS = { kind: "command", value: "sleep 3600" };
 
 /** For work that may fail instead: then there is no reason to wait on. */
-const reaches = (work: string, phase: string) => (response: unknown) => {
+export const reaches = (work: string, phase: string) => (response: unknown) => {
   if (at(response, `${work}.phase`) === "failed") throw new Error(JSON.stringify(at(response, work)));
   return at(response, `${work}.phase`) === phase;
 };
 
-const has = (path: string, value: unknown) => (response: unknown) => at(response, path) === value;
+export const has = (path: string, value: unknown) => (response: unknown) => at(response, path) === value;
 
 /** The newest backup, and how it is restored. */
 interface Backup {
@@ -136,7 +136,7 @@ async function aboutPooler(talk: Conversation, m1: SpokenHost): Promise<void> {
   await m1.ask({ kind: "end-pooler" });
 }
 
-const toolOf = (talk: Conversation, { home }: SpokenHost) => ({
+export const toolOf = (talk: Conversation, { home }: SpokenHost) => ({
   kind: "pg_basebackup",
   directory: join(home, "backups"),
   walDirectory: talk.archive,

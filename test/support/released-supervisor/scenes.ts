@@ -75,10 +75,12 @@ export async function meaningOf(scene: Scene, home: string, programs: Programs):
   const host = await new SpokenHost(home, programs).start();
   try {
     for (const request of scene.first) await host.ask(request);
-    const hasEnded = (response: unknown) =>
-      /^(?:undefined|succeeded|failed)$/.test(`${at(response, "rehearsal.phase")}`);
+    const hasEnded = (work: string) => (response: unknown) =>
+      /^(?:undefined|succeeded|failed)$/.test(`${at(response, `${work}.phase`)}`);
     const tool = { kind: "pg_basebackup", directory: join(home, "backups"), walDirectory: null };
-    const answers = [await host.askUntil({ kind: "describe-rehearsal" }, hasEnded)];
+    const answers = [await host.askUntil({ kind: "describe-rehearsal" }, hasEnded("rehearsal"))];
+    if ("data.guacamole/copy.json" in files)
+      answers.push(await host.askUntil({ kind: "describe-look-back" }, hasEnded("report")));
     for (const kind of ["describe-restore", "list-unarchived-wal", "list-forks", "list-inherited-wal"])
       answers.push(await host.ask({ kind }));
     if ("backups" in files) answers.push(await host.ask({ kind: "list-backups", tool }));

@@ -78,15 +78,15 @@ function withoutM4(): readonly Change[] {
   ];
 }
 
-function specAt(number: number, spec: ClusterSpec): ChangeOf<"change-spec"> {
+export function specAt(number: number, spec: ClusterSpec): ChangeOf<"change-spec"> {
   return { kind: "change-spec", generation: generation(number), spec };
 }
 
-function declaredAt(number: number, changes: ChangeOf<"declare">["changes"]): Change {
+export function declaredAt(number: number, changes: ChangeOf<"declare">["changes"]): Change {
   return { kind: "declare", generation: generation(number), changes };
 }
 
-function ended(operationId: string, status: "succeeded" | "failed"): ChangeOf<"finish-operation"> {
+export function ended(operationId: string, status: "succeeded" | "failed"): ChangeOf<"finish-operation"> {
   return { kind: "finish-operation", operationId, status, message: "it is over" };
 }
 
@@ -247,7 +247,7 @@ function jobCausesLife(): Life {
 }
 
 /** @param number of the survivor, which also makes the new cluster's id and epoch. */
-function recovered(number: number, more: Partial<ChangeOf<"recover-group">>): Change {
+export function recovered(number: number, more: Partial<ChangeOf<"recover-group">>): Change {
   const clusterId = `5555555${number}-5555-4555-8555-555555555555` as ClusterId;
   const recovery = { clusterId, memberId: id(number), makePrimary: true, epoch: epoch(number * 5_000) };
   return { kind: "recover-group", ...recovery, former: {}, ...more };

@@ -3,6 +3,7 @@ import type { Life } from "../first-release/life.ts";
 import { livesOfFirstRelease } from "../first-release/lives.ts";
 import { livesOfLevel5, livesOfLevel6 } from "./later-lives.ts";
 import { livesOfLevel7 } from "./level-7-lives.ts";
+import { livesOfLevel8 } from "./level-8-lives.ts";
 
 /** The name of a life is also the path of its recorded log. */
 function inFolder(folder: string, lives: Readonly<Record<string, Life>>): Readonly<Record<string, Life>> {
@@ -16,5 +17,6 @@ export function livesUpTo(level: number): Readonly<Record<string, Life>> {
     ...livesOfLevel5(),
     ...(level >= 6 ? livesOfLevel6() : {}),
     ...(level >= 7 ? inFolder("level-7", livesOfLevel7()) : {}),
+    ...(level >= 8 ? inFolder("level-8", livesOfLevel8()) : {}),
   };
 }

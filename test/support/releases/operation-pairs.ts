@@ -14,6 +14,9 @@ function coursesAt(featureLevel: number): Courses {
       ([name, begin]) => [name, { begin, phases: LATER_PHASES[name] }] as const,
     ),
     ...(featureLevel >= 7 ? Object.entries({ start, rollback, handover, promotion }) : []),
+    ...(featureLevel >= 8 ? (["restore-find", "restore-open"] as const) : []).map(
+      (name) => [name, COURSES[name]] as const,
+    ),
   ];
 }
 

@@ -12,9 +12,16 @@ export const FIRST_RELEASE: Release = { version: "0.2.0", commit: "e14cd68ab0ea"
 export const RELEASE_0_3_0: Release = { version: "0.3.0", commit: "3d2c3ade7022", featureLevel: 5 };
 export const RELEASE_0_4_0: Release = { version: "0.4.0", commit: "682cb6bd6f37", featureLevel: 6 };
 export const RELEASE_0_5_0: Release = { version: "0.5.0", commit: "eea61d36ce0c", featureLevel: 7 };
+export const RELEASE_0_6_0: Release = { version: "0.6.0", commit: "abdfb402e418", featureLevel: 8 };
 
 /** The oldest first. */
-export const RELEASES: readonly Release[] = [FIRST_RELEASE, RELEASE_0_3_0, RELEASE_0_4_0, RELEASE_0_5_0];
+export const RELEASES: readonly Release[] = [
+  FIRST_RELEASE,
+  RELEASE_0_3_0,
+  RELEASE_0_4_0,
+  RELEASE_0_5_0,
+  RELEASE_0_6_0,
+];
 
 export const LAST_RELEASE = defined(RELEASES.at(-1), "there are releases");
 

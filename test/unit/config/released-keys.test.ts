@@ -7,7 +7,7 @@ import { RELEASES, type Release, whyNoHistory } from "../../support/releases/rel
 /** Read as text, because not every release exports its list. */
 function keysOf(release: Release): Readonly<Record<string, string>> {
   const code = releasedText(release, "src/*config*.ts");
-  const list = /const KEYS: Readonly<Record<string, Kind>> = \{\n(.*?)^\};/ms.exec(code)?.[1] ?? "";
+  const list = /const KEYS: Readonly<Record<string, \w+>> = \{\n(.*?)^\};/ms.exec(code)?.[1] ?? "";
   const keys = [...list.matchAll(/^ {2}"?([a-z.-]+)"?: "(\w+)",$/gm)];
   return Object.fromEntries(keys.map(([, key, kind]) => [key, kind]));
 }

@@ -49,7 +49,7 @@ export type MemberSetup = Omit<ConsensusOptions, "clock" | "log" | "onFatal">;
 /** What a release's members are made of. */
 export interface Code {
   readonly startConsensus: typeof startConsensus;
-  readonly formStore: typeof createStoreForNewCluster;
+  readonly createStoreForNewCluster: typeof createStoreForNewCluster;
   readonly joinStore: typeof joinStore;
   readonly bootstrapEntries: typeof bootstrapEntries;
   readonly encodeCommand: typeof encodeCommand;
@@ -58,7 +58,7 @@ export interface Code {
 
 export const THIS_RELEASE: Code = {
   startConsensus,
-  formStore: createStoreForNewCluster,
+  createStoreForNewCluster,
   joinStore,
   bootstrapEntries,
   encodeCommand,
@@ -104,7 +104,7 @@ export class Members {
     const setup = await this.#setup(M1);
     const form = formCommand(await this.#authority, advertise ?? setup.listen);
     const { apply: rules, bootstrapEntries: entriesOf, encodeCommand: encode } = this.#code;
-    this.#code.formStore({
+    this.#code.createStoreForNewCluster({
       databasePath: setup.databasePath,
       clusterId: CLUSTER,
       memberId: M1,

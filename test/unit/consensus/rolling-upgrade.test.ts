@@ -33,6 +33,13 @@ const modulesOf = (release: Release): readonly string[] => [
 ];
 let members: Members;
 
+/** Releases before 0.6.0 call the function that creates a store `formStore`. */
+async function codeOf(release: Release): Promise<Code> {
+  type Released = Code & { readonly formStore?: Code["createStoreForNewCluster"] };
+  const code = await loadRelease<Released>(release, join(root, release.version), modulesOf(release));
+  return { ...code, createStoreForNewCluster: code.formStore ?? code.createStoreForNewCluster };
+}
+
 afterEach(() => members?.close());
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
@@ -85,7 +92,7 @@ for (const release of RELEASES)
   test.skipIf(whyNoHistory(release) !== null)(
     `members of release ${release.version} and of this one agree in every mixture`,
     async () => {
-      const released = await loadRelease<Code>(release, join(root, release.version), modulesOf(release));
+      const released = await codeOf(release);
       members = new Members(SHORT_LOG, released);
       count = 0;
       await members.three();

@@ -20,6 +20,7 @@ import { livesOfFirstRelease } from "../../support/first-release/lives.ts";
 import { Witness } from "../../support/first-release/recorded-log.ts";
 import { livesOfLevel5, livesOfLevel6, requestsAt } from "../../support/releases/later-lives.ts";
 import { livesOfLevel7, stepToLevel7 } from "../../support/releases/level-7-lives.ts";
+import { livesOfLevel8 } from "../../support/releases/level-8-lives.ts";
 import { command, inMemory, joinIn, openStore } from "./sample.ts";
 
 const LEVEL = 5;
@@ -143,12 +144,9 @@ describe("from feature level 5 on", () => {
     const all = [
       ...lives.map(([, commands]) => commands),
       [command("a", formed(4)), command("b", RAISE)],
-      [
-        command("a", formed(8)),
-        command("b", { kind: "note-drops", targets: {}, dropped: { names: "etl", unnamed: 0 } }),
-      ],
       ...Object.values({ ...livesOfLevel5(), ...livesOfLevel6() }).map((life) => commandsOf(life)),
       ...[...Object.values(livesOfLevel7()), stepToLevel7()].map((life) => commandsOf(life, 6)),
+      ...Object.values(livesOfLevel8()).map((life) => commandsOf(life, 7)),
     ].map(agreedIn);
     const events = all.flatMap((agreed) => agreed.events).filter(({ audit }) => audit === undefined);
     const codes = new Set(all.flatMap(({ lines }) => lines.map(({ code }) => code)));

@@ -110,7 +110,7 @@ const NOT_STORED: Readonly<Record<string, readonly string[]>> = {
   ],
   "the rules only compare or count them": [
     "cluster/backup/drill.ts",
-    "cluster/major/former-archives.ts",
+    "cluster/major-upgrade/former-archives.ts",
     "cluster/replication/leftover-slots.ts",
   ],
 };

@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
-import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
+import type { Epoch } from "../../../src/base/ids.ts";
 import type { Result } from "../../../src/base/result.ts";
 import { PROBE_UPSTREAM_MS_MAX } from "../../../src/postgres/replication/probe-upstream.ts";
 import { ask } from "../../../src/supervisor/socket/ask.ts";
@@ -20,20 +20,19 @@ import { patientClock } from "../../support/postgres/postgres-clock.ts";
 import { readRecording } from "../../support/released-supervisor/recording.ts";
 import { RECORDED_RELEASES } from "../../support/releases/fixtures.ts";
 import { loadRelease } from "../../support/releases/released-source.ts";
-import { LAST_RELEASE, RELEASES, type Release, whyNoHistory } from "../../support/releases/releases.ts";
+import {
+  LAST_RELEASE,
+  RELEASE_0_4_0,
+  RELEASES,
+  type Release,
+  whyNoHistory,
+} from "../../support/releases/releases.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 type Parse = (line: string) => Result<Envelope, MalformedRequest>;
 
 const KINDS = Object.keys(MESSAGES);
 const HANG_UP = { kind: "hang-up", what: "receiver" } as const;
-/** No release knows this kind. */
-const UNRELEASED = {
-  kind: "write-history",
-  epoch: 2 as Epoch,
-  timeline: 3 as TimelineId,
-  ancestors: [],
-} as const;
 const FIRST_LOOK = { kind: "look", isPatient: true, wantsKinds: true } as const;
 
 function requestsOf(release: Release): readonly SupervisorRequest[] {
@@ -46,38 +45,9 @@ function requestsOf(release: Release): readonly SupervisorRequest[] {
 /** A new kind of message needs a request here. */
 const SAMPLES: readonly SupervisorRequest[] = [
   ...requestsOf(LAST_RELEASE),
-  UNRELEASED,
   { kind: "end-host", begin: { withinMs: 180_000, drainMs: 60_000, isFinal: true } },
   { kind: "follow-end", word: { step: "handing-over", awaited: "the switchover" } },
   { kind: "hand-over", dropsWatchdog: true },
-  { kind: "disconnect-clients", pids: [7, 8] },
-  { kind: "trim-wal", beforeLsn: null, mostBytes: 1_024 },
-  { kind: "end-stalled-logins" },
-  {
-    kind: "begin-look-back",
-    operationId: "o",
-    search: {
-      ...{ restoreCommand: "false", history: { timeline: 1 as TimelineId, ancestors: [] } },
-      ...{ oldestWal: null, sinceMs: 1, untilMs: 2, minRows: 3 },
-    },
-  },
-  {
-    kind: "begin-look-back",
-    operationId: "o",
-    copy: {
-      ...{
-        target: { kind: "lsn", value: "0/1" },
-        source: { kind: "directory", value: "/b" },
-        restoreCommand: "false",
-      },
-      ...{ bytes: 1, forMs: 2, database: "shop", table: "items", addresses: ["m1:5432"] },
-    },
-    place: { directory: "/spare", member: "m2" },
-  },
-  { kind: "describe-look-back" },
-  { kind: "close-look-back" },
-  { kind: "find-cached", parts: [{ path: "global/1262_vm", offset: 0, blockBytes: 8_192 }] },
-  { kind: "read-blocks", path: "pg_tblspc/9/PG_18_1/5/16384.1", runs: [{ offset: 0, bytes: 8_192 }] },
 ];
 
 describe("the declarations", () => {
@@ -174,7 +144,13 @@ describe("a member's client", () => {
         const { client } = await connect(released.parseEnvelope, {});
         for (const request of [FIRST_LOOK, ...(isRecorded ? requestsOf(release) : [])])
           expect({ request, ...(await client.request(request)) }).toMatchObject({ request, ok: true });
-        expect(await client.request(UNRELEASED)).toMatchObject({ ok: false, code: "unsupported" });
+        // A release without a recording knows no kind that the first recorded one lacks.
+        const known = new Set(requestsOf(isRecorded ? release : RELEASE_0_4_0).map(({ kind }) => kind));
+        for (const request of SAMPLES.filter(({ kind }) => !known.has(kind)))
+          expect({ request, ...(await client.request(request)) }).toMatchObject({
+            request,
+            code: "unsupported",
+          });
       },
     );
 

@@ -35,7 +35,7 @@ function namesOf(release: Release): readonly string[] {
     ];
   const declared = ["supervisor/socket/messages", "cluster/machine-request"].flatMap((file) => [
     ...namesIn(file, /^ {2}"?([a-z-]+)"?: message\(/gm),
-    ...namesIn(file, /(?:trusted<\{\s+|; )readonly (\w+)\??:/g),
+    ...namesIn(file, /(?:(?:trusted|parseUnchecked)<\{\s+|; )readonly (\w+)\??:/g),
   ]);
   return [...declared, ...ofEvents];
 }
