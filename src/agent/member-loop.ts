@@ -375,7 +375,9 @@ export class MemberLoop {
     const startedAtMs = this.#options.clock.nowMs();
     const watch: WatchPrimary = (probedPrimary) => this.#watchPrimary(probedPrimary);
     const primaryWal = this.#primaryWal();
-    const wantsWal = primaryWal !== null && this.streaming.isWalCheckDue(this.#options.clock.nowMs());
+    // Refusals lead to a clone, so they count only together with a check of which WAL the archive could supply.
+    const wasRefused = this.streaming.isRefused(startedAtMs);
+    const wantsWal = primaryWal !== null && (wasRefused || this.streaming.isWalCheckDue(startedAtMs));
     const readOptions = {
       wantsWal,
       isAtRest: this.#idleWatch.isAtRest(startedAtMs),
@@ -435,7 +437,7 @@ export class MemberLoop {
           ? null
           : { untilLsn: status.walUntilLsn, ...primaryWal },
       timelineMark: status.timelineMark ?? null,
-      isRefusedWal: this.streaming.isRefused(nowMs),
+      isRefusedWal: wasRefused && this.streaming.isRefused(nowMs),
       isStarved: this.streaming.isStarved(nowMs),
       isArchiveOfNoHelp: this.#archiveFetchCount >= ARCHIVE_FETCHES_MAX,
       hasStandbySignal: status.hasStandbySignal,

@@ -68,6 +68,9 @@ const SENTENCES = Object.entries({
   "rewind.started": "Running pg_rewind.",
   "wal.vanished": "Files were deleted from pg_wal while PostgreSQL was running.",
   "wal.completed": "WAL files were shorter than a segment, and were filled up.",
+  "wal.short-repaired": "WAL files that were shorter than a segment were removed or extended.",
+  "wal.unarchived-damaged":
+    "{wal} is damaged and cannot be archived, so the archive keeps a gap. Take a new backup.",
   "wal.spare-was-written": "WAL files that were set aside as unused contain WAL, and are kept.",
   "(wal-not-kept|not-put-back|unarchived-not-kept)": "WAL files could not be preserved.",
   "wal.lost-to-archive": "The WAL archive has a gap between {after} and {before}. Take a new backup.",

@@ -21,7 +21,7 @@ import type { DivergedWalProtection } from "../cluster/machine-request.ts";
 import { removeDurably, writeAtomically, writeDurably } from "../disk/durable-file.ts";
 import { mountPointsUnder } from "../disk/mount-point.ts";
 import { completeTimelineStartSegments } from "../postgres/backup/timeline-start-segments.ts";
-import { type ControlData, walSizesOf } from "../postgres/control-data.ts";
+import { type ControlData, readRedoPosition, walSizesOf } from "../postgres/control-data.ts";
 import { readControlDataCached } from "../postgres/control-file.ts";
 import {
   type DirectoryContents,
@@ -29,9 +29,10 @@ import {
   markDataDirectory,
 } from "../postgres/data-directory.ts";
 import { archiveDivergedWal } from "../postgres/replication/rewind.ts";
+import { repairShortSegments } from "../postgres/wal/short-segments.ts";
 import { readTimelineFingerprint } from "../postgres/wal/timeline-fingerprint.ts";
 import { newestTimelineWithHistory, readAncestors } from "../postgres/wal/timeline-history.ts";
-import { oldestSegmentStartLsn } from "../postgres/wal/wal-range.ts";
+import { oldestSegmentStartLsn, readBackupStartLsn } from "../postgres/wal/wal-range.ts";
 import { inspectExistingData } from "./adopt/other-manager.ts";
 import { withPatroniFacts } from "./adopt/patroni-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
@@ -484,6 +485,28 @@ export class LocalData {
     );
     if (completedSegments.length > 0)
       this.#options.log.warn("supervisor.wal.completed", { segments: completedSegments });
+  }
+
+  /**
+   * Removes or extends the short files in `pg_wal` (`postgres/wal/short-segments.ts`). A failure is only
+   * logged, because PostgreSQL may never need these files.
+   *
+   * @param isRewound true if `pg_rewind` has just written the files. A short one then has no WAL that only
+   * this member has.
+   */
+  async repairShortSegments(isRewound = false): Promise<void> {
+    const { dataDirectory } = this.#paths;
+    try {
+      const control = await this.readControl();
+      if (control === null) return;
+      const neededFromLsn = isRewound
+        ? Infinity
+        : (readBackupStartLsn(dataDirectory) ?? readRedoPosition(dataDirectory).lsn);
+      const segments = repairShortSegments(join(dataDirectory, "pg_wal"), walSizesOf(control), neededFromLsn);
+      if (segments.length > 0) this.#options.log.warn("supervisor.wal.short-repaired", { segments });
+    } catch (error) {
+      this.#options.log.warn("supervisor.wal.short-not-repaired", { why: messageOf(error) });
+    }
   }
 
   /**

@@ -317,6 +317,10 @@ export class Supervisor {
     };
     this.#logRotation.start(clock);
     this.#spareWal.deleteMovedSegments();
+    // A server that keeps running through an upgrade has no start at which its short segments are repaired,
+    // and neither has the data of a rewind that was interrupted together with its supervisor.
+    if (this.hasServer || (this.#data.isDistrusted && this.#postmaster.foreignServerPid === null))
+      void this.#data.repairShortSegments(!this.hasServer);
   }
 
   get hasServer(): boolean {
@@ -583,6 +587,7 @@ export class Supervisor {
     this.#data.recordUnexpectedInMarker();
     this.#fencing.save(withNewestEpoch(this.#fencing.current, epoch));
     await this.#access.recheck();
+    await this.#data.repairShortSegments();
     if (!this.#data.isRunning) await this.#inheritedWal.beforeStart();
     if (!this.#data.isRunning && dropsLogicalSlots) removeLogicalSlots(this.#paths.dataDirectory);
     const replayStopArguments = await this.#replayStops.startArguments();

@@ -27,13 +27,14 @@ export function missingWalOf(
   { walReach, isRefusedWal = false }: MemberView,
   reign: EpochState,
 ): MissingWal | null {
-  if (isRefusedWal)
-    return { why: "the primary accepts its connections, but no longer has the WAL that it needs", wal: null };
-  if (walReach == null || walReach.epoch !== reign.epoch) return null;
-  const { untilLsn, primaryFromLsn } = walReach;
-  if (untilLsn >= primaryFromLsn) return null;
-  const why = `${CLONE_REASONS.walGone} ${formatLsn(untilLsn)} on, which the primary no longer has`;
-  return { why, wal: walReach };
+  // A known range goes before the refusals that it causes, because the archive can supply only a known range.
+  if (walReach?.epoch === reign.epoch && walReach.untilLsn < walReach.primaryFromLsn) {
+    const why = `${CLONE_REASONS.walGone} ${formatLsn(walReach.untilLsn)} on, which the primary no longer has`;
+    return { why, wal: walReach };
+  }
+  return isRefusedWal
+    ? { why: "the primary accepts its connections, but no longer has the WAL that it needs", wal: null }
+    : null;
 }
 
 /**

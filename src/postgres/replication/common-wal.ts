@@ -5,6 +5,10 @@
  * checkpoint record. But recovery starts earlier, at that checkpoint's redo point, and needs all WAL from
  * there to the point of divergence. Hard links preserve these segments at no cost in space or time.
  *
+ * A hard link protects only against removal. `pg_rewind` empties each file that the source has, and removes it
+ * if the source loses it before it is copied. Its crash recovery may also recycle a file, and write other WAL
+ * into it. So a preserved file is checked before it gets its name back.
+ *
  * Unused spare segments that were renamed with the prefix `MOVED_SPARE_PREFIX` are linked in the same way.
  * `pg_rewind` then removes only their names, and their blocks are freed later.
  */
@@ -12,8 +16,8 @@ import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync } fr
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import { syncDirectory } from "../../disk/durable-file.ts";
 import { createDataDirectory } from "../data-files.ts";
+import { isIntactSegment } from "../wal/short-segments.ts";
 import { MOVED_SPARE_PREFIX } from "../wal/spare-segments.ts";
 import { parseWalSegment } from "../wal/wal-segments.ts";
 
@@ -66,18 +70,21 @@ export function preserveCommonWal({
 }
 
 /**
- * Links the preserved segments that are missing from `pg_wal` back into it, with their archive status files,
- * and syncs the directories.
+ * Links the preserved segments that are intact, and are missing from `pg_wal`, back into it, with their
+ * archive status files. The caller syncs the directories.
  * @returns the number of restored segments, without the spare ones.
  */
 export function restoreCommonWal({
   dataDirectory,
   hardLinkDirectory: keptDirectory,
-}: Pick<CommonWal, "dataDirectory" | "hardLinkDirectory">): number {
+  segmentBytes,
+}: Pick<CommonWal, "dataDirectory" | "hardLinkDirectory" | "segmentBytes">): number {
   if (!existsSync(keptDirectory)) return 0;
   const walDirectory = realpathSync(join(dataDirectory, "pg_wal"));
   const missingNames = readdirSync(keptDirectory).filter(
-    (name) => name !== ARCHIVE_STATUS_DIRECTORY && !existsSync(join(walDirectory, name)),
+    (name) =>
+      !existsSync(join(walDirectory, name)) &&
+      (name.startsWith(MOVED_SPARE_PREFIX) || isIntactSegment(join(keptDirectory, name), segmentBytes)),
   );
   for (const name of missingNames) linkSync(join(keptDirectory, name), join(walDirectory, name));
   const statusDirectory = join(walDirectory, ARCHIVE_STATUS_DIRECTORY);
@@ -88,8 +95,6 @@ export function restoreCommonWal({
       if (existsSync(preservedFile) && !existsSync(join(statusDirectory, status)))
         linkSync(preservedFile, join(statusDirectory, status));
     }
-  syncDirectory(statusDirectory);
-  syncDirectory(walDirectory);
   return missingNames.filter((name) => !name.startsWith(MOVED_SPARE_PREFIX)).length;
 }
 

@@ -20,6 +20,26 @@ export function oldestSegmentStartLsn(walDirectory: string, segmentBytes: number
 }
 
 /**
+ * Returns the LSN from which on a server's directory has every segment, or null if it has no segment. Single
+ * older files may remain before a gap, because a checkpoint skips the files that are not archived yet. They
+ * are of no use to a standby, and neither is a `.partial` file.
+ */
+export function unbrokenWalStartLsn(walDirectory: string, redoLsn: Lsn, segmentBytes: number): Lsn | null {
+  const startLsns = namesIn(walDirectory)
+    .flatMap((name) =>
+      name.endsWith(".partial") ? [] : (parseWalSegment(name, segmentBytes)?.startLsn ?? []),
+    )
+    .sort((one, other) => one - other);
+  // The search starts at the redo point, because the files after the end of the WAL may have gaps too.
+  let startLsn: number | undefined =
+    startLsns.find((lsn) => lsn + segmentBytes > redoLsn) ?? startLsns.at(-1);
+  if (startLsn === undefined) return null;
+  const present = new Set<number>(startLsns);
+  while (present.has(startLsn - segmentBytes)) startLsn -= segmentBytes;
+  return startLsn as Lsn;
+}
+
+/**
  * Returns how far a directory holds all WAL from `fromLsn` on, in complete segments: the start LSN of the
  * first segment that is missing or incomplete. A server that has replayed everything in the directory asks
  * its upstream for that segment.

@@ -5,7 +5,7 @@
  * archived. The next primary archives the copies that it has. But for files that the next primary had already
  * removed, this member has the last copies. So they are retained as hard links until the archive has them.
  */
-import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
+import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync, statSync } from "node:fs";
 import { copyFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Log } from "../../base/log.ts";
@@ -14,6 +14,7 @@ import { messageOf } from "../../base/message-of.ts";
 import type { ArchiveComparison, UnarchivedWal as Unarchived } from "../../cluster/backup/archive.ts";
 import { renameDurably, syncDirectory, syncPath, writeDurably } from "../../disk/durable-file.ts";
 import { readArchiveStatusFiles, setArchiveStatusFile } from "../../postgres/backup/archive-status.ts";
+import { isIntactSegment } from "../../postgres/wal/short-segments.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { readJson } from "../json-file.ts";
 import type { LocalData } from "../local-data.ts";
@@ -69,25 +70,31 @@ export class UnarchivedWal {
   }
 
   /**
-   * Copies the retained files to the data's disk if they lie inside `pg_wal`, where `pg_rewind` would remove
-   * them. They do if the WAL directory is a mount point, or if its parent is not writable.
-   * @throws {RequestRefused} if they cannot be copied. The rewind must then not begin.
+   * Puts the retained files out of the reach of `pg_rewind`, which empties and rewrites each file that its
+   * source has too. Such a file gets a copy in place of its hard link.
+   *
+   * All files are copied to the data's disk if they lie inside `pg_wal`, where `pg_rewind` would remove them.
+   * They do if the WAL directory is a mount point, or if its parent is not writable.
+   *
+   * @throws {RequestRefused} if a file cannot be copied. The rewind must then not begin.
    */
-  async protectFromRewind(): Promise<void> {
+  async protectFromRewind(isOnSource: (name: string) => boolean): Promise<void> {
     const { dataDirectory, unarchivedDirectory } = this.#options.paths;
     const linkDirectory = this.#linkDirectory();
     if (!existsSync(linkDirectory)) return;
-    if (!linkDirectory.startsWith(`${realpathSync(join(dataDirectory, "pg_wal"))}/`)) return;
+    const isInsideWal = linkDirectory.startsWith(`${realpathSync(join(dataDirectory, "pg_wal"))}/`);
+    const copyDirectory = isInsideWal ? unarchivedDirectory : linkDirectory;
     try {
-      mkdirSync(unarchivedDirectory, { recursive: true, mode: 0o700 });
-      syncDirectory(dirname(unarchivedDirectory));
+      mkdirSync(copyDirectory, { recursive: true, mode: 0o700 });
+      syncDirectory(dirname(copyDirectory));
       for (const name of readdirSync(linkDirectory)) {
-        const copy = join(unarchivedDirectory, name);
-        if (!existsSync(copy)) await copyWhole(join(linkDirectory, name), copy);
+        const [link, copy] = [join(linkDirectory, name), join(copyDirectory, name)];
+        const isAtRisk = isInsideWal ? !existsSync(copy) : isOnSource(name) && hasOtherName(link);
+        if (isAtRisk) await copyWhole(link, copy);
       }
     } catch (error) {
       throw unavailable(
-        `pg_rewind would remove WAL that is not archived yet, and it cannot be copied to ${unarchivedDirectory}: ${messageOf(error)}`,
+        `pg_rewind would remove WAL that is not archived yet, and it cannot be copied to ${copyDirectory}: ${messageOf(error)}`,
       );
     }
   }
@@ -113,7 +120,8 @@ export class UnarchivedWal {
   /**
    * Archives one retained file.
    * @returns what the archive has under that name afterwards.
-   * @throws {RequestRefused} if the archive does not return the file, which must then stay retained.
+   * @throws {RequestRefused} if the archive does not return the file, which must then stay retained, or if
+   * the file is damaged.
    */
   async archive(request: SupervisorRequest<"archive-wal">): Promise<ArchiveComparison> {
     const { paths, archive } = this.#options;
@@ -124,6 +132,7 @@ export class UnarchivedWal {
     const needsTemporaryLink = !existsSync(file);
     if (needsTemporaryLink) linkSync(await this.#linkablePathOf(wal), file);
     try {
+      await this.#requireIntact(wal, file);
       const result = await archive.offer(request, `pg_wal/${wal}`, () =>
         setArchiveStatusFile(walDirectory, wal, "ready"),
       );
@@ -138,6 +147,24 @@ export class UnarchivedWal {
         setArchiveStatusFile(walDirectory, wal, null);
       }
     }
+  }
+
+  /**
+   * Checks the file that is about to be archived, and gives up the retained file if that is damaged itself. A
+   * rewind of a release before 0.7.0 may have written to it through its hard link.
+   * @throws {RequestRefused} if the file is not the whole segment.
+   */
+  async #requireIntact(wal: string, file: string): Promise<void> {
+    const { data, log } = this.#options;
+    const { walSegmentBytes } = await data.requireControl();
+    if (isIntactSegment(file, walSegmentBytes)) return;
+    if (!isIntactSegment(this.#pathOf(wal), walSegmentBytes)) {
+      log.error("supervisor.wal.unarchived-damaged", { wal });
+      // Without `fromWal`, the remaining files are archived, but do not count as filling the archive's gap.
+      for (const directory of this.#directories()) writeDurably(join(directory, FROM_WAL_FILE), "null");
+      this.forget(wal);
+    }
+    throw unavailable(`${wal} is not archived, because its file is damaged`);
   }
 
   /** Removes a retained file, because the archive has it or nobody needs it. */
@@ -192,6 +219,10 @@ export class UnarchivedWal {
     const wal = existsSync(dataDirectory) ? separateWalOf(dataDirectory) : null;
     return wal?.ok === true && wal.value !== null ? `${wal.value}.guacamole-unarchived` : unarchivedDirectory;
   }
+}
+
+function hasOtherName(path: string): boolean {
+  return (statSync(path, { throwIfNoEntry: false })?.nlink ?? 0) > 1;
 }
 
 /** Copies a file durably. The target exists only when it is complete. */

@@ -13,6 +13,7 @@ import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { NO_SPACE_FOR_REWIND } from "../../cluster/replication/copy-status.ts";
 import { firstSpaceShortage } from "../../disk/disk-space.ts";
 import { isPresent, unlessMissing } from "../../disk/missing.ts";
+import { syncArchiveStatusFiles } from "../../postgres/backup/archive-status.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../postgres/data-directory.ts";
 import { syncData } from "../../postgres/file-system-sync.ts";
@@ -54,7 +55,7 @@ const SOURCE_FILES_QUERY = `WITH RECURSIVE files (path, size, isdir) AS (
   UNION ALL SELECT path || '/' || name, file.size, file.isdir
     FROM files, pg_ls_dir(CASE WHEN files.isdir THEN path END, true, false) AS name, pg_stat_file(path || '/' || name, true) AS file
     WHERE name !~ '^pgsql_tmp|^pg_(replslot|subtrans|dynshmem|notify|serial|snapshots|stat_tmp)$'
-) SELECT size, path FROM files WHERE NOT isdir AND size > 0 LIMIT 100000`;
+) SELECT size, path FROM files WHERE NOT isdir AND (size > 0 OR path ~ '^./pg_wal/[^/]+$') LIMIT 100000`;
 
 /** Turns a diverged data directory into a copy of its source again, and saves the diverged WAL. */
 export class Rewinding {
@@ -102,13 +103,14 @@ export class Rewinding {
       await data.completeFirstWalSegment();
       const divergence = { timeline: request.forkTimeline, lsn: request.forkLsn };
       const kept = await data.saveDivergedWal(divergence, request.forkCare);
-      await this.#unarchivedWal.protectFromRewind();
       await trimForRewind(this.#parts, control, divergence);
       await this.#spareWal.putAsideForRewind(control);
       const [firstDatabase, secondDatabase] = REWIND_DATABASES;
       const sourceIn = (database: string) =>
         configuration.connection(request.source, "guacamole_rewind", database);
-      await requireSpaceForRewind(this.#parts, sourceIn(firstDatabase), program.signal);
+      const sourceFiles = await listSourceFiles(this.#parts, sourceIn(firstDatabase), program.signal);
+      await this.#unarchivedWal.protectFromRewind((name) => sourceFiles?.has(`pg_wal/${name}`) ?? true);
+      if (sourceFiles !== null) await requireSpaceForRewind(this.#paths, sourceFiles);
       const usesSyncfs = await this.#usesSyncfs();
       data.requireStopped();
       const keptDirectory = this.#preserveCommonWal(request, control.walSegmentBytes);
@@ -148,6 +150,7 @@ export class Rewinding {
       const isUnmodified = ({ exitCode, wasCancelled }: ProgramFailure) =>
         !isModified && (exitCode !== undefined || wasCancelled);
       if (!rewound.ok && !isUnmodified(rewound.error)) {
+        await data.repairShortSegments(true);
         data.distrustNow(`a rewind failed: ${rewound.error.message}`, directory);
         requireSuccess(rewound);
       }
@@ -159,8 +162,11 @@ export class Rewinding {
         data.distrustNow(why, directory);
         throw unavailable(why);
       }
-      if (rewound.ok) removeAbandonedSegments(this.#paths.dataDirectory, await data.requireControl());
-      if (rewound.ok && keptDirectory !== null) this.#restoreCommonWal(keptDirectory);
+      if (rewound.ok)
+        await this.#settleWal(keptDirectory).catch((error: unknown) => {
+          data.distrustNow(`a rewind failed: ${messageOf(error)}`, directory);
+          throw error;
+        });
       if (rewound.ok && areLogsAside) dropCopiedLogs(this.#paths.dataDirectory, log);
       ensureStandbySignal(this.#paths.dataDirectory);
       markDataDirectory(this.#paths.dataDirectory, clusterId);
@@ -171,6 +177,17 @@ export class Rewinding {
       putLogsBack(this.#paths.keptLogsDirectory, this.#paths.dataDirectory, log);
       this.#recover();
     }
+  }
+
+  /** Durably leaves in `pg_wal` only whole segments of the source's history, including the preserved ones. */
+  async #settleWal(keptDirectory: string | null): Promise<void> {
+    const { data } = this.#parts;
+    const { dataDirectory } = this.#paths;
+    const control = await data.requireControl();
+    await data.repairShortSegments(true);
+    if (keptDirectory !== null) this.#restoreCommonWal(keptDirectory, control.walSegmentBytes);
+    removeAbandonedSegments(dataDirectory, control);
+    syncArchiveStatusFiles(join(dataDirectory, "pg_wal"));
   }
 
   /**
@@ -211,12 +228,13 @@ export class Rewinding {
    * Restores the preserved WAL. A failure is only logged, because the later check of how far the WAL reaches
    * finds the gap, and the member is then cloned again.
    */
-  #restoreCommonWal(keptDirectory: string): void {
+  #restoreCommonWal(keptDirectory: string, segmentBytes: number): void {
     const { log } = this.#parts;
     try {
       const segments = restoreCommonWal({
         dataDirectory: this.#paths.dataDirectory,
         hardLinkDirectory: keptDirectory,
+        segmentBytes,
       });
       if (segments > 0) log.info("supervisor.rewind.wal-put-back", { segments });
     } catch (error) {
@@ -238,35 +256,51 @@ export class Rewinding {
 type RewindRequest = SupervisorRequest<"rewind">;
 
 /**
- * Checks the disk space before a rewind. `pg_rewind` cannot continue after it has run out of space, and
- * leaves data that must be cloned.
- *
- * `pg_rewind` removes files last, so each disk needs the space by which the source's files exceed the local
- * files of the same names. If the source cannot be queried, the check passes, and `pg_rewind` reports that
- * problem itself.
- *
- * @throws {RequestRefused} if a disk lacks that space.
+ * Returns the sizes of the source's files by their paths in the data directory. Returns null if the source
+ * cannot be queried, and `pg_rewind` then reports that problem itself.
  */
-async function requireSpaceForRewind(
-  { installation: { binDirectory }, paths, log }: SupervisorComponents,
+async function listSourceFiles(
+  { installation: { binDirectory }, log }: SupervisorComponents,
   server: ReplicationConnection,
   signal: AbortSignal,
-): Promise<void> {
-  const session = { kind: "guest", server } as const;
+): Promise<ReadonlyMap<string, number> | null> {
   const listing = await psql({
     binDirectory,
-    session,
+    session: { kind: "guest", server },
     script: [SOURCE_FILES_QUERY],
     signal,
     deadlineMs: LISTING_MS_MAX,
   });
-  if (!listing.ok) return log.warn("supervisor.rewind.room-unknown", { why: listing.error.why });
+  if (!listing.ok) {
+    log.warn("supervisor.rewind.room-unknown", { why: listing.error.why });
+    return null;
+  }
+  return new Map(
+    listing.value.lines.map((line) => {
+      const [, size, path = ""] = /^(\d+)\|\.\/(.*)/.exec(line) ?? [];
+      return [path, Number(size)];
+    }),
+  );
+}
+
+/**
+ * Checks the disk space before a rewind. `pg_rewind` cannot continue after it has run out of space, and
+ * leaves data that must be cloned.
+ *
+ * `pg_rewind` removes files last, so each disk needs the space by which the source's files exceed the local
+ * files of the same names.
+ *
+ * @throws {RequestRefused} if a disk lacks that space.
+ */
+async function requireSpaceForRewind(
+  paths: StatePaths,
+  sourceFiles: ReadonlyMap<string, number>,
+): Promise<void> {
   const growthByDirectory = new Map<string, number>();
-  for (const line of listing.value.lines) {
-    const [, size, path = "", topDirectory = ""] =
-      /^(\d+)\|\.\/((pg_tblspc\/\d+|pg_wal|base|).*)/.exec(line) ?? [];
+  for (const [path, size] of sourceFiles) {
+    const [topDirectory = ""] = /^(?:pg_tblspc\/\d+|pg_wal|base)/.exec(path) ?? [];
     const localFile = await unlessMissing(stat(join(paths.dataDirectory, path)));
-    const extraBytes = Number(size) - (localFile?.size ?? 0);
+    const extraBytes = size - (localFile?.size ?? 0);
     if (extraBytes > 0)
       growthByDirectory.set(topDirectory, (growthByDirectory.get(topDirectory) ?? 0) + extraBytes);
   }

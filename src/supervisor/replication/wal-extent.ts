@@ -2,14 +2,20 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { DiskStatus, WalEndBounds } from "../../cluster/observation.ts";
-import { type ControlData, readCheckpointLsn, walSizesOf } from "../../postgres/control-data.ts";
+import { unlessMissingSync } from "../../disk/missing.ts";
+import {
+  type ControlData,
+  readCheckpointLsn,
+  readRedoPosition,
+  walSizesOf,
+} from "../../postgres/control-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { endOfCompleteRecords } from "../../postgres/wal/complete-records.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
 import { readRecordChain } from "../../postgres/wal/replay-end.ts";
 import { ancestorsIn, newestTimelineWithHistory } from "../../postgres/wal/timeline-history.ts";
 import { endOfWalPages } from "../../postgres/wal/wal-pages.ts";
-import { completeWalUntil, oldestSegmentStartLsn, readBackupStartLsn } from "../../postgres/wal/wal-range.ts";
+import { completeWalUntil, readBackupStartLsn, unbrokenWalStartLsn } from "../../postgres/wal/wal-range.ts";
 import type { LocalData } from "../local-data.ts";
 import type { SupervisorReport, SupervisorRequest } from "../socket/protocol.ts";
 
@@ -107,16 +113,19 @@ export class WalExtent {
   }
 
   /**
-   * Returns the LSN at which the oldest WAL segment starts. The value may be up to `OLDEST_WAL_CACHE_MS` old. Null
-   * if there is no WAL, or the LSN is not known.
+   * Returns the LSN from which on no segment is missing. The value may be up to `OLDEST_WAL_CACHE_MS` old.
+   * Null if there is no WAL, or the LSN is not known.
    */
   async #oldestWalLsn(): Promise<Lsn | null> {
     const { data, dataDirectory, nowMs } = this.#options;
     if (this.#cachedOldest !== null && nowMs() - this.#cachedOldest.atMs < OLDEST_WAL_CACHE_MS)
       return this.#cachedOldest.lsn;
     const control = await data.readControl();
+    const redo = unlessMissingSync(() => readRedoPosition(dataDirectory));
     const lsn =
-      control === null ? null : oldestSegmentStartLsn(join(dataDirectory, "pg_wal"), control.walSegmentBytes);
+      control === null || redo === null
+        ? null
+        : unbrokenWalStartLsn(join(dataDirectory, "pg_wal"), redo.lsn, control.walSegmentBytes);
     this.#cachedOldest = { atMs: nowMs(), lsn };
     return lsn;
   }

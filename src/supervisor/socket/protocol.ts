@@ -146,7 +146,7 @@ export interface SupervisorReport {
     readonly walReceiver?: WalReceiver | null;
   } | null;
   /**
-   * The LSN at which the oldest WAL in `pg_wal` starts. Absent if PostgreSQL is not running, or if the LSN is
+   * The LSN from which on `pg_wal` has every segment. Absent if PostgreSQL is not running, or if the LSN is
    * not known.
    */
   readonly walFromLsn?: Lsn;

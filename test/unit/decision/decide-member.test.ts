@@ -994,6 +994,9 @@ describe("a standby that needs WAL that the primary has removed", () => {
         expect(decide(postgres)).toMatchObject({ reason: "fetching-wal", actions: [fetch] });
     });
 
+    test("fetches it even if the primary has refused the standby many times", () =>
+      expect(decide(cut, { isRefusedWal: true }).reason).toBe("fetching-wal"));
+
     test("is built anew if the archive lacks it, or nobody knows what is missing", () => {
       for (const extra of [{ isArchiveOfNoHelp: true }, { walReach: null, isRefusedWal: true }])
         expect(decide(cut, extra).reason).toBe("recloning");

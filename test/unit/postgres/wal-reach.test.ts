@@ -1,6 +1,16 @@
 /** How far a server gets with the WAL in its directory, and what a rewind leaves of it. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
@@ -10,11 +20,13 @@ import {
   removeCommonWalLinks,
   restoreCommonWal,
 } from "../../../src/postgres/replication/common-wal.ts";
+import { repairShortSegments } from "../../../src/postgres/wal/short-segments.ts";
 import { MOVED_SPARE_PREFIX } from "../../../src/postgres/wal/spare-segments.ts";
 import {
   completeWalUntil,
   oldestSegmentStartLsn,
   readBackupStartLsn,
+  unbrokenWalStartLsn,
 } from "../../../src/postgres/wal/wal-range.ts";
 
 const FORM = { segmentBytes: 4 * 8192, pageBytes: 8192 };
@@ -87,6 +99,46 @@ test("the oldest WAL is that of the first segment, whatever timeline and other f
   expect(oldestSegmentStartLsn(walDirectory, FORM.segmentBytes)).toBe(lsn(5));
 });
 
+test("a server offers its WAL from after the last gap before the redo point", () => {
+  const start = (redoSegment: number) =>
+    unbrokenWalStartLsn(walDirectory, lsn(redoSegment, 100), FORM.segmentBytes);
+  expect(start(8)).toBeNull();
+  for (const segment of [2, 5, 6]) write(segment);
+  for (const segment of [7, 8, 9, 12]) write(segment, 4, 2);
+  expect(start(8)).toBe(lsn(5));
+  renameSync(join(walDirectory, nameOf(6)), join(walDirectory, `${nameOf(6)}.partial`));
+  expect(start(8)).toBe(lsn(7));
+  // Somebody has deleted the segment of the redo point.
+  expect(start(10)).toBe(lsn(12));
+});
+
+test("a short segment is removed or extended, unless it has the beginning of finished WAL that recovery needs", () => {
+  const cuts = { 2: 0, 3: 9_000, 4: 9_000, 5: 0, 7: 144, 9: 0 };
+  for (const segment of [1, 2, 3, 4, 5, 6, 7, 9]) write(segment);
+  for (const [segment, bytes] of Object.entries(cuts))
+    truncateSync(join(walDirectory, nameOf(Number(segment))), bytes);
+  writeFileSync(join(walDirectory, "archive_status", `${nameOf(2)}.ready`), "");
+  const received = readFileSync(join(walDirectory, nameOf(7)));
+  const repair = (fromLsn: number) => repairShortSegments(walDirectory, FORM, fromLsn).toSorted();
+
+  expect(repair(lsn(4, 100))).toEqual([2, 3, 5, 7, 9].map((segment) => nameOf(segment)));
+  const sizeOf = (segment: number) =>
+    statSync(join(walDirectory, nameOf(segment)), { throwIfNoEntry: false })?.size;
+  const whole = FORM.segmentBytes;
+  expect([1, 2, 3, 4, 5, 7, 9].map(sizeOf)).toEqual([
+    whole,
+    undefined,
+    undefined,
+    9_000,
+    undefined,
+    whole,
+    whole,
+  ]);
+  expect(readFileSync(join(walDirectory, nameOf(7))).subarray(0, 144)).toEqual(received);
+  expect(readdirSync(join(walDirectory, "archive_status"))).toEqual([]);
+  expect(repair(Infinity)).toEqual([nameOf(4)]);
+});
+
 test("a backup label says where recovery begins", () => {
   expect(readBackupStartLsn(dataDirectory)).toBeNull();
   const label =
@@ -107,7 +159,8 @@ describe("a rewind", () => {
       forkTimeline: 2 as TimelineId,
       forkLsn,
     });
-  const putBack = () => restoreCommonWal({ dataDirectory, hardLinkDirectory: keptDirectory() });
+  const putBack = () =>
+    restoreCommonWal({ dataDirectory, hardLinkDirectory: keptDirectory(), segmentBytes: FORM.segmentBytes });
 
   test("keeps the common segments from before the fork, with their archive status", () => {
     write(3);
@@ -127,6 +180,21 @@ describe("a rewind", () => {
     expect(readFileSync(join(walDirectory, nameOf(4, 2))).equals(own)).toBe(true);
     removeCommonWalLinks(keptDirectory());
     expect(putBack()).toBe(0);
+  });
+
+  test("puts back no segment that was written through its hard link", () => {
+    for (const segment of [1, 2, 3, 4]) write(segment);
+    writeFileSync(join(walDirectory, "archive_status", `${nameOf(1)}.ready`), "");
+    keep(lsn(5));
+    // The source loses the first two files before and while they are copied, and the third is recycled.
+    truncateSync(join(walDirectory, nameOf(1)), 0);
+    truncateSync(join(walDirectory, nameOf(2)), FORM.pageBytes);
+    renameSync(join(walDirectory, nameOf(3)), join(walDirectory, nameOf(9)));
+    write(9);
+    for (const name of names()) rmSync(join(walDirectory, name));
+    for (const name of statuses()) rmSync(join(walDirectory, "archive_status", name));
+    expect(putBack()).toBe(1);
+    expect([names(), statuses()]).toEqual([[nameOf(4)], []]);
   });
 
   test("leaves the spare segments that are aside to be deleted later", () => {
