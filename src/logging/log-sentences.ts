@@ -71,6 +71,7 @@ const SENTENCES = Object.entries({
   "wal.short-repaired": "WAL files that were shorter than a segment were removed or extended.",
   "wal.unarchived-damaged":
     "{wal} is damaged and cannot be archived, so the archive keeps a gap. Take a new backup.",
+  "data.sync-failed": "The disk has failed to write one of PostgreSQL's files, so PostgreSQL is stopped.",
   "wal.spare-was-written": "WAL files that were set aside as unused contain WAL, and are kept.",
   "(wal-not-kept|not-put-back|unarchived-not-kept)": "WAL files could not be preserved.",
   "wal.lost-to-archive": "The WAL archive has a gap between {after} and {before}. Take a new backup.",

@@ -11,13 +11,13 @@
  */
 import { randomUUID } from "node:crypto";
 import { statSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { EPOCH_ZERO } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { findDataMismatch, type RecordedData, type WalTail } from "../../cluster/failover/recorded-data.ts";
-import { syncPath } from "../../disk/durable-file.ts";
 import { statFingerprintOf } from "../../disk/file-stamp.ts";
 import { DATA_MARKER_FILE } from "../../postgres/data-conventions.ts";
 import { majorOfData, markDataDirectory } from "../../postgres/data-directory.ts";
@@ -56,6 +56,8 @@ export interface DataWatchOptions {
    * and is the operator's own decision.
    */
   readonly isOnlyDataMember: () => boolean;
+  /** Stops the server at once, without a checkpoint. */
+  readonly stopImmediately: () => Promise<void>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -263,7 +265,7 @@ export class DataWatch {
     // Everything that is recorded must survive a power failure. Otherwise the data would afterwards seem to
     // be other data.
     if (!Bun.deepEquals(read.found, last?.read.found))
-      await syncPath(join(paths.dataDirectory, "global", "pg_control"));
+      await this.#syncLiveFile(join(paths.dataDirectory, "global", "pg_control"));
     const tail = read === last?.read ? last.tail : await this.#syncWal(read);
     const isSameFile = this.#controlFile()?.inode === this.#checkedControlFile.inode && !isChanging();
     if (!isSameFile || walEpoch !== fencing.current.walEpoch) return;
@@ -287,8 +289,25 @@ export class DataWatch {
   }: DataDirectoryReading): Promise<WalTail | undefined> {
     if (newest === null) return undefined;
     const after = await hashWalTailAfter(newest, form);
-    for (const file of new Set([newest.file, after?.file ?? newest.file])) await syncPath(file);
+    for (const file of new Set([newest.file, after?.file ?? newest.file])) await this.#syncLiveFile(file);
     return after?.tail;
+  }
+
+  /**
+   * Syncs a file of the running server, and stops the server if the sync fails, as PostgreSQL's own PANIC
+   * would. Linux does not report that error again to a process that opens the file later, so PostgreSQL's next
+   * sync could succeed, and confirm commits that are not on disk.
+   */
+  async #syncLiveFile(file: string): Promise<void> {
+    const { stopImmediately, log } = this.#options;
+    await using opened = await open(file, "r");
+    try {
+      await opened.sync();
+    } catch (error) {
+      log.error("supervisor.data.sync-failed", { file, why: messageOf(error) });
+      await stopImmediately();
+      throw error;
+    }
   }
 
   /**

@@ -1,14 +1,15 @@
 /** What a member's data was is compared with what is there, while the same data is noted again. */
 
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
 import { existsSync, readFileSync, renameSync, utimesSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import type { RecordedData } from "../../../src/cluster/failover/recorded-data.ts";
 import { DATA_MARKER_FILE } from "../../../src/postgres/data-conventions.ts";
 import { readMarker } from "../../../src/postgres/data-directory.ts";
 import { readDataDirectoryState } from "../../../src/postgres/failover/data-trace.ts";
-import { DataWatch } from "../../../src/supervisor/failover/data-watch.ts";
+import { DataWatch, type DataWatchOptions } from "../../../src/supervisor/failover/data-watch.ts";
 import { FencingStore } from "../../../src/supervisor/failover/fencing-state.ts";
 import type { UnexpectedData } from "../../../src/supervisor/local-data.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
@@ -42,7 +43,7 @@ class Notes {
   }
 }
 
-function watch(data: Notes): DataWatch {
+function watch(data: Notes, changes: Partial<DataWatchOptions> = {}): DataWatch {
   return new DataWatch({
     paths: server.paths,
     installation: farm.installation,
@@ -54,8 +55,10 @@ function watch(data: Notes): DataWatch {
     hasUnmanagedServer: () => false,
     isFollowing: () => false,
     isOnlyDataMember: () => false,
+    stopImmediately: () => Promise.reject(new Error("no server runs")),
     clock: realClock,
     log: stderrLog,
+    ...changes,
   });
 }
 
@@ -86,6 +89,26 @@ test("a note that is written meanwhile makes no other data of it", async () => {
   changeControlFile();
   await look();
   expect(notes.other?.why).toContain(wording("is-other-than-this-member"));
+});
+
+test.each([
+  ["the control file", 0],
+  ["the WAL", 1],
+])("a failed sync of %s stops the server", async (_file, successes) => {
+  let stops = 0;
+  const stopImmediately = async () => {
+    stops += 1;
+  };
+  const watching = watch(new Notes(), { isRunning: () => true, stopImmediately });
+  await watching.look();
+  await using file = await open(server.paths.promisesFile);
+  using sync = spyOn(Object.getPrototypeOf(file), "sync").mockRejectedValue(
+    new Error("EIO: i/o error, fsync"),
+  );
+  for (let count = 0; count < successes; count += 1) sync.mockResolvedValueOnce(undefined);
+  watching.recordIfDue();
+  await untilTrue("the server is stopped", async () => stops > 0);
+  expect([stops, sync.mock.calls.length]).toEqual([1, successes + 1]);
 });
 
 test("a copy that is under way is other data only until it is complete, and nothing is written for it", async () => {
