@@ -138,7 +138,13 @@ export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
       readStatus: name === "m1" ? asPrimary : STANDBY_SEEN,
       check: { connection: "works", write: "works", detail: null, limits: {} },
       archiver: null,
-      keepSettings: { ownBytes: 2 ** 29, raisedBytes: null, isRaisedInFiles: false, maxWalBytes: 2 ** 30 },
+      keepSettings: {
+        ownBytes: 2 ** 29,
+        raisedBytes: null,
+        isRaisedInFiles: false,
+        maxWalBytes: 2 ** 30,
+        slotsFromLsn: null,
+      },
       crowd: {
         senders: { allowed: 10, used: 2 },
         connections: { allowed: 97, used: 2 },

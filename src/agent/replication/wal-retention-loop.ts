@@ -259,7 +259,10 @@ export class WalRetentionLoop extends LoopBase<WalRetentionLoopOptions> implemen
     // WAL is removed before the value is changed, because a full disk has no space for the file with the new
     // value.
     if (trimToBytes !== null && room.canTrim === true) {
-      const beforeLsn = Math.floor((this.#walNeeds?.endLsn ?? 0) - trimToBytes) as Lsn;
+      // The supervisor reads only the slots' files, which lack what a consumer has asked for since the last
+      // checkpoint.
+      const keptFromLsn = Math.floor((this.#walNeeds?.endLsn ?? 0) - trimToBytes);
+      const beforeLsn = Math.min(keptFromLsn, settings.slotsFromLsn ?? Infinity) as Lsn;
       const trimAnswer = await supervisor.request({ kind: "trim-wal", beforeLsn, mostBytes: room.walBytes });
       // The failure is only logged, because a lower value still lets the next checkpoint free the space.
       if (!trimAnswer.ok) log.warn("wal-keep.not-trimmed", { why: trimAnswer.message });

@@ -22,6 +22,8 @@ export interface WalKeepSettings {
   readonly isRaisedInFiles: boolean;
   /** The value of `max_wal_size`. */
   readonly maxWalBytes: number;
+  /** The oldest position that a replication slot needs. Null if no slot needs WAL. */
+  readonly slotsFromLsn: number | null;
 }
 
 /** The disk space of the file system that contains `pg_wal`. */

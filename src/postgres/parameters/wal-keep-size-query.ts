@@ -61,5 +61,6 @@ export const WAL_KEEP_SIZE_QUERY = `
     CASE WHEN ${IS_WAL_KEEP_RAISED} THEN (setting::bigint * 2 ^ 20)::float8 END AS "raisedBytes",
     CASE WHEN ${IS_WAL_KEEP_RAISED} THEN true WHEN ${IS_AUTO_CONF} THEN EXISTS (SELECT FROM pg_file_settings WHERE ${IS_WAL_KEEP_RAISING_LINE})
       ELSE false END AS "isRaisedInFiles",
-    pg_size_bytes(current_setting('max_wal_size'))::float8 AS "maxWalBytes"
+    pg_size_bytes(current_setting('max_wal_size'))::float8 AS "maxWalBytes",
+    (SELECT pg_wal_lsn_diff(min(restart_lsn), '0/0') FROM pg_replication_slots WHERE wal_status <> 'lost')::float8 AS "slotsFromLsn"
   FROM pg_settings WHERE name = 'wal_keep_size'`;

@@ -1,7 +1,7 @@
 /**
  * Finds the WAL segments that PostgreSQL retains only because of `wal_keep_size`. A checkpoint would remove
- * the same files, but a checkpoint may stall and needs free disk space, and a standby can create a
- * restartpoint only after a checkpoint of its primary.
+ * them too, but a checkpoint may stall and needs free disk space, and a standby can create a restartpoint only
+ * after a checkpoint of its primary.
  *
  * @see `KeepLogSeg` and `RemoveOldXlogFiles` in PostgreSQL's source
  */
@@ -17,11 +17,21 @@ import type { WalSegment } from "./wal-segments.ts";
 
 /** The offset of `restart_lsn` in `ReplicationSlotOnDisk`. */
 const RESTART_LSN_OFFSET = 96;
+/** The offset of `invalidated`, which is 0 for a valid slot. PostgreSQL 15 has another field there. */
+const INVALIDATED_OFFSET = 104;
 /**
  * The file name of a WAL summary consists of its timeline, its start LSN and its end LSN. The group captures
  * the end LSN.
  */
 const SUMMARY_FILE_NAME = /^[0-9A-F]{24}([0-9A-F]{16})\.summary$/;
+
+/** What the data directory's files do not show about its server. */
+export interface WalReaders {
+  readonly major: number;
+  readonly isSummarizing: boolean;
+  /** True if a server runs, and `beforeLsn` does not account for its `pg_replication_slots`. */
+  readonly hasUnaskedSlots: boolean;
+}
 
 /**
  * Returns the segments that end before `beforeLsn`, and that no recovery, replication slot or WAL summarizer
@@ -34,15 +44,15 @@ export function oldSegments(
   dataDirectory: string,
   control: ControlData,
   beforeLsn: number,
-  isSummarizing: boolean,
+  readers: WalReaders,
 ): readonly WalSegment[] {
   const walDirectory = join(dataDirectory, "pg_wal");
   const neededLsn = Math.min(
     beforeLsn,
     control.redoLsn,
     readBackupStartLsn(dataDirectory) ?? Infinity,
-    isSummarizing ? lastWalSummaryEndLsn(walDirectory) : Infinity,
-    ...slotRestartLsns(dataDirectory),
+    readers.isSummarizing ? lastWalSummaryEndLsn(walDirectory) : Infinity,
+    ...slotRestartLsns(dataDirectory, readers),
   );
   const removable = segmentsIn(walDirectory, walSizesOf(control))
     .filter(({ startLsn }) => startLsn + control.walSegmentBytes <= neededLsn)
@@ -52,11 +62,10 @@ export function oldSegments(
 }
 
 /**
- * Reads each replication slot's `restart_lsn` from its state file. The files are recent enough: a checkpoint
- * saves every slot before it updates the control file, and a slot that was created later begins at or after
- * the redo LSN.
+ * Reads each valid replication slot's `restart_lsn` from its state file, which is the position that the slot
+ * has after a crash. A running server saves a slot's position only at a checkpoint.
  */
-function slotRestartLsns(dataDirectory: string): readonly number[] {
+function slotRestartLsns(dataDirectory: string, { major, hasUnaskedSlots }: WalReaders): readonly number[] {
   const directory = join(dataDirectory, "pg_replslot");
   return readdirSync(directory).flatMap((name) => {
     const state = unlessMissingSync(() => readFileSync(join(directory, name, "state")));
@@ -65,8 +74,11 @@ function slotRestartLsns(dataDirectory: string): readonly number[] {
       endianness() === "LE"
         ? state.readBigUInt64LE(RESTART_LSN_OFFSET)
         : state.readBigUInt64BE(RESTART_LSN_OFFSET);
-    // A slot that is invalidated, or was never used, has no `restart_lsn`.
-    return lsn === 0n ? [] : [Number(lsn)];
+    const isMarked = state.readUInt32LE(INVALIDATED_OFFSET) !== 0;
+    // PostgreSQL 15 invalidates a slot by clearing its position, and leaves the mark when the slot is used again.
+    if (isMarked && (major >= 16 || lsn === 0n)) return [];
+    // A slot without a saved position may have got its first consumer since, at any position.
+    return lsn === 0n && !hasUnaskedSlots ? [] : [Number(lsn)];
   });
 }
 

@@ -23,6 +23,7 @@ const MB = 2 ** 20;
 interface WalRemoval {
   readonly beforeLsn: number;
   readonly mostBytes: number;
+  readonly hasUnaskedSlots: boolean;
   /** Checks that the data directory has not been replaced. It is called before each file is removed. */
   readonly isSameData: () => boolean;
 }
@@ -46,6 +47,8 @@ export async function trimWal(
   await removeOldWal(parts, control, {
     beforeLsn: request.beforeLsn ?? (await retainedFromLsn(parts, control)),
     mostBytes: request.mostBytes,
+    // The member names a position only if it could ask the server for its slots.
+    hasUnaskedSlots: request.beforeLsn === null && data.isRunning,
     // A rewind, a clone or a restore may start during the removal, and its files can have the same names.
     isSameData: () => !task.isReplacingData && inodeOf() === inode,
   });
@@ -69,6 +72,7 @@ export async function trimForRewind(
     await removeOldWal(parts, control, {
       beforeLsn: divergence.lsn,
       mostBytes: walBytes,
+      hasUnaskedSlots: false,
       isSameData: () => true,
     });
   } catch (error) {
@@ -84,9 +88,10 @@ async function removeOldWal(
 ): Promise<void> {
   const { dataDirectory } = parts.paths;
   const walDirectory = join(dataDirectory, "pg_wal");
-  const isSummarizing =
-    parts.installation.major >= 17 && (await settingInFiles(parts, "summarize_wal")) === "on";
-  const removableSegments = oldSegments(dataDirectory, control, removal.beforeLsn, isSummarizing);
+  const { major } = parts.installation;
+  const isSummarizing = major >= 17 && (await settingInFiles(parts, "summarize_wal")) === "on";
+  const readers = { major, isSummarizing, hasUnaskedSlots: removal.hasUnaskedSlots };
+  const removableSegments = oldSegments(dataDirectory, control, removal.beforeLsn, readers);
   const segmentsToRemove = removableSegments.slice(0, Math.ceil(removal.mostBytes / control.walSegmentBytes));
   if (segmentsToRemove.length === 0) return;
   const archiveMode = await settingInFiles(parts, "archive_mode");

@@ -480,7 +480,8 @@ export const MESSAGES = {
   /**
    * Removes up to `mostBytes` of the oldest WAL before `beforeLsn`, except for WAL that PostgreSQL needs. If
    * `beforeLsn` is null, the limit is the start of the WAL that the `wal_keep_size` in the configuration
-   * files retains. Releases before 0.6.0 refuse this message.
+   * files retains. Otherwise it must not lie after a position in a running server's `pg_replication_slots`.
+   * Releases before 0.6.0 refuse this message.
    */
   "trim-wal": message({ request: { beforeLsn: nullable(lsn), mostBytes: wholeNumber }, deadlineMs: 60_000 }),
 

@@ -96,6 +96,23 @@ test("kept WAL makes room while the checkpoints of all servers stall", () => {
   expect(most.held).toBeWithin(400, 500);
 });
 
+test("no room is made with the WAL that a slot of the running server needs", () => {
+  const { simulation, world, until, written, primary } = writing(4, 600);
+  const { postgres, keeping } = defined(primary(), "there is a primary");
+  const away = defined(
+    world.hosts.find((host) => host !== primary()),
+    "there is a standby",
+  );
+  simulation.agree({ kind: "stop-member", memberId: away.id, operationId: world.newOperationId() });
+  const from = written();
+  until(() => written() > from + 200);
+  postgres.stalledAt = postgres.wal.length;
+  const slotFrom = postgres.walFrom + 20;
+  defined(keeping, "it has a disk").slotFrom = slotFrom;
+  until(() => written() > from + 550);
+  expect(postgres.walFrom).toBe(slotFrom);
+});
+
 test("with a supervisor of 0.5.0, a value that is too high is lowered, and one checkpoint is asked for", () => {
   const { simulation, world, until, written, primary } = writing(5, 1_000_000);
   const { postgres, keeping } = defined(primary(), "there is a primary");

@@ -42,6 +42,7 @@ export function keepingLoops(
       raisedBytes: raisedRecords === null ? null : raisedRecords * RECORD_BYTES,
       isRaisedInFiles: raisedRecords !== null,
       maxWalBytes: 64 * RECORD_BYTES,
+      slotsFromLsn: keeping.slotFrom === null ? null : keeping.slotFrom * RECORD_BYTES,
     }));
   const idAges = () =>
     port.ask(() => ({

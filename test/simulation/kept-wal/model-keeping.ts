@@ -10,6 +10,8 @@ export class ModelKeeping {
   diskRecords = 1_000_000;
   /** False: the supervisor is of release 0.5.0. */
   canTrim = true;
+  /** The record from which on a slot needs WAL. Only the running server knows it. */
+  slotFrom: number | null = null;
   /** How many checkpoints the member has asked for to remove WAL. */
   checkpoints = 0;
   /** Inactive physical slots with a horizon, and where their WAL begins. */

@@ -53,7 +53,8 @@ test("no page is written after a torn record", async () => {
 test("no segment is offered for removal", () => {
   const sizes = { walSegmentBytes: FORM.segmentBytes, walPageBytes: FORM.pageBytes };
   const control = { ...sizes, redoLsn: lsn(3 * FORM.segmentBytes) } as ControlData;
-  const old = () => oldSegments(data, control, Infinity, false);
+  const old = () =>
+    oldSegments(data, control, Infinity, { major: 18, isSummarizing: false, hasUnaskedSlots: false });
   write(LATER);
   expect(old).toThrow(UnknownWalFormat);
   write(KNOWN);

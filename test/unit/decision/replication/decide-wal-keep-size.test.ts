@@ -240,6 +240,7 @@ describe("wal_keep_size", () => {
       raisedBytes: raised === undefined ? null : raised * MB,
       isRaisedInFiles: raised !== undefined,
       maxWalBytes: 100 * MB,
+      slotsFromLsn: null,
     };
     const room: WalDiskSpace = {
       freeBytes: (disk - wal - other) * MB,
