@@ -92,6 +92,8 @@ export interface LeaderLoopOptions extends Omit<ThisMember, "status"> {
     primaryId: MemberId,
     targetId: MemberId,
   ) => Promise<Result<null, string>>;
+  /** Is called when the leader begins to wait for a member's replay, so that its status says so at once. */
+  readonly onAwaitingReplay: () => void;
   readonly isRefusing: PortWatchOptions["isRefusing"];
   readonly gatherImpactFacts: ImpactWatchOptions["gatherImpactFacts"];
 }
@@ -148,6 +150,7 @@ export class LeaderLoop {
   #promotionProgress: PromotionProgress | null = null;
   #failbackCandidates: readonly FailbackCandidate[] = [];
   #failbackWait: FailbackWait | null = null;
+  #awaitedId: MemberId | undefined;
   readonly #idleTimer = new LeaderIdleTimer();
   readonly #leaseGrants: LeaseGrants;
   readonly #portWatch: PortWatch;
@@ -172,7 +175,8 @@ export class LeaderLoop {
     const sinceMs = this.#options.clock.nowMs() - this.#decision.sinceMs;
     const heldMs = Math.min(Math.round(sinceMs), REPORTED_HOLD_MS_MAX);
     const failbackFields = this.#failbackWait === null ? {} : { returnWaits: this.#failbackWait };
-    const leading = { ...describeDecision(this.#decision), heldMs, ...failbackFields };
+    const replayFields = this.#awaitedId === undefined ? {} : { awaitedId: this.#awaitedId };
+    const leading = { ...describeDecision(this.#decision), heldMs, ...failbackFields, ...replayFields };
     return this.#configDecision === null
       ? leading
       : { ...leading, voters: describeDecision(this.#configDecision) };
@@ -239,6 +243,7 @@ export class LeaderLoop {
     this.#trackEpoch();
     if (!this.#isLeading() || raft.leadingSinceMs === null) {
       this.#decision = null;
+      this.#awaitedId = undefined;
       this.#configDecision = null;
       this.#isConfigRequested = false;
       this.#switchoverHookCall = null;
@@ -372,6 +377,10 @@ export class LeaderLoop {
       this.#options.log.info("cluster.decided", { decision: kind, text: REASONS[reason], reason, detail });
     const sinceMs = this.#decision?.reason === reason ? this.#decision.sinceMs : this.#options.clock.nowMs();
     this.#decision = { reason, detail, sinceMs };
+    const awaitedBeforeId = this.#awaitedId;
+    this.#awaitedId = decision.kind === "hold" ? decision.awaitedId : undefined;
+    if (this.#awaitedId !== undefined && this.#awaitedId !== awaitedBeforeId)
+      this.#options.onAwaitingReplay();
   }
 
   async #carryOut(decision: ClusterDecision, nowMs: number): Promise<number> {

@@ -9,7 +9,7 @@
 
 import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type TimelineId } from "../base/ids.ts";
-import { type Lsn, mayBeInsideRecord } from "../base/lsn.ts";
+import type { Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import { accessForMembers } from "../cluster/hba/hba-own.ts";
 import type {
@@ -37,6 +37,7 @@ import { isSynchronousFromStart } from "../postgres/failover/synchronous-from-st
 import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
+import { proveReplay, withoutTornRecord } from "./replication/prove-replay.ts";
 import { readReplayObstacle } from "./replication/read-obstacle.ts";
 import type { ReplayStallWatch } from "./replication/replay-stall-watch.ts";
 import { primaryWithoutSession, type ReportedSenders } from "./status/primary-without-session.ts";
@@ -163,6 +164,8 @@ export interface LocalStatusOptions {
   readonly unopened?: SessionlessStandbyObserver;
   /** Detects a replay that makes no progress. If absent, the cause of a stuck replay is not searched for. */
   readonly standstill?: ReplayStallWatch;
+  /** Whether a failover waits for this standby to show that it can replay its WAL. */
+  readonly isReplayAwaited?: boolean;
   /**
    * The timeline history of the epoch in which this member is the primary, as it was recorded before this
    * check started. Absent or null if this member is not the primary, or its promotion was not recorded yet.
@@ -215,7 +218,7 @@ export async function readLocalStatus(
     options.standstill,
     (standsAt) => askSupervisor(local, { kind: "look", standsAt }),
   );
-  const walEnd = await readWalEnd(local, observed, damagedStandby);
+  const walEnd = await readWalEnd(local, observed, damagedStandby, options);
   if (typeof walEnd === "string") return unknownStatus(walEnd, local, watch);
   const { postgres, reach } = walEnd;
   const fingerprintReport = isFingerprintOutdated(postgres, supervisor, options.epoch)
@@ -303,20 +306,22 @@ async function readProgress(
 }
 
 /**
- * Determines where the server's WAL ends.
- *
- * A pledged standby's position is read from its WAL files, whether it admits sessions or not. SQL only
- * supplies the position from which to read, and no reading is needed if all flushed WAL is replayed. A
- * supervisor before 0.5.0 can only find the last complete record of a stream that ended at a page boundary.
- *
+ * Determines where the server's WAL ends, and for a pledged standby whether a promotion would get there.
  * @returns an error message, if the supervisor does not answer and the position may be inside a record.
  */
 async function readWalEnd(
   local: LocalPostgres,
   { postgres, supervisor, isByFiles }: ObservedServer,
   damagedStandby: StandbyStatus | null,
+  { unopened, standstill, isReplayAwaited }: LocalStatusOptions,
 ): Promise<{ readonly postgres: PostgresStatus; readonly reach?: WalEndBounds | undefined } | string> {
-  if (damagedStandby !== null) return { postgres: damagedStandby };
+  const ask = (request: SupervisorRequest<"look">) => askSupervisor(local, request);
+  const isPledged = supervisor.promises.pledgedEpoch >= supervisor.promises.walEpoch;
+  if (damagedStandby !== null) {
+    const isFinal = isPledged && damagedStandby.walReceiver === null;
+    const whole = isFinal ? await withoutTornRecord(damagedStandby, ask) : damagedStandby;
+    return { postgres: typeof whole === "string" ? damagedStandby : whole };
+  }
   if (postgres.kind === "stopped" || isPrimaryStopping(supervisor))
     return { postgres, reach: supervisor.reach };
   if (postgres.kind === "starting" || (postgres.kind === "standby" && postgres.isReplayingOwnWal === true)) {
@@ -327,16 +332,12 @@ async function readWalEnd(
     };
   }
   if (postgres.kind !== "standby" || postgres.walReceiver !== null || isByFiles) return { postgres };
-  const { timeline, receivedLsn: lsn, replayedLsn } = postgres;
-  const { pledgedEpoch, walEpoch } = supervisor.promises;
-  const isPledged = pledgedEpoch >= walEpoch && postgres.late === undefined;
-  const mayBeTorn = mayBeInsideRecord(lsn);
-  if (lsn === replayedLsn || (!isPledged && !mayBeTorn)) return { postgres };
-  const pageBoundaryRequest = mayBeTorn ? { wholeUpTo: { timeline, lsn } } : {};
-  const again = await askSupervisor(local, { kind: "look", endFrom: lsn, ...pageBoundaryRequest });
-  if (typeof again === "string") return mayBeTorn ? again : { postgres };
-  const endLsn = (again.walEnd?.timeline === timeline ? again.walEnd.lsn : again.wholeLsn) ?? lsn;
-  return { postgres: { ...postgres, receivedLsn: Math.max(endLsn, replayedLsn) as Lsn } };
+  const whole = await withoutTornRecord(postgres, ask);
+  if (typeof whole === "string") return whole;
+  if (!isPledged || postgres.late !== undefined) return { postgres: whole };
+  const hasStreamed = unopened?.hasStreamed ?? true;
+  const isStalled = standstill?.hasStalledSinceAwaited(isReplayAwaited === true) ?? false;
+  return { postgres: await proveReplay(whole, { hasStreamed, isStalled }, ask) };
 }
 
 /**

@@ -22,6 +22,7 @@ import {
   standbyNameOf,
 } from "../cluster/state.ts";
 import { decideMember } from "../decision/decide-member.ts";
+import { isReplayAwaited } from "../decision/failover/awaited-replay.ts";
 import { shouldDisconnectClients } from "../decision/failover/cut-off.ts";
 import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/epoch-seen.ts";
 import { primaryChanges } from "../decision/failover/primary-changes.ts";
@@ -200,6 +201,7 @@ export class MemberLoop {
     readonly state: ClusterState;
     readonly connectivityKey: string;
     readonly primaryKey: string;
+    readonly isAwaited: boolean;
   } | null = null;
   readonly #writePauseWatch = new DowntimeStartWatch();
 
@@ -291,7 +293,8 @@ export class MemberLoop {
 
   /**
    * Wakes the loop if a change in consensus matters: a new cluster state, another leader, a connection that
-   * opened or closed, or a change in the primary's status. Heartbeats and WAL positions do not wake it.
+   * opened or closed, a change in the primary's status, or a leader that begins to wait for this standby's
+   * replay. Heartbeats and WAL positions do not wake it.
    */
   #onConsensus(): void {
     const { consensus, selfId, clock } = this.#options;
@@ -303,7 +306,9 @@ export class MemberLoop {
     ];
     const hasIdleEnded = this.#idleWatch.recordOtherMembers(consensus, clock.nowMs());
     const isSameState = previous !== null && !this.#idleWatch.isEvent(previous.state, state, clock.nowMs());
-    this.#lastConsensus = { state, connectivityKey: connectivity, primaryKey: primarySummary };
+    const isAwaited = isReplayAwaited({ observations: consensus.observations, selfId });
+    this.#lastConsensus = { state, connectivityKey: connectivity, primaryKey: primarySummary, isAwaited };
+    if (isAwaited && previous?.isAwaited !== true) this.#loop.wake();
     if (
       isSameState &&
       connectivity === previous.connectivityKey &&
@@ -385,6 +390,7 @@ export class MemberLoop {
       witnesses: () => reportedSendersOf(consensus.state, consensus.observations, selfId),
       unopened: this.#closedStandby,
       standstill: this.#stuckReplayWatch,
+      isReplayAwaited: isReplayAwaited({ observations: consensus.observations, selfId }),
       lineage: consensus.state.reign?.primaryId === selfId ? consensus.state.reign.lineage : null,
       epoch: (consensus.state.following ?? consensus.state.reign)?.epoch,
       watches: workToWatch(

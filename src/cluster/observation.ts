@@ -556,6 +556,11 @@ export interface LeaderActivity {
   readonly voters?: { readonly reason: string; readonly text: string };
   /** What the primary's failback to its preferred zone is waiting for. Absent if no failback is waiting. */
   readonly returnWaits?: FailbackWait;
+  /**
+   * The member that will be appointed once it has shown that it can replay its WAL. Releases before 0.7.0 omit
+   * it.
+   */
+  readonly awaitedId?: MemberId;
 }
 
 /**
@@ -698,6 +703,11 @@ export interface StandbyStatus extends ObservedRestorePause {
    * would keep only the WAL before this record. Absent if no damage is known. Releases before 0.6.0 omit it.
    */
   readonly damagedAtLsn?: Lsn;
+  /**
+   * True if the standby has pledged, and neither its replay nor its files have shown yet that a promotion
+   * would reach `receivedLsn`. Releases before 0.7.0 omit it.
+   */
+  readonly isReplayUnproven?: true;
   /** True if a query blocks replay (`max_standby_streaming_delay`). */
   readonly isHeldUp?: true;
   /**

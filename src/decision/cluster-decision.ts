@@ -21,6 +21,8 @@ export type ClusterDecision =
       readonly reason: Reason;
       readonly detail: string | null;
       readonly atMs: number | null;
+      /** The member whose WAL replay the leader waits for. That member ends whatever blocks its replay. */
+      readonly awaitedId?: MemberId;
     };
 
 export type Hold = Extract<ClusterDecision, { kind: "hold" }>;

@@ -36,6 +36,7 @@ import {
   primarySettings,
   standbySettings,
 } from "./desired-settings.ts";
+import { decideAwaitedReplay } from "./failover/awaited-replay.ts";
 import { awaitOperatorIfDataUnknown, planToKeepData, whyLocalDataUnknown } from "./failover/data-gate.ts";
 import { decideRefusingStandby, isNeededForCommits } from "./failover/decide-refusing-server.ts";
 import { relateRecoveringServer, wasPromotedInEpoch } from "./failover/lineage.ts";
@@ -460,9 +461,8 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
       return restartStandby(view, reign);
     if (postgres.isReplayingOwnWal) return decideOwnWalReplay(postgres);
     if (mustReplayPossiblyZeroedWal(view, reign, postgres)) return decideOwnWalReplay(postgres);
-    return postgres.walReceiver === null
-      ? wait("pledged")
-      : wait("pledging", "the WAL receiver is stopping", "urgent");
+    if (postgres.walReceiver !== null) return wait("pledging", "the WAL receiver is stopping", "urgent");
+    return decideAwaitedReplay(view, postgres) ?? wait("pledged");
   }
   if (isRecoveredWithoutPrimary(view, reign)) return wait("primary-left-behind");
   const operatorWait = awaitOperatorIfDataUnknown(view, reign);
@@ -494,6 +494,10 @@ const PROMOTE_RETRY_MS = 1_000;
  */
 function decidePromotion(view: MemberView, reign: EpochState, postgres: StandbyStatus): Plan {
   if (view.promises.walEpoch === reign.epoch && reign.lineage !== null) return wait("waiting-for-primary");
+  // The WAL was damaged after the appointment. The promote signal cannot be taken back, so it is not sent,
+  // and the leader ends the epoch (invariant F23).
+  const isShort = (postgres.damagedAtLsn ?? Infinity) < (reign.appointedAt?.lsn ?? 0);
+  if (isShort && !isLeasedEpoch(reign)) return wait("wal-damaged");
   const settings = primarySettings(view);
   const isLeaseNeeded = needsLease(view.state);
   const promote: Action = {

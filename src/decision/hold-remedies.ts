@@ -70,7 +70,7 @@ export const HOLD_REMEDIES: Partial<Readonly<Record<Reason, string>>> = {
     "Start the member that has the restored data; if 'guacamole status' reports that data as unknown, run 'guacamole restore adopt NAME' again. If that member is permanently lost, restore to the same target on another one: 'guacamole restore begin --member NAME'. Or return to the data from before the restore: 'guacamole failover --accept-loss'.",
   "waiting-for-pledges":
     "Start guacamole on one of the missing members; its supervisor is enough. If 'guacamole status' reports unknown data on one, put the right data directory back. If they are permanently lost, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
-  "successor-checking-wal": "Wait until the standby has replayed that WAL.",
+  "successor-checking-wal": "Wait until the standby has replayed its WAL.",
   "confirmed-wal-damaged":
     "Start the old primary, which has those commits. If it is permanently lost or cannot start, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
   "standbys-recovering": "Wait until they have replayed it, for a minute at most.",

@@ -131,7 +131,7 @@ export const REASONS = {
   "waiting-for-pledges":
     "Too few standbys have confirmed that they stopped receiving WAL from the old primary, so the promotion waits.",
   "successor-checking-wal":
-    "WAL files had disappeared from the old primary's pg_wal, so a standby must replay that part of the WAL before it is promoted.",
+    "A standby is replaying the WAL that it has received. It is promoted once that shows the WAL to be intact.",
   "confirmed-wal-damaged":
     "No reachable member can replay a part of the WAL, which was damaged or had disappeared from the old primary. That part may contain acknowledged commits.",
   "standbys-not-eligible":

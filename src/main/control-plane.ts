@@ -222,6 +222,7 @@ async function startLoops(
   const leaderLoop = new LeaderLoop({
     ...self,
     grantLocally: (grant) => grantLeaseToSelf(memberLoop, grant, log),
+    onAwaitingReplay: () => memberLoop.wake(),
     isRefusing: isPortRefusing,
     gatherImpactFacts: (view) => gatherImpactFacts(ask, view, { kind: "switchover" }),
     runBeforeSwitchoverHook: async (primaryId, targetId) => {

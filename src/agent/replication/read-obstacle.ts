@@ -50,7 +50,9 @@ export async function readReplayObstacle(
   // After a restart, the standby's WAL may end before the position that it has confirmed. That is reported as
   // damaged WAL.
   const missingConfirmedWal: ReplayObstacle | null =
-    receivedLsn > postgres.receivedLsn ? { kind: "damaged-wal", atLsn: postgres.receivedLsn } : null;
+    receivedLsn > postgres.receivedLsn
+      ? { kind: "damaged-wal", atLsn: postgres.damagedAtLsn ?? postgres.receivedLsn }
+      : null;
   const findObstacle: FindObstacle = async () => {
     if (isByFiles) return missingConfirmedWal;
     const report = await ask({ timeline, replayedLsn, receivedLsn });

@@ -28,6 +28,8 @@ interface ReplayStall {
    * the old primary) had ended the stream.
    */
   isInspectedAfterPledge: boolean;
+  /** When a failover was first seen to wait for this replay. */
+  awaitedSinceMs?: number;
   found: { readonly obstacle: ReplayObstacle; readonly sinceMs: number } | null;
 }
 
@@ -37,6 +39,18 @@ export class ReplayStallWatch {
 
   constructor(clock: Clock) {
     this.#clock = clock;
+  }
+
+  /**
+   * Checks whether the replay that was last observed has made no progress for a while since a failover began
+   * to wait for it. The time before is not counted, because a pause or a query that blocks the replay is
+   * ended only then.
+   */
+  hasStalledSinceAwaited(isAwaited: boolean): boolean {
+    if (this.#stall === null) return false;
+    const nowMs = this.#clock.nowMs();
+    if (isAwaited) this.#stall.awaitedSinceMs ??= nowMs;
+    return nowMs - (this.#stall.awaitedSinceMs ?? nowMs) >= INSPECT_AFTER_MS;
   }
 
   /**

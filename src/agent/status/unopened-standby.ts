@@ -11,6 +11,7 @@ import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts
 import type { ProbedStatus } from "../../cluster/probed-server.ts";
 import type { SupervisorReport } from "../../supervisor/socket/protocol.ts";
 import type { ProbePort } from "../ports.ts";
+import { withWalBeyondGap } from "../replication/prove-replay.ts";
 
 /**
  * The timeout of the background login. It is long so that such logins are rare, because a login that waits
@@ -36,10 +37,16 @@ export class SessionlessStandbyObserver {
   /** The result of the probe that got no answer. Null if the server is not known to be unresponsive. */
   #unresponsiveStatus: ProbedStatus | null = null;
   #isProbingInBackground = false;
+  #hasStreamed = false;
 
   /** @param onAnswer is called when an unresponsive server answers again. */
   constructor(onAnswer: () => void) {
     this.#onAnswer = onAnswer;
+  }
+
+  /** Whether the server instance that was probed last has been seen to stream. */
+  get hasStreamed(): boolean {
+    return this.#hasStreamed;
   }
 
   /**
@@ -47,8 +54,10 @@ export class SessionlessStandbyObserver {
    * last.
    */
   recordReplay(postgres: PostgresStatus, instance: string | null): void {
-    if (postgres.kind === "standby" && postgres.isReplayingOwnWal !== true && instance === this.#instance)
-      this.#replayedLsn = postgres.replayedLsn;
+    if (postgres.kind !== "standby" || postgres.isReplayingOwnWal === true || instance !== this.#instance)
+      return;
+    this.#replayedLsn = postgres.replayedLsn;
+    this.#hasStreamed ||= postgres.walReceiver?.status === "streaming";
   }
 
   /**
@@ -61,8 +70,10 @@ export class SessionlessStandbyObserver {
     instance: string | null,
     isIdle = false,
   ): Promise<ProbedStatus> {
-    if (instance !== this.#instance)
+    if (instance !== this.#instance) {
       [this.#instance, this.#replayedLsn, this.#unresponsiveStatus] = [instance, null, null];
+      this.#hasStreamed = false;
+    }
     const status = this.#unresponsiveStatus ?? (await probe.readStatus(deadlineMs, instance, isIdle));
     if (status.kind !== "unresponsive") return status;
     this.#unresponsiveStatus = status;
@@ -109,6 +120,13 @@ export class SessionlessStandbyObserver {
     const isHeldUp = walReceiver === null && replay.isAsleep && replay.segmentLsn !== null;
     const replayedLsn = replay.isWaiting && !isHeldUp ? lsn : (Math.min(knownLsn, lsn) as Lsn);
     const position = { timeline, receivedLsn: lsn, replayedLsn };
-    return { kind: "standby", systemIdentifier, ...position, walReceiver, ...(isHeldUp ? { isHeldUp } : {}) };
+    const standby: StandbyStatus = {
+      kind: "standby",
+      systemIdentifier,
+      ...position,
+      walReceiver,
+      ...(isHeldUp ? { isHeldUp } : {}),
+    };
+    return walReceiver === null ? withWalBeyondGap(standby, endReport, this.#hasStreamed) : standby;
   }
 }

@@ -19,6 +19,8 @@ export interface Candidate extends PrimaryPreference {
   readonly confirmed: EpochPosition | null;
   readonly timelines: readonly TimelineEpoch[];
   readonly replayLeftBytes: number;
+  /** Whether the member has yet to show that a promotion would reach `position`. */
+  readonly isReplayUnproven: boolean;
   /** Whether the member may be promoted. */
   readonly isEligible: boolean;
   /** The reason for `isUnfit`, as the end of a sentence. Null if the member is fit. */

@@ -98,6 +98,8 @@ export type Succession =
   | { readonly kind: "damaged"; readonly byId: MemberId; readonly offer: LossyPromotionOption | null }
   /** The choice depends on `memberId`, which has not yet replayed the WAL that may be damaged. */
   | { readonly kind: "checking"; readonly memberId: MemberId; readonly offer: LossyPromotionOption | null }
+  /** The successor will be `memberId`, once it has shown that it can replay all WAL that it has received. */
+  | { readonly kind: "replaying"; readonly memberId: MemberId; readonly offer: LossyPromotionOption | null }
   /**
    * Pledges are missing, as with `waiting`, and none of the pledged members may be promoted, not even with an
    * accepted loss.
@@ -149,6 +151,8 @@ export interface LossyPromotionOption {
  *   acknowledged a commit.
  * - It has as much WAL as the old primary itself, which has stopped and pledged.
  * - The epoch had a lease, or an operator accepted a loss, and `loss` describes what may be lost.
+ *
+ * In the first two cases the member has also shown that it can replay that WAL (F23).
  *
  * This also holds for a target that is not a synchronous standby (`namedNonSyncTarget`). It is considered only if
  * it has the old primary's last record, or all WAL of the most advanced pledged member.
@@ -303,8 +307,15 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
   const hasOldPrimaryPosition = quorumCandidates.some(
     ({ memberId, position }) => memberId === reign.primaryId && compareWal(position, chosen.position) === 0,
   );
-  if (hasOldPrimaryPosition || hasShutdownRecord(chosen))
-    return choose(view, reign, chosen, candidates, null);
+  const hasAllWal = hasOldPrimaryPosition || hasShutdownRecord(chosen);
+  // A promotion silently ends at a missing or damaged record, so received WAL alone promises nothing (F23).
+  if (chosen.isReplayUnproven && chosen !== acceptedCandidate && (areCommitsGuaranteed || hasAllWal))
+    return {
+      kind: "replaying",
+      memberId: chosen.memberId,
+      offer: lossyPromotionOptionOf(offerableCandidates),
+    };
+  if (hasAllWal) return choose(view, reign, chosen, candidates, null);
   const lastPrimaryStatus = view.primariesSeen?.find(({ epoch }) => epoch === reign.epoch)?.status.postgres;
   if (!mayLackCommits(reign))
     return choose(view, reign, chosen, candidates, describeAsyncCommitLoss(lastPrimaryStatus));
@@ -498,9 +509,9 @@ const PLEDGE_WAIT_MS_MAX = 4_000;
 /**
  * How long to wait for the pledges of the standbys that are to acknowledge the next primary's commits.
  * Without their pledges, that primary would accept no writes until they have become its synchronous standbys,
- * which takes about as long.
+ * which takes longer on a busy host.
  */
-const SYNC_STANDBY_PLEDGE_WAIT_MS_MAX = 150;
+export const SYNC_STANDBY_PLEDGE_WAIT_MS_MAX = 500;
 
 /**
  * Returns a grace period before the appointment, or null. Even if all commits are safe already, or none was
@@ -563,7 +574,11 @@ function isSyncStandbyPledgePending(
   const hasEnoughStandbys = standbys.length > nextRequiredStandbyCount(view, reign);
   return (
     !hasEnoughStandbys &&
-    aboutToPledgeIds.some((id) => responsiveStandbyOf(view, id)?.isReplayingOwnWal !== true)
+    aboutToPledgeIds.some(
+      (id) =>
+        responsiveStandbyOf(view, id)?.isReplayingOwnWal !== true &&
+        view.observations.get(id)?.isConnected !== false,
+    )
   );
 }
 
@@ -806,6 +821,7 @@ function pledgedMembers(
         confirmed: damagedAtLsn === undefined ? null : received,
         timelines: withTimeline(promises, postgres.timeline),
         replayLeftBytes,
+        isReplayUnproven: postgres.isReplayUnproven === true,
         isEligible:
           whyNeverPrimary(view.state.spec, member) === null ||
           // A switchover that would lose commits is undone by appointing the old primary again, whatever tags

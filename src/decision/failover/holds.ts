@@ -21,6 +21,11 @@ export function withholdFailover(view: ClusterView): Hold | null {
   return hold("crash-loop", `${loop.count} primaries in a row`, loop.untilMs);
 }
 
+/** Returns the hold for a successor that has yet to show that it can replay its WAL. */
+export function awaitReplayOf({ state }: ClusterView, awaitedId: MemberId): Hold {
+  return { ...hold("successor-checking-wal", memberName(state, awaitedId)), awaitedId };
+}
+
 /** Returns why the failover waits while the old primary is fenced and no successor can be appointed yet. */
 export function holdWithoutSuccessor(
   view: ClusterView,
@@ -37,6 +42,8 @@ export function holdWithoutSuccessor(
       return hold("confirmed-wal-damaged", nameOf(succession.byId));
     case "checking":
       return hold("successor-checking-wal", nameOf(succession.memberId));
+    case "replaying":
+      return awaitReplayOf(view, succession.memberId);
     case "lease":
       return hold("waiting-for-lease-end", nameOf(reign.primaryId), succession.untilMs);
     case "patience":

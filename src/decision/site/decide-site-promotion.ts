@@ -20,7 +20,13 @@ import {
   hasRecentContact,
   responsiveStandbyOf,
 } from "../cluster-view.ts";
-import { byBestSuccessor, LEASED_SYNC_STANDBYS, pledgedCandidates } from "../failover/choose-successor.ts";
+import {
+  byBestSuccessor,
+  LEASED_SYNC_STANDBYS,
+  pledgedCandidates,
+  SYNC_STANDBY_PLEDGE_WAIT_MS_MAX,
+} from "../failover/choose-successor.ts";
+import { awaitReplayOf } from "../failover/holds.ts";
 import { hasSlotsToDrop } from "./copy-slots.ts";
 
 /**
@@ -28,11 +34,6 @@ import { hasSlotsToDrop } from "./copy-slots.ts";
  * be a better primary.
  */
 const PLEDGE_WAIT_MS_MAX = 4_000;
-/**
- * How long the leader waits for the pledge of a responsive standby that is needed only as one of the first
- * synchronous standbys.
- */
-const SYNC_STANDBY_PLEDGE_MS_MAX = 150;
 
 /**
  * How long the leader waits for the standby leader if that has logical slots to transfer, or restarts to drop
@@ -136,11 +137,12 @@ export function decideSitePromotion(
   const waitMs = mayFindBetterSuccessor
     ? PLEDGE_WAIT_MS_MAX
     : standbyIds.length < k
-      ? SYNC_STANDBY_PLEDGE_MS_MAX
+      ? SYNC_STANDBY_PLEDGE_WAIT_MS_MAX
       : 0;
   const untilMs = (view.fenceSinceMs ?? nowMs) + waitMs;
   if (nowMs < untilMs && unpledgedMembers.some(({ id }) => responsiveStandbyOf(view, id) !== null))
     return hold("standbys-pledging", memberName(state, chosen.memberId), untilMs);
+  if (chosen.isReplayUnproven && promotion.loss === null) return awaitReplayOf(view, chosen.memberId);
 
   const { memberId, position, timelines } = chosen;
   return propose(

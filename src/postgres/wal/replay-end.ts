@@ -39,9 +39,15 @@ const CHECKSUM_OFFSET = 20;
  * Returns the LSN at which a recovery of this WAL would end.
  * @param redoLsn the start of a record that the recovery replays, or has replayed.
  * @param knownLsn the server has all WAL before this LSN, so reading can begin shortly before it.
+ * @param shouldContinue can end the reading early, as in `readRecordChain`.
  * @returns null if the files have no complete record there.
  */
-export async function endOfReplay(pages: RecoveryPages, redoLsn: Lsn, knownLsn: Lsn): Promise<Lsn | null> {
+export async function endOfReplay(
+  pages: RecoveryPages,
+  redoLsn: Lsn,
+  knownLsn: Lsn,
+  shouldContinue?: (record: WalRecord) => boolean,
+): Promise<Lsn | null> {
   const { pageBytes } = pages.form;
   // The record at `knownLsn` may be torn, and a WAL switch leaves pages without records. So the search goes
   // back page by page.
@@ -49,10 +55,11 @@ export async function endOfReplay(pages: RecoveryPages, redoLsn: Lsn, knownLsn: 
     const page = await pages.at(pageLsn);
     if (page === null) continue;
     const start = lsnAfterContinuedRecord(page, pageLsn, pages);
-    const end = start < Math.min(knownLsn, pageLsn + pageBytes) ? await readRecordChain(pages, start) : null;
+    if (start >= Math.min(knownLsn, pageLsn + pageBytes)) continue;
+    const end = await readRecordChain(pages, start, shouldContinue);
     if (end !== null) return end;
   }
-  return readRecordChain(pages, redoLsn);
+  return readRecordChain(pages, redoLsn, shouldContinue);
 }
 
 /**

@@ -5,7 +5,7 @@
 import { statSync } from "node:fs";
 import { readdir, readlink } from "node:fs/promises";
 import { basename, join } from "node:path";
-import type { TimelineId } from "../../base/ids.ts";
+import type { Epoch, TimelineId } from "../../base/ids.ts";
 import { formatLsn, formatPosition, type Lsn, type Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
@@ -14,6 +14,7 @@ import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { type ManagedSettings, receivesWal } from "../../cluster/managed-settings.ts";
 import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
+import { findWalBeyondGap } from "../../postgres/wal/beyond-gap.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
 import { endOfReplay, readRecordChain } from "../../postgres/wal/replay-end.ts";
 import {
@@ -33,11 +34,13 @@ import type { StartupProcessState, SupervisorReport } from "../socket/protocol.t
 import { exists } from "../status/disk-probe.ts";
 import type { ObservationRequest } from "./wal-extent.ts";
 
-/**
- * How long a report waits for a scan of the WAL. The limit is shorter than the member waits for the report. A
- * longer scan continues, and the next scan starts where it has ended.
- */
+/** How long a report waits for a scan of the WAL. The limit is shorter than the member waits for the report. */
 const WAL_SCAN_WAIT_MS_MAX = 1_000;
+/**
+ * After this time a scan ends with its present record. The next scan continues there, or where replay has got
+ * to meanwhile.
+ */
+const WAL_SCAN_MS_MAX = 800;
 
 /**
  * A standby whose replay makes no progress: the positions that PostgreSQL reports, and the server's start
@@ -54,8 +57,9 @@ interface StalledStandby {
 
 export class StandbyFiles {
   readonly #parts: SupervisorComponents;
-  /** The end of WAL that the last scan found, and the postmaster that was running then. */
-  #lastWalEnd: { readonly of: RunningPostmaster; readonly lsn: Lsn } | null = null;
+  /** Where the last scan has ended, with the postmaster and the pledge of that time. */
+  #lastScan: { readonly of: RunningPostmaster; readonly pledgedEpoch: Epoch; readonly lsn: Lsn } | null =
+    null;
   #isScanning = false;
 
   constructor(parts: SupervisorComponents) {
@@ -68,7 +72,7 @@ export class StandbyFiles {
    */
   async observe(
     request: ObservationRequest,
-  ): Promise<Pick<SupervisorReport, "replay" | "walEnd" | "obstacle">> {
+  ): Promise<Pick<SupervisorReport, "replay" | "walEnd" | "walBeyondGap" | "obstacle">> {
     const { isStarting, endFrom, standsAt } = request;
     const { data, postmaster, paths } = this.#parts;
     const server = postmaster.running;
@@ -95,7 +99,13 @@ export class StandbyFiles {
       return replay === null ? {} : { replay };
     }
     const walEnd = await this.#findWalEnd(server, control, endFrom, isStarting === true);
-    return walEnd === null ? {} : { walEnd };
+    if (walEnd === null) return {};
+    const { pledgedEpoch, walEpoch } = this.#parts.fencing.current;
+    const walBeyondGap =
+      pledgedEpoch < walEpoch
+        ? null
+        : await findWalBeyondGap(join(paths.dataDirectory, "pg_wal"), walEnd, walSizesOf(control));
+    return walBeyondGap === null ? { walEnd } : { walEnd, walBeyondGap };
   }
 
   /**
@@ -182,19 +192,27 @@ export class StandbyFiles {
     knownLsn: Lsn,
     mustSync: boolean,
   ): Promise<Position | null> {
-    const { data, clock } = this.#parts;
+    const { data, fencing, clock } = this.#parts;
     if (this.#isScanning) return null;
     const effective = this.#settings;
     if (effective !== null && !receivesWal(effective)) await data.completeFirstWalSegment();
-    const isSameServer =
-      this.#lastWalEnd?.of.pid === server.pid && this.#lastWalEnd.of.startTicks === server.startTicks;
-    const fromLsn = Math.max(knownLsn, (isSameServer ? this.#lastWalEnd?.lsn : undefined) ?? 0) as Lsn;
+    const [last, { pledgedEpoch }] = [this.#lastScan, fencing.current];
+    const isSameServer = last?.of.pid === server.pid && last.of.startTicks === server.startTicks;
+    // A failover relies on the files as they are after the pledge, so what was read before it is read again.
+    const scannedLsn = isSameServer && last.pledgedEpoch === pledgedEpoch ? last.lsn : 0;
+    const fromLsn = Math.max(knownLsn, scannedLsn) as Lsn;
     this.#isScanning = true;
     const scan = this.#withWalPages(control, async (pages, timeline) => {
-      const lsn = await endOfReplay(pages, control.redoLsn, fromLsn);
+      const untilMs = clock.nowMs() + WAL_SCAN_MS_MAX;
+      let isComplete = true;
+      const lsn = await endOfReplay(pages, control.redoLsn, fromLsn, ({ end }) => {
+        isComplete = end <= fromLsn || clock.nowMs() < untilMs;
+        return isComplete;
+      });
       if (lsn === null) return null;
+      this.#lastScan = { of: server, pledgedEpoch, lsn };
+      if (!isComplete) return null;
       if (mustSync) await pages.sync(lsn - 1);
-      this.#lastWalEnd = { of: server, lsn };
       return { timeline, lsn };
     }).finally(() => {
       this.#isScanning = false;

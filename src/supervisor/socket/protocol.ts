@@ -27,6 +27,7 @@ import type { ProgressReport } from "../../cluster/status/progress-report.ts";
 import type { Refusal } from "../../cluster/status/refusal.ts";
 import type { AlterSystemValues } from "../../cluster/status/start-failure.ts";
 import type { StandbyLimits } from "../../postgres/parameters/standby-limits.ts";
+import type { WalBeyondGap } from "../../postgres/wal/beyond-gap.ts";
 import type { SupervisorStartSettings } from "../process/started-with.ts";
 import { MESSAGES, type MessageKind } from "./messages.ts";
 
@@ -182,6 +183,11 @@ export interface SupervisorReport {
    * with `endFrom`, if it is not known yet, and in releases before 0.5.0.
    */
   readonly walEnd?: Position;
+  /**
+   * The WAL that a pledged standby's files have beyond `walEnd`. Absent if there is none, and in releases
+   * before 0.7.0.
+   */
+  readonly walBeyondGap?: WalBeyondGap;
   /**
    * Why a running standby will not replay all its WAL by itself. Absent if it was not requested with
    * `standsAt`, if the WAL files show no obstacle, and in releases before 0.6.0.

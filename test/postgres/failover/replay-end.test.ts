@@ -6,6 +6,7 @@ import type { TimelineId } from "../../../src/base/ids.ts";
 import { LSN_ZERO, type Lsn, parseLsn } from "../../../src/base/lsn.ts";
 import { segmentName } from "../../../src/base/wal-names.ts";
 import { readControlData, walSizesOf } from "../../../src/postgres/control-data.ts";
+import { findWalBeyondGap } from "../../../src/postgres/wal/beyond-gap.ts";
 import { RecoveryPages } from "../../../src/postgres/wal/recovery-pages.ts";
 import { endOfReplay } from "../../../src/postgres/wal/replay-end.ts";
 import { readAncestors } from "../../../src/postgres/wal/timeline-history.ts";
@@ -92,6 +93,14 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
         const fromItsEnd = await read(fromStart ?? LSN_ZERO);
         const isReceived = damage === ENDS || damage === HAS_OLD_PAGES;
         const fromReceived = isReceived ? await read(lsn as Lsn) : fromStart;
+
+        const end = { timeline, lsn: fromStart ?? LSN_ZERO };
+        const beyond = await findWalBeyondGap(join(copy, "pg_wal"), end, walSizesOf(control.value));
+        const hasRecordsBeyond = damage === FLIPS_A_BIT || lsn < long - SEGMENT;
+        expect([title, beyond]).toEqual([
+          title,
+          hasRecordsBeyond ? { endLsn: last, isGapFlushed: damage !== FLIPS_A_BIT } : null,
+        ]);
 
         server.runAsOwner(["rm", "-f", join(copy, "postmaster.pid")]);
         server.runAsOwner(["touch", join(copy, "recovery.signal")]);

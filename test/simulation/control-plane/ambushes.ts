@@ -103,6 +103,30 @@ export function secondFailoverTooSoon(scene: Scene): void {
   scene.run(FAILOVER_MS);
 }
 
+/** The standby with the most WAL has paused its replay, and a record that it has not replayed is damaged. */
+function damageTheBestStandby(scene: Scene): void {
+  const { postgres } = scene.one;
+  postgres.pausedServer = postgres.server;
+  scene.run(200);
+  const at = postgres.wal.length;
+  scene.run(200);
+  scene.leaveBehind(scene.other);
+  postgres.damage = { of: postgres.wal, at };
+  losePower(scene.primary);
+}
+
+export function damageAheadOfReplay(scene: Scene): void {
+  damageTheBestStandby(scene);
+  scene.run(FAILOVER_MS);
+}
+
+/** After its restart, the damaged standby seems to have less WAL than the one that lacks commits. */
+export function restartWithDamagedWal(scene: Scene): void {
+  damageTheBestStandby(scene);
+  scene.one.postgres.crash();
+  scene.run(FAILOVER_MS);
+}
+
 export function failoversInACongestedNetwork(scene: Scene): void {
   const { simulation } = scene;
   simulation.world.network.isCongested = true;

@@ -1,9 +1,11 @@
 /** Standbys that acknowledge WAL which they cannot replay. The simulation holds each step to F1 to F10. */
 import { expect, test } from "bun:test";
-import type { Host } from "./host.ts";
+import { type Host, losePower } from "./host.ts";
 import { Simulation } from "./simulation.ts";
 
 const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
+/** The other seeds have asynchronous replication, which guarantees no commit. */
+const QUORUM_SEEDS = [2, 3, 5, 6, 8];
 const STEPS_MAX = 60_000;
 
 function runUntil(simulation: Simulation, isReached: () => boolean, afterStep = () => {}): boolean {
@@ -92,3 +94,45 @@ test.each(SEEDS)(
     expect(simulation.failovers).toBe(failovers);
   },
 );
+
+/** Lets the standbys receive commits that they do not replay. Odd seeds leave the proof to replay, and even ones to the files. */
+function pauseReplay(simulation: Simulation, standbys: readonly Host[], seed: number): void {
+  for (const { postgres } of standbys) {
+    postgres.pausedServer = postgres.server;
+    postgres.isSlowToRead = seed % 2 === 1;
+  }
+  const count = simulation.acknowledgedCount + 30;
+  expect(runUntil(simulation, () => simulation.acknowledgedCount >= count)).toBe(true);
+}
+
+test.each(SEEDS)("paused replay on every standby does not hang a failover (seed %d)", (seed) => {
+  const { simulation, primary, standbys } = settled(seed);
+  pauseReplay(simulation, standbys, seed);
+  losePower(primary);
+  const successor = () => standbys.find(({ postgres }) => postgres.kind === "primary");
+  expect(runUntil(simulation, () => successor() !== undefined)).toBe(true);
+});
+
+test.each(QUORUM_SEEDS)("damage ahead of replay makes the failover wait for the old primary (seed %d)", (seed) => {
+  const { simulation, primary, standbys } = settled(seed);
+  const { world } = simulation;
+  const epoch = world.latest.reign?.epoch;
+  pauseReplay(simulation, standbys, seed);
+  losePower(primary);
+  for (const { postgres } of standbys) postgres.damage = { of: postgres.wal, at: postgres.wal.length - 10 };
+  const backAtMs = world.nowMs + 30_000;
+  runUntil(simulation, () => world.nowMs >= backAtMs);
+  expect(world.latest.reign).toMatchObject({ epoch, fence: { reason: expect.any(String) } });
+  simulation.faults.boot(primary);
+  expect(runUntil(simulation, () => primary.postgres.kind === "primary")).toBe(true);
+});
+
+test.each(QUORUM_SEEDS)("a sound standby with as much WAL succeeds in place of a damaged one (seed %d)", (seed) => {
+  const { simulation, primary, standbys } = settled(seed);
+  const [sound = expect.unreachable(), ...others] = standbys;
+  pauseReplay(simulation, standbys, seed);
+  for (const { postgres } of standbys) postgres.receiveAll();
+  losePower(primary);
+  for (const { postgres } of others) postgres.damage = { of: postgres.wal, at: postgres.wal.length - 10 };
+  expect(runUntil(simulation, () => sound.postgres.kind === "primary")).toBe(true);
+});

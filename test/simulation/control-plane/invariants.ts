@@ -467,13 +467,16 @@ export class Invariants {
     }
   }
 
-  /** F12: whoever is appointed was known to the end of its WAL. */
-  #checkPosition({ memberId, position }: Extract<Change, { kind: "appoint" }>): void {
+  /** F12 and F23: whoever is appointed was known to the end of its WAL, and can replay it. */
+  #checkPosition({ memberId, position, loss }: Extract<Change, { kind: "appoint" }>): void {
     const host = this.#world.hosts.find(({ id }) => id === memberId);
     if (position === null || host?.postgres.kind !== "standby") return;
     const end = Math.min(host.postgres.flushed, host.postgres.readable);
     if (position.lsn < end)
       this.#world.broken("F12", `${host.name} is taken to end at ${position.lsn}, and has WAL up to ${end}`);
+    const { readable, wal } = host.postgres;
+    if (loss === undefined && readable < Math.min(position.lsn, wal.length))
+      this.#world.broken("F23", `${host.name} is appointed at ${position.lsn}, and replays up to ${readable}`);
   }
 
   /**

@@ -81,6 +81,7 @@ export class MemberProcess {
       log,
       newId: () => world.newCommandId(),
       grantLocally: (grant) => void this.takeLease(honestGrant(world, grant)),
+      onAwaitingReplay: () => this.#member.wake(),
       gatherImpactFacts: (view) => this.#gatherFacts(view),
       runBeforeSwitchoverHook: () => this.#askOwner(),
       isRefusing: (address) => this.#isRefusing(address),

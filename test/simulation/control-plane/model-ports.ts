@@ -249,9 +249,17 @@ export class ModelSupervisorPort implements SupervisorPort {
       return isStarting === true ? { replay } : {};
     }
     if (isStarting === true) postgres.flushed = postgres.wal.length;
-    const end =
-      sabotage === "take-what-is-replayed-for-the-end" ? at : (supervisor.lie ?? postgres.wal.length);
-    return { walEnd: { timeline: postgres.timeline as TimelineId, lsn: end as Lsn } };
+    if (postgres.isSlowToRead && at < postgres.readable) return {};
+    const readable = sabotage === "take-received-for-replayable" ? postgres.wal.length : postgres.readable;
+    const end = sabotage === "take-what-is-replayed-for-the-end" ? at : (supervisor.lie ?? readable);
+    const walEnd = { timeline: postgres.timeline as TimelineId, lsn: end as Lsn };
+    const { beyondGap, wal } = postgres;
+    const isGapOpen = beyondGap?.of === wal && beyondGap.at === wal.length;
+    const filesEnd = isGapOpen && sabotage !== "forget-what-lies-beyond-a-gap" ? beyondGap.end : wal.length;
+    const isPledged = supervisor.promises.pledgedEpoch >= supervisor.promises.walEpoch;
+    return isPledged && filesEnd > readable
+      ? { walEnd, walBeyondGap: { endLsn: filesEnd as Lsn, isGapFlushed: true } }
+      : { walEnd };
   }
 
   /** As `supervisor/replication/standby-files.ts` and `supervisor/failover/vanished-wal.ts` read the files. */
@@ -370,9 +378,10 @@ export class ModelProbePort implements ProbePort {
     });
   }
 
-  /** Nobody reads from a model. */
   async unblockReplay(deadlineMs: number): Promise<void> {
-    await this.#work(deadlineMs, () => {});
+    await this.#work(deadlineMs, () => {
+      this.#host.postgres.pausedServer = 0;
+    });
   }
 
   async endSessionsOf({ senderPids }: { senderPids: readonly number[] }, deadlineMs: number): Promise<void> {
@@ -477,7 +486,8 @@ export class ModelProbePort implements ProbePort {
       const late = isDelayed
         ? ({ late: { untilMs: null, replayedAtMs: null, isWaiting: true } } as const)
         : {};
-      const standby = { kind: "standby", ...system, receivedLsn, replayedLsn, walReceiver, ...late } as const;
+      const paused = postgres.pausedServer === postgres.server ? ({ isPaused: true } as const) : {};
+      const standby = { kind: "standby", ...system, receivedLsn, replayedLsn, walReceiver, ...late, ...paused } as const;
       const isToldSo = this.#world.sabotage !== "take-what-is-replayed-for-the-end";
       return isReplayingOwnWal && isToldSo ? { ...standby, ...REPLAYING_OWN_WAL } : standby;
     }

@@ -159,6 +159,12 @@ export class ModelPostgres {
   newestHistory = 1;
   /** This copy of the WAL cannot be read from `at` on, although it is received and acknowledged. Other data has no such damage. */
   damage: { readonly of: readonly WalRecord[]; readonly at: number } | null = null;
+  /** A start has taken the damage for the end of `of`, and the files go on up to `end`. */
+  beyondGap: { readonly of: readonly WalRecord[]; readonly at: number; readonly end: number } | null = null;
+  /** This start of the server has its replay paused. A promotion ends the pause. */
+  pausedServer = 0;
+  /** The supervisor never finishes reading its WAL files, so only replay shows how far they are intact. */
+  isSlowToRead = false;
   /** This start of the server aims at a lost timeline, and receives nothing. */
   stuckServer = 0;
   /** Of a primary whose WAL files have vanished: what its repair has got to. */
@@ -269,7 +275,9 @@ export class ModelPostgres {
     // A standby is not started with less than its WAL says.
     this.maxConnections.running = Math.max(this.maxConnections.wanted, this.maxConnections.inWal);
     const { records, pace } = this.#world.replayAgain();
+    const end = this.wal.length;
     this.#endAtDamage();
+    if (this.wal.length < end) this.beyondGap = { of: this.wal, at: this.wal.length, end };
     this.replay.begin(this.wal.length, this.isFinal ? 0 : records, pace);
     // Before anything else a server syncs its directory.
     this.flushed = this.wal.length;
@@ -572,7 +580,7 @@ export class ModelPostgres {
 
   /** The startup process has a turn: a standby replays what is there. */
   replayFurther(): void {
-    if (this.kind !== "standby" || this.isFrozen) return;
+    if (this.kind !== "standby" || this.isFrozen || this.pausedServer === this.server) return;
     // While it streams it waits for the sync. Otherwise it reads its files, and in these is all that was written.
     this.replay.run(Math.min(this.readable, this.isReceiving ? this.flushed : this.wal.length));
     this.#becomeConsistent();

@@ -27,6 +27,8 @@ export const SABOTAGES = [
   "trust-a-named-outsider",
   "take-a-silence-for-wal-that-is-gone",
   "take-what-is-replayed-for-the-end",
+  "take-received-for-replayable",
+  "forget-what-lies-beyond-a-gap",
   "show-what-no-standby-has",
   "sign-before-all-trust",
   "take-the-first-step-for-the-last",

@@ -601,8 +601,13 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
   ],
   [
     "does not wait for it any longer than it takes to join the cohort later",
-    clusterView(BOTH_ACKNOWLEDGED, ONE_PLEDGED, { fenceSinceMs: NOW_MS - 200 }),
+    clusterView(BOTH_ACKNOWLEDGED, ONE_PLEDGED, { fenceSinceMs: NOW_MS - 500 }),
     "appoint m2 epoch 2 any 1 of ",
+  ],
+  [
+    "waits for a pledge that is a little late",
+    clusterView(BOTH_ACKNOWLEDGED, ONE_PLEDGED, { fenceSinceMs: NOW_MS - 400 }),
+    "hold standbys-pledging",
   ],
   [
     "counts on nobody whose name another server bears, too",

@@ -93,6 +93,7 @@ test.each([
     ...common,
     newId: () => "id",
     grantLocally: () => {},
+    onAwaitingReplay: () => expect.unreachable(),
     isRefusing: () => Promise.reject(new Error("no port is asked at rest")),
     gatherImpactFacts: () => expect.unreachable(),
     runBeforeSwitchoverHook: () => new Promise(() => {}),

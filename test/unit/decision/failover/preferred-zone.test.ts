@@ -76,7 +76,7 @@ describe("a failover", () => {
       fence: { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 },
     });
     const state = stateOf({ reign: fenced, ...over });
-    const found = chooseSuccessor(clusterView(state, seen, { fenceSinceMs: NOW_MS - 200 }), fenced);
+    const found = chooseSuccessor(clusterView(state, seen, { fenceSinceMs: NOW_MS - 500 }), fenced);
     return found.kind === "chosen" ? `${memberName(state, found.memberId)}${found.loss ?? ""}` : found.kind;
   }
 

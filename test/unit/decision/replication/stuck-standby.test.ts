@@ -238,6 +238,41 @@ describe("a failover with such a standby", () => {
     expect([8_000, 100].map(kindOf)).toEqual(["chosen", "damaged"]);
   });
 
+  test("waits for the successor's proof that it can replay its WAL, and for nobody else's", () => {
+    const unproven = (end: number) => pledgedStandby(end, { replayedLsn: lsn(100), isReplayUnproven: true });
+    expect(succession({ m2: unproven(180), m3: pledgedStandby(170) })).toMatchObject({
+      kind: "replaying",
+      memberId: id("m2"),
+    });
+    expect(succession({ m2: unproven(170), m3: pledgedStandby(180) })).toMatchObject({
+      kind: "chosen",
+      memberId: id("m3"),
+    });
+    const leased = reign({ fence, cohort: LEASED_SYNC_STANDBYS });
+    expect(succession({ m2: unproven(180) }, leased).kind).toBe("chosen");
+  });
+
+  test("ends a pause only on the standby whose proof the leader waits for", () => {
+    const state = clusterState({ reign: reign({ fence }) });
+    const postgres = pledgedStandby(180, { replayedLsn: lsn(100), isPaused: true, isReplayUnproven: true });
+    const planIfAwaited = (name: string) => {
+      const leading = { reason: "successor-checking-wal", text: "", awaitedId: id(name) };
+      const own = { state, postgres, promises: promises({ pledgedEpoch: epoch(1) }) };
+      return say(viewOf("m2", own, { m3: { postgres, more: { leading } } }));
+    };
+    expect(["m2", "m3"].map(planIfAwaited)).toEqual(["free-replay", "pledged"]);
+  });
+
+  test("sends no promote signal to a successor whose WAL was damaged after its appointment", () => {
+    const appointedAt = { timeline: standby().timeline, lsn: lsn(180) };
+    const state = clusterState({
+      reign: reign({ epoch: epoch(2), primaryId: id("m2"), lineage: null, appointedAt }),
+    });
+    const planOf = (postgres: StandbyStatus) =>
+      say(viewOf("m2", { state, postgres, promises: promises({ pledgedEpoch: epoch(1) }) }));
+    expect([pledgedStandby(180), standby(DAMAGED)].map(planOf)).toEqual(["promote", "wal-damaged"]);
+  });
+
   test("takes only a member that has replayed the WAL in doubt", () => {
     const doubting = reign({ fence, doubtedLsn: lsn(150) });
     const at = (received: number, replayed: number) => ({

@@ -1,0 +1,152 @@
+/** A standby has received WAL that it has not replayed, part of it is damaged there, and the primary's host dies. */
+
+import { expect } from "bun:test";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { leaveOpen } from "../../support/open-transaction.ts";
+import { processOf, tearAtSegmentEnd } from "../../support/postgres/torn-records.ts";
+
+const ROWS = 20_000;
+
+async function bringUp(life: ClusterLife): Promise<[LocalMember, LocalMember, LocalMember]> {
+  await life.bringUp();
+  await life.command("config", "set", "max_standby_streaming_delay=-1");
+  const primary = await life.primary();
+  const standbys = (await life.standbys()) as [LocalMember, LocalMember];
+  await life.sql(primary, "CREATE TABLE kept (n int); CREATE TABLE reported (n int)");
+  for (const standby of standbys)
+    await life.until("the tables are there", async () => (await life.sql(standby, "TABLE reported")) === "");
+  return [primary, ...standbys];
+}
+
+/** A report holds up the standbys' replay from here on. */
+async function holdUpReplay(life: ClusterLife, primary: LocalMember, ...standbys: LocalMember[]) {
+  for (const standby of standbys) await leaveOpen(life, standby, "LOCK TABLE reported IN ACCESS SHARE MODE");
+  await life.sql(primary, "TRUNCATE reported");
+}
+
+/** Commits rows in three segments. @returns the name of the one in the middle. */
+async function commitRows(life: ClusterLife, primary: LocalMember): Promise<string> {
+  const insert = `INSERT INTO kept SELECT generate_series(1, ${ROWS / 2})`;
+  await life.sql(primary, "SELECT FROM pg_switch_wal()");
+  await life.sql(primary, insert);
+  const name = await life.sql(primary, "SELECT pg_walfile_name(pg_switch_wal())");
+  await life.sql(primary, insert);
+  return name;
+}
+
+/** Stops the primary's WAL sender for this standby. */
+async function stopSending(life: ClusterLife, primary: LocalMember, { name }: LocalMember): Promise<void> {
+  const sender = `SELECT pid FROM pg_stat_replication WHERE application_name LIKE '%${name}'`;
+  process.kill(Number(await life.sql(primary, sender)), "SIGSTOP");
+}
+
+const fileOf = ({ dataDirectory }: LocalMember, name: string) => join(dataDirectory, "pg_wal", name);
+
+function flipBit(path: string): void {
+  const segment = readFileSync(path);
+  segment.writeUInt8((segment[300_000] ?? 0) ^ 4, 300_000);
+  writeFileSync(path, segment, { flag: "r+" });
+}
+
+async function expectAllRows(life: ClusterLife): Promise<void> {
+  await life.seen("writes go on", ({ isWritable }) => isWritable);
+  expect(await life.sql(await life.primary(), "SELECT count(*) FROM kept")).toBe(`${ROWS}`);
+  const failovers = JSON.parse(await life.command("history", "list", "--output", "json"));
+  expect(failovers.filter(({ loss }: { loss: unknown }) => loss !== null)).toEqual([]);
+}
+
+async function expectWaitForOldPrimary(life: ClusterLife, primary: LocalMember): Promise<void> {
+  await life.seen("the failover waits", (seen) => seen.decision?.reason === "confirmed-wal-damaged");
+  await life.cluster.start(primary);
+  await expectAllRows(life);
+}
+
+const threeMembers = () => makeCluster(3);
+
+describeLife("the preferred standby lacks a segment, and the other has as much WAL", threeMembers, (part) => {
+  part("the other is promoted, without the old primary", async (life) => {
+    const [primary, damaged, sound] = await bringUp(life);
+    await life.command("member", "set", damaged.name, "--failover-priority", "10");
+    await holdUpReplay(life, primary, damaged, sound);
+    const segment = await commitRows(life, primary);
+    const isLevel = "SELECT bool_and(flush_lsn = pg_current_wal_flush_lsn()) FROM pg_stat_replication";
+    await life.until("both have all WAL", async () => (await life.sql(primary, isLevel)) === "t");
+    life.cluster.freezeEverything(primary);
+    rmSync(fileOf(damaged, segment));
+    await life.cluster.killEverything(primary);
+    expect(await life.successorOf(primary)).toBe(sound);
+    await expectAllRows(life);
+  });
+});
+
+describeLife("only a standby with a changed bit has the last commits", threeMembers, (part) => {
+  part("the failover waits for the old primary", async (life) => {
+    const [primary, damaged, behind] = await bringUp(life);
+    await life.sql(damaged, "SELECT pg_wal_replay_pause()");
+    await stopSending(life, primary, behind);
+    flipBit(fileOf(damaged, await commitRows(life, primary)));
+    await life.cluster.killEverything(primary);
+    await expectWaitForOldPrimary(life, primary);
+  });
+});
+
+describeLife("that standby restarts before anybody has seen the damage", threeMembers, (part) => {
+  part("the failover waits all the same", async (life) => {
+    const [primary, damaged, behind] = await bringUp(life);
+    await life.sql(damaged, "SELECT pg_wal_replay_pause()");
+    await stopSending(life, primary, behind);
+    const segment = await commitRows(life, primary);
+    await Promise.all([primary, damaged].map((member) => life.cluster.killEverything(member)));
+    flipBit(fileOf(damaged, segment));
+    await life.cluster.start(damaged);
+    await expectWaitForOldPrimary(life, primary);
+  });
+});
+
+describeLife("that standby admits no session", threeMembers, (part) => {
+  part("its files show the damage, and the failover waits", async (life) => {
+    const [primary, damaged, behind] = await bringUp(life);
+    await holdUpReplay(life, primary, damaged);
+    await stopSending(life, primary, behind);
+    rmSync(fileOf(damaged, await commitRows(life, primary)));
+    // Without its socket and its open sessions, the member cannot ask this server anything.
+    const sessions =
+      "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name LIKE 'guacamole%'";
+    const socket = join(damaged.socketDirectory, `.s.PGSQL.${damaged.postgresPort}`);
+    life.cluster.freezeEverything(primary);
+    await life.sql(damaged, `COPY (SELECT) TO PROGRAM 'rm ${socket}'; ${sessions}`);
+    await life.cluster.killEverything(primary);
+    await expectWaitForOldPrimary(life, primary);
+  });
+});
+
+describeLife("the standbys' WAL is sound, but their replay does not get on", threeMembers, (part) => {
+  part("a pause before a torn record does not hang the failover", async (life) => {
+    await bringUp(life);
+    const standbys = await life.standbys();
+    await commitRows(life, await life.primary());
+    const lost = await tearAtSegmentEnd(life, 1, async () => {
+      for (const standby of standbys) await life.sql(standby, "SELECT pg_wal_replay_pause()");
+    });
+    await life.successorOf(lost);
+    await expectAllRows(life);
+    await life.cluster.start(lost);
+    await life.untilWhole();
+  });
+
+  part("a replay that stands still is proven by the files", async (life) => {
+    const [primary, standbys] = [await life.primary(), await life.standbys()];
+    const { reign } = await life.now();
+    await life.sql(primary, "TRUNCATE kept");
+    const replayers = await Promise.all(standbys.map((each) => processOf(life, each, "startup")));
+    for (const pid of replayers) process.kill(pid, "SIGSTOP");
+    await commitRows(life, primary);
+    await life.cluster.killEverything(primary);
+    await life.seen("a successor is appointed", (seen) => (seen.reign?.epoch ?? 0) > (reign?.epoch ?? 0));
+    for (const pid of replayers) process.kill(pid, "SIGCONT");
+    await expectAllRows(life);
+  });
+});
