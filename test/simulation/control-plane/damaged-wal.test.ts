@@ -113,26 +113,32 @@ test.each(SEEDS)("paused replay on every standby does not hang a failover (seed 
   expect(runUntil(simulation, () => successor() !== undefined)).toBe(true);
 });
 
-test.each(QUORUM_SEEDS)("damage ahead of replay makes the failover wait for the old primary (seed %d)", (seed) => {
-  const { simulation, primary, standbys } = settled(seed);
-  const { world } = simulation;
-  const epoch = world.latest.reign?.epoch;
-  pauseReplay(simulation, standbys, seed);
-  losePower(primary);
-  for (const { postgres } of standbys) postgres.damage = { of: postgres.wal, at: postgres.wal.length - 10 };
-  const backAtMs = world.nowMs + 30_000;
-  runUntil(simulation, () => world.nowMs >= backAtMs);
-  expect(world.latest.reign).toMatchObject({ epoch, fence: { reason: expect.any(String) } });
-  simulation.faults.boot(primary);
-  expect(runUntil(simulation, () => primary.postgres.kind === "primary")).toBe(true);
-});
+test.each(QUORUM_SEEDS)(
+  "damage ahead of replay makes the failover wait for the old primary (seed %d)",
+  (seed) => {
+    const { simulation, primary, standbys } = settled(seed);
+    const { world } = simulation;
+    const epoch = world.latest.reign?.epoch;
+    pauseReplay(simulation, standbys, seed);
+    losePower(primary);
+    for (const { postgres } of standbys) postgres.damage = { of: postgres.wal, at: postgres.wal.length - 10 };
+    const backAtMs = world.nowMs + 30_000;
+    runUntil(simulation, () => world.nowMs >= backAtMs);
+    expect(world.latest.reign).toMatchObject({ epoch, fence: { reason: expect.any(String) } });
+    simulation.faults.boot(primary);
+    expect(runUntil(simulation, () => primary.postgres.kind === "primary")).toBe(true);
+  },
+);
 
-test.each(QUORUM_SEEDS)("a sound standby with as much WAL succeeds in place of a damaged one (seed %d)", (seed) => {
-  const { simulation, primary, standbys } = settled(seed);
-  const [sound = expect.unreachable(), ...others] = standbys;
-  pauseReplay(simulation, standbys, seed);
-  for (const { postgres } of standbys) postgres.receiveAll();
-  losePower(primary);
-  for (const { postgres } of others) postgres.damage = { of: postgres.wal, at: postgres.wal.length - 10 };
-  expect(runUntil(simulation, () => sound.postgres.kind === "primary")).toBe(true);
-});
+test.each(QUORUM_SEEDS)(
+  "a sound standby with as much WAL succeeds in place of a damaged one (seed %d)",
+  (seed) => {
+    const { simulation, primary, standbys } = settled(seed);
+    const [sound = expect.unreachable(), ...others] = standbys;
+    pauseReplay(simulation, standbys, seed);
+    for (const { postgres } of standbys) postgres.receiveAll();
+    losePower(primary);
+    for (const { postgres } of others) postgres.damage = { of: postgres.wal, at: postgres.wal.length - 10 };
+    expect(runUntil(simulation, () => sound.postgres.kind === "primary")).toBe(true);
+  },
+);

@@ -476,7 +476,10 @@ export class Invariants {
       this.#world.broken("F12", `${host.name} is taken to end at ${position.lsn}, and has WAL up to ${end}`);
     const { readable, wal } = host.postgres;
     if (loss === undefined && readable < Math.min(position.lsn, wal.length))
-      this.#world.broken("F23", `${host.name} is appointed at ${position.lsn}, and replays up to ${readable}`);
+      this.#world.broken(
+        "F23",
+        `${host.name} is appointed at ${position.lsn}, and replays up to ${readable}`,
+      );
   }
 
   /**

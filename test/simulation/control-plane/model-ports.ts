@@ -487,7 +487,15 @@ export class ModelProbePort implements ProbePort {
         ? ({ late: { untilMs: null, replayedAtMs: null, isWaiting: true } } as const)
         : {};
       const paused = postgres.pausedServer === postgres.server ? ({ isPaused: true } as const) : {};
-      const standby = { kind: "standby", ...system, receivedLsn, replayedLsn, walReceiver, ...late, ...paused } as const;
+      const standby = {
+        kind: "standby",
+        ...system,
+        receivedLsn,
+        replayedLsn,
+        walReceiver,
+        ...late,
+        ...paused,
+      } as const;
       const isToldSo = this.#world.sabotage !== "take-what-is-replayed-for-the-end";
       return isReplayingOwnWal && isToldSo ? { ...standby, ...REPLAYING_OWN_WAL } : standby;
     }

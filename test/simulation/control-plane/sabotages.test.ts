@@ -7,7 +7,6 @@ import {
   bestStandbyIsSetBack,
   cloneWhileAStandbyIsBehind,
   damageAheadOfReplay,
-  restartWithDamagedWal,
   failoverBesideAWritingPrimary,
   failoversInACongestedNetwork,
   failoverToAnOutsiderThatIsBehind,
@@ -18,6 +17,7 @@ import {
   lateGrants,
   promotedWithUnsentRecords,
   replacedStandbyStreamsOn,
+  restartWithDamagedWal,
   secondFailoverTooSoon,
   slowStandbysAfterThePowerCut,
 } from "./ambushes.ts";
