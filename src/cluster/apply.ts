@@ -44,6 +44,7 @@ import {
   scheduleSwitchover,
 } from "./failover/apply-switchover.ts";
 import { recordLostTablesAndSlots } from "./failover/failover-history.ts";
+import { keepData } from "./failover/lost-commits.ts";
 import { FEATURE_LEVEL, isUnderstoodByAll } from "./feature-level.ts";
 import { finishOperation, progressOperation } from "./history/apply-operations.ts";
 import { withAuditEntry } from "./history/audit.ts";
@@ -241,6 +242,7 @@ const HANDLERS: { readonly [Kind in ChangeKindExceptForm]: Handler<Kind> } = {
   "allow-resume": allowPrimaryResume,
   "record-resumed": recordPrimaryResumed,
   "doubt-wal": recordSuspectWal,
+  "keep-data": keepData,
   "change-spec": (state, command, change) =>
     withTagsOfSpec(
       state,

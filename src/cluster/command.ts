@@ -16,6 +16,7 @@ import type { UpgradeChange } from "./major-upgrade/upgrade-changes.ts";
 import type {
   CloneFrom,
   Damage,
+  KeptData,
   Member,
   MemberAddresses,
   MemberTags,
@@ -267,6 +268,8 @@ export type Change =
       readonly sinceFenceMs?: number | null;
       /** Why acknowledged commits may be lost. Absent if none can be lost. */
       readonly loss?: string;
+      /** The old primary has pledged with known data, and its own WAL ends at `position`. */
+      readonly isOldPrimaryEnd?: true;
       /**
        * Present if the member already runs as a primary, on this timeline and so far under this epoch, and is
        * therefore not promoted. Absent if the member is a standby.
@@ -303,6 +306,8 @@ export type Change =
    * confirmed zeros instead of that WAL.
    */
   | { readonly kind: "doubt-wal"; readonly epoch: Epoch; readonly lsn: Lsn }
+  /** Records that the member's data has commits which a failover has lost, and whether that data must stay. */
+  | { readonly kind: "keep-data"; readonly memberId: MemberId; readonly kept: KeptData }
   /** Records the unlogged tables and replication slots that were lost when this epoch started. */
   | { readonly kind: "record-lost"; readonly epoch: Epoch; readonly lost: NonCommitLosses }
   /** Replaces the spec. The command is refused if the current spec is not of `generation`. */

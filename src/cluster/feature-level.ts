@@ -164,6 +164,8 @@ const LOG_FORMAT_ADDITIONS: readonly LogFormatAddition[] = [
   { kind: "note-drops", field: ["dropped"], level: 8 },
   { kind: "change-spec", field: ["fromFiles"], level: 8 },
   { kind: "mirror-site", field: ["fromFiles"], level: 8 },
+  { kind: "appoint", field: ["isOldPrimaryEnd"], level: 9 },
+  { kind: "keep-data", level: 9 },
 ];
 
 /**

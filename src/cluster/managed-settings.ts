@@ -1,4 +1,4 @@
-import type { ClusterId, MemberId } from "../base/ids.ts";
+import type { ClusterId, MemberId, TimelineId } from "../base/ids.ts";
 import type { Parameters } from "./parameters/parameters.ts";
 import type { SourceLogin } from "./site/standby-cluster.ts";
 
@@ -130,6 +130,12 @@ export interface ManagedSettings {
   readonly access?: AccessLines;
   /** The settings of a delayed standby. If absent, WAL is replayed at once. */
   readonly late?: DelayedReplay;
+  /**
+   * The timeline beyond which a server that starts must not recover, because its data is kept for the commits
+   * on that timeline. If absent, the server follows the newest timeline. This field is not part of the
+   * settings' hash, and supervisors before 0.7.0 ignore it.
+   */
+  readonly keptTimeline?: TimelineId;
   /**
    * The settings for synchronizing logical slots to standbys. If absent, logical slots exist only on the
    * server where they were created.

@@ -65,6 +65,11 @@ export interface Member extends MemberAddresses {
    */
   readonly noted?: RecordedData;
   /**
+   * The member's data in which commits were last found that a failover has lost. Absent if there was none, or
+   * if an operator has chosen that data since. The field needs feature level 9.
+   */
+  readonly kept?: KeptData;
+  /**
    * True if the member is being removed. It then belongs neither to the desired synchronous standbys nor to
    * the desired Raft configuration.
    */
@@ -137,11 +142,22 @@ export interface RecordedData {
   readonly seenAtMs?: number;
 }
 
+/** A data directory with commits that a failover has lost (`failover/lost-commits.ts`). */
+export interface KeptData {
+  readonly dataId: string;
+  /** The number of that failover in the history. */
+  readonly failover: number;
+  /** How far the directory's server had replayed the lost WAL. */
+  readonly position: EpochPosition;
+  /** The member that had all this WAL too, so that this directory may be rewound. Absent while it must stay. */
+  readonly releasedBy?: MemberId;
+}
+
 /**
  * Returns the member without its recorded data. This applies after an operator has decided to trust the
  * member's present data, whatever it had before.
  */
-export function withoutRecordedData({ noted: _noted, ...member }: Member): Member {
+export function withoutRecordedData({ noted: _noted, kept: _kept, ...member }: Member): Member {
   return member;
 }
 

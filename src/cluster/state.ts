@@ -350,6 +350,12 @@ export interface FailoverRecord {
   readonly loss: string | null;
   /** The unlogged tables and replication slots that were lost. Absent if they were not looked up. */
   readonly lost?: NonCommitLosses;
+  /**
+   * The position of the appointment, up to which the successor should have every acknowledged commit.
+   * `isOldPrimaryEnd` means that the old primary itself has pledged that its WAL ends there. Absent with
+   * asynchronous replication, after an accepted loss, and below feature level 9.
+   */
+  readonly guaranteed?: EpochPosition & { readonly isOldPrimaryEnd?: true };
 }
 
 /** What a change of the primary has lost besides commits, as observed on the new primary. */

@@ -62,6 +62,7 @@ import { decideSyncStandbys } from "./failover/decide-sync-standbys.ts";
 import { downtimeSoFarMs } from "./failover/downtime.ts";
 import { holdWithoutSuccessor, withholdFailover } from "./failover/holds.ts";
 import { type LostVerdict, lost, type SuspectVerdict } from "./failover/judgement.ts";
+import { decideKeptData, isOldPrimaryEnd } from "./failover/keep-lost-commits.ts";
 import { isLeasedEpoch } from "./failover/quorum.ts";
 import { decideRecordLosses } from "./failover/record-losses.ts";
 import { shouldPreferOldPrimary } from "./failover/restart-first.ts";
@@ -100,6 +101,7 @@ export function decideCluster(view: ClusterView): ClusterDecision {
   const scheduled = decideSchedule(view, urgent);
   return (
     failSupersededSwitchover(view) ??
+    decideKeptData(view) ??
     decideRecordLosses(view) ??
     decideUpgrade(view) ??
     decideRollbackWindow(view) ??
@@ -253,6 +255,7 @@ function decideSuccession(view: ClusterView, reign: EpochState): ClusterDecision
       reason: reign.fence?.reason ?? "most-advanced-appointed",
       passedOver: succession.passedOver,
       ...describeAppointment(view, reign, succession.loss),
+      ...(isOldPrimaryEnd(view, reign, succession.position) ? { isOldPrimaryEnd: true } : {}),
     },
     "most-advanced-appointed",
   );

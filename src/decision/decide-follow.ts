@@ -199,13 +199,19 @@ function decideStream(view: MemberView, reign: EpochState, postgres: StandbyStat
   return view.hasAside && isDataReady ? act("cleaning-up", { kind: "discard-aside" }) : wait("streaming");
 }
 
+/** Configures the standby without an upstream. Returns null if it is configured so already. */
+export function disconnect(view: MemberView, reign: EpochState): Plan | null {
+  const settings = standbySettings(view, null);
+  return isConfigured(view, settings) ? null : configureAndReload(reign, settings);
+}
+
 /**
  * Plans the clone of a standby whose WAL is damaged. A standby that cannot replay must acknowledge no further
  * commit, so it is disconnected first, and stays disconnected while it waits for its clone.
  */
 export function decideDamagedWal(view: MemberView, reign: EpochState, why: string): Plan {
-  const settings = standbySettings(view, null);
-  if (!isConfigured(view, settings)) return configureAndReload(reign, settings);
+  const disconnectPlan = disconnect(view, reign);
+  if (disconnectPlan !== null) return disconnectPlan;
   // The clone waits while replay is paused, because the pause may be all that preserves a dropped table.
   if (view.postgres.kind === "standby" && view.postgres.isPaused === true)
     return wait("wal-damaged", "it is cloned once its replay is resumed");

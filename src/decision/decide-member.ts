@@ -25,6 +25,7 @@ import {
   decideFollow,
   decideMissingWal,
   decideOwnWalReplay,
+  disconnect,
   isFollowing,
   planFollowing,
 } from "./decide-follow.ts";
@@ -37,7 +38,13 @@ import {
   standbySettings,
 } from "./desired-settings.ts";
 import { decideAwaitedReplay } from "./failover/awaited-replay.ts";
-import { awaitOperatorIfDataUnknown, planToKeepData, whyLocalDataUnknown } from "./failover/data-gate.ts";
+import {
+  awaitOperatorIfDataUnknown,
+  keptTimelineOf,
+  mayReplayLostWal,
+  planToKeepData,
+  whyLocalDataUnknown,
+} from "./failover/data-gate.ts";
 import { decideRefusingStandby, isNeededForCommits } from "./failover/decide-refusing-server.ts";
 import { relateRecoveringServer, wasPromotedInEpoch } from "./failover/lineage.ts";
 import { isLeasedEpoch, needsLease } from "./failover/quorum.ts";
@@ -344,9 +351,14 @@ function decideStart(view: MemberView): Plan {
   const shouldConnect = mayReceive && !isPledged && !mayRefetchDamage(view, reign);
   const settings = shouldConnect ? followingSettings(view, reign.primaryId) : standbySettings(view, null);
   if (view.mayBeHostCopy === true) return wait("meeting-others", null, "soon");
+  const keptTimeline = keptTimelineOf(view);
   return act(
     "starting",
-    { kind: "configure", ...epochFieldsOf(reign), settings },
+    {
+      kind: "configure",
+      ...epochFieldsOf(reign),
+      settings: keptTimeline === null ? settings : { ...settings, keptTimeline },
+    },
     { kind: "start", epoch: reign.epoch },
   );
 }
@@ -373,7 +385,7 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
   if (recovery === undefined || !view.hasStandbySignal || reign === null || reign.fence !== null)
     return keepWaiting;
   if (reign.primaryId === view.selfId || isRecoveredWithoutPrimary(view, reign)) return keepWaiting;
-  if (awaitOperatorIfDataUnknown(view, reign) !== null) return keepWaiting;
+  if (awaitOperatorIfDataUnknown(view, reign) !== null || mayReplayLostWal(view)) return keepWaiting;
   const relation = relateRecoveringServer(recovery, view.promises, reign);
   if (relation.kind === "behind") {
     const { walEpoch, pledgedEpoch } = view.promises;
@@ -466,6 +478,8 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   }
   if (isRecoveredWithoutPrimary(view, reign)) return wait("primary-left-behind");
   const operatorWait = awaitOperatorIfDataUnknown(view, reign);
+  // A standby with lost commits may have been told to follow before the loss was seen.
+  if (operatorWait?.reason === "lost-commits-kept") return disconnect(view, reign) ?? operatorWait;
   if (operatorWait !== null) return operatorWait;
   if (reign.primaryId === view.selfId) {
     // A member is promoted only once per epoch. After a crash it waits for the leader, which ends the epoch

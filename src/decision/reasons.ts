@@ -54,6 +54,8 @@ export const REASONS = {
   "promises-missing":
     "The directory PGDATA.guacamole, which holds this member's fencing state, is missing beside its data directory.",
   "delayed-data-kept": "This delayed standby can no longer replicate. Its older data is kept.",
+  "lost-commits-kept":
+    "A member's data may have commits that a failover has lost, so it is kept until an operator decides.",
   "meeting-others": "PostgreSQL starts once another member has confirmed that this host is not a copy.",
   "departure-noted": "A member is unreachable. Its last WAL and Raft log positions are recorded.",
   "log-noted": "A member's positions in the WAL and in the Raft log are recorded.",

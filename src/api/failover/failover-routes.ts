@@ -150,7 +150,7 @@ function withLossOffer(problem: ApiProblem, ports: ApiPorts): ApiProblem {
 }
 
 export function describeFailover(state: ClusterState, record: FailoverRecord): FailoverDocument {
-  const { atMs, positions, phases, passedOver, evidence, lost, ...rest } = record;
+  const { atMs, positions, phases, passedOver, evidence, lost, guaranteed: _guaranteed, ...rest } = record;
   return {
     ...rest,
     ...describeAuthor(state, record.by),

@@ -5,15 +5,20 @@
 
 import type { ManualRestore } from "../../cluster/backup/restore.ts";
 import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
+import { keptDataOf, lostWalIn } from "../../cluster/failover/lost-commits.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf, writability } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 export function describeRetainedData(snapshot: ClusterSnapshot): Warning[] {
   return snapshot.state.members.flatMap((member) => {
     const status = statusOf(snapshot, member.id);
-    if (status === null || member.data === "replace") return [];
+    if (member.data === "replace") return [];
+    const lost = status === null ? keptDataOf(member) : lostWalIn(snapshot.state, status);
+    if (lost !== null && status?.foundRestore === undefined)
+      return [describeLostCommits(snapshot, member, lost.failover)];
+    if (status === null) return [];
     if (status.reason === "delayed-data-kept") return [describeRetainedDelayedData(member, status)];
     const found = status.foundRestore ?? replacedDataOf(snapshot, member, status);
     return found === null ? [] : [describeReplacedData(snapshot, member, found)];
@@ -67,6 +72,22 @@ function describeReplacedData(
     member: name,
     text: `The data directory of ${name} was replaced outside guacamole: ${foundBy}. ${state}.${recoveryEndText}${problemText}`,
     hint: hints.filter((hint) => hint !== null).join(" "),
+  };
+}
+
+function describeLostCommits(
+  snapshot: ClusterSnapshot,
+  { name, postgresAddress }: Member,
+  failover: number,
+): Warning {
+  const { isWritable, reason } = writability(snapshot);
+  const isBlocking = !isWritable && snapshot.state.reign?.fence === null;
+  const waitText = isBlocking ? ` Commits wait meanwhile: ${reason}.` : "";
+  return {
+    code: "lost-commits-kept",
+    member: name,
+    text: `Failover ${failover} may have lost acknowledged commits: ${name} has WAL that the primary lacks. Its data is kept, so it does not follow the primary, and acknowledges no commits.${waitText}`,
+    hint: `Copy the missing rows from ${name} with psql or pg_dump: it is read-only at ${postgresAddress}. Then 'guacamole member reinit ${name}' discards that data, and clones ${name} from the primary. Or 'guacamole restore adopt ${name}' makes it the cluster's data: everything that was written since failover ${failover} is lost.`,
   };
 }
 

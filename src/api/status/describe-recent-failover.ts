@@ -31,12 +31,20 @@ export function describeRecentFailover(
   const downtimeMs = writeDowntimeMsOf(failovers, record);
   const { count = 0, first = [] } = lost?.emptied ?? {};
   const more = count > first.length ? `, and ${count - first.length} more` : "";
+  // A loss may come to light only after the next failover.
+  const earlierLoss = failovers.findLast(
+    (each) => each.guaranteed !== undefined && each.loss !== null && wallMs - each.atMs <= RECENT_FAILOVER_MS,
+  );
   const sentences = [
     `${headline} at ${toWholeSecondInstant(atMs)}${to === null ? ", not finished" : ""}.`,
     isReason(reason) && `Cause at that time: ${REASONS[reason]}`,
     downtimeMs !== null && `Writes were unavailable for ${renderDuration(downtimeMs)}.`,
     loss !== null && `Acknowledged commits may have been lost: ${loss}.`,
-    loss === null && to !== null && "No synchronous commit was lost.",
+    loss === null &&
+      to !== null &&
+      (earlierLoss === undefined
+        ? "No synchronous commit was lost."
+        : `Failover ${earlierLoss.number} may have lost acknowledged commits: ${earlierLoss.loss}.`),
     count > 0 && `These unlogged tables were emptied: ${first.join(", ")}${more}.`,
     latestRecord?.to != null &&
       latestRecord.to !== to &&

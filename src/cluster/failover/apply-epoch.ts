@@ -27,7 +27,7 @@ import { slotsBeforeLossAtPromotion } from "../replication/slots-before-loss.ts"
 import { updateSiteAfterAppointment, withOwnTimelineFingerprint } from "../site/apply-following.ts";
 import { changesAfterForcedPromotion } from "../site/apply-mirror.ts";
 import { correctedPromotionPoint, promotionPointForNextEpoch } from "../site/promotion-point.ts";
-import type { ClusterState, EpochState, SyncStandbys } from "../state.ts";
+import type { ClusterState, EpochState, FailoverRecord, SyncStandbys } from "../state.ts";
 import { commitRulesOf, memberById, memberName, newestSyncStandbysId } from "../state.ts";
 import { endSwitchover } from "./apply-switchover.ts";
 import {
@@ -37,7 +37,9 @@ import {
   withPhaseRecorded,
   withUnreplayedLossRecorded,
 } from "./failover-history.ts";
+import { withShortTimelinesRecorded } from "./lost-commits.ts";
 import { nextUnusedEpoch } from "./next-unused-epoch.ts";
+import { listedEpoch } from "./timelines.ts";
 
 /**
  * Fences the epoch, which starts to end it. The standbys answer with pledges, after which they acknowledge no
@@ -129,7 +131,12 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
     ...changesAfterForcedPromotion(state, command, epoch),
   };
   return accept(
-    withAppointmentRecorded(updateSiteAfterAppointment(appointed, command, change), command, change),
+    withAppointmentRecorded(
+      updateSiteAfterAppointment(appointed, command, change),
+      command,
+      change,
+      guaranteeOf(state, change),
+    ),
     event(command, "primary.appointed", {
       epoch: reign.epoch,
       member: member.name,
@@ -141,6 +148,21 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
       ...syncStandbysFields(state, change.cohort),
     }),
   );
+}
+
+/**
+ * Returns up to where the successor should have every acknowledged commit. Nothing is guaranteed if all
+ * commits were asynchronous, or if an operator has accepted a loss.
+ */
+function guaranteeOf(
+  { reign, acceptedLoss, featureLevel }: ClusterState,
+  { memberId, position, timelines, isOldPrimaryEnd }: ChangeOf<"appoint">,
+): Pick<FailoverRecord, "guaranteed"> {
+  if (featureLevel < 9 || reign === null || position === null) return {};
+  const epoch = listedEpoch(timelines, position.timeline);
+  const isAsynchronous = commitRulesOf(reign).every(({ isLeased }) => isLeased === true);
+  if (epoch === null || isAsynchronous || acceptedLoss?.memberId === memberId) return {};
+  return { guaranteed: { ...position, epoch, ...(isOldPrimaryEnd && { isOldPrimaryEnd }) } };
 }
 
 /**
@@ -203,10 +225,10 @@ export function recordLineage(
     lineage,
   };
   return accept(
-    {
+    withShortTimelinesRecorded({
       ...withUnreplayedLossRecorded(stateWithPhase, reign, lineage),
       reign: { ...promoted, ...correctedPromotionPoint(reign, lineage) },
-    },
+    }),
     event(command, "primary.promoted", {
       epoch: change.epoch,
       member: memberName(state, reign.primaryId),

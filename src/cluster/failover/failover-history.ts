@@ -2,7 +2,7 @@
  * Maintains the history of changes of the primary in the cluster state. Each record starts with the fence,
  * and each later phase adds to it.
  */
-import { formatLsn, mayBeInsideRecord } from "../../base/lsn.ts";
+import { mayBeInsideRecord } from "../../base/lsn.ts";
 import { type ApplyResult, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import {
@@ -13,6 +13,7 @@ import {
   memberName,
   type TimelineLineage,
 } from "../state.ts";
+import { describeShortTimeline } from "./lost-commits.ts";
 
 const FAILOVER_RECORDS_MAX = 50;
 
@@ -54,6 +55,7 @@ export function withAppointmentRecorded(
   appointed: ClusterState,
   command: Command,
   change: ChangeOf<"appoint">,
+  guarantee: Pick<FailoverRecord, "guaranteed">,
 ): ClusterState {
   const record = appointed.failovers?.findLast(({ epoch }) => epoch === change.previousEpoch);
   if (record === undefined || appointed.reign === null) return appointed;
@@ -68,6 +70,7 @@ export function withAppointmentRecorded(
       reason,
     })),
     loss: change.loss ?? record.loss,
+    ...guarantee,
     phases: [{ phase: "revoked", afterMs }],
   };
   return withRecord(appointed, updatedRecord);
@@ -113,8 +116,10 @@ export function withUnreplayedLossRecorded(
     return state;
   const isShort = lineage.timeline > appointedAt.timeline && timelineStartLsn < appointedAt.lsn;
   if (!isShort || mayBeInsideRecord(appointedAt.lsn)) return state;
-  const loss = `${record.to} had received WAL up to ${formatLsn(appointedAt.lsn)}, but could replay it only up to ${formatLsn(timelineStartLsn)}`;
-  return withRecord(state, { ...record, loss });
+  return withRecord(state, {
+    ...record,
+    loss: describeShortTimeline(record, appointedAt.lsn, timelineStartLsn),
+  });
 }
 
 /**

@@ -7,13 +7,15 @@
  * for it, and has every WAL position that the member is known to have had.
  *
  * Otherwise its data is *unknown*: its pledge is ignored, it follows no primary, and it is not replaced. The
- * verdict is computed each time and never stored, so it lapses when the right data is back.
+ * verdict is computed each time and never stored, so it lapses when the right data is back. Data with commits
+ * that a failover has lost is unknown too (`lost-commits.ts`).
  */
 import { EPOCH_ZERO, type MemberId } from "../../base/ids.ts";
 import { comparePositions, formatPosition, mayBeInsideRecord } from "../../base/lsn.ts";
 import type { RecordedData } from "../member.ts";
 import { completeRecordEndOf, type MemberStatus, type Observation, positionOf } from "../observation.ts";
 import { type ClusterState, memberById } from "../state.ts";
+import { lostWalIn } from "./lost-commits.ts";
 import { compareWal, type EpochPosition, epochOfTimeline, listedEpoch } from "./timelines.ts";
 
 /** The fields of a member's status that describe its data. */
@@ -26,9 +28,10 @@ export type ReportedData = Pick<
 export interface UnknownDataReason {
   /**
    * `restored` means that guacamole restored the data, and still has the backup. `without-promises` means
-   * that the fencing state beside the data is missing.
+   * that the fencing state beside the data is missing. `kept` means that the data is the member's own, and
+   * has commits that a failover has lost.
    */
-  readonly kind: "restored" | "without-promises" | "other";
+  readonly kind: "restored" | "without-promises" | "kept" | "other";
   /** The reason as a clause, in which "it" is the data. */
   readonly why: string;
 }
@@ -40,6 +43,12 @@ type ObservedCluster = {
 
 /** Returns why the member's data is unknown, or null if there is no evidence against the data. */
 export function whyDataUnknown(cluster: ObservedCluster, data: ReportedData): UnknownDataReason | null {
+  const doubt = whyNotRecordedData(cluster, data);
+  const lost = doubt === null ? lostWalIn(cluster.state, data) : null;
+  return lost === null ? doubt : { kind: "kept", why: `it has WAL that failover ${lost.failover} has lost` };
+}
+
+function whyNotRecordedData(cluster: ObservedCluster, data: ReportedData): UnknownDataReason | null {
   const { postgres, promises, isRestored, foundRestore } = data;
   if (isRestored === true)
     return foundRestore === undefined

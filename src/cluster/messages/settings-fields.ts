@@ -14,6 +14,7 @@ import {
   slot,
   text,
   texts,
+  timelineId,
   upstream,
   wholeNumber,
 } from "./fields.ts";
@@ -37,6 +38,7 @@ export const managedSettings: Reader<ManagedSettings> = object({
   admitsPoolers: flag,
   admitsLink: flag,
   holdsWorkers: flag,
+  keptTimeline: optional(timelineId),
   access: optional(accessLines),
   late: optional(
     object({

@@ -379,6 +379,10 @@ export const WARNINGS = {
     "A member's data directory was replaced manually, or its WAL was reset. PostgreSQL runs read-only on that data, if it can.",
     "`guacamole member reinit NAME` discards that data. `guacamole restore adopt NAME` switches the cluster to it, which loses everything written since.",
   ),
+  "lost-commits-kept": critical(
+    "A failover may have lost acknowledged commits, and a member has them. Its data is kept read-only, and it acknowledges no commits meanwhile.",
+    "Copy the missing rows from that member, then run `guacamole member reinit NAME`. `guacamole restore adopt NAME` instead switches the cluster to its data, which loses everything written since the failover.",
+  ),
   "delayed-data-kept": warning(
     "A delayed standby cannot follow the primary any more, and keeps its older data.",
     "Read what you need from it, then run `guacamole member reinit NAME`.",

@@ -6,8 +6,10 @@
  * the data before it is destroyed.
  */
 
+import type { TimelineId } from "../../base/ids.ts";
 import { LSN_ZERO, type Position } from "../../base/lsn.ts";
 import { type UnknownDataReason, whyDataUnknown } from "../../cluster/failover/known-data.ts";
+import { isCertainlyShort, lostWalIn, missingWalOn } from "../../cluster/failover/lost-commits.ts";
 import { positionOf } from "../../cluster/observation.ts";
 import { isAsyncDurability } from "../../cluster/spec/spec.ts";
 import { type EpochState, memberById } from "../../cluster/state.ts";
@@ -32,6 +34,8 @@ export function whyLocalDataUnknown(view: MemberView): UnknownDataReason | null 
  */
 export function planToKeepData(view: MemberView, reign: EpochState, need: string): Plan | null {
   if (whyLocalDataUnknown(view) !== null) return awaitOperatorIfDataUnknown(view, reign);
+  if (mayReplayLostWal(view) && !isDataReplacementRequested(view, reign))
+    return wait("replaying-own-wal", "it may have commits that the primary lacks", "soon");
   // The primary has every commit of a delayed standby, but not the older state of the data that the standby
   // exists to preserve.
   const hasDelayedData = effectiveDelayOf(view) !== null && view.needsClone === null;
@@ -54,7 +58,49 @@ export function awaitOperatorIfDataUnknown(view: MemberView, reign: EpochState):
     doubt.kind === "restored"
       ? view.promises.pledgedEpoch < reign.epoch
       : isDataReplacementRequested(view, reign) || hasAppointedRestoredData(view, reign);
-  return isDecided ? null : wait("restored", view.foundRestore?.problem ?? doubt.why);
+  const reason = doubt.kind === "kept" ? "lost-commits-kept" : "restored";
+  return isDecided ? null : wait(reason, view.foundRestore?.problem ?? doubt.why);
+}
+
+/**
+ * Checks whether the server is still replaying WAL that may turn out to have lost commits. Until its replay
+ * has shown that, its data must neither be replaced nor get WAL of the primary's timeline.
+ */
+export function mayReplayLostWal(view: MemberView): boolean {
+  const { state, selfId: memberId, postgres, reach, needsClone } = view;
+  const isReplaying =
+    postgres.kind === "starting"
+      ? postgres.isWaitingForWal !== true
+      : postgres.kind === "standby" && postgres.damagedAtLsn === undefined;
+  const end = positionOf(postgres) ?? reach;
+  if (!isReplaying || end === undefined || needsClone !== null) return false;
+  if (postgres.kind === "standby" && postgres.replayedLsn >= end.lsn) return false;
+  // The files' timeline is that of the newest history file, which may be the primary's already.
+  const consistentAt = postgres.kind === "starting" ? postgres.recovery?.consistentAt : undefined;
+  return [end, consistentAt ?? end].some(
+    ({ timeline, lsn }) => lsn > (missingWalOn(state, { ...view, memberId }, timeline)?.afterLsn ?? lsn),
+  );
+}
+
+/**
+ * Returns the timeline on which a stopped server must stay because it has lost commits, or null if it may
+ * follow the newest one. The server may have fetched the primary's history file before the loss was seen.
+ * With that file PostgreSQL would refuse to start, or leave the timeline before those commits.
+ */
+export function keptTimelineOf(view: MemberView): TimelineId | null {
+  const { state, selfId: memberId, postgres } = view;
+  const data = { ...view, memberId };
+  const lost = lostWalIn(state, data);
+  if (lost !== null) return lost.position.timeline;
+  // The server may have stopped before the leader recorded its data. Its pledge then shows what it has.
+  const { name, noted } = memberById(state, memberId) ?? {};
+  const record = state.failovers?.findLast(({ to }) => to !== null);
+  const pledged = record?.positions.find(({ member }) => member === name)?.position;
+  if (pledged == null || postgres.kind !== "stopped" || postgres.timeline > pledged.timeline) return null;
+  const missing = missingWalOn(state, data, pledged.timeline);
+  const hasFollowed = noted?.position.epoch === record?.nextEpoch || record?.to === name;
+  const isBeyond = missing !== null && isCertainlyShort(missing) && pledged.lsn > missing.afterLsn;
+  return isBeyond && !hasFollowed ? pledged.timeline : null;
 }
 
 /**

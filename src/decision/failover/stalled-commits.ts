@@ -3,7 +3,7 @@ import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { MemberStatus, PrimaryStatus, StandbyStatus } from "../../cluster/observation.ts";
-import { type EpochState, memberName, standbyNameOf } from "../../cluster/state.ts";
+import { type EpochState, memberById, memberName, standbyNameOf } from "../../cluster/state.ts";
 import { STANDBY_STUCK_MS, syncStandbysInEffect } from "../../cluster/status/writable.ts";
 import { type ClusterView, recentStatusOf, responsiveStandbyOf } from "../cluster-view.ts";
 import { type LostVerdict, lost } from "./judgement.ts";
@@ -31,6 +31,8 @@ export function judgeCommits(
     // The network is not to blame if the standby cannot replay the WAL that it has. The primary may then be
     // the only member with some acknowledged commits.
     if (standby.damagedAtLsn !== undefined) return false;
+    // A standby that was kept for its lost commits has not tried to connect, and is about to be rewound.
+    if (standby.timeline === memberById(view.state, id)?.kept?.position.timeline) return false;
     // The network is not to blame either if the primary has removed the WAL that the standby needs. As a
     // successor, that standby would lack everything that was written since.
     if (standby.isReplayingOwnWal !== true && standby.receivedLsn < (walFromLsn ?? 0)) return false;

@@ -247,6 +247,9 @@ function commandLineSettings(
     ["fsync", "on"],
     ["full_page_writes", "on"],
     ...RECOVERY_TARGETS.map((name) => [name, ""] as const),
+    ...(settings.keptTimeline === undefined
+      ? []
+      : ([["recovery_target_timeline", String(settings.keptTimeline)]] as const)),
     // A delayed standby replays up to the target time without its delay. The zero delay is on the command
     // line, because a running server would apply a value from a file at the next reload, before it has the
     // target. At the target the server must pause, and not promote itself.

@@ -6,6 +6,7 @@ import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
 import { RESTORE_LOSS_TEXT } from "../../../src/cluster/backup/restore.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { whyDataUnknown } from "../../../src/cluster/failover/known-data.ts";
+import { lostWalIn } from "../../../src/cluster/failover/lost-commits.ts";
 import { epochOfTimeline } from "../../../src/cluster/failover/timelines.ts";
 import { isRunning, OPERATION_CLAIMS_LEVEL } from "../../../src/cluster/history/operations.ts";
 import { isRecoveryPromoting } from "../../../src/cluster/members/recover-group.ts";
@@ -67,6 +68,8 @@ export class Invariants {
   readonly #toBeRebuilt = new Set<string>();
   /** Nobody was told that these are safe, and somebody has read them. */
   readonly #shown = new Set<WalRecord>();
+  /** Acknowledged records that a fault beyond F1 has taken from the primary, and that no operator has given up. */
+  readonly #lost = new Set<WalRecord>();
   /** Where the acknowledged commits were looked for last, and which have been acknowledged since. */
   #checkedBy = "";
   #fresh: WalRecord[] = [];
@@ -219,7 +222,9 @@ export class Invariants {
       const epoch = this.#acknowledged.get(record);
       if (epoch === undefined || stored.has(record)) continue;
       // Under a lease a loss is possible, and said with the appointment that brings it: then, and only then.
-      if (!this.#wasLossSaid(epoch) && !this.#world.hadCopies) {
+      if (this.#world.hadHiddenLoss) {
+        if (!this.#wasLossSaid(epoch)) this.#lost.add(record);
+      } else if (!this.#wasLossSaid(epoch) && !this.#world.hadCopies) {
         const invariant = this.#shown.has(record) ? "F11" : "F1";
         this.#world.broken(invariant, `record ${record.id} by ${record.by} is not on ${host.name}`);
       }
@@ -291,6 +296,20 @@ export class Invariants {
     if (isReplacing && host.supervisor.otherVolume === "noticed" && !this.#toBeRebuilt.has(host.name))
       this.#world.broken("F7", `${host.name} replaces data that is unknown`);
     if (action.kind === "clone" && host.postgres.kind !== "absent") this.#checkClone(host, action);
+    if (isReplacing) this.#checkLastCopy(host);
+  }
+
+  /** F24: only an operator gives up the last sound copy of a lost commit. */
+  #checkLastCopy(host: Host): void {
+    const { name, postgres, supervisor } = host;
+    const isBroken = supervisor.needsClone !== null || supervisor.failedStarts >= FAILED_STARTS;
+    const others = this.#world.hosts.filter((each) => each !== host);
+    for (const record of this.#lost) {
+      if (!postgres.wal.includes(record)) continue;
+      if (isBroken || this.#toBeRebuilt.has(name)) this.#lost.delete(record);
+      else if (!others.some((other) => other.postgres.wal.includes(record)))
+        this.#world.broken("F24", `${name} replaces the last copy of record ${record.id}`);
+    }
   }
 
   /** F9: a primary that reigns and is not being replaced is stopped by nobody. */
@@ -373,14 +392,18 @@ export class Invariants {
     );
   }
 
-  /** F12: data that nobody has touched is known, whatever else befalls its host. */
+  /** F12: data that nobody has touched is known, whatever else befalls its host. F24: none is kept without a loss. */
   checkAlarm(
     { name, supervisor }: Host,
     status: MemberStatus,
     seen: () => ReadonlyMap<Host["id"], Observation>,
   ): void {
     const { theme, sabotage, latest: state } = this.#world;
-    if (theme === "volumes" || sabotage !== "none" || status.isRestored === true) return;
+    if (sabotage !== "none" || status.isRestored === true) return;
+    const hasLost = lostWalIn(state, status) !== null;
+    if (hasLost && !this.#world.hadHiddenLoss)
+      this.#world.broken("F24", `the data of ${name} is kept for nothing`);
+    if (theme === "volumes" || hasLost) return;
     if (supervisor.otherVolume !== null) return;
     const observations = state.reign?.primaryId === status.memberId ? seen() : new Map();
     const doubt = whyDataUnknown({ state, observations }, status);

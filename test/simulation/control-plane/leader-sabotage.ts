@@ -27,7 +27,15 @@ export class LeaderSabotage {
       const fromLsn = (postgres.wal.length - 1) as never;
       return { kind: "allow-resume", epoch: change.epoch, fromLsn, bootId: process.bootId };
     }
+    if (change.kind === "keep-data" && this.#world.sabotage === "keep-the-first-copy") {
+      const first = this.#world.latest.members.find(({ id, kept }) => kept && id !== change.memberId);
+      return first === undefined ? change : { ...change, kept: { ...change.kept, releasedBy: first.id } };
+    }
     if (change.kind !== "appoint" || change.position === null) return change;
+    if (this.#world.sabotage === "forget-the-old-primarys-pledge") {
+      const { isOldPrimaryEnd: _, ...appointment } = change;
+      return appointment;
+    }
     // A member refuses an appointment at a position that it does not have, so these name its own.
     const appoint = ({ id, postgres }: Host): Change => {
       const position = { timeline: postgres.timeline as never, lsn: postgres.wal.length as never };
@@ -85,6 +93,8 @@ export function dishonestState(
     const { resume: _, ...reign } = state.reign;
     return { ...state, reign };
   }
+  if (sabotage === "forget-where-a-primary-was-appointed")
+    return { ...state, failovers: (state.failovers ?? []).map(({ guaranteed: _, ...record }) => record) };
   if (sabotage === "take-unknown-for-oldest")
     return { ...state, members: state.members.map(withoutRecordedData) };
   if (sabotage !== "forget-inherited-rules" || change.kind !== "appoint" || state.reign === null)

@@ -43,6 +43,9 @@ export const SABOTAGES = [
   "ignore-noted-data",
   "take-the-primarys-word",
   "read-the-files-beside-a-receiver",
+  "forget-where-a-primary-was-appointed",
+  "forget-the-old-primarys-pledge",
+  "keep-the-first-copy",
 ] as const;
 
 /** These show only in the histories of `poolers.test.ts`. */

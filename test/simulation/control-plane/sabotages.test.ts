@@ -21,6 +21,7 @@ import {
   secondFailoverTooSoon,
   slowStandbysAfterThePowerCut,
 } from "./ambushes.ts";
+import { bestStandbyStartsLast, promotionStopsShort } from "./hidden-losses.ts";
 import { live, liveAmbush } from "./history.ts";
 import { SABOTAGES, type Sabotage } from "./sabotage.ts";
 import { InvariantBroken, type Theme } from "./world.ts";
@@ -72,6 +73,9 @@ const AMBUSHES: Partial<Readonly<Record<Sabotage, Ambush>>> = {
   "move-slots-on-too-far": failoverWhileTheToolIsAway,
   "ignore-noted-data": bestStandbyIsSetBack,
   "take-the-primarys-word": slowStandbysAfterThePowerCut,
+  "forget-where-a-primary-was-appointed": promotionStopsShort,
+  "forget-the-old-primarys-pledge": bestStandbyStartsLast,
+  "keep-the-first-copy": promotionStopsShort,
 };
 
 test.each([...SABOTAGES])(`finds the sabotage '%s' within ${SEED_MAX} histories`, (sabotage) => {

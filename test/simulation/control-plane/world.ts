@@ -216,6 +216,8 @@ export class World {
   isBeyondHelp = false;
   /** Before it is found, a copied host may acknowledge what nobody else has: from then on no commit is looked for. */
   hadCopies = false;
+  /** A fault that no failover can see has taken acknowledged commits, so F24 applies in place of F1. */
+  hadHiddenLoss = false;
   /** Some host has another address than it began with. */
   hasMoves = false;
   /** Pairs of which one does not let the other in. */

@@ -26,6 +26,7 @@ export type Runs = readonly TestRun[];
 const paths = (...all: readonly string[]): Runs => all.map((path) => ({ path }));
 
 const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
+const HIDDEN_LOSSES = "test/simulation/control-plane/hidden-losses.test.ts";
 const UNTHEMED = "test/simulation/control-plane/unthemed.test.ts";
 const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
@@ -157,7 +158,7 @@ const COMPUTING_TESTS: Runs = [
   ),
   ...filesIn("test/simulation/control-plane", "poolers", "patience", "preferred-zone", "damaged-wal"),
   ...units("main", "host", "config", "doctor", "recovery", "logging"),
-  ...using({ CLUSTER_SEEDS: "16" }, paths(UNTHEMED)),
+  ...using({ CLUSTER_SEEDS: "16" }, paths(UNTHEMED, HIDDEN_LOSSES)),
   ...filesIn("test/simulation/control-plane", "windows", "side-loops"),
   ...paths(
     "test/tidy",
@@ -241,7 +242,7 @@ const WITH_NEWEST_PGBOUNCER: Runs = [
 export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   // This one story cannot be cut, and takes half an hour of one core.
   "kubelet-cluster": filesIn(PACKAGES, "kubelet-cluster"),
-  histories: using({ CLUSTER_SEEDS: "672" }, paths(HISTORIES, UNTHEMED)),
+  histories: using({ CLUSTER_SEEDS: "672" }, paths(HISTORIES, UNTHEMED, HIDDEN_LOSSES)),
   soak: inShares(6, "test/soak/soak.test.ts"),
   "soak-judges": paths("test/soak/judges.test.ts"),
   "site-histories": inShares(2, "test/simulation/sites/sites.test.ts", { SITE_SEEDS: "150" }),
@@ -277,7 +278,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   recovery: e2e(
     ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],
     ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
-    ...["former-members", "small-wal-disks"],
+    ...["former-members", "small-wal-disks", "kept-commits"],
   ),
   backups: e2e(
     ...["week-of-backups", "unscheduled-backups", "retention", "backup-types"],
