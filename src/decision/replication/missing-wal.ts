@@ -2,9 +2,10 @@
  * Determines whether a standby needs WAL that the primary has removed, and whether the archive can supply
  * that WAL.
  */
-import { formatLsn } from "../../base/lsn.ts";
+import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import type { EpochState } from "../../cluster/state.ts";
+import { switchPointOf } from "../failover/lineage.ts";
 import type { MemberView, WalGapEvidence } from "../member-view.ts";
 import type { Action } from "../plan.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
@@ -24,13 +25,16 @@ export interface MissingWal {
  * missing. Waiting does not help, because removed WAL never comes back.
  */
 export function missingWalOf(
-  { walReach, isRefusedWal = false }: MemberView,
+  { walReach, postgres, isRefusedWal = false }: MemberView,
   reign: EpochState,
 ): MissingWal | null {
   // A known range goes before the refusals that it causes, because the archive can supply only a known range.
-  if (walReach?.epoch === reign.epoch && walReach.untilLsn < walReach.primaryFromLsn) {
-    const why = `${CLONE_REASONS.walGone} ${formatLsn(walReach.untilLsn)} on, which the primary no longer has`;
-    return { why, wal: walReach };
+  if (walReach?.epoch === reign.epoch) {
+    // What the standby's files have after the end of its timeline, such as a torn record, is of no use.
+    const switchPoint = postgres.kind === "standby" ? switchPointOf(reign, postgres.timeline) : null;
+    const untilLsn = Math.min(walReach.untilLsn, switchPoint?.lsn ?? Infinity) as Lsn;
+    const why = `${CLONE_REASONS.walGone} ${formatLsn(untilLsn)} on, which the primary no longer has`;
+    if (untilLsn < walReach.primaryFromLsn) return { why, wal: { ...walReach, untilLsn } };
   }
   return isRefusedWal
     ? { why: "the primary accepts its connections, but no longer has the WAL that it needs", wal: null }

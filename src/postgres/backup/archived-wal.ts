@@ -57,6 +57,7 @@ const LONG_PAGE_HEADER = { bytes: 40, timelineAt: 4, systemAt: 24 } as const;
  *
  * @param localFile the path of the part of the same segment that this member already has, which must contain
  * the same WAL. Null if there is none.
+ * @param switchLsn where the archive's history leaves the timeline of `localFile`. From there on the two differ.
  */
 export function whyFetchedSegmentIsInvalid(
   file: string,
@@ -64,6 +65,7 @@ export function whyFetchedSegmentIsInvalid(
   systemIdentifier: string,
   localFile: string | null,
   form: WalSizes,
+  switchLsn = Infinity,
 ): string | null {
   const { segmentBytes, pageBytes } = form;
   if (statSync(file).size !== segmentBytes) return `its size is not ${segmentBytes} bytes`;
@@ -83,7 +85,7 @@ export function whyFetchedSegmentIsInvalid(
       return "its contents do not match its name";
     if (!hasPageAt(fetched, segmentBytes - pageBytes, startLsn) && !endsWithSwitch(fetched, startLsn, form))
       return "it is not complete";
-    return local === null || startsWithLocalPages(local, fetched, startLsn, form)
+    return local === null || startsWithLocalPages(local, fetched, startLsn, switchLsn, form)
       ? null
       : "its beginning differs from this member's WAL";
   } finally {
@@ -97,10 +99,17 @@ const IS_LITTLE_ENDIAN = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
  * Checks whether the fetched file starts with the same pages as the local file. The local file's last written
  * page is not compared, because more WAL may have been added to that page since.
  */
-function startsWithLocalPages(local: number, fetched: number, startLsn: Lsn, form: WalSizes): boolean {
+function startsWithLocalPages(
+  local: number,
+  fetched: number,
+  startLsn: Lsn,
+  switchLsn: number,
+  form: WalSizes,
+): boolean {
   const { segmentBytes, pageBytes } = form;
   const [one, other] = [Buffer.alloc(pageBytes), Buffer.alloc(pageBytes)];
   for (let offset = 0; offset + pageBytes < segmentBytes; offset += pageBytes) {
+    if (startLsn + offset + pageBytes > switchLsn) return true;
     if (!hasPageAt(local, offset, startLsn) || !hasPageAt(local, offset + pageBytes, startLsn)) return true;
     readSync(local, one, 0, pageBytes, offset);
     readSync(fetched, other, 0, pageBytes, offset);

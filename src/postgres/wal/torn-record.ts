@@ -22,7 +22,7 @@ import { join } from "node:path";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { touchDataFile } from "../data-files.ts";
 import { IS_LITTLE_ENDIAN, RecoveryPages } from "./recovery-pages.ts";
-import { continuesRecord } from "./replay-end.ts";
+import { continuesRecord, firstRecordFrom, firstRecordOfEarlierPage, readRecordChain } from "./replay-end.ts";
 import { requireKnownFormat } from "./wal-format.ts";
 import { afterPageHeader, CONTINUED_BYTES_OFFSET, RECORD_HEADER_BYTES } from "./wal-records.ts";
 import { hasPageAt, segmentName, type WalSizes } from "./wal-segments.ts";
@@ -32,10 +32,8 @@ import { hasPageAt, segmentName, type WalSizes } from "./wal-segments.ts";
  * no record begins at `lsn`, or if the record has all its pages.
  */
 export async function missingContinuationPageLsn(pages: RecoveryPages, lsn: Lsn): Promise<Lsn | null> {
-  const { pageBytes, segmentBytes } = pages.form;
-  const skipPageHeader = (at: number) =>
-    at - (at % segmentBytes) + afterPageHeader(at % segmentBytes, pages.form);
-  const start = skipPageHeader(lsn);
+  const { pageBytes } = pages.form;
+  const start = skipPageHeader(lsn, pages.form);
   let pageLsn = start - (start % pageBytes);
   const length = (await pages.at(pageLsn))?.getUint32(start % pageBytes, IS_LITTLE_ENDIAN) ?? 0;
   if (length < RECORD_HEADER_BYTES) return null;
@@ -44,7 +42,7 @@ export async function missingContinuationPageLsn(pages: RecoveryPages, lsn: Lsn)
     pageLsn += pageBytes;
     const page = await pages.at(pageLsn);
     if (page === null || !continuesRecord(page, remainingBytes)) return pageLsn as Lsn;
-    remainingBytes -= pageLsn + pageBytes - skipPageHeader(pageLsn);
+    remainingBytes -= pageLsn + pageBytes - skipPageHeader(pageLsn, pages.form);
   }
   return null;
 }
@@ -71,7 +69,7 @@ export async function terminateTornRecord(
     sizes,
   );
   const pageLsn = await missingContinuationPageLsn(pages, switchPoint.lsn);
-  if (pageLsn === null) return null;
+  if (pageLsn === null || (await endsBefore(pages, switchPoint.lsn))) return null;
   const firstPage = await pages.at(switchPoint.lsn - (switchPoint.lsn % sizes.segmentBytes));
   if (firstPage === null || !mayWrite()) return null;
   requireKnownFormat(
@@ -80,6 +78,23 @@ export async function terminateTornRecord(
   const page = emptyPage(firstPage, { timeline: switchPoint.timeline, lsn: pageLsn }, sizes);
   const path = join(walDirectory, segmentName(switchPoint.timeline, pageLsn, sizes.segmentBytes));
   return writeIfUnwritten(path, pageLsn, page, sizes) ? pageLsn : null;
+}
+
+/**
+ * Checks whether the records end before `lsn`. The bytes at `lsn` are then left over from a recycled file, and
+ * only look like the beginning of a record.
+ */
+async function endsBefore(pages: RecoveryPages, lsn: Lsn): Promise<boolean> {
+  const pageLsn = lsn - (lsn % pages.form.pageBytes);
+  const first = (await firstRecordOfEarlierPage(pages, pageLsn)) ?? (await firstRecordFrom(pages, pageLsn));
+  if (first === null) return false;
+  const endLsn = (await readRecordChain(pages, first, ({ end }) => end < lsn)) ?? first;
+  return skipPageHeader(endLsn, pages.form) < lsn;
+}
+
+function skipPageHeader(lsn: number, sizes: WalSizes): number {
+  const offset = lsn % sizes.segmentBytes;
+  return lsn - offset + afterPageHeader(offset, sizes);
 }
 
 /** The offsets of fields in `XLogPageHeaderData`. */

@@ -68,7 +68,7 @@ export class StandbyWalFetcher {
       mkdirSync(this.#stagingDirectory, { recursive: true, mode: 0o700 });
       log.info("supervisor.wal.fetching", { files: segments.length, first: segments[0]?.name });
       for (const [index, segment] of segments.entries()) {
-        await this.#fetchSegment(segment, control, request.restoreCommand, signal);
+        await this.#fetchSegment(segment, control, request, signal);
         const doneBytes = (index + 1) * control.walSegmentBytes;
         task.reportProgress("start", PROGRESS_PHASE, { doneBytes, totalBytes });
       }
@@ -114,7 +114,7 @@ export class StandbyWalFetcher {
   async #fetchSegment(
     segment: WalSegment,
     control: ControlData,
-    restoreCommand: string,
+    { restoreCommand, ancestors }: FetchRequest,
     signal: AbortSignal,
   ): Promise<void> {
     const { dataDirectory } = this.#parts.paths;
@@ -131,10 +131,12 @@ export class StandbyWalFetcher {
     });
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
     const form = walSizesOf(control);
-    const localFile = this.#localSegmentAt(startLsn, form.segmentBytes);
+    const local = this.#localSegmentAt(startLsn, form.segmentBytes);
+    const localFile = local && join(this.#walDirectory, local.name);
+    const switchLsn = ancestors.find(({ timeline }) => timeline === local?.timeline)?.endLsn;
     const why =
       isFetched && existsSync(file)
-        ? whyFetchedSegmentIsInvalid(file, segment, control.systemIdentifier, localFile, form)
+        ? whyFetchedSegmentIsInvalid(file, segment, control.systemIdentifier, localFile, form, switchLsn)
         : "restore_command does not return it";
     if (why !== null) throw new RequestRefused("program-failed", `${wal}: ${why}`);
     await syncPath(file);
@@ -153,11 +155,11 @@ export class StandbyWalFetcher {
    * Returns the local file of the newest timeline for the segment that starts at `startLsn`, or null if there
    * is none.
    */
-  #localSegmentAt(startLsn: number, segmentBytes: number): string | null {
+  #localSegmentAt(startLsn: number, segmentBytes: number): WalSegment | null {
     const names = readdirSync(this.#walDirectory).filter(
       (name) => parseWalSegment(name, segmentBytes)?.startLsn === startLsn,
     );
     const newest = names.sort().at(-1);
-    return newest === undefined ? null : join(this.#walDirectory, newest);
+    return newest === undefined ? null : parseWalSegment(newest, segmentBytes);
   }
 }

@@ -1,10 +1,11 @@
 /** A standby whose WAL ends inside a record at the end of a segment follows a new primary that writes nothing. */
 
 import { expect, test } from "bun:test";
-import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Position } from "../../../src/base/lsn.ts";
 import { terminateTornRecord } from "../../../src/postgres/wal/torn-record.ts";
+import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -62,6 +63,17 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       const before = segmentsOf(m1);
       expect(await terminateTornRecord(walOf(m1), fork, FORM, () => true)).toBeNull();
       expect(segmentsOf(m1)).toEqual(before);
+
+      // A standby that lacks the last record before the fork has the rest of a recycled file in its place.
+      const behind = join(m1.paths.stateDirectory, "behind");
+      const forkSegment = segmentName(timeline, endLsn, FORM.segmentBytes);
+      const forkOffset = endLsn % FORM.segmentBytes;
+      mkdirSync(behind);
+      writeFileSync(
+        join(behind, forkSegment),
+        readFileSync(join(walOf(m1), forkSegment)).fill("x", forkOffset - 16),
+      );
+      expect(await terminateTornRecord(behind, fork, FORM, () => true)).toBeNull();
 
       const follow = (standby: TestServer, extra: { fork?: Position }) => {
         const settings = standby.settings({ upstream: m2.upstream });

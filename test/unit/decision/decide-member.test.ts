@@ -994,6 +994,18 @@ describe("a standby that needs WAL that the primary has removed", () => {
         expect(decide(postgres)).toMatchObject({ reason: "fetching-wal", actions: [fetch] });
     });
 
+    test("fetches from the end of its timeline on, although its files reach further", () => {
+      const torn = standby({
+        walReceiver: null,
+        timeline: timeline(1),
+        replayedLsn: lsn(50),
+        receivedLsn: lsn(50),
+      });
+      expect(decide(torn, reach(60, 60)).actions).toMatchObject([
+        { kind: "fetch-wal", fromLsn: 50, toLsn: 60 },
+      ]);
+    });
+
     test("fetches it even if the primary has refused the standby many times", () =>
       expect(decide(cut, { isRefusedWal: true }).reason).toBe("fetching-wal"));
 

@@ -83,6 +83,14 @@ describe("a file from the archive", () => {
     expect(why({}, { pages: 1, fill: 8 })).toBeNull();
   });
 
+  test("may differ from this member's WAL from the page on which its timeline was left", () => {
+    const [fetched, own] = [write("fetched", {}), write("own", { pages: 3, fill: 8 })];
+    const whyWithSwitchAt = (offset: number) =>
+      whyFetchedSegmentIsInvalid(fetched, segment, SYSTEM, own, FORM, segment.startLsn + offset);
+    expect(whyWithSwitchAt(1_000)).toBeNull();
+    expect(whyWithSwitchAt(FORM.pageBytes)).toContain(wording("other-wal-than-this-member"));
+  });
+
   test("is refused if it is another one", () => {
     expect(why({ system: "1" })).toContain(wording("another-system"));
     expect(why({ at: 3 * SEGMENT })).toContain(wording("other-wal-than-its-name"));
