@@ -67,5 +67,7 @@ export function loseEndOfPrimary(scene: Scene): void {
 export function bestStandbyStartsLast(scene: Scene): void {
   loseEndOfPrimary(scene);
   for (const host of [scene.one, scene.other]) if (!host.isUp) scene.simulation.faults.boot(host);
+  // Only the standby's replay shows its lost WAL.
+  scene.runUntil(() => !scene.one.postgres.replay.isReplayingOwnWal && scene.one.postgres.isRunning, 60_000);
   scene.run(SETTLE_MS);
 }
