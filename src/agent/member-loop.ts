@@ -80,6 +80,7 @@ import {
   stopsServer,
   workToWatch,
 } from "./running-plans.ts";
+import type { Moment } from "./status/blamed-time.ts";
 import { HealthChecks } from "./status/health-checks.ts";
 import { IdleWatch } from "./status/idle-watch.ts";
 import { createLoginDeadlockCallbacks } from "./status/login-locks.ts";
@@ -141,6 +142,8 @@ export class MemberLoop {
   readonly streaming = new StreamingMonitor();
   readonly #healthChecks: HealthChecks | null;
   readonly #silenceWatch = new UnresponsiveWatch();
+  /** For how long this member had waited for a processor at the end of its last check of PostgreSQL. */
+  #waitedMs = 0;
   /**
    * The fencing state that the supervisor reported last. Its epochs never decrease, so it remains valid while
    * the supervisor does not answer.
@@ -213,7 +216,13 @@ export class MemberLoop {
     this.#healthChecks =
       local === null
         ? null
-        : new HealthChecks(local.probe, clock, wake, createLoginDeadlockCallbacks(options));
+        : new HealthChecks(
+            local.probe,
+            clock,
+            wake,
+            createLoginDeadlockCallbacks(options),
+            () => this.#waitedMs,
+          );
     this.#streamManager = local === null ? null : new StreamManager(local, clock, options.log);
     this.#voterPorts = new VoterPorts(clock, local?.isRefusing);
     this.#clientDisconnector = local === null ? null : new ClientDisconnector(local, options.log);
@@ -351,6 +360,10 @@ export class MemberLoop {
     return { state, observations, primary: this.#primary(), reignKnownMs: nowMs - sinceMs, fenceKnownMs };
   }
 
+  #moment(atMs: number): Moment {
+    return { atMs, waitedMs: this.#waitedMs };
+  }
+
   #primary(): Observation | null {
     const { state, observations } = this.#options.consensus;
     return state.reign === null ? null : (observations.get(state.reign.primaryId) ?? null);
@@ -399,7 +412,9 @@ export class MemberLoop {
         startedAtMs - this.#currentWait.sinceMs,
       ),
     };
+    const began = this.#moment(startedAtMs);
     const observed = local === null ? WITNESS_STATUS : await readLocalStatus(local, watch, readOptions);
+    this.#waitedMs = local?.processorWaitMs?.() ?? 0;
     if (observed.postgres.kind !== "unknown") this.#fencingState = observed.promises;
     const postgres = this.streaming.observe(observed.postgres, this.#options.clock.nowMs());
     if (hasStarted(postgres)) this.#failedStarts.reset();
@@ -445,10 +460,11 @@ export class MemberLoop {
       timelineMark: status.timelineMark ?? null,
       isRefusedWal: wasRefused && this.streaming.isRefused(nowMs),
       isStarved: this.streaming.isStarved(nowMs),
+      receiverProblem: this.#status?.obstacles?.receiver,
       isArchiveOfNoHelp: this.#archiveFetchCount >= ARCHIVE_FETCHES_MAX,
       hasStandbySignal: status.hasStandbySignal,
       lease: status.lease ?? null,
-      ...this.#silenceWatch.recordProbe(status, startedAtMs, nowMs),
+      ...this.#silenceWatch.recordProbe(status, began, this.#moment(nowMs)),
       isBeingStarted: this.#runningPlan?.plan.actions.some(({ kind }) => kind === "start") === true,
       waitsForDisk: status.postgres.kind === "unknown" && status.disks.length > 0,
       isDiskFull: status.disks.some(({ isFull }) => isFull),
@@ -640,7 +656,7 @@ export class MemberLoop {
       featureLevel: FEATURE_LEVEL,
       ...(upgradedAtMs === undefined ? {} : { upgradedAtMs }),
       postmasterState: status.postmasterState,
-      ...this.#silenceWatch.status(nowMs),
+      ...this.#silenceWatch.status(this.#moment(nowMs)),
       ...this.#leaseEnded,
       ...this.#startWatch.status(status, this.#primary()?.status, nowMs),
       ...this.#downtimeWatch.status(nowMs),

@@ -174,6 +174,8 @@ export interface LocalPostgres {
    * there. Never rejects. If absent, no port is probed.
    */
   readonly isRefusing?: (address: string) => Promise<boolean>;
+  /** Returns for how long this member has waited for a processor, in total. If absent, it never waits. */
+  readonly processorWaitMs?: () => number;
   /** Returns the IP addresses to which each host name last resolved. */
   readonly knownAddresses?: () => ReadonlyMap<string, readonly string[]>;
   /**

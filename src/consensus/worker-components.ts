@@ -155,6 +155,7 @@ export function createLeaderWatch(core: WorkerCore, exchange: StatusExchange): L
       ...hostReportOf(core),
       slowCommits: guardedStore.commitDurations.slowCount(core.nowMs()),
       lateSinceMs: lateness.lateSinceMs,
+      statusAtMs: exchange.board.own?.atMs,
     }),
     health: () => exchange.health,
     hashes: () => exchange.hashes,

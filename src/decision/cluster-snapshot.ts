@@ -3,6 +3,7 @@ import type { Lsn } from "../base/lsn.ts";
 import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/occupied-directory.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
 import { whyNotSynchronous } from "../cluster/failover/non-synchronous-standbys.ts";
+import { currentStatusOf } from "../cluster/monitoring/current-status.ts";
 import type { PrimaryLsnHistory } from "../cluster/monitoring/wal-times.ts";
 import {
   asSeenByClients,
@@ -102,6 +103,14 @@ export function isUnreachable(
 }
 
 /**
+ * Checks whether a member's last status is too old to describe its server, because the member is unreachable
+ * or hangs.
+ */
+export function isStatusOutdated(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  return snapshot.observations.has(id) && currentStatusOf(snapshot, id) === null;
+}
+
+/**
  * Returns the PostgreSQL status of the appointed primary, or null unless that member is reachable and its
  * PostgreSQL has left recovery.
  */
@@ -139,7 +148,7 @@ function syncStandbysReportingStream(
   { epoch, cohort }: EpochState,
 ): readonly MemberId[] {
   return cohort.standbyIds.filter((id) => {
-    const status = isUnreachable(snapshot, id) ? null : statusOf(snapshot, id);
+    const status = isStatusOutdated(snapshot, id) ? null : statusOf(snapshot, id);
     if (status?.postgres.kind !== "standby" || status.promises.walEpoch !== epoch) return false;
     const { walReceiver } = status.postgres;
     const isStreaming = walReceiver?.status === "streaming" && walReceiver.silentMs === undefined;
@@ -172,7 +181,7 @@ export function writability(snapshot: ClusterSnapshot): {
   if (reign.fence !== null) return notWritable(`a failover is running: ${name} is being replaced`);
   const status = statusOf(snapshot, reign.primaryId);
   if (status === null) return notWritable(`the primary ${name} has not reported yet`);
-  if (isUnreachable(snapshot, reign.primaryId)) {
+  if (isStatusOutdated(snapshot, reign.primaryId)) {
     const standbys = syncStandbysReportingStream(snapshot, reign);
     if (standbys.length === 0 || standbys.length < reign.cohort.k)
       return notWritable(`the primary ${name} cannot be reached`);

@@ -4,6 +4,7 @@ import type { Result } from "../base/result.ts";
 import type { ImpactFacts } from "../cluster/failover/impact-facts.ts";
 import { whyMemberDataUnknown } from "../cluster/failover/known-data.ts";
 import { isDataToBeReplaced, type Member, shouldRun } from "../cluster/member.ts";
+import { respondedAtMs } from "../cluster/monitoring/current-status.ts";
 import type { MemberStatus, Observation, StandbyStatus } from "../cluster/observation.ts";
 import { failoverOf } from "../cluster/spec/spec.ts";
 import { type ClusterState, type EpochState, memberById } from "../cluster/state.ts";
@@ -145,15 +146,17 @@ export interface SwitchoverHookCall {
 }
 
 /**
- * Returns for how long the leader has had no contact with a member. A new leader measures from its election
- * at the earliest, because members had no reason to contact it before. The exception is the previous leader,
- * whose missing heartbeats this member noticed itself.
+ * Returns for how long the leader has had no contact with a member, or has waited for its overdue status. A
+ * new leader measures from its election at the earliest, because members had no reason to contact it before.
+ * The exception is the previous leader, whose missing heartbeats this member noticed itself.
  */
 export function msSinceContact(view: ClusterView, id: MemberId): number {
   if (id === view.selfId) return 0;
-  const heardAtMs = view.observations.get(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY;
-  const countedFromMs = id === view.formerLeaderId ? heardAtMs : Math.max(heardAtMs, view.leadingSinceMs);
-  return view.nowMs - countedFromMs;
+  const observation = view.observations.get(id);
+  const lastAtMs = observation === undefined ? Number.NEGATIVE_INFINITY : respondedAtMs(observation);
+  const countedFromMs = Math.max(lastAtMs, view.leadingSinceMs);
+  const heardAtMs = observation?.heardAtMs ?? Number.NEGATIVE_INFINITY;
+  return view.nowMs - (id === view.formerLeaderId ? Math.min(heardAtMs, countedFromMs) : countedFromMs);
 }
 
 /**

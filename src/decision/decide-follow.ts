@@ -46,6 +46,7 @@ import { archiveFetchOf, type MissingWal, missingWalOf } from "./replication/mis
 import {
   mayRefetchDamage,
   memberToCloneFirst,
+  restartIfProgramReplaced,
   restartIfStuck,
   whyDamageNeedsClone,
 } from "./replication/stuck-standby.ts";
@@ -193,7 +194,8 @@ function decideStream(view: MemberView, reign: EpochState, postgres: StandbyStat
     // Nobody needs this member's status before the promotion is recorded, and that record wakes the member,
     // so it need not poll until then.
     const pace = reign.lineage === null ? "calm" : "soon";
-    return missingWal === null ? wait("connecting", null, pace) : decideMissingWal(view, reign, missingWal);
+    if (missingWal !== null) return decideMissingWal(view, reign, missingWal);
+    return restartIfProgramReplaced(view, postgres) ?? wait("connecting", null, pace);
   }
   const isDataReady = memberById(view.state, view.selfId)?.data === "ready";
   return view.hasAside && isDataReady ? act("cleaning-up", { kind: "discard-aside" }) : wait("streaming");

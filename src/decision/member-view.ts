@@ -9,6 +9,7 @@ import type { BackupCloneProgress, BackupListing } from "../cluster/replication/
 import type { FailedCopy } from "../cluster/replication/copy-status.ts";
 import type { LastingObstacle } from "../cluster/replication/replay-obstacle.ts";
 import type { ClusterState } from "../cluster/state.ts";
+import type { Obstacles } from "../cluster/status/obstacles.ts";
 import type { LastingRefusal } from "../cluster/status/refusal.ts";
 import type { TriedRemedy } from "./members/remedy-backoff.ts";
 
@@ -100,6 +101,8 @@ export interface MemberView extends Omit<ReportedData, "memberId"> {
    * to have vanished.
    */
   readonly vanishedWal?: VanishedWal | null;
+  /** Why the standby does not stream although its upstream accepts connections. Absent if that is not so. */
+  readonly receiverProblem?: Obstacles["receiver"];
   /** True if the archive is known to lack WAL that this member needs, or to deliver it too slowly. */
   readonly isArchiveOfNoHelp?: boolean;
   /** The backups that this host can see. Absent or null if they were not listed recently. */

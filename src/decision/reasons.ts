@@ -224,7 +224,7 @@ export const REASONS = {
   "replaying-own-wal":
     "PostgreSQL is replaying its local WAL. The failover waits until that shows how much WAL this member has.",
   "restarting-stuck":
-    "The standby waits for WAL that the new primary will never send, so PostgreSQL is restarted.",
+    "The standby waits for WAL that it will not get without a restart, so PostgreSQL is restarted.",
   "wal-damaged": "This standby cannot replay WAL that it has received, so it is cloned again.",
   "wal-vanished":
     "WAL files have disappeared from the primary's pg_wal. It stays primary, and guacamole is making it crash-safe again.",

@@ -47,6 +47,7 @@ import { supervisorEnvironment } from "../supervisor/process/spawn.ts";
 import { environmentId, watchdogInUse } from "../supervisor/process/started-with.ts";
 import { connectSupervisor } from "../supervisor/socket/client.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
+import { processorWaitMs } from "../system/own-processes.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { configuredListenLocation, ListenLocations } from "./members/listen-locations.ts";
 import { SupervisorLink, type SupervisorLinkOptions } from "./supervisor-link.ts";
@@ -181,6 +182,7 @@ export function createMemberPostgres(
     hashSettings,
     isResponding: pingPostgres,
     isRefusing: isPortRefusing,
+    processorWaitMs,
     knownAddresses,
     backupTool: postgres.backupTool,
   };

@@ -1,4 +1,4 @@
-/** Finds the error in PostgreSQL's log that made a server exit. */
+/** Finds the error in PostgreSQL's log that made a server, or its WAL receiver, exit. */
 import { FATAL_SEVERITIES, type Message, pidOf } from "../cluster/monitoring/server-messages.ts";
 import { maskedText } from "../cluster/spec/secrets.ts";
 import { maskQuotedValue } from "./backup/mask-log-message.ts";
@@ -28,6 +28,20 @@ export function lastFatalErrorIn(
   const last = candidates.findLast(
     ({ severity, text }) => FATAL_SEVERITIES.has(severity) && !HARMLESS_FATAL_ERRORS.test(text),
   );
-  if (last === undefined) return {};
-  return { fatal: `${last.severity}: ${maskedText(maskQuotedValue(last.text)).replace(/\s+/g, " ")}` };
+  return last === undefined ? {} : { fatal: formatError(last) };
+}
+
+/** Matches the errors with which a WAL receiver exits by itself. Most translations are not recognized. */
+const RECEIVER_ERRORS = /libpqwalreceiver|WAL stream|primary server/;
+
+/** Returns the WAL receiver's last error, or null if the log shows none. */
+export function lastReceiverErrorIn(log: readonly Message[]): string | null {
+  const last = log.findLast(
+    ({ severity, text }) => FATAL_SEVERITIES.has(severity) && RECEIVER_ERRORS.test(text),
+  );
+  return last === undefined ? null : formatError(last);
+}
+
+function formatError({ severity, text }: Message): string {
+  return `${severity}: ${maskedText(maskQuotedValue(text)).replace(/\s+/g, " ")}`;
 }

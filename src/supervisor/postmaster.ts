@@ -475,6 +475,11 @@ export class Postmaster {
     return null;
   }
 
+  /** Returns the last messages in the running server's log. */
+  lastMessages(): Promise<readonly Message[]> {
+    return this.#readLastMessages(false);
+  }
+
   /** Stops watching the postmaster, which keeps running. */
   release(): void {
     this.#unwatch?.();

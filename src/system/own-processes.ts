@@ -223,6 +223,15 @@ export function processStat(
   return text === null ? null : text.slice(text.lastIndexOf(")") + 2).split(" ");
 }
 
+/**
+ * Returns for how long this process's main thread has been ready to run without getting a processor, in
+ * total. Returns 0 if the kernel does not measure that.
+ */
+export function processorWaitMs(): number {
+  const [, waitedNs = 0] = readProcess(process.pid, `task/${process.pid}/schedstat`)?.split(" ") ?? [];
+  return Number(waitedNs) / 1e6;
+}
+
 /** Returns when the process started, in clock ticks since boot. */
 export function startTicksIn(stat: readonly string[]): number {
   return Number(stat[19]);
@@ -241,7 +250,7 @@ export function readProcess(
     | "wchan"
     | "cmdline"
     | "environ"
-    | `task/${number}/${"stat" | "io" | "children"}`,
+    | `task/${number}/${"stat" | "io" | "children" | "schedstat"}`,
 ): string | null {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");

@@ -23,6 +23,7 @@ import type { ChangeIndicators, CheckResult, HealthCheckRequest } from "../../cl
 import type { LockWait } from "../../cluster/status/obstacles.ts";
 import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
 import type { ProbePort } from "../ports.ts";
+import { blamedMs, type Moment } from "./blamed-time.ts";
 import { DiskImpairmentWatch } from "./disk-impairment-watch.ts";
 import { RereadSchedule } from "./reread.ts";
 
@@ -115,13 +116,14 @@ export class HealthChecks {
   readonly #clock: Clock;
   readonly #onChange: () => void;
   readonly #deadlockCallbacks: LoginDeadlockCallbacks | null;
+  readonly #waitedMs: () => number;
   #isChecking = false;
   #wasUp = false;
   #wasStandby = false;
   #updatedAtMs = Number.POSITIVE_INFINITY;
   #checkStartedAtMs = Number.NEGATIVE_INFINITY;
-  #connectionFailingSinceMs: number | null = null;
-  #writeFailingSinceMs: number | null = null;
+  #connectionFailingSince: Moment | null = null;
+  #writeFailingSince: Moment | null = null;
   #postmasterStoppedSinceMs: number | null = null;
   #failureDetail: string | null = null;
   #lockWait: LockWait | undefined;
@@ -139,13 +141,18 @@ export class HealthChecks {
    */
   #pendingParameterReads = 0;
 
-  /** @param onChange is called when something starts to fail, or works again. */
+  /**
+   * @param onChange is called when something starts to fail, or works again.
+   * @param waitedMs returns for how long the member has waited for a processor, in total.
+   */
   constructor(
     probe: ProbePort,
     clock: Clock,
     onChange: () => void,
     locks: LoginDeadlockCallbacks | null = null,
+    waitedMs = () => 0,
   ) {
+    this.#waitedMs = waitedMs;
     this.#deadlockCallbacks = locks;
     this.#probe = probe;
     this.#clock = clock;
@@ -176,8 +183,8 @@ export class HealthChecks {
   /** True if the last check has failed, was refused, or has waited for a lock. */
   get isFailing(): boolean {
     const { refusal, entry } = this.#latestResultFields;
-    const failingSinceMs = this.#connectionFailingSinceMs ?? this.#writeFailingSinceMs;
-    return (failingSinceMs ?? this.#lockWait ?? refusal ?? entry) != null;
+    const failingSince = this.#connectionFailingSince ?? this.#writeFailingSince;
+    return (failingSince ?? this.#lockWait ?? refusal ?? entry) != null;
   }
 
   /** Returns since when and why this server refuses sessions, or null if it was not seen to refuse any. */
@@ -241,11 +248,13 @@ export class HealthChecks {
       const question = this.#dueCheck(postgres.kind === "primary", idleIntervalMs, nowMs);
       if (question !== null) this.#startCheck(question, postgres, nowMs);
     }
-    const elapsedSince = (sinceMs: number | null) => (sinceMs === null ? null : Math.round(nowMs - sinceMs));
+    const failingMs = (since: Moment | null) =>
+      since === null ? null : blamedMs(since, this.#moment(nowMs));
+    const stoppedSinceMs = this.#postmasterStoppedSinceMs;
     return {
-      connectionFailingMs: elapsedSince(this.#connectionFailingSinceMs),
-      writeFailingMs: elapsedSince(this.#writeFailingSinceMs),
-      postmasterStoppedMs: elapsedSince(this.#postmasterStoppedSinceMs),
+      connectionFailingMs: failingMs(this.#connectionFailingSince),
+      writeFailingMs: failingMs(this.#writeFailingSince),
+      postmasterStoppedMs: stoppedSinceMs === null ? null : Math.round(nowMs - stoppedSinceMs),
       detail: this.#failureDetail,
       ...impairment,
       ...(this.#isReplayStuck(postgres, nowMs) ? { isReplayStuck: true } : {}),
@@ -257,6 +266,10 @@ export class HealthChecks {
     };
   }
 
+  #moment(atMs: number): Moment {
+    return { atMs, waitedMs: this.#waitedMs() };
+  }
+
   /**
    * Restarts the timer of failing connections at a promotion, which proves that the postmaster works. A host
    * is busiest during a failover, and slow logins from that time must not cause a second failover at once.
@@ -264,7 +277,8 @@ export class HealthChecks {
   #recordRole({ kind }: PostgresStatus, nowMs: number): void {
     if (kind !== "primary" && kind !== "standby") return;
     const isPromoted = this.#wasStandby && kind === "primary";
-    if (isPromoted && this.#connectionFailingSinceMs !== null) this.#connectionFailingSinceMs = nowMs;
+    if (isPromoted && this.#connectionFailingSince !== null)
+      this.#connectionFailingSince = this.#moment(nowMs);
     this.#wasStandby = kind === "standby";
   }
 
@@ -296,8 +310,8 @@ export class HealthChecks {
    * process was paused, because nobody has seen these failures last through the pause.
    */
   #restartFailureTimers(nowMs: number): void {
-    if (this.#connectionFailingSinceMs !== null) this.#connectionFailingSinceMs = nowMs;
-    if (this.#writeFailingSinceMs !== null) this.#writeFailingSinceMs = nowMs;
+    if (this.#connectionFailingSince !== null) this.#connectionFailingSince = this.#moment(nowMs);
+    if (this.#writeFailingSince !== null) this.#writeFailingSince = this.#moment(nowMs);
     if (this.#postmasterStoppedSinceMs !== null) this.#postmasterStoppedSinceMs = nowMs;
     if (this.#currentRefusal !== null) this.#currentRefusal = { ...this.#currentRefusal, sinceMs: nowMs };
   }
@@ -320,8 +334,9 @@ export class HealthChecks {
   #startCheck(dueQuestion: HealthCheckRequest, postgres: PostgresStatus, nowMs: number): void {
     this.#isChecking = true;
     this.#checkStartedAtMs = nowMs;
+    const waitedMs = this.#waitedMs();
     const instance = this.#serverInstance;
-    const isFailing = this.#connectionFailingSinceMs !== null || this.#writeFailingSinceMs !== null;
+    const isFailing = this.#connectionFailingSince !== null || this.#writeFailingSince !== null;
     const deadlineMs = isFailing ? RETRY_DEADLINE_MS : CHECK_DEADLINE_MS;
     const mayBeDeadlocked =
       dueQuestion.isPrimary &&
@@ -348,16 +363,15 @@ export class HealthChecks {
       if (isAdmitted === true)
         this.#lastAcceptedLogin =
           postgres.kind === "standby" ? { atMs: startedAtMs, replayedLsn: postgres.replayedLsn } : null;
-      this.#recordResult(rest, startedAtMs);
+      this.#recordResult(rest, { atMs: startedAtMs, waitedMs });
     });
   }
 
   /** Records the result of a check. A failure is dated from the start of the check. */
-  #recordResult({ connection, write, detail, lockWait, ...answers }: CheckResult, startedAtMs: number): void {
+  #recordResult({ connection, write, detail, lockWait, ...answers }: CheckResult, started: Moment): void {
     const previousSummary = this.#resultSummary;
-    this.#connectionFailingSinceMs =
-      connection === "failed" ? (this.#connectionFailingSinceMs ?? startedAtMs) : null;
-    this.#writeFailingSinceMs = write === "failed" ? (this.#writeFailingSinceMs ?? startedAtMs) : null;
+    this.#connectionFailingSince = connection === "failed" ? (this.#connectionFailingSince ?? started) : null;
+    this.#writeFailingSince = write === "failed" ? (this.#writeFailingSince ?? started) : null;
     this.#failureDetail = detail;
     this.#lockWait = lockWait;
     this.#latestResultFields = { ...this.#latestResultFields, ...answers };
@@ -367,13 +381,13 @@ export class HealthChecks {
   /** A summary of the results. When it changes, the member is notified at once. */
   get #resultSummary(): string {
     const { limits, refusal } = this.#latestResultFields;
-    const failing = [this.#connectionFailingSinceMs, this.#writeFailingSinceMs].map((ms) => ms !== null);
+    const failing = [this.#connectionFailingSince, this.#writeFailingSince].map((since) => since !== null);
     return [...failing, limits === undefined, refusal?.cause, this.#lockWait === undefined].join(" ");
   }
 
   #clearResults(): void {
-    this.#connectionFailingSinceMs = null;
-    this.#writeFailingSinceMs = null;
+    this.#connectionFailingSince = null;
+    this.#writeFailingSince = null;
     this.#failureDetail = null;
     this.#lockWait = undefined;
     this.#latestResultFields = {};

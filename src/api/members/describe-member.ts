@@ -9,7 +9,7 @@ import { WHY_HOST_SHUT_DOWN } from "../../cluster/members/host-shutdown.ts";
 import { type MemberStatus, positionOf } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isUnfencedPrimary } from "../../cluster/status/writable.ts";
-import { type ClusterSnapshot, isUnreachable, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, isStatusOutdated, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
 import type { HooksDocument, MemberDocument } from "./member-documents.ts";
@@ -30,7 +30,7 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     postgres?.kind === "primary" || postgres?.kind === "standby" || postgres?.kind === "stopped";
   const position = postgres === undefined ? null : positionOf(postgres);
   const upstream = postgres?.kind === "standby" ? (postgres.walReceiver?.upstream ?? null) : null;
-  const isReachable = !isUnreachable(snapshot, member.id);
+  const isReachable = !isStatusOutdated(snapshot, member.id);
   const lag = isReachable ? lagOf(snapshot, status) : null;
   const pooler = poolerStatusOf(snapshot, member.id);
   return {
@@ -194,7 +194,7 @@ const WORK_STATES = {
 /** Returns a member's state as one word, such as `streaming`. */
 export function stateOf(snapshot: ClusterSnapshot, member: Member, status: MemberStatus | null): string {
   if (status === null) return "unknown";
-  if (isUnreachable(snapshot, member.id)) return "unreachable";
+  if (isStatusOutdated(snapshot, member.id)) return "unreachable";
   if (status.work !== null) return WORK_STATES[status.work.kind];
   const { postgres } = status;
   const { reign } = snapshot.state;

@@ -15,6 +15,7 @@ import {
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
 import { cancelReinit } from "../../decision/replication/failed-copies.ts";
+import { isOnlyWaitingForStream } from "../../decision/replication/stuck-standby.ts";
 import type { Caller } from "../http/access.ts";
 import { showOperation } from "../http/describe-operation.ts";
 import { action, command, operation } from "../http/endpoint.ts";
@@ -189,7 +190,7 @@ async function planRestart(ports: ApiPorts, operationId: string, options: Restar
   const snapshot = await awaitReplacementStandbys(
     ports,
     allowStall ? [] : members,
-    (current, member) => whyCommitsStallWithout(current, member) !== null,
+    (current, member) => whyCommitsStallWithout(current, member, onlyIfPending ? [] : members) !== null,
   );
   const reign = requireFollowedEpochState(snapshot, "to restart");
   const membersToRestart = onlyIfPending
@@ -208,7 +209,8 @@ async function planRestart(ports: ApiPorts, operationId: string, options: Restar
     memberId: member.id,
     instance: requireServerInstanceId(snapshot, member),
   }));
-  if (!allowStall) for (const member of membersToRestart) requireEnoughStandbys(snapshot, member);
+  if (!allowStall)
+    for (const member of membersToRestart) requireEnoughStandbys(snapshot, member, membersToRestart);
   return {
     kind: "plan-restart",
     operationId,
@@ -265,12 +267,22 @@ function requireRestartHasEffect(
 /**
  * Returns why commits would wait while this member restarts. Returns null if they would not, or if no primary
  * is seen.
+ *
+ * @param targets all members that the request restarts.
  */
-function whyCommitsStallWithout(snapshot: ClusterSnapshot, member: Member): string | null {
+function whyCommitsStallWithout(
+  snapshot: ClusterSnapshot,
+  member: Member,
+  targets: readonly Member[],
+): string | null {
   const [reign, primary] = [snapshot.state.reign, reachablePrimaryOf(snapshot)];
   if (reign === null || primary === null) return null;
   return whyCommitsWouldStall(snapshot.state, reign, member, {
     acknowledging: standbysAbleToAcknowledge(snapshot, reign, primary),
+    restartedFirst: targets.filter(({ id }) => {
+      const postgres = statusOf(snapshot, id)?.postgres;
+      return postgres !== undefined && isOnlyWaitingForStream(postgres);
+    }),
     isReached: (id) => !isUnreachable(snapshot, id),
   });
 }
@@ -279,8 +291,8 @@ function whyCommitsStallWithout(snapshot: ClusterSnapshot, member: Member): stri
  * Requires that enough standbys remain to acknowledge commits while this member restarts.
  * @throws {ApiProblem} 409 `restart-would-stall`.
  */
-function requireEnoughStandbys(snapshot: ClusterSnapshot, member: Member): void {
-  const why = whyCommitsStallWithout(snapshot, member);
+function requireEnoughStandbys(snapshot: ClusterSnapshot, member: Member, targets: readonly Member[]): void {
+  const why = whyCommitsStallWithout(snapshot, member, targets);
   if (why === null) return;
   throw conflict(
     "restart-would-stall",

@@ -1,6 +1,6 @@
 /**
  * Warnings and remedies for problems outside guacamole that members have found: host names that do not
- * resolve, a primary that standbys cannot connect to, and an approaching wraparound
+ * resolve, standbys that cannot stream, and an approaching wraparound
  * (`cluster/status/obstacles.ts`).
  */
 import type { MemberId } from "../../base/ids.ts";
@@ -22,6 +22,7 @@ export function describeObstacles(snapshot: ClusterSnapshot): Warning[] {
   return [
     ...describeUnresolvedNames(snapshot),
     ...describeUnreachableUpstream(snapshot),
+    ...describeFailingReceivers(snapshot),
     ...describeWraparound(snapshot),
   ];
 }
@@ -97,6 +98,22 @@ function describeUnreachableUpstream(snapshot: ClusterSnapshot): Warning[] {
         hint: `${following != null && upstream.why.includes("password") ? passwordHint : "Fix that error: check the firewall, the address and the certificates."} ${member} keeps trying, and resumes streaming automatically.`,
       },
     ];
+  });
+}
+
+/** Warns of standbys that do not stream although their hosts can connect to the upstream. */
+function describeFailingReceivers(snapshot: ClusterSnapshot): Warning[] {
+  return reportedObstacles(snapshot).flatMap(({ member, receiver }) => {
+    if (receiver === undefined) return [];
+    const cause = receiver.error === null ? "." : `. Its last error was ${receiver.error}`;
+    return {
+      code: "primary-unreachable",
+      member,
+      text: `${member} gets no WAL: its upstream accepts connections, but its WAL receiver does not stream${cause}`,
+      hint: receiver.needsRestart
+        ? `PostgreSQL was updated under the running server, so guacamole restarts it on ${member}.`
+        : `Read PostgreSQL's log on ${member}, and check its installation. 'guacamole member restart ${member}' restarts it.`,
+    };
   });
 }
 

@@ -8,6 +8,11 @@ import type { ClusterState, EpochState } from "../state.ts";
 interface StandbyAvailability {
   /** The standbys that stream from the primary and can acknowledge commits. */
   readonly acknowledging: readonly MemberId[];
+  /**
+   * The standbys that do not stream, and that the same request restarts. The leader restarts those first, and
+   * goes on only once they stream.
+   */
+  readonly restartedFirst?: readonly Member[];
   isReached(id: MemberId): boolean;
 }
 
@@ -19,23 +24,20 @@ export function whyCommitsWouldStall(
   state: ClusterState,
   { cohort, primaryId }: EpochState,
   { id, name }: Member,
-  { acknowledging, isReached: isReachable }: StandbyAvailability,
+  { acknowledging, restartedFirst = [], isReached: isReachable }: StandbyAvailability,
 ): string | null {
   // The restart changes nothing if this member acknowledges no commits, or if commits are already stalled.
   if (!acknowledging.includes(id) || acknowledging.length < cohort.k) return null;
   // Cascading standbys of this member switch to the primary before the restart, so they can acknowledge
   // commits in its place.
-  const cascadingStandbys = state.members.filter((each) => {
+  const substitutes = state.members.filter((each) => {
     const [upstreamId, fallbackUpstreamId] = preferredUpstreams(state, primaryId, each);
+    const isCascading = state.featureLevel >= 6 && upstreamId === id && fallbackUpstreamId === undefined;
     const canAcknowledge = shouldRun(each) && !isNeverSynchronous(state, each) && isReachable(each.id);
-    return (
-      upstreamId === id &&
-      fallbackUpstreamId === undefined &&
-      canAcknowledge &&
-      !acknowledging.includes(each.id)
-    );
+    const isRestartedFirst = restartedFirst.some((other) => other.id === each.id);
+    return (isCascading || isRestartedFirst) && canAcknowledge && !acknowledging.includes(each.id);
   });
-  const remaining = acknowledging.length - 1 + (state.featureLevel < 6 ? 0 : cascadingStandbys.length);
+  const remaining = acknowledging.length - 1 + substitutes.length;
   if (remaining >= cohort.k) return null;
   return `A commit needs ${cohort.k} ${cohort.k === 1 ? "standby" : "standbys"}, and without ${name} ${remaining === 0 ? "none is" : `only ${remaining} ${remaining === 1 ? "is" : "are"}`} left: commits would wait until it is back`;
 }

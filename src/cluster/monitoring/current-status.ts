@@ -18,10 +18,18 @@ export interface ObservationView {
  */
 const NO_CONTACT_LIMIT_MS = 5_000;
 /**
- * The age after which a status is not trusted. Contact is not enough, because a member whose main thread
- * hangs still answers heartbeats.
+ * The time after which a member's next status is overdue. An idle member of any release checks its server at
+ * least every two seconds, and a check takes three if neither the supervisor nor PostgreSQL answers.
  */
-const STATUS_AGE_MS_MAX = 30_000;
+export const STATUS_DUE_AFTER_MS = 5_000;
+
+/**
+ * Returns the last time at which a member is known to have worked. Its Raft thread answers heartbeats even if
+ * its main thread hangs, so contact counts only until the next status is overdue.
+ */
+export function respondedAtMs({ heardAtMs, statusAtMs }: Observation): number {
+  return Math.min(heardAtMs, statusAtMs + STATUS_DUE_AFTER_MS);
+}
 
 /**
  * Returns a member's status if it is current. Returns null if there is none, if it is too old, or if contact
@@ -34,9 +42,8 @@ export function currentStatusOf(
   const observation = observations.get(id);
   if (observation === undefined) return null;
   if (id === selfId) return observation.status;
-  const isSilent = nowMs - observation.heardAtMs > Math.max(NO_CONTACT_LIMIT_MS, state.spec.timing.suspectMs);
+  const isSilent =
+    nowMs - respondedAtMs(observation) > Math.max(NO_CONTACT_LIMIT_MS, state.spec.timing.suspectMs);
   const isConnectionLost = !observation.isConnected || observation.isPast === true;
-  return isConnectionLost || isSilent || nowMs - observation.statusAtMs > STATUS_AGE_MS_MAX
-    ? null
-    : observation.status;
+  return isConnectionLost || isSilent ? null : observation.status;
 }

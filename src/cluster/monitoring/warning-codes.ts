@@ -104,7 +104,7 @@ export const WARNINGS = {
     "Fix DNS on that host, or add the names to `/etc/hosts`.",
   ),
   "primary-unreachable": warning(
-    "A standby cannot connect to PostgreSQL on the primary, or on the standby leader of a standby cluster, and receives no WAL.",
+    "A standby receives no WAL: it cannot connect to PostgreSQL on the primary or the standby leader, or its WAL receiver fails.",
     "`guacamole status` shows the error, which is often caused by a firewall, an address or a certificate. The standby keeps retrying.",
   ),
   wraparound: critical(

@@ -1,6 +1,6 @@
 /**
  * The problems outside guacamole that a member has found, and that hinder applications or will do so. Of
- * these, only unresolved host names affect decisions (`failover/risks.ts`).
+ * these, unresolved host names (`failover/risks.ts`) and a standby's problems with its stream affect decisions.
  */
 import type { Lsn } from "../../base/lsn.ts";
 
@@ -12,6 +12,11 @@ export interface Obstacles {
    * connect.
    */
   readonly upstream?: UpstreamRefusal;
+  /**
+   * Why this standby does not stream although it can connect, and the id of the server that has the problem.
+   * Releases before 0.7.0 omit it.
+   */
+  readonly receiver?: ReceiverProblem & { readonly instance: string };
   /** Reported only by a primary. Absent if a wraparound is far away. */
   readonly wraparound?: Wraparound;
   /**
@@ -52,6 +57,17 @@ export interface UpstreamRefusal {
   readonly address: string;
   /** libpq's error message. */
   readonly why: string;
+}
+
+/** What is known about a WAL receiver that does not stream from an upstream that accepts connections. */
+export interface ReceiverProblem {
+  /** The WAL receiver's last error. Null if none was found in PostgreSQL's log. */
+  readonly error: string | null;
+  /**
+   * True if the likely cause is another build of the same major version, installed under the running server.
+   * Each new WAL receiver loads a library of that build, which may not work with the running one.
+   */
+  readonly needsRestart: boolean;
 }
 
 /**

@@ -1,12 +1,13 @@
 /**
- * Decides when a Raft leader that still works, but is too slow or has a full disk, transfers its leadership
- * to a healthier member. The decision is a pure function of measurements.
+ * Decides when a Raft leader that still works, but is too slow, has a full disk or a main thread that hangs,
+ * transfers its leadership to a healthier member. The decision is a pure function of measurements.
  *
  * A member sends no heartbeats while it writes to its Raft log, because one thread does both. If a write
  * hangs for longer than an election takes, the other members elect a new leader anyway. This file therefore
  * deals with disks and CPUs that are slow repeatedly.
  */
 import type { MemberId } from "../../base/ids.ts";
+import { STATUS_DUE_AFTER_MS } from "../../cluster/monitoring/current-status.ts";
 import type { HostReport } from "../../peer/status-codec.ts";
 
 /** The measurements in a `HostReport` on which a leadership transfer depends. */
@@ -33,6 +34,8 @@ export interface LeadershipTransferView {
      * wherever the leadership is.
      */
     readonly lateSinceMs: number | null;
+    /** When the main thread last published the member's status. Absent if it has published none. */
+    readonly statusAtMs?: number | undefined;
   };
   /** The voters that answer the leader and have nearly the entire Raft log. */
   readonly candidateIds: readonly MemberId[];
@@ -98,6 +101,13 @@ interface LeaderProblem {
 
 function leaderProblemOf({ own, nowMs }: LeadershipTransferView): LeaderProblem | null {
   if (own.isDiskFull) return { reason: "the disk is full", measure: ({ commitWorstMs }) => commitWorstMs };
+  // The main thread makes the leader's decisions, so no failover starts while it hangs.
+  const statusAgeMs = nowMs - (own.statusAtMs ?? nowMs);
+  if (statusAgeMs >= 2 * STATUS_DUE_AFTER_MS)
+    return {
+      reason: `the main thread has published no status for ${Math.round(statusAgeMs / 1000)} s`,
+      measure: () => 0,
+    };
   const isSlow = own.slowCommits >= SLOW_COMMITS_MIN || own.commitWorstMs > COMMIT_HANGS_MS;
   if (isSlow) {
     const worstMs = Math.round(own.commitWorstMs);

@@ -5,6 +5,7 @@
 
 import { electionMsOf } from "../../cluster/failover/timeouts.ts";
 import { downForMs } from "../../cluster/failover/write-downtime.ts";
+import { respondedAtMs } from "../../cluster/monitoring/current-status.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { EpochState } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
@@ -37,7 +38,7 @@ export function downtimeSoFarMs(
   }
   const { timing } = view.state.spec;
   const electionMs = electionMsOf(timing);
-  const silentMs = view.nowMs - primary.heardAtMs;
+  const silentMs = view.nowMs - respondedAtMs(primary);
   // PostgreSQL may have outlived its member process by days, so the end of its streams matters too. Standbys
   // notice that end within `suspectMs`.
   const withoutStreamsMs =

@@ -36,6 +36,8 @@ export function judgeCommits(
     // The network is not to blame either if the primary has removed the WAL that the standby needs. As a
     // successor, that standby would lack everything that was written since.
     if (standby.isReplayingOwnWal !== true && standby.receivedLsn < (walFromLsn ?? 0)) return false;
+    // A standby whose programs were replaced is restarted, and could stream from no other primary before.
+    if (recentStatusOf(view, id)?.obstacles?.receiver?.needsRestart === true) return false;
     // The standby itself must have received no WAL for `streamMs`. Until a moment ago, commits may have
     // waited for another reason, such as this standby's replay.
     return (standby.unfedMs ?? streamMs) >= streamMs;

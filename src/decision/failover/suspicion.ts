@@ -5,7 +5,7 @@
  * in the leader's own network. So the leader combines several sources:
  * - The primary's own member sees its postmaster die within milliseconds, tests new connections and small
  *   writes, and watches processes and disks.
- * - The leader itself notices when that member stops responding.
+ * - The leader itself notices when that member stops responding, or sends no new status.
  * - The standbys report whether they still stream from the primary.
  *
  * A wrong verdict costs an unnecessary failover, but never data, because the pledges do not depend on
@@ -108,17 +108,22 @@ function judgeContact(view: ClusterView, reign: EpochState): Judgement {
   const streamingNames = standbysStreamingFromPrimary(view, reign, isGone ? 0 : timing.suspectMs);
   if (streamingNames.length > 0) return suspect("primary-silent-but-streaming", streamingNames.join(", "));
   const name = nameOf(view, reign.primaryId);
+  const { heardAtMs = Number.NEGATIVE_INFINITY, statusAtMs = 0 } =
+    view.observations.get(reign.primaryId) ?? {};
+  const isHung = !isGone && view.nowMs - heardAtMs < timeoutMs;
   const verdict = lost(isGone ? "member-gone" : "member-lost", unresponsiveMs, [
-    `${name} has not responded for ${renderDuration(unresponsiveMs)}${isGone ? `, and ${confirmation}` : ""}`,
+    isHung
+      ? `${name} answers heartbeats, but has sent no new status for ${renderDuration(view.nowMs - statusAtMs)}`
+      : `${name} has not responded for ${renderDuration(unresponsiveMs)}${isGone ? `, and ${confirmation}` : ""}`,
     `no reachable standby streams from ${name}`,
   ]);
-  // If PostgreSQL outlived its member process, the host was still running. Under a lease the supervisor has
-  // then stopped PostgreSQL at the lease's expiry, and starts a new member process. So the primary may come
-  // back.
+  // If the member only hangs, or PostgreSQL outlived it, the host was still running. Under a lease the
+  // supervisor has then stopped PostgreSQL at the lease's expiry, and starts a new member process. So the
+  // primary may come back.
   const hasOutlivedMember =
     (view.standbysStreamedAtMs ?? Number.NEGATIVE_INFINITY) >=
     view.nowMs - unresponsiveMs + OUTLIVED_MEMBER_MS_MIN;
-  return hasOutlivedMember && isLeasedEpoch(reign) ? { ...verdict, mayComeBack: true } : verdict;
+  return (isHung || hasOutlivedMember) && isLeasedEpoch(reign) ? { ...verdict, mayComeBack: true } : verdict;
 }
 
 /**

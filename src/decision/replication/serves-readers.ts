@@ -1,7 +1,9 @@
 /** Decides to which standbys a pooler or a Kubernetes Service sends read-only clients. */
+
 import type { MemberId } from "../../base/ids.ts";
 import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
+import { respondedAtMs } from "../../cluster/monitoring/current-status.ts";
 import { acceptsSessions, type Observation } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { type ClusterState, restartStepOf, standbyNameOf } from "../../cluster/state.ts";
@@ -68,5 +70,6 @@ export function isMemberUnresponsive(
   id: MemberId,
 ): boolean {
   const limitMs = Math.max(UNRESPONSIVE_MS_MIN, failureTimeoutsOf(state.spec).hostMs + RELAY_DELAY_MS);
-  return id !== selfId && nowMs - (observations.get(id)?.heardAtMs ?? nowMs) > limitMs;
+  const observation = observations.get(id);
+  return id !== selfId && observation !== undefined && nowMs - respondedAtMs(observation) > limitMs;
 }

@@ -7,6 +7,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { isSameAddress } from "../../base/same-address.ts";
 import { failureTimeoutsOf, idleCheckIntervalMsOf } from "../../cluster/failover/timeouts.ts";
+import { respondedAtMs } from "../../cluster/monitoring/current-status.ts";
 import { asSeenByClients, type Observation, type WalSender } from "../../cluster/observation.ts";
 import { memberById, standbyNameOf } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
@@ -98,7 +99,7 @@ export function memberAt(
   return member === undefined ? null : { id: member.id, observation: observations.get(member.id) };
 }
 
-/** Checks whether a member is connected, and its latest heartbeat is not overdue. */
+/** Checks whether a member is connected, and neither its next heartbeat nor its next status is overdue. */
 export function hasRecentContact(
   { state }: Pick<MemberView, "state">,
   observation: Observation | undefined,
@@ -106,7 +107,7 @@ export function hasRecentContact(
 ): observation is Observation {
   return (
     observation?.isConnected === true &&
-    nowMs - observation.heardAtMs < failureTimeoutsOf(state.spec).relayedContactMs
+    nowMs - respondedAtMs(observation) < failureTimeoutsOf(state.spec).relayedContactMs
   );
 }
 

@@ -1,11 +1,16 @@
 /**
  * Decides what a standby does about an obstacle to its WAL replay (`cluster/replication/replay-obstacle.ts`):
- * restart, wait, or get a new clone.
+ * restart, wait, or get a new clone. A standby whose WAL receiver cannot start may be restarted too.
  */
-import { formatLsn, type Lsn } from "../../base/lsn.ts";
+import { formatLsn, type Lsn, mayBeInsideRecord } from "../../base/lsn.ts";
 import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { Member } from "../../cluster/member.ts";
-import type { Observation, RecoveryToConsistency, StandbyStatus } from "../../cluster/observation.ts";
+import type {
+  Observation,
+  PostgresStatus,
+  RecoveryToConsistency,
+  StandbyStatus,
+} from "../../cluster/observation.ts";
 import type { EpochState } from "../../cluster/state.ts";
 import { switchPointOf } from "../failover/lineage.ts";
 import type { MemberView } from "../member-view.ts";
@@ -37,6 +42,31 @@ export function restartIfStuck(view: MemberView, reign: EpochState, postgres: St
   // A restart would resume paused replay, and the pause may be all that preserves a dropped table.
   if (isReplayBlocked(postgres)) return null;
   return { ...act("restarting-stuck", stopStandby(view)), detail: RESTART_REASONS[obstacle.kind] };
+}
+
+/**
+ * Checks whether a standby has no stream although it has replayed all its WAL. PostgreSQL starts a WAL
+ * receiver only then, so replay that is behind, paused or blocked is no sign of a faulty receiver.
+ */
+export function isOnlyWaitingForStream(postgres: PostgresStatus): boolean {
+  if (postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming") return false;
+  const { receivedLsn, replayedLsn, unfedMs = 0, isReplayingOwnWal, isPaused, isHeldUp } = postgres;
+  if (isReplayingOwnWal || isPaused || isHeldUp) return false;
+  return replayedLsn >= receivedLsn || (mayBeInsideRecord(receivedLsn) && unfedMs >= RESTART_AFTER_MS);
+}
+
+/**
+ * Returns the plan that stops a standby whose WAL receiver does not start, if PostgreSQL's programs were
+ * replaced under the running server. Otherwise returns null. The next server runs the installed programs, so
+ * it is not restarted again.
+ */
+export function restartIfProgramReplaced(view: MemberView, postgres: StandbyStatus): Plan | null {
+  const { receiverProblem, instance } = view;
+  if (receiverProblem?.needsRestart !== true || receiverProblem.instance !== instance) return null;
+  // A WAL receiver that exists may be about to stream. One that cannot load its library exits at once.
+  if (postgres.walReceiver !== null || !isOnlyWaitingForStream(postgres)) return null;
+  const detail = "its WAL receiver does not start, and PostgreSQL was updated under the running server";
+  return { ...act("restarting-stuck", stopStandby(view)), detail };
 }
 
 /**

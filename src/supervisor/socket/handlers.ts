@@ -41,6 +41,7 @@ import type { PoolerManager } from "../pooler/pooler-manager.ts";
 import type { MemberGuard } from "../process/member-guard.ts";
 import type { Cloning } from "../replication/cloning.ts";
 import { findCachedBlocks, readBlocksIntoCache } from "../replication/file-cache.ts";
+import { findReceiverProblem } from "../replication/receiver-problem.ts";
 import type { Rewinding } from "../replication/rewinding.ts";
 import { trimWal } from "../replication/trim-wal.ts";
 import type { InPlaceRestarter } from "../restarting.ts";
@@ -171,12 +172,15 @@ export const HANDLERS = {
     const refusal = await testUserCertificates(place, own);
     if (refusal !== null) throw new RequestRefused("program-failed", refusal);
   },
-  "try-upstream": async ({ configuration, installation }, { source }) => {
+  "try-upstream": async (parts, { source }) => {
+    const { configuration, installation } = parts;
     const connection = configuration.connection(source, "guacamole", null);
     const upstreamProblem = await configuration.logins.withLoginFiles(source, () =>
       probeUpstream(installation.binDirectory, connection),
     );
-    return upstreamProblem === null ? {} : { upstreamProblem };
+    if (upstreamProblem !== null) return { upstreamProblem };
+    const receiverProblem = await findReceiverProblem(parts, source);
+    return receiverProblem === null ? {} : { receiverProblem };
   },
   "try-storage": async (parts, request) => ({ storageTrial: await testStorage(parts, request) }),
   "look-at-source": handleSourceProbe,

@@ -71,6 +71,7 @@ import {
   type SourceProbeResult,
 } from "../../cluster/site/source-facts.ts";
 import type { WalComparisonResult } from "../../cluster/site/standby-cluster.ts";
+import type { ReceiverProblem } from "../../cluster/status/obstacles.ts";
 import { WATCHED_WORK } from "../../cluster/status/progress-report.ts";
 import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
 import {
@@ -363,11 +364,12 @@ export const MESSAGES = {
   "try-own-tls": message({ request: { own: customTls }, deadlineMs: 5_000, isOpenToOldMember: true }),
   /**
    * Tests a connection to a server as a WAL receiver would make it, without receiving any WAL. The attempt
-   * takes at most half of the deadline.
+   * takes at most half of the deadline. If it succeeds, and this host's standby still does not stream from
+   * that server, the answer has `receiverProblem`, except in releases before 0.7.0.
    */
   "try-upstream": message({
     request: { source: upstream },
-    answer: parseUnchecked<{ readonly upstreamProblem?: string }>,
+    answer: parseUnchecked<{ readonly upstreamProblem?: string; readonly receiverProblem?: ReceiverProblem }>,
     deadlineMs: 10_000,
     isOpenToOldMember: true,
   }),

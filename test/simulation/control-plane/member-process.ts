@@ -14,6 +14,9 @@ import { LogicalSlotLoop } from "../../../src/agent/replication/logical-slot-loo
 import { SlotLoop } from "../../../src/agent/replication/slot-loop.ts";
 import { type SideLoop, SideLoops } from "../../../src/agent/side-loops.ts";
 import { SourceWatch } from "../../../src/agent/site/source-watch.ts";
+import type { HostNameWatch } from "../../../src/agent/status/name-watch.ts";
+import { ObstacleWatch } from "../../../src/agent/status/obstacle-watch.ts";
+import type { ThisMember } from "../../../src/agent/this-member.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Epoch, MemberId } from "../../../src/base/ids.ts";
 import type { Log, LogFields } from "../../../src/base/log.ts";
@@ -39,6 +42,19 @@ import type { World } from "./world.ts";
 
 /** What a process of a host's owner says before a switchover: now and then, no. */
 const REFUSED_HAND_OVERS = 0.1;
+/** The part of the time for which a starved member waits for a processor. */
+const STARVED_SHARE = 0.9;
+
+/** Returns the loops that test a standby's upstream and report the result. The model has no names or horizons. */
+function upstreamTrialOf(
+  parts: ThisMember & { readonly supervisor: ModelSupervisorPort },
+): readonly SideLoop[] {
+  const unused = () => Promise.reject(new Error("the model has no horizon"));
+  const local = { supervisor: parts.supervisor, idAges: unused, releaseHorizon: unused };
+  const names = { unresolved: [] } as unknown as HostNameWatch;
+  const { loops } = new ObstacleWatch({ ...parts, local, names });
+  return loops.filter(({ name }) => name === "upstream-trial" || name === "obstacles");
+}
 
 export class MemberProcess {
   /** For a test that gives each process more side loops. */
@@ -60,6 +76,8 @@ export class MemberProcess {
   readonly #logicalSlots: LogicalSlotLoop | null;
   readonly #source: SourceWatch | null;
   #isFrozen = false;
+  #isHung = false;
+  #starvedSinceMs: number | null = null;
   #isDead = false;
   /** What came in while it was frozen. */
   #held: (() => void)[] = [];
@@ -115,6 +133,7 @@ export class MemberProcess {
               probe,
               isResponding: (address, deadlineMs) => probe.askForSign(address, deadlineMs),
               isRefusing: (address) => this.#isRefusing(address),
+              processorWaitMs: () => STARVED_SHARE * (world.nowMs - (this.#starvedSinceMs ?? world.nowMs)),
               settings: { listenAddresses: "*", port: 5432, socketDirectory: "/tmp" },
               toolInUse: () => ({ kind: "pg_basebackup", directory: "/backups", walDirectory: null }),
               hashSettings: (settings) => JSON.stringify(settings),
@@ -159,6 +178,7 @@ export class MemberProcess {
       this.#leader.start();
       this.#member.start();
       run(pooling?.loop ?? null);
+      if (world.theme === "local-faults") run(...upstreamTrialOf(parts));
       if (world.sabotage === "report-no-new-address") return;
       run(addressLoop(parts, () => addressesOf(host)));
     });
@@ -183,10 +203,18 @@ export class MemberProcess {
     return this.#isFrozen;
   }
 
+  get isHung(): boolean {
+    return this.#isHung;
+  }
+
+  get isStarved(): boolean {
+    return this.#starvedSinceMs !== null;
+  }
+
   /** Something comes in. */
   enter(happen: () => void): void {
     if (this.#isDead) return;
-    if (this.#isFrozen) {
+    if (this.#isFrozen || this.#isHung) {
       this.#held.push(happen);
       return;
     }
@@ -196,15 +224,27 @@ export class MemberProcess {
 
   /** The same for what others send: much of what comes while it is frozen, nobody keeps for it. */
   hears(happen: () => void): void {
-    if (!this.#isFrozen || this.#world.chance.is(0.3)) this.enter(happen);
+    if (this.#isHung && !this.#isFrozen && !this.#isDead) happen();
+    else if (!this.#isFrozen || this.#world.chance.is(0.3)) this.enter(happen);
   }
 
   freeze(): void {
     this.#isFrozen = true;
   }
 
+  /** Only the main thread stands still, until `thaw`. The Raft thread goes on answering. */
+  hang(): void {
+    this.#isHung = true;
+  }
+
+  /** From now on the member mostly waits for a processor, and its test logins miss their deadlines. */
+  starve(): void {
+    this.#starvedSinceMs = this.#world.nowMs;
+  }
+
   thaw(): void {
     this.#isFrozen = false;
+    this.#isHung = false;
     const held = this.#held;
     this.#held = [];
     for (const happen of held) this.enter(happen);

@@ -113,6 +113,7 @@ export class ModelConsensus implements Consensus {
 
   /** Tells whoever listens, if anything is new. */
   changed(isOwnStatus = false): void {
+    if (this.#process.isHung) return;
     const { significantVersion: news, version } = this.#process.board;
     const told = `${this.#host.known} ${news} ${this.#term} ${this.#leaderId} ${this.#leadingSinceMs}`;
     const [isNews, hasMoved] = [told !== this.#told, version !== this.#toldVersion];

@@ -148,6 +148,10 @@ export class ModelSupervisorPort implements SupervisorPort {
       });
       return;
     }
+    if (asked.kind === "try-upstream") {
+      respond({ ok: true, look: this.#look(), ...this.#tryUpstream(asked.source.host) });
+      return;
+    }
     if (asked.kind === "extend-lease") {
       const isReceipt = this.#world.sabotage === "count-a-lease-from-its-receipt";
       const stampMs = isReceipt ? supervisor.stampMs : asked.stampMs;
@@ -183,6 +187,17 @@ export class ModelSupervisorPort implements SupervisorPort {
         respond(result === "ended-with-it" ? null : this.#performed(request, result));
       }),
     );
+  }
+
+  /** As `supervisor/replication/receiver-problem.ts` answers, after the test connection. */
+  #tryUpstream(host: string) {
+    const { postgres } = this.#host;
+    const upstream = postgres.reach(host);
+    if (upstream === null || upstream.isFrozen || !upstream.isOpen)
+      return { upstreamProblem: "no connection" };
+    return postgres.effective?.upstream?.host === host
+      ? { receiverProblem: { error: null, needsRestart: postgres.outdatedServer === postgres.server } }
+      : {};
   }
 
   /** The worst that the word can be: the server goes on committing after it. */
@@ -349,7 +364,7 @@ export class ModelProbePort implements ProbePort {
       if (postgres.shutBy === "lock") return null;
       if (!postgres.isOpen)
         return { connection: "unknown", write: "unknown", detail: "it takes no connections" };
-      if (postgres.isFrozen) return null;
+      if (postgres.isFrozen || this.#process.isStarved) return null;
       if (postgres.isSick)
         return { connection: "unknown", write: "unknown", detail: null, refusal: LOST_MEMORY };
       if (postgres.isClosed) return { connection: "unknown", write: "unknown", detail: null };

@@ -167,6 +167,8 @@ export class ModelPostgres {
   isSlowToRead = false;
   /** This start of the server aims at a lost timeline, and receives nothing. */
   stuckServer = 0;
+  /** The server under which the programs were replaced, so that it can start no WAL receiver. */
+  outdatedServer = 0;
   /** Of a primary whose WAL files have vanished: what its repair has got to. */
   vanished: "no" | "segments" | "switched" = "no";
   /** Where that start of the server began a new segment for the repair. */
@@ -608,7 +610,7 @@ export class ModelPostgres {
       return;
     }
     if (this.#receiver === null) {
-      if (!this.#world.carries(this.name, upstream.name)) return;
+      if (this.outdatedServer === this.server || !this.#world.carries(this.name, upstream.name)) return;
       // "replication slot … does not exist", or "… is active for PID …".
       const { slotName } = this;
       if (slotName !== null && (!upstream.slots.has(slotName) || upstream.isOccupied(slotName))) return;

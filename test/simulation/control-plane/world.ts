@@ -87,6 +87,7 @@ export type Theme =
   | "sites"
   | "major"
   | "patient"
+  | "local-faults"
   | "clean-stops"
   | "losses";
 
@@ -118,7 +119,7 @@ export function firstState(seed: number, size: number, theme: Theme): ClusterSta
   const plain = clusterState().spec;
   // Shorter than usual, so that more of what befalls a host outlasts it.
   const spec =
-    theme === "patient" || theme === "clean-stops"
+    theme === "patient" || theme === "local-faults" || theme === "clean-stops"
       ? NEW_CLUSTER_SPEC
       : { ...plain, timing: { ...plain.timing, leaseMs: LEASE_MS } };
   const isLeased = theme === "leased" || seed % 3 === 1;
@@ -136,7 +137,7 @@ export function firstState(seed: number, size: number, theme: Theme): ClusterSta
       ...(theme === "cascades" ? { replication: { upstreams: CASCADES[size === 3 ? 0 : 1] ?? {} } } : {}),
     },
     // Some clusters come from an older release, and rise as soon as their members are heard.
-    featureLevel: ["backups", "poolers", "patient", "kept", "clean-stops"].includes(theme)
+    featureLevel: ["backups", "poolers", "patient", "local-faults", "kept", "clean-stops"].includes(theme)
       ? FEATURE_LEVEL
       : firstLevel(seed, theme),
     members: Array.from({ length: size }, (_, index) => {

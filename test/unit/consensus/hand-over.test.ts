@@ -50,6 +50,14 @@ test("a healthy leader keeps the leadership, and so does one that was slow once 
   ).toBe("stay");
 });
 
+test("a leader whose main thread publishes no status gives up the leadership", () => {
+  expect(decideLeadershipTransfer(view({ statusAtMs: NOW_MS - 6_000 })).kind).toBe("stay");
+  expect(decideLeadershipTransfer(view({ statusAtMs: NOW_MS - 10_000 }))).toMatchObject({
+    kind: "hand-over",
+    to: M2,
+  });
+});
+
 test("after a slow disk, a hanging commit or a late process the healthiest member gets the leadership", () => {
   expect(decideLeadershipTransfer(view(SLOW))).toMatchObject({ kind: "hand-over", to: M3 });
   expect(decideLeadershipTransfer(view({ slowCommits: 1, commitWorstMs: 1001 }))).toMatchObject({ to: M3 });

@@ -57,10 +57,13 @@ interface Shares {
   readonly cascades?: number;
   readonly poolers?: number;
   readonly cleanStops?: number;
+  readonly hangs?: number;
+  readonly updates?: number;
 }
 
 /** What happens more or less often than else, where that is what a history is about. */
 const MORE: Partial<Readonly<Record<Theme, Shares>>> = {
+  "local-faults": { hangs: 6, updates: 4 },
   outsider: { namedOutsiders: 43 },
   leased: { operations: 2, freezes: 30, cuts: 60, setClocks: 20 },
   promotions: { doubts: 30, killedSupervisors: 15 },
@@ -170,6 +173,8 @@ export class Faults {
       [more.cascades ?? 0, () => people.changeUpstreams()],
       [more.poolers ?? 0, (host) => this.#spoilPooler(host)],
       [more.cleanStops ?? 0, (host) => this.cleanStops.make(host)],
+      [more.hangs ?? 0, (host) => this.#hangMember(host)],
+      [more.updates ?? 0, (host) => this.#updatePrograms(host)],
     ];
     this.#kinds = shares.flatMap(([share, kind]) => Array.from({ length: share }, () => kind));
   }
@@ -337,6 +342,19 @@ export class Faults {
     }
   }
 
+  #hangMember(host: Host): void {
+    const { name, process } = host;
+    if (process === null) return;
+    this.#world.note(`${name}'s main thread hangs`);
+    process.hang();
+    this.#later(host, () => process.thaw());
+  }
+
+  #updatePrograms({ name, postgres }: Host): void {
+    this.#world.note(`${name}'s programs are replaced`);
+    postgres.outdatedServer = postgres.server;
+  }
+
   /** PgBouncer is killed, or hangs until its keeper replaces it. */
   #spoilPooler(host: Host): void {
     const { name, pooler } = host;
@@ -416,7 +434,8 @@ export class Faults {
   #later(host: Host, happen: () => void): void {
     const { theme, latest } = this.#world;
     const usualMs = theme === "leased" ? LEASED_FAULT_MS_MAX : FAULT_MS_MAX;
-    const longestMs = theme === "patient" ? 2 * latest.spec.timing.suspectMs : usualMs;
+    const longestMs =
+      theme === "patient" || theme === "local-faults" ? 2 * latest.spec.timing.suspectMs : usualMs;
     this.#world.later(host, this.#world.chance.share() * longestMs, happen);
   }
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
-import type { MemberStatus, PostgresStatus } from "../../../../src/cluster/observation.ts";
+import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
@@ -123,6 +123,22 @@ describe("POST /v1/restart", () => {
     Object.assign(left.ports, { clock: pollingClock() });
     expect((await ask(joined, "/members/m2/restart")).status).toBe(202);
     expect(await codeOf(left, "/members/m2/restart")).toEqual([409, "restart-would-stall"]);
+  });
+
+  test("counts on a standby that does not stream only if the same request restarts it", async () => {
+    const withIdleStandby = (over: Partial<StandbyStatus> = {}) => {
+      const fake = living([], { reign: reignOf({ cohort: { standbyIds: [M2], k: 1 } }) });
+      const postgres = { ...STANDBY, replayedLsn: STANDBY.receivedLsn, walReceiver: null, ...over };
+      fake.observations.set(M3, observed({ ...statusOf(M3, postgres), instance: "3" }));
+      Object.assign(fake.ports, { clock: pollingClock() });
+      return fake;
+    };
+    expect((await ask(withIdleStandby(), "/restart")).status).toBe(202);
+    expect(await codeOf(withIdleStandby(), "/members/m2/restart")).toEqual([409, "restart-would-stall"]);
+    expect(await codeOf(withIdleStandby({ isPaused: true }), "/restart")).toEqual([
+      409,
+      "restart-would-stall",
+    ]);
   });
 
   test("refuses impossible requests, and callers without the scope", async () => {

@@ -463,3 +463,40 @@ describe("the watch", () => {
     expect(seen.readings).toBe(1);
   });
 });
+
+describe("a standby whose programs were replaced", () => {
+  const IDLE = { walReceiver: null, receivedLsn: lsn(100), replayedLsn: lsn(100), unfedMs: 9_000 } as const;
+  const receiverProblem = { error: null, needsRestart: true, instance: "old" };
+  const decide = (over: Partial<StandbyStatus>, extra: Partial<MemberView> = {}) =>
+    say(
+      viewOf("m2", { postgres: standby({ ...IDLE, ...over }), receiverProblem, instance: "old", ...extra }),
+    );
+
+  test("is restarted if it only lacks a WAL receiver, and only once", () => {
+    expect(decide({})).toBe("stop");
+    expect(decide({}, { instance: "new" })).toBe("connecting");
+    expect(decide({}, { receiverProblem: { ...receiverProblem, needsRestart: false } })).toBe("connecting");
+  });
+
+  test.each<Partial<StandbyStatus>>([
+    { walReceiver: { upstream: "", status: "starting" } },
+    { replayedLsn: lsn(50) },
+    { isPaused: true },
+    { isHeldUp: true },
+  ])("is left alone with %j", (over) => {
+    expect(decide(over)).not.toBe("stop");
+  });
+
+  test("does not get the primary replaced", () => {
+    const stalled = { postgres: { ...primary(1, ["m2", "m3"]), standbys: [], commitWaitMs: 20_000 } };
+    const reasonWith = (needsRestart: boolean) => {
+      const seen = {
+        postgres: standby(IDLE),
+        more: { obstacles: { receiver: { ...receiverProblem, needsRestart } } },
+      };
+      return decideCluster(clusterView(clusterState(), { m1: stalled, m2: seen, m3: seen })).reason;
+    };
+    expect(reasonWith(false)).toBe("commits-stalled");
+    expect(reasonWith(true)).not.toBe("commits-stalled");
+  });
+});
