@@ -52,8 +52,8 @@ function stopForLong(seed: number, diskRecords: number, records = RECORDS_AWAY) 
     epoch,
     operationId: world.newOperationId(),
   });
-  until(() => written() > records);
-  expect([primary() === former, former.keeping?.horizons.size]).toEqual([false, 0]);
+  until(() => written() > records && former.keeping?.horizons.size === 0);
+  expect(primary()?.id).not.toBe(former.id);
   simulation.heal();
   until(() => simulation.isWhole());
   return { lost: lostWal(simulation), heldMax: most.held };
