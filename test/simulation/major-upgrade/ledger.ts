@@ -26,6 +26,7 @@ export class Ledger {
   #excusedAtMs = 0;
   /** So much goes wrong that clones and waits have other causes. */
   isStormy = false;
+  #beganInEpoch = 0;
 
   constructor(world: World, invariants: Invariants) {
     this.#world = world;
@@ -42,6 +43,7 @@ export class Ledger {
     if (upgrade == null) return;
     const { goal, phase, primaryId, standbyIds } = upgrade;
     if (phase === "checking") this.#tookPart = [primaryId, ...standbyIds];
+    if (phase === "checking") this.#beganInEpoch = before.reign?.epoch ?? 0;
     if (systemIdentifier === before.systemIdentifier) return;
     if (goal === "upgrade") {
       this.#owed = this.#invariants.acknowledged;
@@ -60,6 +62,9 @@ export class Ledger {
 
   acts({ id, name, postgres }: Host, action: MemberAction): void {
     if (action.kind !== "clone" || !this.#tookPart.includes(id) || this.isStormy) return;
+    // The model's usual delays may end a lease. That is a second fault, and two failovers may cost a member a clone without any upgrade.
+    const { reign } = this.#world.latest;
+    if (reign?.cohort.isLeased === true && reign.epoch > this.#beganInEpoch + 1) return;
     // As after any failover: it was promoted, died before anybody followed it, and its successor took the same number.
     const hasTwin = this.#world.hosts.some(
       ({ postgres: { kind, timeline, timelineMark } }) =>
