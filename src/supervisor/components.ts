@@ -24,6 +24,8 @@ export interface SupervisorComponents {
    * @throws {RequestRefused} if the server is a primary, whose data is never replaced.
    */
   readonly stopStandby: () => Promise<void>;
+  /** Stops PostgreSQL without a checkpoint, whatever its role. */
+  readonly stopImmediately: () => Promise<void>;
   readonly clock: Clock;
   readonly log: Log;
 }

@@ -218,6 +218,7 @@ export class Supervisor {
       task: this.#task,
       postmaster: this.#postmaster,
       stopStandby: () => this.#stopStandby(),
+      stopImmediately: () => this.#stop("immediate", PLEDGE_STOP_TIMEOUT_MS),
       clock,
       log,
     };
@@ -246,7 +247,6 @@ export class Supervisor {
       ...parts,
       isChanging: () => this.#task.work !== null || this.#hostUpgrade.lent !== null,
       isFollowing: () => this.#isConfiguredToReceiveWal,
-      stopImmediately: () => this.#stop("immediate", PLEDGE_STOP_TIMEOUT_MS),
       isOnlyDataMember: () => this.#configuration.effective?.memberIds?.length === 1,
       hasUnmanagedServer: () => this.#postmaster.foreignServerPid !== null,
       isRunning: () => this.#postmaster.running !== null,

@@ -212,7 +212,7 @@ export class StandbyFiles {
       if (lsn === null) return null;
       this.#lastScan = { of: server, pledgedEpoch, lsn };
       if (!isComplete) return null;
-      if (mustSync) await pages.sync(lsn - 1);
+      if (mustSync) await this.#syncOrStop(pages, lsn - 1);
       return { timeline, lsn };
     }).finally(() => {
       this.#isScanning = false;
@@ -221,6 +221,21 @@ export class StandbyFiles {
       return await within(scan, WAL_SCAN_WAIT_MS_MAX, { clock, what: "reading the WAL" });
     } catch (error) {
       if (error instanceof DeadlineExceeded) return null;
+      throw error;
+    }
+  }
+
+  /**
+   * Syncs the segment that contains `lsn`, and stops the server if that fails. Linux reports the error only
+   * once, so the next sync would pass WAL for flushed that is not on disk.
+   */
+  async #syncOrStop(pages: RecoveryPages, lsn: number): Promise<void> {
+    const { stopImmediately, log } = this.#parts;
+    try {
+      await pages.sync(lsn);
+    } catch (error) {
+      log.error("supervisor.data.sync-failed", { lsn: formatLsn(lsn as Lsn), why: messageOf(error) });
+      await stopImmediately();
       throw error;
     }
   }
