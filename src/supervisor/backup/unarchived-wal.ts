@@ -12,6 +12,7 @@ import type { Log } from "../../base/log.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { ArchiveComparison, UnarchivedWal as Unarchived } from "../../cluster/backup/archive.ts";
+import { firstSpaceShortage, type SpaceNeed } from "../../disk/disk-space.ts";
 import { renameDurably, syncDirectory, syncPath, writeDurably } from "../../disk/durable-file.ts";
 import { readArchiveStatusFiles, setArchiveStatusFile } from "../../postgres/backup/archive-status.ts";
 import { isIntactSegment } from "../../postgres/wal/short-segments.ts";
@@ -71,14 +72,19 @@ export class UnarchivedWal {
 
   /**
    * Puts the retained files out of the reach of `pg_rewind`, which empties and rewrites each file that its
-   * source has too. Such a file gets a copy in place of its hard link.
+   * source has too. Such a file gets a copy in place of its hard link, unless the copies would take more than
+   * half of the space that the rewind leaves. The source archives those files too, and a full disk would stop
+   * this member.
    *
    * All files are copied to the data's disk if they lie inside `pg_wal`, where `pg_rewind` would remove them.
    * They do if the WAL directory is a mount point, or if its parent is not writable.
    *
    * @throws {RequestRefused} if a file cannot be copied. The rewind must then not begin.
    */
-  async protectFromRewind(isOnSource: (name: string) => boolean): Promise<void> {
+  async protectFromRewind(
+    isOnSource: (name: string) => boolean,
+    rewindNeeds: readonly SpaceNeed[],
+  ): Promise<void> {
     const { dataDirectory, unarchivedDirectory } = this.#options.paths;
     const linkDirectory = this.#linkDirectory();
     if (!existsSync(linkDirectory)) return;
@@ -87,11 +93,15 @@ export class UnarchivedWal {
     try {
       mkdirSync(copyDirectory, { recursive: true, mode: 0o700 });
       syncDirectory(dirname(copyDirectory));
-      for (const name of readdirSync(linkDirectory)) {
-        const [link, copy] = [join(linkDirectory, name), join(copyDirectory, name)];
-        const isAtRisk = isInsideWal ? !existsSync(copy) : isOnSource(name) && hasOtherName(link);
-        if (isAtRisk) await copyWhole(link, copy);
-      }
+      const names = readdirSync(linkDirectory).filter((name) =>
+        isInsideWal
+          ? !existsSync(join(copyDirectory, name))
+          : isOnSource(name) && hasOtherName(join(linkDirectory, name)),
+      );
+      const bytes = names.reduce((sum, name) => sum + statSync(join(linkDirectory, name)).size, 0);
+      const needs = [...rewindNeeds, { place: copyDirectory, bytes: 2 * bytes }];
+      if (!isInsideWal && (await firstSpaceShortage(needs)) !== null) return;
+      for (const name of names) await copyWhole(join(linkDirectory, name), join(copyDirectory, name));
     } catch (error) {
       throw unavailable(
         `pg_rewind would remove WAL that is not archived yet, and it cannot be copied to ${copyDirectory}: ${messageOf(error)}`,

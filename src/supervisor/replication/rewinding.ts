@@ -11,7 +11,7 @@ import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { NO_SPACE_FOR_REWIND } from "../../cluster/replication/copy-status.ts";
-import { firstSpaceShortage } from "../../disk/disk-space.ts";
+import { firstSpaceShortage, type SpaceNeed } from "../../disk/disk-space.ts";
 import { isPresent, unlessMissing } from "../../disk/missing.ts";
 import { syncArchiveStatusFiles } from "../../postgres/backup/archive-status.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
@@ -109,8 +109,12 @@ export class Rewinding {
       const sourceIn = (database: string) =>
         configuration.connection(request.source, "guacamole_rewind", database);
       const sourceFiles = await listSourceFiles(this.#parts, sourceIn(firstDatabase), program.signal);
-      await this.#unarchivedWal.protectFromRewind((name) => sourceFiles?.has(`pg_wal/${name}`) ?? true);
-      if (sourceFiles !== null) await requireSpaceForRewind(this.#paths, sourceFiles);
+      const needs = await spaceNeedsOfRewind(this.#paths, sourceFiles ?? new Map());
+      await this.#unarchivedWal.protectFromRewind(
+        (name) => sourceFiles?.has(`pg_wal/${name}`) ?? true,
+        needs,
+      );
+      await requireSpaceForRewind(needs);
       const usesSyncfs = await this.#usesSyncfs();
       data.requireStopped();
       const keptDirectory = this.#preserveCommonWal(request, control.walSegmentBytes);
@@ -284,18 +288,13 @@ async function listSourceFiles(
 }
 
 /**
- * Checks the disk space before a rewind. `pg_rewind` cannot continue after it has run out of space, and
- * leaves data that must be cloned.
- *
- * `pg_rewind` removes files last, so each disk needs the space by which the source's files exceed the local
- * files of the same names.
- *
- * @throws {RequestRefused} if a disk lacks that space.
+ * Returns the disk space that a rewind needs. `pg_rewind` removes files last, so each disk needs the space by
+ * which the source's files exceed the local files of the same names.
  */
-async function requireSpaceForRewind(
+async function spaceNeedsOfRewind(
   paths: StatePaths,
   sourceFiles: ReadonlyMap<string, number>,
-): Promise<void> {
+): Promise<readonly SpaceNeed[]> {
   const growthByDirectory = new Map<string, number>();
   for (const [path, size] of sourceFiles) {
     const [topDirectory = ""] = /^(?:pg_tblspc\/\d+|pg_wal|base)/.exec(path) ?? [];
@@ -305,9 +304,18 @@ async function requireSpaceForRewind(
       growthByDirectory.set(topDirectory, (growthByDirectory.get(topDirectory) ?? 0) + extraBytes);
   }
   // A tablespace that only the source has is left out, because its disk on this host is not known.
-  const needs = [...growthByDirectory]
+  return [...growthByDirectory]
     .map(([topDirectory, bytes]) => ({ place: join(paths.dataDirectory, topDirectory), bytes }))
     .filter(({ place }) => isPresent(place));
+}
+
+/**
+ * Checks the disk space before a rewind. `pg_rewind` cannot continue after it has run out of space, and
+ * leaves data that must be cloned.
+ *
+ * @throws {RequestRefused} if a disk lacks that space.
+ */
+async function requireSpaceForRewind(needs: readonly SpaceNeed[]): Promise<void> {
   const shortage = await firstSpaceShortage(needs);
   if (shortage === null) return;
   const sizes = `${Math.ceil(shortage.bytes / MB)} MB on the disk of ${shortage.place}, but only ${Math.floor(shortage.freeBytes / MB)} MB are free`;
