@@ -10,7 +10,7 @@
  * knows that history, so each member sees the evidence by itself, without waiting for the leader.
  */
 import type { TimelineId } from "../../base/ids.ts";
-import { formatLsn, type Lsn, mayBeInsideRecord } from "../../base/lsn.ts";
+import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { type ApplyResult, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { KeptData, Member } from "../member.ts";
@@ -61,15 +61,16 @@ export function missingWalOn(state: ClusterState, data: MemberData, timeline: Ti
     .flatMap((record) => missingWalOf(state, record) ?? []);
   // The old primary is no witness against its own pledge, because programs such as `pg_upgrade` write WAL
   // into its stopped data.
-  const missing =
-    candidates.find(({ shortOfLsn }) => shortOfLsn !== null) ??
-    candidates.find(({ record }) => record.from !== name);
+  const missing = candidates.find(isTimelineShort) ?? candidates.find(({ record }) => record.from !== name);
   return missing === undefined || isReleased(missing.record) ? null : missing;
 }
 
-/** Checks whether the timeline is short by more than a torn record can explain. */
-export function isCertainlyShort({ shortOfLsn }: MissingWal): boolean {
-  return shortOfLsn !== null && !mayBeInsideRecord(shortOfLsn);
+/**
+ * Checks whether the timeline begins before the appointment. No torn record can explain that, because a
+ * successor has shown that it can replay up to its appointment (F23).
+ */
+export function isTimelineShort({ shortOfLsn }: MissingWal): boolean {
+  return shortOfLsn !== null;
 }
 
 /**
@@ -96,12 +97,10 @@ export function lostWalIn(state: ClusterState, data: MemberData): Omit<KeptData,
   const { timeline, replayedLsn: lsn } = postgres;
   const missing = missingWalOn(state, data, timeline);
   if (missing === null || lsn <= missing.afterLsn) return null;
-  const { record, shortOfLsn } = missing;
-  // A torn record reaches beyond the appointment, so a record that ends before that position refutes it.
-  const mayBeTorn = shortOfLsn !== null && !isCertainlyShort(missing) && lsn > shortOfLsn;
-  const isRefuted = state.members.some((each) => each.kept?.failover === record.number);
-  if (mayBeTorn && !isRefuted && record.guaranteed?.isOldPrimaryEnd !== true) return null;
-  return { failover: record.number, position: { epoch: epochOfTimeline(promises, timeline), timeline, lsn } };
+  return {
+    failover: missing.record.number,
+    position: { epoch: epochOfTimeline(promises, timeline), timeline, lsn },
+  };
 }
 
 /**
@@ -132,7 +131,7 @@ export function keepData(
  * because a primary can fail before its timeline is recorded.
  */
 export function withShortTimelinesRecorded(state: ClusterState): ClusterState {
-  return withLosses(state, isCertainlyShort);
+  return withLosses(state, isTimelineShort);
 }
 
 /** Adds the loss to the records of the failovers that `isLost` selects, unless they have it already. */

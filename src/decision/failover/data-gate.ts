@@ -9,7 +9,7 @@
 import type { TimelineId } from "../../base/ids.ts";
 import { LSN_ZERO, type Position } from "../../base/lsn.ts";
 import { type UnknownDataReason, whyDataUnknown } from "../../cluster/failover/known-data.ts";
-import { isCertainlyShort, lostWalIn, missingWalOn } from "../../cluster/failover/lost-commits.ts";
+import { isTimelineShort, lostWalIn, missingWalOn } from "../../cluster/failover/lost-commits.ts";
 import { positionOf } from "../../cluster/observation.ts";
 import { isAsyncDurability } from "../../cluster/spec/spec.ts";
 import { type EpochState, memberById } from "../../cluster/state.ts";
@@ -99,7 +99,7 @@ export function keptTimelineOf(view: MemberView): TimelineId | null {
   if (pledged == null || postgres.kind !== "stopped" || postgres.timeline > pledged.timeline) return null;
   const missing = missingWalOn(state, data, pledged.timeline);
   const hasFollowed = noted?.position.epoch === record?.nextEpoch || record?.to === name;
-  const isBeyond = missing !== null && isCertainlyShort(missing) && pledged.lsn > missing.afterLsn;
+  const isBeyond = missing !== null && isTimelineShort(missing) && pledged.lsn > missing.afterLsn;
   return isBeyond && !hasFollowed ? pledged.timeline : null;
 }
 

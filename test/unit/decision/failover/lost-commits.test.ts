@@ -153,6 +153,12 @@ describe("a member keeps its data before the leader has seen it", () => {
     expect(lossesOf(settled(state, { m3: copy("m3", 400) }))[0]).toBe(true);
   });
 
+  test("also if it has more than an appointment at a segment's end", () => {
+    const state = applied(START, fence(1), appoint(1, 8192), promoted(2, 200));
+    expect(fateOf(state, 9000)).toBe("lost-commits-kept");
+    expect(lossesOf(state)[0]).toBe(true);
+  });
+
   test("and is not cloned during a long recovery that may reach lost WAL", () => {
     const recovery = { consistentAt: at(300), newestTimeline: timeline(2) };
     const starting = { kind: "starting", detail: "", recovery } as const;
@@ -199,7 +205,6 @@ describe("a member is rewound", () => {
 
   test.each([
     ["with the unacknowledged tail", applied(START, fence(1), appoint(1, 200), promoted(2, 200))],
-    ["with the rest of a torn record", applied(START, fence(1), appoint(1, 8192), promoted(2, 8000))],
     ["with async", applied(leased, fence(1), ...short)],
     ["after an accepted loss", applied(START, consent, ...short)],
     [
