@@ -11,7 +11,7 @@
  */
 
 import { unreachable } from "../base/assert.ts";
-import type { LogIndex, MemberId, Term } from "../base/ids.ts";
+import type { Epoch, LogIndex, MemberId, Term } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
 import type { Change } from "../cluster/command.ts";
@@ -151,6 +151,8 @@ export class LeaderLoop {
   #failbackCandidates: readonly FailbackCandidate[] = [];
   #failbackWait: FailbackWait | null = null;
   #awaitedId: MemberId | undefined;
+  /** The last value of `#awaitedId`, which outlasts other holds, and the epoch that was fenced then. */
+  #lastAwaited: { readonly epoch: Epoch | undefined; readonly id: MemberId } | null = null;
   readonly #idleTimer = new LeaderIdleTimer();
   readonly #leaseGrants: LeaseGrants;
   readonly #portWatch: PortWatch;
@@ -293,6 +295,7 @@ export class LeaderLoop {
       restartSeen: this.#restartObservation,
       waitsSeen: this.#operationWaits,
       promotionProgress: this.#promotionProgress,
+      awaitedId: this.#lastAwaited?.epoch === state.reign?.epoch ? this.#lastAwaited?.id : undefined,
       failbackCandidates: this.#failbackCandidates,
       priceLooks: this.#impactWatch.checks,
       primariesSeen: this.#lastPrimaryStatuses,
@@ -379,8 +382,9 @@ export class LeaderLoop {
     this.#decision = { reason, detail, sinceMs };
     const awaitedBeforeId = this.#awaitedId;
     this.#awaitedId = decision.kind === "hold" ? decision.awaitedId : undefined;
-    if (this.#awaitedId !== undefined && this.#awaitedId !== awaitedBeforeId)
-      this.#options.onAwaitingReplay();
+    if (this.#awaitedId === undefined) return;
+    this.#lastAwaited = { epoch: this.#options.consensus.state.reign?.epoch, id: this.#awaitedId };
+    if (this.#awaitedId !== awaitedBeforeId) this.#options.onAwaitingReplay();
   }
 
   async #carryOut(decision: ClusterDecision, nowMs: number): Promise<number> {

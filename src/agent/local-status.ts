@@ -307,13 +307,13 @@ async function readProgress(
 
 /**
  * Determines where the server's WAL ends, and for a pledged standby whether a promotion would get there.
- * @returns an error message, if the supervisor does not answer and the position may be inside a record.
+ * @returns an error message, if the supervisor does not answer and the position depends on the files.
  */
 async function readWalEnd(
   local: LocalPostgres,
   { postgres, supervisor, isByFiles }: ObservedServer,
   damagedStandby: StandbyStatus | null,
-  { unopened, standstill, isReplayAwaited }: LocalStatusOptions,
+  { standstill, isReplayAwaited }: LocalStatusOptions,
 ): Promise<{ readonly postgres: PostgresStatus; readonly reach?: WalEndBounds | undefined } | string> {
   const ask = (request: SupervisorRequest<"look">) => askSupervisor(local, request);
   const isPledged = supervisor.promises.pledgedEpoch >= supervisor.promises.walEpoch;
@@ -332,12 +332,11 @@ async function readWalEnd(
     };
   }
   if (postgres.kind !== "standby" || postgres.walReceiver !== null || isByFiles) return { postgres };
-  const whole = await withoutTornRecord(postgres, ask);
-  if (typeof whole === "string") return whole;
-  if (!isPledged || postgres.late !== undefined) return { postgres: whole };
-  const hasStreamed = unopened?.hasStreamed ?? true;
   const isStalled = standstill?.hasStalledSinceAwaited(isReplayAwaited === true) ?? false;
-  return { postgres: await proveReplay(whole, { hasStreamed, isStalled }, ask) };
+  const standby = await (isPledged && postgres.late === undefined
+    ? proveReplay(postgres, isStalled, ask)
+    : withoutTornRecord(postgres, ask));
+  return typeof standby === "string" ? standby : { postgres: standby };
 }
 
 /**

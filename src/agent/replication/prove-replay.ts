@@ -16,13 +16,6 @@ const READ_AT_ONCE_BYTES_MAX = 64 * 1024;
 /** Asks the supervisor for a report. Resolves to the reason, as a string, if it does not answer. */
 type AskSupervisor = (request: SupervisorRequest<"look">) => Promise<SupervisorReport | string>;
 
-interface ReplayFacts {
-  /** True if this start of the server has streamed, so that PostgreSQL knows how much it has received. */
-  readonly hasStreamed: boolean;
-  /** True if a failover waits for this replay, which makes no progress. */
-  readonly isStalled: boolean;
-}
-
 /**
  * Returns the standby without the torn record at the end of its WAL, if it has one.
  * @returns an error message if the supervisor does not answer.
@@ -43,43 +36,37 @@ export async function withoutTornRecord(
 /**
  * Returns the status of a pledged standby whose WAL receiver has exited. It has `damagedAtLsn` if a promotion
  * would end early, `isReplayUnproven` if that is not known yet, and neither if a promotion keeps all its WAL.
+ *
+ * @param isStalled true if a failover waits for this replay, which makes no progress.
+ * @returns an error message if the supervisor does not answer, so that the end of the WAL is unknown.
  */
 export async function proveReplay(
-  standby: StandbyStatus,
-  { hasStreamed, isStalled }: ReplayFacts,
+  reported: StandbyStatus,
+  isStalled: boolean,
   ask: AskSupervisor,
-): Promise<StandbyStatus> {
-  const { timeline, receivedLsn, replayedLsn } = standby;
-  const leftBytes = receivedLsn - replayedLsn;
-  if (leftBytes === 0 && hasStreamed) return standby;
-  const unproven: StandbyStatus = leftBytes === 0 ? standby : { ...standby, isReplayUnproven: true };
+): Promise<StandbyStatus | string> {
+  const { timeline, replayedLsn } = reported;
+  // A restart makes PostgreSQL forget what it had received beyond a gap, even while it fetches that again.
+  const files = await ask({ kind: "look", beyond: { timeline, lsn: reported.receivedLsn } });
+  if (typeof files === "string") return files;
+  const forgottenLsn = files.walBeyondGap?.isGapFlushed === true ? files.walBeyondGap.endLsn : null;
+  const standby =
+    forgottenLsn === null
+      ? await withoutTornRecord(reported, ask)
+      : { ...reported, receivedLsn: forgottenLsn };
+  if (typeof standby === "string" || standby.receivedLsn === replayedLsn) return standby;
+  const { receivedLsn } = standby;
+  const unproven: StandbyStatus = { ...standby, isReplayUnproven: true };
+  const leftBytes = Math.min(reported.receivedLsn, receivedLsn) - replayedLsn;
   if (leftBytes > READ_AT_ONCE_BYTES_MAX && !isStalled) return unproven;
   const report = await ask({ kind: "look", endFrom: replayedLsn });
-  if (typeof report === "string") return { ...standby, isReplayUnproven: true };
-  if (report.walEnd?.timeline !== timeline || report.walEnd.lsn < replayedLsn) return unproven;
+  if (typeof report === "string" || report.walEnd?.timeline !== timeline) return unproven;
   const endLsn = report.walEnd.lsn;
-  const byFiles = { ...standby, receivedLsn: endLsn };
-  if (endLsn >= receivedLsn) return withWalBeyondGap(byFiles, report, false);
+  if (endLsn >= receivedLsn) return { ...standby, receivedLsn: endLsn };
+  if (endLsn < replayedLsn) return unproven;
+  // This request also makes the supervisor record how far a damaged standby has confirmed WAL.
   const cause = await ask({ kind: "look", standsAt: { timeline, replayedLsn: endLsn, receivedLsn } });
   if (typeof cause === "string") return unproven;
-  if (cause.obstacle?.kind === "damaged-wal") return { ...standby, damagedAtLsn: endLsn };
-  return mayBeInsideRecord(receivedLsn) ? byFiles : unproven;
-}
-
-/**
- * Reports a standby as damaged if its files have records beyond the point at which its replay ends. After a
- * restart, or without a session, those records are the only evidence of how much it has acknowledged.
- *
- * @param standby has the end of its replay as `receivedLsn`.
- * @param hasStreamed false if the gap may be older than this start of the server. A power cut can leave a gap
- * in WAL that was not flushed, and therefore not acknowledged.
- */
-export function withWalBeyondGap(
-  standby: StandbyStatus,
-  { walBeyondGap }: SupervisorReport,
-  hasStreamed: boolean,
-): StandbyStatus {
-  return walBeyondGap !== undefined && (walBeyondGap.isGapFlushed || hasStreamed)
-    ? { ...standby, receivedLsn: walBeyondGap.endLsn, damagedAtLsn: standby.receivedLsn }
-    : standby;
+  const isTorn = mayBeInsideRecord(receivedLsn) && cause.obstacle?.kind !== "damaged-wal";
+  return isTorn ? { ...standby, receivedLsn: endLsn } : { ...standby, damagedAtLsn: endLsn };
 }

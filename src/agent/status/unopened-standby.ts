@@ -11,7 +11,6 @@ import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts
 import type { ProbedStatus } from "../../cluster/probed-server.ts";
 import type { SupervisorReport } from "../../supervisor/socket/protocol.ts";
 import type { ProbePort } from "../ports.ts";
-import { withWalBeyondGap } from "../replication/prove-replay.ts";
 
 /**
  * The timeout of the background login. It is long so that such logins are rare, because a login that waits
@@ -37,16 +36,12 @@ export class SessionlessStandbyObserver {
   /** The result of the probe that got no answer. Null if the server is not known to be unresponsive. */
   #unresponsiveStatus: ProbedStatus | null = null;
   #isProbingInBackground = false;
+  /** Whether this server instance has been seen to stream. */
   #hasStreamed = false;
 
   /** @param onAnswer is called when an unresponsive server answers again. */
   constructor(onAnswer: () => void) {
     this.#onAnswer = onAnswer;
-  }
-
-  /** Whether the server instance that was probed last has been seen to stream. */
-  get hasStreamed(): boolean {
-    return this.#hasStreamed;
   }
 
   /**
@@ -127,6 +122,9 @@ export class SessionlessStandbyObserver {
       walReceiver,
       ...(isHeldUp ? { isHeldUp } : {}),
     };
-    return walReceiver === null ? withWalBeyondGap(standby, endReport, this.#hasStreamed) : standby;
+    // Records beyond a gap were acknowledged, unless a power cut before this start can have left the gap.
+    const beyond = walReceiver === null ? endReport.walBeyondGap : undefined;
+    const isDamaged = beyond !== undefined && (beyond.isGapFlushed || this.#hasStreamed);
+    return isDamaged ? { ...standby, receivedLsn: beyond.endLsn, damagedAtLsn: lsn } : standby;
   }
 }

@@ -162,8 +162,23 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
   const restored = candidateWithAcceptedRestore(view, reign);
   if (restored !== null) return chooseRestored(view, reign, restored);
   const participantIds = pledgeParticipantIds(view, reign);
+  if (view.awaitedId !== undefined) {
+    // While a standby replays, the failed primary may start again and pledge. Its unacknowledged tail would
+    // make it the successor, with the fault for which it is being replaced. So the choice that the standbys'
+    // pledges have proven stands.
+    const standbyIds = participantIds.filter((id) => id !== reign.primaryId);
+    const choice = chooseByPledges(view, reign, standbyIds);
+    if ((choice.kind === "replaying" || choice.kind === "chosen") && choice.memberId === view.awaitedId)
+      return choice;
+  }
+  return chooseByPledges(view, reign, participantIds);
+}
+
+/** Does the work of `chooseSuccessor`, and counts only the pledges of the participants in `countedIds`. */
+function chooseByPledges(view: ClusterView, reign: EpochState, countedIds: readonly MemberId[]): Succession {
+  const participantIds = pledgeParticipantIds(view, reign);
   const quorumCandidates = [
-    ...pledgedCandidates(view, reign, participantIds),
+    ...pledgedCandidates(view, reign, countedIds),
     ...nonSyncCandidatesWithStartWal(view, reign, participantIds),
   ];
   const pledgedIds = new Set(quorumCandidates.map(({ memberId }) => memberId));

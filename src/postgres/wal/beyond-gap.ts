@@ -29,13 +29,11 @@ export async function findWalBeyondGap(
   sizes: WalSizes,
 ): Promise<WalBeyondGap | null> {
   const pagesEndLsn = endOfWalPages(walDirectory, sizes, replayEnd.lsn);
-  if (pagesEndLsn === null) return null;
+  if (pagesEndLsn === null || pagesEndLsn <= replayEnd.lsn) return null;
   // The ancestors are left out, because their files may continue with abandoned WAL.
   await using pages = new RecoveryPages(walDirectory, { timeline: replayEnd.timeline, ancestors: [] }, sizes);
   const endLsn = await endOfReplay(pages, replayEnd.lsn, pagesEndLsn);
   if (endLsn === null || endLsn <= replayEnd.lsn) return null;
-  // A server that is still receiving may have continued its WAL meanwhile.
-  if ((await readRecordChain(pages, replayEnd.lsn, () => false)) !== null) return null;
   const firstLsn = await firstRecordFrom(pages, endLsn - 1 - ((endLsn - 1) % sizes.segmentBytes));
   let isGapFlushed = false;
   if (firstLsn !== null)

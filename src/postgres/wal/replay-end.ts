@@ -151,14 +151,15 @@ async function readRecord(
   if (length < RECORD_HEADER_BYTES) return null;
   const header = Buffer.alloc(RECORD_HEADER_BYTES);
   const parts: Uint8Array[] = [];
-  let [at, readBytes, checksum] = [start, 0, 0];
+  const dataRanges: [page: DataView, from: number, to: number][] = [];
+  let [at, readBytes] = [start, 0];
   for (;;) {
     const [offset, partBytes] = [at % pageBytes, Math.min(length - readBytes, pageBytes - (at % pageBytes))];
     const headerBytes = Math.max(0, Math.min(partBytes, RECORD_HEADER_BYTES - readBytes));
     const part = new Uint8Array(page.buffer, page.byteOffset + offset, partBytes);
     parts.push(part);
     if (headerBytes > 0) header.set(part.subarray(0, headerBytes), readBytes);
-    checksum = crc32c(page, offset + headerBytes, offset + partBytes, checksum);
+    dataRanges.push([page, offset + headerBytes, offset + partBytes]);
     [at, readBytes] = [at + partBytes, readBytes + partBytes];
     if (readBytes === length) break;
     page = await pages.at(at);
@@ -166,6 +167,8 @@ async function readRecord(
     if (page === null || !continuesRecord(page, length - readBytes)) return null;
     at = skipPageHeader(at);
   }
+  // The checksum is computed only for a complete record, because a torn one may be a gigabyte long.
+  const checksum = dataRanges.reduce((sum, range) => crc32c(...range, sum), 0);
   if (!isValidRecord(header, checksum, previous)) return null;
   const isSwitch = xlogKindOf(header) === XLOG_SWITCH;
   return {

@@ -73,16 +73,21 @@ export class StandbyFiles {
   async observe(
     request: ObservationRequest,
   ): Promise<Pick<SupervisorReport, "replay" | "walEnd" | "walBeyondGap" | "obstacle">> {
-    const { isStarting, endFrom, standsAt } = request;
+    const { isStarting, endFrom, standsAt, beyond } = request;
     const { data, postmaster, paths } = this.#parts;
     const server = postmaster.running;
-    const isRequested = isStarting === true || endFrom !== undefined || standsAt !== undefined;
+    const isRequested = isStarting === true || (endFrom ?? standsAt ?? beyond) !== undefined;
     if (server === null || !isRequested || data.needsClone !== null) return {};
     // While `backup_label` exists, the control file is not up to date. PostgreSQL removes the label once the
     // control file has the label's content.
     if (await exists(join(paths.dataDirectory, "backup_label"))) return {};
     const control = await data.readControl();
     if (control === null) return {};
+    const walBeyond = async (end: Position) => {
+      const found = await findWalBeyondGap(join(paths.dataDirectory, "pg_wal"), end, walSizesOf(control));
+      return found === null ? {} : { walBeyondGap: found };
+    };
+    if (beyond !== undefined) return walBeyond(beyond);
     if (standsAt !== undefined) {
       const standby = { ...standsAt, dataDirectory: paths.dataDirectory, startedAtMs: server.startedAtMs };
       // If the standby has changed its timeline since the member queried it, the positions in the request
@@ -101,11 +106,9 @@ export class StandbyFiles {
     const walEnd = await this.#findWalEnd(server, control, endFrom, isStarting === true);
     if (walEnd === null) return {};
     const { pledgedEpoch, walEpoch } = this.#parts.fencing.current;
-    const walBeyondGap =
-      pledgedEpoch < walEpoch
-        ? null
-        : await findWalBeyondGap(join(paths.dataDirectory, "pg_wal"), walEnd, walSizesOf(control));
-    return walBeyondGap === null ? { walEnd } : { walEnd, walBeyondGap };
+    return isStarting === true && pledgedEpoch >= walEpoch
+      ? { walEnd, ...(await walBeyond(walEnd)) }
+      : { walEnd };
   }
 
   /**

@@ -139,6 +139,11 @@ const REPORT_REQUEST_FIELDS = {
    */
   endFrom: optional(lsn),
   /**
+   * Requests `walBeyondGap` in the report, for a running standby whose WAL seems to end at this position.
+   * Releases before 0.7.0 ignore this field.
+   */
+  beyond: optional(position),
+  /**
    * Requests `obstacle` in the report, for a running standby that has reached these positions. Releases
    * before 0.6.0 ignore this field.
    */

@@ -184,8 +184,8 @@ export interface SupervisorReport {
    */
   readonly walEnd?: Position;
   /**
-   * The WAL that a pledged standby's files have beyond `walEnd`. Absent if there is none, and in releases
-   * before 0.7.0.
+   * The WAL that a standby's files have beyond the request's `beyond`, or beyond `walEnd` of a pledged standby
+   * that admits no session. Absent if there is none, and in releases before 0.7.0.
    */
   readonly walBeyondGap?: WalBeyondGap;
   /**

@@ -142,3 +142,24 @@ test.each(QUORUM_SEEDS)(
     expect(runUntil(simulation, () => sound.postgres.kind === "primary")).toBe(true);
   },
 );
+
+test.each(QUORUM_SEEDS)(
+  "a primary that crashed does not overtake the standby whose replay is awaited (seed %d)",
+  (seed) => {
+    const { simulation, primary, standbys } = settled(seed);
+    const { world } = simulation;
+    pauseReplay(simulation, standbys, 1);
+    primary.postgres.write({ id: -1, by: "an unsent tail", server: primary.postgres.server });
+    primary.postgres.crash();
+    const epoch = world.latest.reign?.epoch;
+    const keepPaused = () => {
+      for (const { postgres } of standbys) postgres.pausedServer = postgres.server;
+    };
+    const untilMs = world.nowMs + 5_000;
+    runUntil(simulation, () => world.nowMs >= untilMs, keepPaused);
+    expect([primary.postgres.kind, world.latest.reign?.epoch]).toEqual(["standby", epoch]);
+    expect(runUntil(simulation, () => standbys.some(({ postgres }) => postgres.kind === "primary"))).toBe(
+      true,
+    );
+  },
+);

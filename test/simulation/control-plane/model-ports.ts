@@ -252,11 +252,12 @@ export class ModelSupervisorPort implements SupervisorPort {
   }
 
   /** As `supervisor/replication/standby-files.ts` reads a standby. */
-  #files({ isStarting, endFrom }: SupervisorRequest<"look">): Partial<SupervisorReport> {
+  #files({ isStarting, endFrom, beyond }: SupervisorRequest<"look">): Partial<SupervisorReport> {
     const { postgres, supervisor } = this.#host;
     const { sabotage } = this.#world;
     if (postgres.kind !== "standby" || postgres.isDiskStuck) return {};
     const { at } = postgres.replay;
+    if (beyond !== undefined) return this.#beyondGap();
     if (endFrom === undefined) {
       const isLate = postgres.effective?.late !== undefined;
       const isWaiting = at >= postgres.flushed;
@@ -268,13 +269,18 @@ export class ModelSupervisorPort implements SupervisorPort {
     const readable = sabotage === "take-received-for-replayable" ? postgres.wal.length : postgres.readable;
     const end = sabotage === "take-what-is-replayed-for-the-end" ? at : (supervisor.lie ?? readable);
     const walEnd = { timeline: postgres.timeline as TimelineId, lsn: end as Lsn };
-    const { beyondGap, wal } = postgres;
-    const isGapOpen = beyondGap?.of === wal && beyondGap.at === wal.length;
-    const filesEnd = isGapOpen && sabotage !== "forget-what-lies-beyond-a-gap" ? beyondGap.end : wal.length;
     const isPledged = supervisor.promises.pledgedEpoch >= supervisor.promises.walEpoch;
-    return isPledged && filesEnd > readable
-      ? { walEnd, walBeyondGap: { endLsn: filesEnd as Lsn, isGapFlushed: true } }
-      : { walEnd };
+    return isStarting === true && isPledged ? { walEnd, ...this.#beyondGap() } : { walEnd };
+  }
+
+  #beyondGap(): Partial<SupervisorReport> {
+    const { beyondGap, wal, readable } = this.#host.postgres;
+    const isRemembered = beyondGap?.of === wal && this.#world.sabotage !== "forget-what-lies-beyond-a-gap";
+    const end = Math.max(
+      isRemembered && beyondGap.timeline === this.#host.postgres.timeline ? beyondGap.end : 0,
+      wal.length,
+    );
+    return end > readable ? { walBeyondGap: { endLsn: end as Lsn, isGapFlushed: true } } : {};
   }
 
   /** As `supervisor/replication/standby-files.ts` and `supervisor/failover/vanished-wal.ts` read the files. */

@@ -160,7 +160,8 @@ export class ModelPostgres {
   /** This copy of the WAL cannot be read from `at` on, although it is received and acknowledged. Other data has no such damage. */
   damage: { readonly of: readonly WalRecord[]; readonly at: number } | null = null;
   /** A start has taken the damage for the end of `of`, and the files go on up to `end`. */
-  beyondGap: { readonly of: readonly WalRecord[]; readonly at: number; readonly end: number } | null = null;
+  beyondGap: { readonly of: readonly WalRecord[]; readonly timeline: number; readonly end: number } | null =
+    null;
   /** This start of the server has its replay paused. A promotion ends the pause. */
   pausedServer = 0;
   /** The supervisor never finishes reading its WAL files, so only replay shows how far they are intact. */
@@ -279,7 +280,7 @@ export class ModelPostgres {
     const { records, pace } = this.#world.replayAgain();
     const end = this.wal.length;
     this.#endAtDamage();
-    if (this.wal.length < end) this.beyondGap = { of: this.wal, at: this.wal.length, end };
+    if (this.wal.length < end) this.beyondGap = { of: this.wal, timeline: this.timeline, end };
     this.replay.begin(this.wal.length, this.isFinal ? 0 : records, pace);
     // Before anything else a server syncs its directory.
     this.flushed = this.wal.length;

@@ -1,11 +1,11 @@
 /** What a pledged standby reports about WAL that it has received and not replayed. */
 import { describe, expect, test } from "bun:test";
 import { proveReplay, withoutTornRecord } from "../../../src/agent/replication/prove-replay.ts";
+import type { StandbyStatus } from "../../../src/cluster/observation.ts";
 import type { SupervisorReport, SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import { lsn, pledgedStandby } from "../../support/situation.ts";
 
 const PAGE = 8_192;
-const STREAMED = { hasStreamed: true, isStalled: false };
 const DAMAGE = { obstacle: { kind: "damaged-wal", atLsn: lsn(0) } } as const;
 
 const lagging = (received: number, replayed = 100) =>
@@ -19,52 +19,52 @@ function answering(...answers: (Partial<SupervisorReport> | string)[]) {
 }
 
 describe("the proof", () => {
-  test("needs no files once a standby has replayed what it has streamed", async () => {
-    expect(await proveReplay(lagging(100), STREAMED, answering())).toEqual(lagging(100));
+  /** The first answer is that the files have nothing beyond what PostgreSQL reports. */
+  const prove = (standby: StandbyStatus, ...answers: (Partial<SupervisorReport> | string)[]) =>
+    proveReplay(standby, false, answering({}, ...answers));
+
+  test("needs no reading once a standby has replayed its WAL", async () => {
+    expect(await prove(lagging(100))).toEqual(lagging(100));
   });
 
   test("is left to replay while much is left, and to the files once that replay stands still", async () => {
     const standby = lagging(5_000_000);
-    expect(await proveReplay(standby, STREAMED, answering())).toEqual({ ...standby, isReplayUnproven: true });
-    const stalled = { ...STREAMED, isStalled: true };
-    expect(await proveReplay(standby, stalled, answering(endsAt(5_000_000)))).toEqual(standby);
+    expect(await prove(standby)).toEqual({ ...standby, isReplayUnproven: true });
+    expect(await proveReplay(standby, true, answering({}, endsAt(5_000_000)))).toEqual(standby);
   });
 
   test.each([
     ["the supervisor does not answer", ["no answer"]],
     ["the reading has not finished", [{}]],
     ["the files end before what is replayed", [endsAt(50)]],
-    ["the files end early and the cause is unknown", [endsAt(200), "no answer"]],
-    ["the files end early and an older supervisor names no cause", [endsAt(200), {}]],
+    ["the files end early and the damage is not recorded", [endsAt(200), "no answer"]],
   ])("is missing if %s", async (_, answers) => {
-    expect(await proveReplay(lagging(500), STREAMED, answering(...answers))).toEqual({
-      ...lagging(500),
-      isReplayUnproven: true,
-    });
+    expect(await prove(lagging(500), ...answers)).toEqual({ ...lagging(500), isReplayUnproven: true });
   });
 
   test("keeps the received position of a standby whose files end at damage", async () => {
-    for (const received of [500, PAGE])
-      expect(await proveReplay(lagging(received), STREAMED, answering(endsAt(200), DAMAGE))).toEqual({
-        ...lagging(received),
-        damagedAtLsn: lsn(200),
-      });
+    const damaged = (received: number) => ({ ...lagging(received), damagedAtLsn: lsn(200) });
+    expect(await prove(lagging(PAGE), {}, endsAt(200), DAMAGE)).toEqual(damaged(PAGE));
+    // A wrong length makes a record look unfinished, but WAL is torn only at the end of a page.
+    expect(await prove(lagging(500), endsAt(200), {})).toEqual(damaged(500));
   });
 
   test("ends before a torn record", async () => {
-    expect(await proveReplay(lagging(PAGE), STREAMED, answering(endsAt(200), {}))).toEqual(lagging(200));
+    expect(await prove(lagging(PAGE), {}, endsAt(200), {})).toEqual(lagging(200));
   });
 
-  test("takes records beyond a gap for acknowledged after a restart, unless a power cut explains the gap", async () => {
-    const restarted = { ...STREAMED, hasStreamed: false };
-    const proveWith = (isGapFlushed: boolean) =>
-      proveReplay(
-        lagging(100),
-        restarted,
-        answering({ ...endsAt(100), walBeyondGap: { endLsn: lsn(900), isGapFlushed } }),
-      );
-    expect(await proveWith(true)).toEqual({ ...lagging(900), damagedAtLsn: lsn(100) });
-    expect(await proveWith(false)).toEqual(lagging(100));
+  test("counts the records beyond a gap as received, unless a power cut explains the gap", async () => {
+    const beyond = (isGapFlushed: boolean) => ({ walBeyondGap: { endLsn: lsn(9_000_001), isGapFlushed } });
+    expect(await proveReplay(lagging(100), false, answering(beyond(false)))).toEqual(lagging(100));
+    expect(await proveReplay(lagging(100), false, answering(beyond(true), endsAt(100), DAMAGE))).toEqual({
+      ...lagging(9_000_001),
+      damagedAtLsn: lsn(100),
+    });
+    const refetching = lagging(5_000_000);
+    expect(await proveReplay(refetching, false, answering(beyond(true)))).toEqual({
+      ...lagging(9_000_001),
+      isReplayUnproven: true,
+    });
   });
 });
 
