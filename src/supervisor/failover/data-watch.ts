@@ -11,7 +11,6 @@
  */
 import { randomUUID } from "node:crypto";
 import { statSync } from "node:fs";
-import { open } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { EPOCH_ZERO } from "../../base/ids.ts";
@@ -33,6 +32,7 @@ import type { LocalData } from "../local-data.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { FencingStore } from "./fencing-state.ts";
 import { PresenceStore } from "./presence.ts";
+import { syncLiveFile } from "./sync-or-stop.ts";
 
 export interface DataWatchOptions {
   readonly paths: StatePaths;
@@ -265,7 +265,7 @@ export class DataWatch {
     // Everything that is recorded must survive a power failure. Otherwise the data would afterwards seem to
     // be other data.
     if (!Bun.deepEquals(read.found, last?.read.found))
-      await this.#syncLiveFile(join(paths.dataDirectory, "global", "pg_control"));
+      await syncLiveFile(this.#options, join(paths.dataDirectory, "global", "pg_control"));
     const tail = read === last?.read ? last.tail : await this.#syncWal(read);
     const isSameFile = this.#controlFile()?.inode === this.#checkedControlFile.inode && !isChanging();
     if (!isSameFile || walEpoch !== fencing.current.walEpoch) return;
@@ -289,25 +289,9 @@ export class DataWatch {
   }: DataDirectoryReading): Promise<WalTail | undefined> {
     if (newest === null) return undefined;
     const after = await hashWalTailAfter(newest, form);
-    for (const file of new Set([newest.file, after?.file ?? newest.file])) await this.#syncLiveFile(file);
+    for (const file of new Set([newest.file, after?.file ?? newest.file]))
+      await syncLiveFile(this.#options, file);
     return after?.tail;
-  }
-
-  /**
-   * Syncs a file of the running server, and stops the server if the sync fails, as PostgreSQL's own PANIC
-   * would. Linux does not report that error again to a process that opens the file later, so PostgreSQL's next
-   * sync could succeed, and confirm commits that are not on disk.
-   */
-  async #syncLiveFile(file: string): Promise<void> {
-    const { stopImmediately, log } = this.#options;
-    await using opened = await open(file, "r");
-    try {
-      await opened.sync();
-    } catch (error) {
-      log.error("supervisor.data.sync-failed", { file, why: messageOf(error) });
-      await stopImmediately();
-      throw error;
-    }
   }
 
   /**

@@ -27,6 +27,7 @@ import { missingContinuationPageLsn, terminateTornRecord } from "../../postgres/
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { processStat } from "../../system/own-processes.ts";
 import type { SupervisorComponents } from "../components.ts";
+import { syncOrStop } from "../failover/sync-or-stop.ts";
 import type { RunningPostmaster } from "../postmaster.ts";
 import { processTitle } from "../process/process-table.ts";
 import { WORKER_TITLES } from "../process/progress-watch.ts";
@@ -215,7 +216,7 @@ export class StandbyFiles {
       if (lsn === null) return null;
       this.#lastScan = { of: server, pledgedEpoch, lsn };
       if (!isComplete) return null;
-      if (mustSync) await this.#syncOrStop(pages, lsn - 1);
+      if (mustSync) await syncOrStop(this.#parts, `pg_wal at ${formatLsn(lsn)}`, () => pages.sync(lsn - 1));
       return { timeline, lsn };
     }).finally(() => {
       this.#isScanning = false;
@@ -224,21 +225,6 @@ export class StandbyFiles {
       return await within(scan, WAL_SCAN_WAIT_MS_MAX, { clock, what: "reading the WAL" });
     } catch (error) {
       if (error instanceof DeadlineExceeded) return null;
-      throw error;
-    }
-  }
-
-  /**
-   * Syncs the segment that contains `lsn`, and stops the server if that fails. Linux reports the error only
-   * once, so the next sync would pass WAL for flushed that is not on disk.
-   */
-  async #syncOrStop(pages: RecoveryPages, lsn: number): Promise<void> {
-    const { stopImmediately, log } = this.#parts;
-    try {
-      await pages.sync(lsn);
-    } catch (error) {
-      log.error("supervisor.data.sync-failed", { lsn: formatLsn(lsn as Lsn), why: messageOf(error) });
-      await stopImmediately();
       throw error;
     }
   }

@@ -7,13 +7,13 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { syncPath } from "../../disk/durable-file.ts";
 import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { oldSegments } from "../../postgres/wal/old-segments.ts";
 import { endOfWalPages } from "../../postgres/wal/wal-pages.ts";
 import { runShortProgram } from "../../system/program.ts";
 import type { SupervisorComponents } from "../components.ts";
+import { syncLiveFile } from "../failover/sync-or-stop.ts";
 import { walSpaceOf } from "../parameters/wal-keep-size.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { unavailable } from "../socket/refused.ts";
@@ -106,7 +106,7 @@ async function removeOldWal(
   const mayRemove = (name: string) => !isArchiver || existsSync(statusFileOf(name, "done"));
   // The control file is synced first. After a power cut, recovery must not start from an earlier checkpoint
   // than the one that was read.
-  await syncPath(join(dataDirectory, "global", "pg_control"));
+  await syncLiveFile(parts, join(dataDirectory, "global", "pg_control"));
   let segments = 0;
   for (const { name } of segmentsToRemove) {
     if (!removal.isSameData() || !mayRemove(name)) break;
