@@ -1,5 +1,6 @@
 import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
+import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
 import { OPERATION_RULES } from "../../cluster/history/operation-table.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { RELOAD } from "../../cluster/members/calls.ts";
@@ -235,6 +236,9 @@ function requireServerInstanceId(snapshot: ClusterSnapshot, member: Member): str
   if (member.isLeaving) throw unsuitableMemberProblem(`${member.name} is being removed`);
   if (member.stopped !== undefined)
     throw unsuitableMemberProblem(`An operator stopped PostgreSQL on ${member.name}`);
+  const unknownData = whyMemberDataUnknown(snapshot, member.id);
+  if (unknownData !== null)
+    throw unsuitableMemberProblem(`${member.name} follows no primary, because ${unknownData.why}`);
   const instance = isUnreachable(snapshot, member.id) ? undefined : statusOf(snapshot, member.id)?.instance;
   if (instance !== undefined) return instance;
   throw unsuitableMemberProblem(`PostgreSQL on ${member.name} does not run, or the member does not answer`);

@@ -72,6 +72,12 @@ const codeOf = async (fake: Fake, path: string, body: unknown = {}, token = OPER
 };
 
 describe("POST /v1/restart", () => {
+  test("refuses a member with unknown data, which would never come back as a standby", async () => {
+    const fake = living();
+    fake.observations.set(M2, observed(statusOf(M2, STANDBY, { instance: "old", isRestored: true })));
+    expect(await codeOf(fake, "/restart")).toEqual([409, "member-unsuitable"]);
+  });
+
   test("plans a restart of all or of the named members, and shows the progress of each", async () => {
     const fake = living();
     const { status, body } = await ask(fake, "/restart", { strategy: "switchover" });
