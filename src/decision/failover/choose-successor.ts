@@ -99,7 +99,7 @@ export type Succession =
   /** The choice depends on `memberId`, which has not yet replayed the WAL that may be damaged. */
   | { readonly kind: "checking"; readonly memberId: MemberId; readonly offer: LossyPromotionOption | null }
   /** The successor will be `memberId`, once it has shown that it can replay all WAL that it has received. */
-  | { readonly kind: "replaying"; readonly memberId: MemberId; readonly offer: LossyPromotionOption | null }
+  | { readonly kind: "replaying"; readonly memberId: MemberId }
   /**
    * Pledges are missing, as with `waiting`, and none of the pledged members may be promoted, not even with an
    * accepted loss.
@@ -324,12 +324,9 @@ function chooseByPledges(view: ClusterView, reign: EpochState, countedIds: reado
   );
   const hasAllWal = hasOldPrimaryPosition || hasShutdownRecord(chosen);
   // A promotion silently ends at a missing or damaged record, so received WAL alone promises nothing (F23).
+  // No loss is offered meanwhile, because its size is not known, and it would take no less time.
   if (chosen.isReplayUnproven && chosen !== acceptedCandidate && (areCommitsGuaranteed || hasAllWal))
-    return {
-      kind: "replaying",
-      memberId: chosen.memberId,
-      offer: lossyPromotionOptionOf(offerableCandidates),
-    };
+    return { kind: "replaying", memberId: chosen.memberId };
   if (hasAllWal) return choose(view, reign, chosen, candidates, null);
   const lastPrimaryStatus = view.primariesSeen?.find(({ epoch }) => epoch === reign.epoch)?.status.postgres;
   if (!mayLackCommits(reign))

@@ -240,7 +240,7 @@ describe("a failover with such a standby", () => {
 
   test("waits for the successor's proof that it can replay its WAL, and for nobody else's", () => {
     const unproven = (end: number) => pledgedStandby(end, { replayedLsn: lsn(100), isReplayUnproven: true });
-    expect(succession({ m2: unproven(180), m3: pledgedStandby(170) })).toMatchObject({
+    expect(succession({ m2: unproven(180), m3: pledgedStandby(170) })).toEqual({
       kind: "replaying",
       memberId: id("m2"),
     });
