@@ -33,6 +33,7 @@ import {
   type WritableSince,
 } from "../decision/cluster-view.ts";
 import { decideCluster } from "../decision/decide-cluster.ts";
+import { awaitedMemberIds } from "../decision/failover/awaited-replay.ts";
 import { updateFailbackCandidates, whyNoFailback } from "../decision/failover/decide-failback.ts";
 import { updateWritableSeen } from "../decision/failover/downtime.ts";
 import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/epoch-seen.ts";
@@ -151,8 +152,8 @@ export class LeaderLoop {
   #failbackCandidates: readonly FailbackCandidate[] = [];
   #failbackWait: FailbackWait | null = null;
   #awaitedId: MemberId | undefined;
-  /** The last value of `#awaitedId`, which outlasts other holds, and the epoch that was fenced then. */
-  #lastAwaited: { readonly epoch: Epoch | undefined; readonly id: MemberId } | null = null;
+  /** The last fenced epoch in which a leader was seen to wait for a successor's replay. */
+  #replayAwaitedInEpoch: Epoch | null = null;
   readonly #idleTimer = new LeaderIdleTimer();
   readonly #leaseGrants: LeaseGrants;
   readonly #portWatch: PortWatch;
@@ -232,7 +233,9 @@ export class LeaderLoop {
       consensus.state,
       consensus.observations,
     );
-    const { link } = consensus.state;
+    const { link, reign } = consensus.state;
+    if (reign?.fence != null && awaitedMemberIds(consensus.observations).length > 0)
+      this.#replayAwaitedInEpoch = reign.epoch;
     const term = link == null ? undefined : unansweredOfferOf(link)?.term;
     if (term !== this.#siteOffer?.term)
       this.#siteOffer = term === undefined ? null : { term, sinceMs: clock.nowMs() };
@@ -295,7 +298,7 @@ export class LeaderLoop {
       restartSeen: this.#restartObservation,
       waitsSeen: this.#operationWaits,
       promotionProgress: this.#promotionProgress,
-      awaitedId: this.#lastAwaited?.epoch === state.reign?.epoch ? this.#lastAwaited?.id : undefined,
+      wasReplayAwaited: this.#replayAwaitedInEpoch === state.reign?.epoch,
       failbackCandidates: this.#failbackCandidates,
       priceLooks: this.#impactWatch.checks,
       primariesSeen: this.#lastPrimaryStatuses,
@@ -382,9 +385,8 @@ export class LeaderLoop {
     this.#decision = { reason, detail, sinceMs };
     const awaitedBeforeId = this.#awaitedId;
     this.#awaitedId = decision.kind === "hold" ? decision.awaitedId : undefined;
-    if (this.#awaitedId === undefined) return;
-    this.#lastAwaited = { epoch: this.#options.consensus.state.reign?.epoch, id: this.#awaitedId };
-    if (this.#awaitedId !== awaitedBeforeId) this.#options.onAwaitingReplay();
+    if (this.#awaitedId !== undefined && this.#awaitedId !== awaitedBeforeId)
+      this.#options.onAwaitingReplay();
   }
 
   async #carryOut(decision: ClusterDecision, nowMs: number): Promise<number> {

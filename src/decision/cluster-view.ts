@@ -76,8 +76,8 @@ export interface ClusterView extends Pick<FitnessView, "lastReports"> {
    * observed.
    */
   readonly promotionProgress?: PromotionProgress | null;
-  /** The member whose replay this leader has last waited for in the fenced epoch. Absent if there is none. */
-  readonly awaitedId?: MemberId | undefined;
+  /** True if a leader has waited for a successor's replay since the fence. */
+  readonly wasReplayAwaited?: boolean;
   /** The members in the preferred zone to which the primary could fail back. Absent if none was observed. */
   readonly failbackCandidates?: readonly FailbackCandidate[];
   /**

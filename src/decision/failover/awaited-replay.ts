@@ -2,19 +2,25 @@
  * Decides what a pledged standby does while the leader waits for its replay before appointing it
  * (`roadmap/0002-failover.md`).
  */
+import type { MemberId } from "../../base/ids.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 import { isReplayBlocked } from "../replication/blocked-replay.ts";
 
-/** Checks whether a leader has named this member as the one whose replay it waits for. */
+/** Returns the members for whose replay a leader says that it waits. */
+export function awaitedMemberIds(observations: MemberView["observations"]): readonly MemberId[] {
+  return [...observations.values()].flatMap(({ status, isConnected }) =>
+    isConnected ? (status.leading?.awaitedId ?? []) : [],
+  );
+}
+
+/** Checks whether a leader waits for this member's replay. */
 export function isReplayAwaited({
   observations,
   selfId,
 }: Pick<MemberView, "observations" | "selfId">): boolean {
-  return observations
-    .values()
-    .some(({ status, isConnected }) => isConnected && status.leading?.awaitedId === selfId);
+  return awaitedMemberIds(observations).includes(selfId);
 }
 
 /**

@@ -162,14 +162,13 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
   const restored = candidateWithAcceptedRestore(view, reign);
   if (restored !== null) return chooseRestored(view, reign, restored);
   const participantIds = pledgeParticipantIds(view, reign);
-  if (view.awaitedId !== undefined) {
+  if (view.wasReplayAwaited === true && !mayLackCommits(reign)) {
     // While a standby replays, the failed primary may start again and pledge. Its unacknowledged tail would
-    // make it the successor, with the fault for which it is being replaced. So the choice that the standbys'
-    // pledges have proven stands.
+    // make it the successor, with the fault for which it is being replaced. So it is left out for as long as
+    // the standbys' pledges prove a choice without a loss.
     const standbyIds = participantIds.filter((id) => id !== reign.primaryId);
     const choice = chooseByPledges(view, reign, standbyIds);
-    if ((choice.kind === "replaying" || choice.kind === "chosen") && choice.memberId === view.awaitedId)
-      return choice;
+    if (choice.kind === "replaying" || (choice.kind === "chosen" && choice.loss === null)) return choice;
   }
   return chooseByPledges(view, reign, participantIds);
 }

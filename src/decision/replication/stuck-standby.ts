@@ -86,7 +86,7 @@ function isPastTimelineSwitch(reign: EpochState, { timeline }: StandbyStatus, ls
 const ARCHIVE_REPAIR_WAIT_MS = 3_000;
 
 /**
- * Returns why only a clone can help a standby of this epoch that cannot replay WAL which it has acknowledged.
+ * Returns why only a clone can help a standby that cannot replay WAL which it has acknowledged.
  * Null if the standby can replay that WAL, or if the problem may still resolve itself.
  */
 export function whyDamageNeedsClone(
@@ -94,7 +94,15 @@ export function whyDamageNeedsClone(
   reign: EpochState,
   postgres: StandbyStatus,
 ): string | null {
-  const { state, obstacle, promises, reignKnownMs } = view;
+  const { state, obstacle, promises, reignKnownMs, confirmedWal } = view;
+  // With its gap filled, a standby that has old WAL beyond the switch point would replay that WAL, and could
+  // then neither follow nor be seen to have diverged.
+  const damageLsn = postgres.damagedAtLsn ?? postgres.replayedLsn;
+  const switchLsn = switchPointOf(reign, postgres.timeline)?.lsn ?? 0;
+  const hasDivergedBeyondGap =
+    confirmedWal?.timeline === postgres.timeline && damageLsn < switchLsn && switchLsn < confirmedWal.lsn;
+  if (hasDivergedBeyondGap && state.following == null)
+    return `${CLONE_REASONS.walDamaged} ${formatLsn(damageLsn)}`;
   if (obstacle?.kind !== "damaged-wal" || promises.walEpoch !== reign.epoch) return null;
   // A member of a standby cluster is not cloned, because the source may have the same damage, and the
   // member's data would be the only copy left.

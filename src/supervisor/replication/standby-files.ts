@@ -14,7 +14,7 @@ import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { type ManagedSettings, receivesWal } from "../../cluster/managed-settings.ts";
 import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
-import { findWalBeyondGap } from "../../postgres/wal/beyond-gap.ts";
+import { findWalBeyondGap, type WalBeyondGap } from "../../postgres/wal/beyond-gap.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
 import { endOfReplay, readRecordChain } from "../../postgres/wal/replay-end.ts";
 import {
@@ -62,6 +62,7 @@ export class StandbyFiles {
   #lastScan: { readonly of: RunningPostmaster; readonly pledgedEpoch: Epoch; readonly lsn: Lsn } | null =
     null;
   #isScanning = false;
+  #beyondSearch: { readonly key: string; readonly result: Promise<WalBeyondGap | null> } | null = null;
 
   constructor(parts: SupervisorComponents) {
     this.#parts = parts;
@@ -85,7 +86,7 @@ export class StandbyFiles {
     const control = await data.readControl();
     if (control === null) return {};
     const walBeyond = async (end: Position) => {
-      const found = await findWalBeyondGap(join(paths.dataDirectory, "pg_wal"), end, walSizesOf(control));
+      const found = await this.#findWalBeyond(server, control, end);
       return found === null ? {} : { walBeyondGap: found };
     };
     if (beyond !== undefined) return walBeyond(beyond);
@@ -227,6 +228,27 @@ export class StandbyFiles {
       if (error instanceof DeadlineExceeded) return null;
       throw error;
     }
+  }
+
+  /**
+   * Searches for WAL beyond `end`, once for each pledge. The search reads all of a torn record, which can take
+   * longer than the member waits, so later requests share its result.
+   */
+  #findWalBeyond(
+    server: RunningPostmaster,
+    control: ControlData,
+    end: Position,
+  ): Promise<WalBeyondGap | null> {
+    const { fencing, paths } = this.#parts;
+    const key = `${server.pid} ${server.startTicks} ${fencing.current.pledgedEpoch} ${formatPosition(end)}`;
+    if (this.#beyondSearch?.key === key) return this.#beyondSearch.result;
+    const walDirectory = join(paths.dataDirectory, "pg_wal");
+    const result = findWalBeyondGap(walDirectory, end, walSizesOf(control)).catch((error: unknown) => {
+      this.#beyondSearch = null;
+      throw error;
+    });
+    this.#beyondSearch = { key, result };
+    return result;
   }
 
   /**

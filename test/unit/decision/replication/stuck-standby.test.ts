@@ -14,6 +14,7 @@ import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { chooseSuccessor, LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
+import { whyDamageNeedsClone } from "../../../../src/decision/replication/stuck-standby.ts";
 import { realClock } from "../../../support/postgres/postgres-clock.ts";
 import {
   clusterState,
@@ -250,6 +251,37 @@ describe("a failover with such a standby", () => {
     });
     const leased = reign({ fence, cohort: LEASED_SYNC_STANDBYS });
     expect(succession({ m2: unproven(180) }, leased).kind).toBe("chosen");
+  });
+
+  test("leaves the old primary out after such a wait, for as long as the standbys prove a choice", () => {
+    const [m1, m2, m3] = [pledgedStandby(200), pledgedStandby(180), pledgedStandby(170)];
+    const afterWait = (seen: Record<string, StandbyStatus>) =>
+      succession(seen, undefined, { wasReplayAwaited: true });
+    expect(succession({ m1, m2, m3 })).toMatchObject({ kind: "chosen", memberId: id("m1") });
+    expect(afterWait({ m1, m2, m3 })).toMatchObject({ kind: "chosen", memberId: id("m2") });
+    expect(afterWait({ m1, m2: standby(DAMAGED), m3 })).toMatchObject({ kind: "chosen", memberId: id("m1") });
+  });
+
+  test("counts the old primary after such a wait under a lease, where only it shows that nothing is lost", () => {
+    const leased = reign({
+      fence: { ...fence, reason: "switchover", preferredId: id("m2") },
+      cohort: LEASED_SYNC_STANDBYS,
+    });
+    const m2 = pledgedStandby(180, { replayedLsn: lsn(100), isReplayUnproven: true });
+    expect(succession({ m1: pledgedStandby(180), m2 }, leased, { wasReplayAwaited: true }).kind).toBe(
+      "replaying",
+    );
+  });
+
+  test("is followed by a clone of a standby that has a gap before the switch point, and WAL beyond it", () => {
+    const reasonWith = (damagedAt: number, confirmed: number) => {
+      const position = { timeline: timeline(1), receivedLsn: lsn(confirmed), replayedLsn: lsn(10) };
+      const postgres = standby({ ...position, walReceiver: null, damagedAtLsn: lsn(damagedAt) });
+      const confirmedWal = { timeline: timeline(1), lsn: lsn(confirmed) };
+      return whyDamageNeedsClone(viewOf("m2", { postgres, confirmedWal }), reign(), postgres) !== null;
+    };
+    // Timeline 1 ends at 50.
+    expect([reasonWith(20, 60), reasonWith(20, 50), reasonWith(50, 60)]).toEqual([true, false, false]);
   });
 
   test("ends a pause only on the standby whose proof the leader waits for", () => {
