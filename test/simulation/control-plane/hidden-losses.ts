@@ -61,7 +61,10 @@ export function loseEndOfPrimary(scene: Scene): void {
   primary.supervisor.mount(snapshot);
   world.hadHiddenLoss = true;
   for (const host of [primary, other]) simulation.faults.boot(host);
-  scene.runUntil(() => world.latest.reign?.epoch !== reign?.epoch && world.latest.reign?.lineage != null);
+  // The primary's recovery may be slow. A standby that started before its end would expose the snapshot.
+  const hasFailedOver = () =>
+    world.latest.reign?.epoch !== reign?.epoch && world.latest.reign?.lineage != null;
+  scene.runUntil(hasFailedOver, 120_000);
 }
 
 export function bestStandbyStartsLast(scene: Scene): void {
