@@ -49,11 +49,10 @@ export async function proveReplay(
   // A restart makes PostgreSQL forget what it had received beyond a gap, even while it fetches that again.
   const files = await ask({ kind: "look", beyond: { timeline, lsn: reported.receivedLsn } });
   if (typeof files === "string") return files;
-  const forgottenLsn = files.walBeyondGap?.isGapFlushed === true ? files.walBeyondGap.endLsn : null;
   const standby =
-    forgottenLsn === null
+    files.walBeyondGap === undefined
       ? await withoutTornRecord(reported, ask)
-      : { ...reported, receivedLsn: forgottenLsn };
+      : { ...reported, receivedLsn: files.walBeyondGap.endLsn };
   if (typeof standby === "string" || standby.receivedLsn === replayedLsn) return standby;
   const { receivedLsn } = standby;
   const unproven: StandbyStatus = { ...standby, isReplayUnproven: true };

@@ -36,8 +36,6 @@ export class SessionlessStandbyObserver {
   /** The result of the probe that got no answer. Null if the server is not known to be unresponsive. */
   #unresponsiveStatus: ProbedStatus | null = null;
   #isProbingInBackground = false;
-  /** Whether this server instance has been seen to stream. */
-  #hasStreamed = false;
 
   /** @param onAnswer is called when an unresponsive server answers again. */
   constructor(onAnswer: () => void) {
@@ -52,7 +50,6 @@ export class SessionlessStandbyObserver {
     if (postgres.kind !== "standby" || postgres.isReplayingOwnWal === true || instance !== this.#instance)
       return;
     this.#replayedLsn = postgres.replayedLsn;
-    this.#hasStreamed ||= postgres.walReceiver?.status === "streaming";
   }
 
   /**
@@ -65,10 +62,8 @@ export class SessionlessStandbyObserver {
     instance: string | null,
     isIdle = false,
   ): Promise<ProbedStatus> {
-    if (instance !== this.#instance) {
+    if (instance !== this.#instance)
       [this.#instance, this.#replayedLsn, this.#unresponsiveStatus] = [instance, null, null];
-      this.#hasStreamed = false;
-    }
     const status = this.#unresponsiveStatus ?? (await probe.readStatus(deadlineMs, instance, isIdle));
     if (status.kind !== "unresponsive") return status;
     this.#unresponsiveStatus = status;
@@ -122,9 +117,8 @@ export class SessionlessStandbyObserver {
       walReceiver,
       ...(isHeldUp ? { isHeldUp } : {}),
     };
-    // Records beyond a gap were acknowledged, unless a power cut before this start can have left the gap.
+    // Records beyond a gap may have been acknowledged.
     const beyond = walReceiver === null ? endReport.walBeyondGap : undefined;
-    const isDamaged = beyond !== undefined && (beyond.isGapFlushed || this.#hasStreamed);
-    return isDamaged ? { ...standby, receivedLsn: beyond.endLsn, damagedAtLsn: lsn } : standby;
+    return beyond === undefined ? standby : { ...standby, receivedLsn: beyond.endLsn, damagedAtLsn: lsn };
   }
 }

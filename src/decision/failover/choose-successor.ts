@@ -162,10 +162,12 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
   const restored = candidateWithAcceptedRestore(view, reign);
   if (restored !== null) return chooseRestored(view, reign, restored);
   const participantIds = pledgeParticipantIds(view, reign);
-  if (view.wasReplayAwaited === true && !mayLackCommits(reign)) {
+  const isPrimaryDamaged = pledgedMembers(view, reign, [reign.primaryId])[0]?.confirmed != null;
+  if ((view.wasReplayAwaited === true || isPrimaryDamaged) && !mayLackCommits(reign)) {
     // While a standby replays, the failed primary may start again and pledge. Its unacknowledged tail would
-    // make it the successor, with the fault for which it is being replaced. So it is left out for as long as
-    // the standbys' pledges prove a choice without a loss.
+    // make it the successor, with the fault for which it is being replaced. A gap that a power cut has left in
+    // that tail would hold the failover. So the old primary is left out for as long as the standbys' pledges
+    // prove a choice without a loss.
     const standbyIds = participantIds.filter((id) => id !== reign.primaryId);
     const choice = chooseByPledges(view, reign, standbyIds);
     if (choice.kind === "replaying" || (choice.kind === "chosen" && choice.loss === null)) return choice;

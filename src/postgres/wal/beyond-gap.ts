@@ -4,19 +4,14 @@
  */
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { RecoveryPages } from "./recovery-pages.ts";
-import { endOfReplay, firstRecordFrom, readRecordChain } from "./replay-end.ts";
+import { endOfReplay, readRecordChain } from "./replay-end.ts";
 import { endOfWalPages } from "./wal-pages.ts";
-import { previousLsnOf } from "./wal-records.ts";
+import { aligned, previousLsnOf, RECORD_HEADER_BYTES } from "./wal-records.ts";
 import type { WalSizes } from "./wal-segments.ts";
 
 export interface WalBeyondGap {
   /** The end of the last complete record in the files. */
   readonly endLsn: Lsn;
-  /**
-   * True if the gap lies before the last segment. PostgreSQL flushes a segment before it writes the next, so
-   * no power cut has left that gap.
-   */
-  readonly isGapFlushed: boolean;
 }
 
 /**
@@ -32,14 +27,26 @@ export async function findWalBeyondGap(
   if (pagesEndLsn === null || pagesEndLsn <= replayEnd.lsn) return null;
   // The ancestors are left out, because their files may continue with abandoned WAL.
   await using pages = new RecoveryPages(walDirectory, { timeline: replayEnd.timeline, ancestors: [] }, sizes);
-  const endLsn = await endOfReplay(pages, replayEnd.lsn, pagesEndLsn);
-  if (endLsn === null || endLsn <= replayEnd.lsn) return null;
-  const firstLsn = await firstRecordFrom(pages, endLsn - 1 - ((endLsn - 1) % sizes.segmentBytes));
-  let isGapFlushed = false;
-  if (firstLsn !== null)
-    await readRecordChain(pages, firstLsn, ({ header }) => {
-      isGapFlushed = previousLsnOf(header) > replayEnd.lsn;
-      return false;
-    });
-  return { endLsn, isGapFlushed };
+  const chainEndLsn = Math.max((await endOfReplay(pages, replayEnd.lsn, pagesEndLsn)) ?? 0, replayEnd.lsn);
+  const endLsn = await endOfRecordsOnPage(pages, chainEndLsn as Lsn);
+  return endLsn > replayEnd.lsn ? { endLsn } : null;
+}
+
+/**
+ * Returns the end of the last complete record that begins after `gapLsn` on the same page, or `gapLsn` if there
+ * is none. No page header points to such a record, so every position is tried. The old records of a recycled
+ * segment are told apart by their links, which lead to positions before the gap.
+ */
+async function endOfRecordsOnPage(pages: RecoveryPages, gapLsn: Lsn): Promise<Lsn> {
+  const { pageBytes } = pages.form;
+  const pageLsn = gapLsn - (gapLsn % pageBytes);
+  const page = await pages.at(pageLsn);
+  if (page === null) return gapLsn;
+  let endLsn = gapLsn;
+  for (let at = aligned(gapLsn - pageLsn); at + RECORD_HEADER_BYTES <= pageBytes; at = aligned(at + 1)) {
+    const previousLsn = previousLsnOf(Buffer.from(page.buffer, page.byteOffset + at, RECORD_HEADER_BYTES));
+    if (previousLsn >= endLsn && previousLsn < pageLsn + at)
+      endLsn = (await readRecordChain(pages, pageLsn + at)) ?? endLsn;
+  }
+  return endLsn;
 }

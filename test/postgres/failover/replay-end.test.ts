@@ -61,6 +61,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
         ["ends inside a record", small - 3_001, ENDS],
         ["a sector is lost", small - 50_000, LOSES_A_SECTOR],
         ["a bit is flipped", last - 20_001, FLIPS_A_BIT],
+        ["a bit is flipped just before the last record", last - 100, FLIPS_A_BIT],
         ["ends with a switch", switched, ENDS],
         ["a record lacks its second segment", long - (long % SEGMENT), ENDS],
         ["old pages follow a page", small - (small % PAGE), HAS_OLD_PAGES],
@@ -97,10 +98,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
         const end = { timeline, lsn: fromStart ?? LSN_ZERO };
         const beyond = await findWalBeyondGap(join(copy, "pg_wal"), end, walSizesOf(control.value));
         const hasRecordsBeyond = damage === FLIPS_A_BIT || lsn < long - SEGMENT;
-        expect([title, beyond]).toEqual([
-          title,
-          hasRecordsBeyond ? { endLsn: last, isGapFlushed: damage !== FLIPS_A_BIT } : null,
-        ]);
+        expect([title, beyond]).toEqual([title, hasRecordsBeyond ? { endLsn: last } : null]);
 
         server.runAsOwner(["rm", "-f", join(copy, "postmaster.pid")]);
         server.runAsOwner(["touch", join(copy, "recovery.signal")]);

@@ -280,7 +280,7 @@ export class ModelSupervisorPort implements SupervisorPort {
       isRemembered && beyondGap.timeline === this.#host.postgres.timeline ? beyondGap.end : 0,
       wal.length,
     );
-    return end > readable ? { walBeyondGap: { endLsn: end as Lsn, isGapFlushed: true } } : {};
+    return end > readable ? { walBeyondGap: { endLsn: end as Lsn } } : {};
   }
 
   /** As `supervisor/replication/standby-files.ts` and `supervisor/failover/vanished-wal.ts` read the files. */

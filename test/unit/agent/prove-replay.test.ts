@@ -53,15 +53,14 @@ describe("the proof", () => {
     expect(await prove(lagging(PAGE), {}, endsAt(200), {})).toEqual(lagging(200));
   });
 
-  test("counts the records beyond a gap as received, unless a power cut explains the gap", async () => {
-    const beyond = (isGapFlushed: boolean) => ({ walBeyondGap: { endLsn: lsn(9_000_001), isGapFlushed } });
-    expect(await proveReplay(lagging(100), false, answering(beyond(false)))).toEqual(lagging(100));
-    expect(await proveReplay(lagging(100), false, answering(beyond(true), endsAt(100), DAMAGE))).toEqual({
+  test("counts the records beyond a gap as received", async () => {
+    const beyond = { walBeyondGap: { endLsn: lsn(9_000_001) } };
+    expect(await proveReplay(lagging(100), false, answering(beyond, endsAt(100), DAMAGE))).toEqual({
       ...lagging(9_000_001),
       damagedAtLsn: lsn(100),
     });
     const refetching = lagging(5_000_000);
-    expect(await proveReplay(refetching, false, answering(beyond(true)))).toEqual({
+    expect(await proveReplay(refetching, false, answering(beyond))).toEqual({
       ...lagging(9_000_001),
       isReplayUnproven: true,
     });

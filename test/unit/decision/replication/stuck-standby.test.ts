@@ -262,6 +262,16 @@ describe("a failover with such a standby", () => {
     expect(afterWait({ m1, m2: standby(DAMAGED), m3 })).toMatchObject({ kind: "chosen", memberId: id("m1") });
   });
 
+  test("does not wait for a gap in the old primary's own tail, if the standbys prove a choice", () => {
+    const [m1, m2, m3] = [
+      standby({ ...DAMAGED, damagedAtLsn: lsn(175) }),
+      pledgedStandby(170),
+      pledgedStandby(160),
+    ];
+    expect(succession({ m1, m2, m3 })).toMatchObject({ kind: "chosen", memberId: id("m2") });
+    expect(succession({ m1, m2 })).toMatchObject({ kind: "damaged", byId: id("m1") });
+  });
+
   test("counts the old primary after such a wait under a lease, where only it shows that nothing is lost", () => {
     const leased = reign({
       fence: { ...fence, reason: "switchover", preferredId: id("m2") },
