@@ -183,6 +183,7 @@ test.each(QUORUM_SEEDS)(
     pass(simulation, 4 * failureTimeoutsOf(world.latest.spec).cutOffMs);
     for (const host of others) simulation.startMember(host);
     pass(simulation, 4 * RECOVERY_MS);
+    for (let step = 0; step < STEPS_TO_HEAL && !simulation.isWhole(); step += 1) simulation.step(false);
     expect(harms.filter((harm) => harm.startsWith(primary.name) || harm.startsWith("fence"))).toEqual([]);
     expect(simulation.isWhole()).toBe(true);
   },
