@@ -434,8 +434,10 @@ export interface AccessStatus {
   readonly revision: number | null;
   /** The revision of the rules that the member last tried to apply. Older supervisors omit it. */
   readonly askedRevision?: number | null;
-  /** Why the configured rules are not in effect. */
+  /** Why the configured rules are not known to be in effect. */
   readonly problem: string | null;
+  /** True if PostgreSQL has only the rules before one that it rejects, and so refuses some applications. */
+  readonly isPartial?: boolean;
 }
 
 /**

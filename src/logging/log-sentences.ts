@@ -58,6 +58,7 @@ const SENTENCES = Object.entries({
   "supervisor.lost": "The connection to the supervisor, which starts and stops PostgreSQL, was lost.",
   "supervisor.(not-replaced|goes-on)": "The supervisor could not be replaced. The old one keeps running.",
   "supervisor.member.(hung|.*started)": "guacamole hangs or has exited. The supervisor tries to restart it.",
+  "rules.not-installed": "New pg_hba.conf rules could not be checked or written. That is tried again.",
   "directory-covered": "Another file system was mounted over {directory}.",
   "connections.ended": "{ended} connections to guacamole's ports were closed, because there were too many.",
   "disk.low": "The disk of {path} is running out of space.",

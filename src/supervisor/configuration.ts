@@ -212,11 +212,16 @@ export class Configuration {
     this.#fallback = null;
     if (this.#storedSettings === null) return;
     const { access: _, parameters = {}, ...settings } = withoutWalSources(this.#storedSettings.settings);
+    const { inForce } = this.#options.access;
     const nonSecretParameters = Object.entries(parameters).filter(
       ([name]) => !defaultHidingRule({ fromFiles })(name),
     );
     this.#storeAndApply(
-      { ...settings, parameters: { ...Object.fromEntries(nonSecretParameters), archive_mode: "off" } },
+      {
+        ...settings,
+        ...(inForce !== null && { access: inForce }),
+        parameters: { ...Object.fromEntries(nonSecretParameters), archive_mode: "off" },
+      },
       this.#storedSettings.epoch,
     );
   }
@@ -333,18 +338,12 @@ export class Configuration {
     // PostgreSQL refuses a key file that others may read, and volumes are mounted with such modes.
     for (const file of this.#tls.secretFiles) clearForbiddenModeBits(file, 0o077);
     this.#updateUpstreamKeys(settings);
-    const { superuserSystemUsers, access } = this.#options;
     // The user's own CAs may be trusted only while no rule admits a member by its certificate alone. So that
     // trust is removed before the rules are written, and added only after. With passwords `pg_ident.conf`
     // lists no members, so the old rule admits nobody if PostgreSQL fails to load the new rules.
     const asksPassword = settings.asksPassword === true;
-    const memberIds = asksPassword ? [] : settings.memberIds;
     if (!asksPassword) this.#tls.applyCustomTls(false);
-    this.#writeManagedFile(this.#paths.hbaFile, this.#renderHba());
-    this.#writeManagedFile(
-      this.#paths.identFile,
-      renderIdent(superuserSystemUsers, memberIds, access.inForce),
-    );
+    this.#writeAccessFiles(settings);
     if (asksPassword) this.#tls.applyCustomTls(true);
     const configPaths = this.#configPaths();
     // The configuration includes these files, and every PostgreSQL process would log a missing one at each
@@ -363,6 +362,29 @@ export class Configuration {
     if (overriddenNames.length === 0) return;
     this.#options.log.warn("supervisor.alter-system.undone", { names: overriddenNames.join(", ") });
     this.#options.onDrift({ place: "alter-system", names: overriddenNames, isLeft: false });
+  }
+
+  /**
+   * Rewrites `pg_hba.conf` and `pg_ident.conf` and reloads them, after the rules in force have changed. It does
+   * not touch the data directory, which a job may be replacing.
+   */
+  installAccessRules(): void {
+    const settings = this.settingsForFiles;
+    // Files that are not completely written have no hash, so the member sends its settings again.
+    if (settings === null || !this.#isWritten) return;
+    this.#isWritten = false;
+    this.#writeAccessFiles(settings);
+    this.#isWritten = true;
+    this.#options.reload();
+  }
+
+  #writeAccessFiles({ asksPassword, memberIds }: ManagedSettings): void {
+    const { superuserSystemUsers, access } = this.#options;
+    this.#writeManagedFile(this.#paths.hbaFile, this.#renderHba());
+    this.#writeManagedFile(
+      this.#paths.identFile,
+      renderIdent(superuserSystemUsers, asksPassword === true ? [] : memberIds, access.inForce),
+    );
   }
 
   /**
@@ -469,7 +491,7 @@ export class Configuration {
    */
   get hash(): string | null {
     const settings = this.effective;
-    const isUpToDate = this.#isWritten && !this.#options.access.needsResend && !this.#files.areEdited;
+    const isUpToDate = this.#isWritten && !this.#files.areEdited;
     if (settings === null || !isUpToDate) return null;
     // The modes of the keys also matter while the server runs, because its WAL receiver reads the key at each
     // connection.

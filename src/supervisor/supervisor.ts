@@ -158,7 +158,14 @@ export class Supervisor {
     this.#installation = installation;
     const fencing = new FencingStore(paths.promisesFile);
     this.#fencing = fencing;
-    this.#access = new AccessRules({ paths, installation, superuserSystemUsers, log });
+    this.#access = new AccessRules({
+      paths,
+      installation,
+      superuserSystemUsers,
+      install: () => this.#configuration.installAccessRules(),
+      clock,
+      log,
+    });
     this.#breakGlass = new BreakGlassEnforcer({
       file: paths.breakGlassFile,
       binDirectory: () => installation.binDirectory,
@@ -268,6 +275,7 @@ export class Supervisor {
     this.#postmaster.adopt();
     this.#promotionRecord = new PromotionRecord(paths.promotionFile, this.#postmaster.running, log);
     if (this.#configuration.effective !== null) {
+      this.#access.resume(this.#configuration.effective.access ?? null);
       this.#configuration.apply();
       this.#postmaster.reload();
     }
@@ -341,6 +349,7 @@ export class Supervisor {
 
   /** Cancels the work that can be cancelled, and waits for the rest. PostgreSQL keeps running. */
   async close(): Promise<void> {
+    this.#access.close();
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
     this.#task.stopAll();

@@ -8,12 +8,15 @@ import { DESCRIBE_HOST } from "../../cluster/adopt/calls.ts";
 import type { AdoptionChoices, AdoptionHost, AdoptionInput, HostFacts } from "../../cluster/adopt/host.ts";
 import { type AdoptionPlan, planAdoption } from "../../cluster/adopt/plan.ts";
 import { dataRequirementsOf } from "../../cluster/adopt/prerequisites.ts";
+import { describeFault } from "../../cluster/hba/access-test-result.ts";
+import { accessForMembers } from "../../cluster/hba/hba-own.ts";
 import type { Member } from "../../cluster/member.ts";
 import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
 import { testResultOf } from "../../cluster/parameters/server-settings.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
+import { linesToTest, testOnMember } from "../hba/validate-rules.ts";
 import { changeSpec, changeToSpec } from "../http/change-spec.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, conflict } from "../http/problem.ts";
@@ -69,7 +72,7 @@ export async function collectHostFacts(
 }
 
 /**
- * Collects the hosts' facts, computes the plan, and tests its parameters on the hosts.
+ * Collects the hosts' facts, computes the plan, and tests its parameters and rules on the hosts.
  * @throws {ApiProblem} as `collectHostFacts` does.
  */
 export async function collectFactsAndPlan(
@@ -79,8 +82,42 @@ export async function collectFactsAndPlan(
 ): Promise<PlannedAdoption> {
   const { adoption, unansweredObstacles } = await collectHostFacts(ports, member, choices);
   const plan = planAdoption(adoption, { obstacles: unansweredObstacles });
-  const parameterObstacles = await testParametersOnHosts(ports, adoption, plan.spec(adoption.state.spec));
-  return { adoption, plan: { ...plan, obstacles: [...plan.obstacles, ...parameterObstacles] } };
+  const spec = plan.spec(adoption.state.spec);
+  const testObstacles = await Promise.all([
+    testParametersOnHosts(ports, adoption, spec),
+    testRulesOnHosts(ports, adoption, spec),
+  ]);
+  return { adoption, plan: { ...plan, obstacles: [...plan.obstacles, ...testObstacles.flat()] } };
+}
+
+/**
+ * Tests the planned `pg_hba.conf` rules on each host, and returns the obstacles. With a rejected rule, a server
+ * would refuse applications after its restart.
+ */
+async function testRulesOnHosts(
+  ports: ApiPorts,
+  { state, primary, others, server }: AdoptionInput,
+  spec: ClusterSpec,
+): Promise<readonly string[]> {
+  const access = accessForMembers({ ...state, spec });
+  if (access === undefined) return [];
+  const hosts = [primary, ...others].filter(({ facts }) => facts.equipment.whyNoPrograms === null);
+  const obstaclesByHost = hosts.map(async ({ member }) => {
+    const result = await testOnMember(ports, readSnapshot(ports), member, linesToTest(access));
+    if (result.kind === "untried")
+      return member.id === primary.member.id
+        ? [
+            `The pg_hba.conf rules could not be tested with PostgreSQL on ${member.name}: ${result.why}. Try again.`,
+          ]
+        : [];
+    // A host without data tests with its default major version, which may not be the one that it will run.
+    const isSameMajor = Number.parseInt(result.version, 10) === Number.parseInt(server.version, 10);
+    if (result.kind === "good" || !isSameMajor) return [];
+    return [
+      `PostgreSQL on ${member.name} rejects the pg_hba.conf rules: ${result.faults.map(describeFault).join("; ")}. Give that host what they need, or change them.`,
+    ];
+  });
+  return (await Promise.all(obstaclesByHost)).flat();
 }
 
 /**

@@ -13,6 +13,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { type Caller, includesScope } from "../http/access.ts";
 import { poolerRuleWarnings } from "../pooler/describe-pooler-rules.ts";
+import type { Warning } from "../status/warning.ts";
 import type { HbaDocument } from "./access-documents.ts";
 
 /**
@@ -67,6 +68,18 @@ function passwordlessRuleWarnings({ spec, powerfulRoles = null }: ClusterState):
         ? `superusers and similar roles (${roleList}) need their PostgreSQL password here, because the rule was set without the scope 'admin'. To change that, remove the rule and add it again with that scope`
         : `superusers or similar roles (${roleList}) can log in here without their PostgreSQL password`,
     };
+  });
+}
+
+/** Warns of each running server that has other rules than the cluster's, or may have, and says why. */
+export function describeRulesNotInForce(snapshot: ClusterSnapshot): Warning[] {
+  return snapshot.state.members.flatMap((member) => {
+    const kind = statusOf(snapshot, member.id)?.postgres.kind;
+    if (kind !== "primary" && kind !== "standby") return [];
+    const { state, problem } = describeStateOnMember(snapshot, member);
+    if (state === "unknown" || problem === null) return [];
+    const hint = "'guacamole hba show' lists the rules, and their state on each member.";
+    return [{ code: "rules-not-in-force", member: member.name, text: `${member.name}: ${problem}.`, hint }];
   });
 }
 

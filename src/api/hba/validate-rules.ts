@@ -71,11 +71,7 @@ export async function validateRules(
   access: AccessSpec,
 ): Promise<HbaDocument["tried"]> {
   const { state } = snapshot;
-  const lines: AccessLines = {
-    revision: access.revision,
-    hba: access.hba.map(renderRuleLine),
-    identMaps: (access.identMaps ?? []).map(renderIdentLine),
-  };
+  const lines = linesToTest(access);
   const dataMembers = state.members.filter(({ kind, isLeaving }) => kind === "data" && isLeaving !== true);
   const results = await Promise.all(
     dataMembers.map(async (member) => ({
@@ -109,7 +105,12 @@ export async function validateRules(
   });
 }
 
-async function testOnMember(
+/** Returns one line for each rule and map entry, whichever members and roles the rule is for. */
+export function linesToTest({ revision, hba, identMaps = [] }: AccessSpec): AccessLines {
+  return { revision, hba: hba.map(renderRuleLine), identMaps: identMaps.map(renderIdentLine) };
+}
+
+export async function testOnMember(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   member: Member,

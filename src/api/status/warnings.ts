@@ -20,6 +20,7 @@ import { describeStanzaProblems } from "../backup/describe-stanza.ts";
 import { describeMissingKey } from "../backup/describe-state-keys.ts";
 import { describePlacement } from "../failover/describe-placement.ts";
 import { describeVanishedWal } from "../failover/describe-vanished-wal.ts";
+import { describeRulesNotInForce } from "../hba/describe-hba.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeAuthorityChange } from "../identity/describe-authority.ts";
 import { describeDifferentTls } from "../identity/describe-own-tls.ts";
@@ -105,6 +106,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeBreakGlass(snapshot.state),
     ...describeStartProblems(snapshot),
     ...describeConfigProblems(snapshot),
+    ...describeRulesNotInForce(snapshot),
     ...describeDebianPurgeRisk(snapshot),
     ...describeFailingClones(snapshot),
     ...describeMissedWindow(snapshot, now),

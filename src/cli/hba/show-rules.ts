@@ -3,6 +3,7 @@
  * them.
  */
 import type { HbaDocument } from "../../api/hba/access-documents.ts";
+import type { SpecChangeDocument } from "../../api/spec/spec-documents.ts";
 import { printResult, type WaitOptions } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -29,9 +30,27 @@ export async function awaitAndShowRules(
   { wait, dryRun, output }: ChangeOptions,
 ): Promise<void> {
   const isDryRun = dryRun === true;
-  const shown = wait && !isDryRun ? await awaitRulesApplied(ports, client, hba) : hba;
+  const shown = wait && !isDryRun ? { ...(await awaitRulesApplied(ports, client)), tried: hba.tried } : hba;
   if (isDryRun) ports.terminal.err("PostgreSQL accepts these rules. Nothing was changed.\n");
   printResult(ports, output, shown, renderHba);
+}
+
+/**
+ * Waits until the running servers have applied the rules, if a change of the spec has changed them. A server
+ * that does not run admits nobody, and gets the rules before it starts.
+ * @throws {CliError} as `awaitRulesApplied` does.
+ */
+export async function awaitChangedRules(
+  ports: CliPorts,
+  client: Client,
+  changes: readonly SpecChangeDocument[],
+): Promise<void> {
+  if (!changes.some(({ path }) => /^access(\.|$)/.test(path))) return;
+  const { members } = await client.get("/v1/cluster");
+  const runningNames = members.filter(({ position }) => position !== null).map(({ name }) => name);
+  const hba = await awaitRulesApplied(ports, client, (name) => runningNames.includes(name));
+  for (const { name, problem } of hba.members.filter(({ state }) => state === "unknown"))
+    ports.terminal.err(`It is not known which rules ${name} has: ${withoutControls(problem ?? "")}.\n`);
 }
 
 /**
@@ -42,18 +61,18 @@ export async function awaitAndShowRules(
 async function awaitRulesApplied(
   ports: CliPorts,
   client: Client,
-  committed: HbaDocument,
+  isAwaited = (_name: string) => true,
 ): Promise<HbaDocument> {
   const membersInState = ({ members }: HbaDocument, wantedState: "refused" | "pending") =>
-    members.filter(({ state }) => state === wantedState);
+    members.filter(({ name, state }) => state === wantedState && isAwaited(name));
   const isFinal = (hba: HbaDocument) =>
     membersInState(hba, "refused").length > 0 || membersInState(hba, "pending").length === 0;
   const hba = await waitUntil(ports, RULES_APPLIED_WAIT_MS_MAX, () => client.get("/v1/access/hba"), isFinal);
   const [refused] = membersInState(hba, "refused");
   if (refused !== undefined)
-    throw new CliError(EXIT.failed, `${refused.name} keeps the old rules: ${refused.problem}`);
+    throw new CliError(EXIT.failed, `The rules are committed, but on ${refused.name} ${refused.problem}`);
   const pending = membersInState(hba, "pending").map(({ name }) => name);
-  if (pending.length === 0) return { ...hba, tried: committed.tried };
+  if (pending.length === 0) return hba;
   throw new CliError(
     EXIT.unknown,
     `The rules are committed, but not applied yet on ${pending.join(", ")}.`,

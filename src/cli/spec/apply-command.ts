@@ -5,6 +5,7 @@ import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
 import { positiveInteger } from "../client/typed-values.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
+import { awaitChangedRules } from "../hba/show-rules.ts";
 import { awaitParametersInEffect, RESTART_OPTION, warnOfRestart } from "../parameters/config-commands.ts";
 import { warnOfDropsAndDisconnects } from "./edit-command.ts";
 import { readSpecFile } from "./read-spec.ts";
@@ -48,6 +49,7 @@ Examples:
       if (shouldRestart) await warnOfRestart(ports, options);
       const applied = await put(options.dryRun);
       printResult(ports, options.output, applied, renderApplied);
+      if (!isDryRun) await awaitChangedRules(ports, client, applied.changes);
       if (shouldRestart) {
         await awaitParametersInEffect(ports, client, options, null);
         // Declared extensions may have been waiting for the restart to load their libraries.

@@ -35,6 +35,7 @@ export function whyUnfitForSomeClients(
   const problem = problemsNotOnPrimary(view, status).find(({ kind }) => kind !== "version");
   return (
     whyUnfitForAllClients(view, status) ??
+    (status.access?.isPartial === true ? "has only a part of the pg_hba.conf rules" : null) ??
     (problem === undefined ? null : `cannot use the database ${problem.database} (${problem.why})`)
   );
 }

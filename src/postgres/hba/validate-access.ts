@@ -32,13 +32,19 @@ export interface AccessTestOptions {
   readonly ident: string;
 }
 
-const TEST_MS_MAX = 4_000;
+/** A test takes a tenth of a second, but much longer on a busy host. So only a lack of progress ends it. */
+const TEST_STILL_MS_MAX = 20_000;
+/** The deadline of a test that must not hold up its caller, such as a promotion. */
+export const HURRIED_TEST_MS_MAX = 4_000;
 const TEST_DIRECTORY_PREFIX = "access-trial-";
 /**
  * Tests the two files. Invalid rules never make the promise reject. If the test could not run, the result
  * says why.
  */
-export async function testAccessRules(options: AccessTestOptions): Promise<AccessTestResult> {
+export async function testAccessRules(
+  options: AccessTestOptions,
+  deadlineMs?: number,
+): Promise<AccessTestResult> {
   const { dataDirectory, workDirectory, caFile, certificateFile, keyFile, hba, ident, version } = options;
   const requiredFiles = [
     join(dataDirectory, "global/pg_control"),
@@ -60,8 +66,9 @@ export async function testAccessRules(options: AccessTestOptions): Promise<Acces
     binDirectory: options.binDirectory,
     dataDirectory: testDataDirectory,
     settings: settingsOf(options, directory),
-    deadlineMs: TEST_MS_MAX,
+    ...(deadlineMs === undefined ? { stillMs: TEST_STILL_MS_MAX } : { deadlineMs }),
   });
+  if (!run.ok && run.error.stderr.trim() === "") return { kind: "untried", why: run.error.message };
   // The server is expected to exit with an error, because it has no data, so only its log decides the result.
   return resultFromServerLog(run.ok ? run.value.stderr : run.error.stderr, {
     hba,
@@ -98,7 +105,7 @@ export async function testUserCertificates(
     writeFileSync(join(directory, name), text, { mode: 0o600 });
     return join(directory, name);
   };
-  const result = await testAccessRules({
+  const files = {
     ...options,
     ...(shown == null
       ? {}
@@ -112,7 +119,8 @@ export async function testUserCertificates(
       : { crlFile: writeTemporaryFile("client-crl-file", clients.revocationsPem) }),
     hba: "local all all reject\n",
     ident: "",
-  });
+  };
+  const result = await testAccessRules(files, HURRIED_TEST_MS_MAX);
   const failureOutput = result.kind === "untried" ? result.why.replaceAll(`${directory}/`, "") : "";
   return (
     /FATAL: +(.*"(?:certificate|key|client-ca|client-crl)-file".*|check of private key.*)/.exec(
@@ -144,6 +152,9 @@ function settingsOf(options: AccessTestOptions, directory: string): ScratchSetti
     max_connections: "4",
     max_wal_senders: "0",
     wal_level: "minimal",
+    // PostgreSQL needs both to be two segments or more, and a segment has up to 1 GB. The test writes no WAL.
+    min_wal_size: "2GB",
+    max_wal_size: "2GB",
     fsync: "off",
     log_line_prefix: "",
     log_min_messages: "log",

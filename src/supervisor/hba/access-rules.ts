@@ -1,24 +1,33 @@
 import { createHash } from "node:crypto";
+import type { Clock } from "../../base/clock.ts";
+import { isSameJson } from "../../base/json-hash.ts";
 import type { Log } from "../../base/log.ts";
-import { type AccessTestResult, describeFault } from "../../cluster/hba/access-test-result.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { AccessTestResult } from "../../cluster/hba/access-test-result.ts";
+import { chooseRules } from "../../cluster/hba/choose-rules.ts";
 import { SECRET_OPTIONS } from "../../cluster/hba/hba-rule.ts";
 import type { AccessLines } from "../../cluster/managed-settings.ts";
 import type { AccessStatus } from "../../cluster/observation.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
 import { renderHba, renderIdent } from "../../postgres/hba/render-hba.ts";
 import {
+  type AccessTestOptions,
+  HURRIED_TEST_MS_MAX,
   removeLeftoverTestDirectories,
   testAccessRules,
   testAccessRulesUnconfigured,
 } from "../../postgres/hba/validate-access.ts";
 import type { Installation } from "../../postgres/versions.ts";
-import { readJson } from "../json-file.ts";
+import { readJsonOrWarn } from "../json-file.ts";
 import type { StatePaths } from "../state-directory.ts";
 
 export interface AccessRulesOptions {
   readonly paths: StatePaths;
   readonly installation: Installation;
   readonly superuserSystemUsers: readonly string[];
+  /** Writes the rules in force into PostgreSQL's files and reloads them, after a test that was tried again. */
+  readonly install: () => void;
+  readonly clock: Clock;
   readonly log: Log;
 }
 
@@ -30,53 +39,47 @@ interface StoredAccess {
   readonly proven: readonly string[];
   /** The rules that PostgreSQL is given, or null for guacamole's default rules. */
   readonly inForce: AccessLines | null;
+  /** True if `inForce` is only the beginning of a list that PostgreSQL has rejected. */
+  readonly isPartial?: boolean;
   /** The revision of the rules that the member requested last, whether or not they were accepted. */
   readonly askedRevision: number | null;
-  /** The reason why the desired rules are not in effect, or null if they are. */
+  /** The reason why the desired rules are not known to be in effect, or null if they are. */
   readonly problem: string | null;
 }
 
 /** The maximum number of accepted lines that are remembered, and therefore not tested again. */
 const ACCEPTED_LINES_MAX = 5_000;
-/** An empty list of rules, with which no application can connect. */
-const NO_RULES: AccessLines = { revision: 0, hba: [], identMaps: [] };
+/** The pause before a test is tried again. It doubles each time, up to the maximum. */
+const RETRY_MS_MIN = 1_000;
+const RETRY_MS_MAX = 30_000;
 
 /**
- * Decides which `pg_hba.conf` rules for applications PostgreSQL gets. It gets the desired rules once this
- * host's PostgreSQL has accepted them in a test, and the previous rules until then, because PostgreSQL does
- * not start with a file that it cannot parse.
+ * Keeps the `pg_hba.conf` rules for applications that PostgreSQL gets. This host's PostgreSQL tests the desired
+ * rules first, because it does not start with a file that it cannot parse. `chooseRules` says what it gets if
+ * the test fails.
  */
 export class AccessRules {
   readonly #options: AccessRulesOptions;
   #stored: StoredAccess;
-  #needsResend = false;
+  /** The desired rules, or null for the default rules. */
+  #wanted: AccessLines | null = null;
+  /** Aborts the retries. Null unless the test of the desired rules is being tried again. */
+  #retries: AbortController | null = null;
   #testQueue: Promise<unknown> = Promise.resolve();
 
   constructor(options: AccessRulesOptions) {
     this.#options = options;
-    const stored = readJson(options.paths.accessFile);
-    const { version } = options.installation;
-    const initialState: StoredAccess = {
-      version,
+    const { paths, installation, log } = options;
+    const assumption = "the pg_hba.conf rules are taken from the stored settings";
+    // guacamole writes this file atomically, so its content is not validated.
+    this.#stored = readJsonOrWarn<StoredAccess>(paths.accessFile, log, assumption) ?? {
+      version: installation.version,
       proven: [],
       inForce: null,
       askedRevision: null,
       problem: null,
     };
-    // guacamole writes this file atomically, so its content is not validated.
-    this.#stored = (stored.ok ? (stored.value as StoredAccess | null) : null) ?? initialState;
-    if (!stored.ok) {
-      const taken = "applications are refused until the member sends the pg_hba.conf rules again";
-      options.log.warn("supervisor.file.damaged", { message: stored.error, taken });
-      this.#stored = { ...initialState, inForce: NO_RULES, problem: `${stored.error}: ${taken}` };
-      this.#needsResend = true;
-    }
-    removeLeftoverTestDirectories(options.paths.stateDirectory);
-  }
-
-  /** True if the stored rules were lost to a damaged file, so that the member must send the rules again. */
-  get needsResend(): boolean {
-    return this.#needsResend;
+    removeLeftoverTestDirectories(paths.stateDirectory);
   }
 
   get inForce(): AccessLines | null {
@@ -84,42 +87,51 @@ export class AccessRules {
   }
 
   get status(): AccessStatus {
-    const { inForce, askedRevision, problem } = this.#stored;
-    return { revision: inForce?.revision ?? null, askedRevision, problem };
+    const { inForce, isPartial, askedRevision, problem } = this.#stored;
+    return { revision: inForce?.revision ?? null, askedRevision, problem, ...(isPartial && { isPartial }) };
   }
 
   /**
-   * Switches to these rules if PostgreSQL accepts them. Otherwise the previous rules stay in effect, and
-   * `status` reports the problem.
+   * Continues with the rules of the settings that an earlier supervisor process has stored. Call this before
+   * the files are first written. It replaces default rules that were not asked for: `accessFile` may be lost, and
+   * releases before 0.7.0 fell back to them.
    */
-  async applyIfAccepted(wanted: AccessLines | null): Promise<void> {
+  resume(configured: AccessLines | null): void {
     const { inForce, problem } = this.#stored;
-    if (problem === null && JSON.stringify(inForce) === JSON.stringify(wanted)) return;
-    const isKnownValid = wanted === null || this.#wereAllLinesAccepted(wanted);
-    const why = isKnownValid ? null : whyNotApplied(await this.test(wanted), inForce);
-    const askedRevision = wanted?.revision ?? null;
-    this.#store({
-      ...this.#stored,
-      askedRevision,
-      problem: why,
-      ...(why === null ? { inForce: wanted } : {}),
-    });
-    this.#needsResend = false;
+    const wanted = problem === null ? (inForce ?? configured) : (configured ?? inForce);
+    this.#wanted = wanted;
+    if (wanted === null || (inForce !== null && problem === null)) return;
+    if (inForce === null) {
+      const chosen = chooseRules(wanted, { kind: "untried", why: "the supervisor has just started" }, null);
+      // This is not stored, so that a full disk cannot keep the supervisor from starting.
+      this.#stored = { ...this.#stored, ...chosen, askedRevision: wanted.revision };
+    }
+    this.#startRetries(wanted);
+  }
+
+  /** Switches to these rules if PostgreSQL accepts them. Otherwise `status` reports the problem. */
+  async applyIfAccepted(wanted: AccessLines | null): Promise<void> {
+    const isSettled = this.#stored.problem === null && isSameJson(this.#stored.inForce, wanted);
+    if (isSameJson(this.#wanted, wanted) && (isSettled || this.#retries !== null)) return;
+    this.#stopRetries();
+    this.#wanted = wanted;
+    if (wanted === null)
+      this.#store({ ...this.#stored, inForce: null, isPartial: false, askedRevision: null, problem: null });
+    else await this.#testAndChoose(wanted, HURRIED_TEST_MS_MAX);
   }
 
   /**
-   * Tests the rules in effect again unless this PostgreSQL version has accepted them, and falls back to the
-   * default rules if it rejects them. Call this before PostgreSQL starts, because its version may have
-   * changed.
+   * Tests the desired rules unless this PostgreSQL version has accepted them. Call this before PostgreSQL
+   * starts, because its version may have changed, or an earlier test may have lacked the data.
    */
   async recheck(): Promise<void> {
-    const { inForce } = this.#stored;
-    if (inForce === null || this.#wereAllLinesAccepted(inForce)) return;
-    const result = await this.test(inForce);
-    // If the test cannot run, the rules stay. They were accepted earlier, so they are most likely still
-    // valid.
-    if (result.kind === "bad")
-      this.#store({ ...this.#stored, inForce: null, problem: whyNotApplied(result, null) });
+    if (this.#wanted !== null) await this.#testAndChoose(this.#wanted);
+  }
+
+  /** Ends the retries, and discards the result of a test that is still running. */
+  close(): void {
+    this.#stopRetries();
+    this.#wanted = null;
   }
 
   /**
@@ -128,21 +140,76 @@ export class AccessRules {
    */
   eraseSecrets(): void {
     const { inForce } = this.#stored;
-    const erased = inForce && { ...inForce, hba: inForce.hba.map(withoutSecretOptions) };
-    this.#store({ ...this.#stored, proven: [], inForce: erased });
+    this.#stopRetries();
+    this.#wanted = inForce && { ...inForce, hba: inForce.hba.map(withoutSecretOptions) };
+    this.#store({ ...this.#stored, proven: [], inForce: this.#wanted, problem: null });
   }
 
-  /** Lets PostgreSQL test the rules, without applying them. Tests run one at a time. */
-  test(lines: AccessLines, isUnconfigured = false): Promise<AccessTestResult> {
-    const result = this.#testQueue.then(() => this.#runTest(lines, isUnconfigured));
+  /** Lets PostgreSQL test the rules, without applying them. These tests run one at a time. */
+  test(lines: AccessLines, isUnconfigured: boolean): Promise<AccessTestResult> {
+    const test = isUnconfigured ? testAccessRulesUnconfigured : testAccessRules;
+    const result = this.#testQueue.then(() => this.#runTest(test, lines));
     this.#testQueue = result.catch(() => undefined);
     return result;
   }
 
-  async #runTest(lines: AccessLines, isUnconfigured: boolean): Promise<AccessTestResult> {
+  async #testAndChoose(wanted: AccessLines, deadlineMs?: number): Promise<void> {
+    const result = await this.#verdictOn(wanted, deadlineMs);
+    const { inForce, isPartial = false, problem } = this.#stored;
+    const isSame = isSameJson(inForce, wanted);
+    // Rules that an earlier version has accepted are most likely still valid.
+    if (result.kind === "untried" && isSame && problem === null) return;
+    const mayStay =
+      inForce !== null &&
+      !isSame &&
+      (result.kind !== "bad" || (await this.#verdictOn(inForce, deadlineMs)).kind !== "bad");
+    if (wanted !== this.#wanted) return;
+    const chosen = chooseRules(wanted, result, mayStay ? { inForce, isPartial } : null);
+    this.#store({ ...this.#stored, ...chosen, askedRevision: wanted.revision });
+    if (result.kind === "untried") this.#startRetries(wanted);
+    else this.#stopRetries();
+  }
+
+  #startRetries(wanted: AccessLines): void {
+    if (this.#retries !== null) return;
+    this.#retries = new AbortController();
+    void this.#retry(wanted, this.#retries.signal);
+  }
+
+  #stopRetries(): void {
+    this.#retries?.abort();
+    this.#retries = null;
+  }
+
+  async #retry(wanted: AccessLines, signal: AbortSignal): Promise<void> {
+    const { clock, install, log } = this.#options;
+    for (let pauseMs = RETRY_MS_MIN; !signal.aborted; pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)) {
+      try {
+        await clock.sleep(pauseMs, signal);
+        const before = this.#stored.inForce;
+        // The choice takes effect even if it could not be stored.
+        await this.#testAndChoose(wanted).finally(() => {
+          if (!isSameJson(before, this.#stored.inForce)) install();
+        });
+      } catch (error) {
+        if (error !== signal.reason) log.warn("supervisor.rules.not-installed", { why: messageOf(error) });
+      }
+    }
+  }
+
+  /** Returns PostgreSQL's verdict on the rules. It needs no test if it has accepted each line before. */
+  async #verdictOn(lines: AccessLines, deadlineMs: number | undefined): Promise<AccessTestResult> {
+    if (this.#wereAllLinesAccepted(lines)) return { kind: "good", version: this.#stored.version };
+    return this.#runTest((options) => testAccessRules(options, deadlineMs), lines);
+  }
+
+  async #runTest(
+    test: (options: AccessTestOptions) => Promise<AccessTestResult>,
+    lines: AccessLines,
+  ): Promise<AccessTestResult> {
     const { paths, installation, superuserSystemUsers } = this.#options;
     const { version, binDirectory } = installation;
-    const result = await (isUnconfigured ? testAccessRulesUnconfigured : testAccessRules)({
+    const result = await test({
       ...paths,
       binDirectory,
       version,
@@ -174,17 +241,6 @@ export class AccessRules {
     this.#stored = stored;
     writeDurably(this.#options.paths.accessFile, `${JSON.stringify(stored)}\n`);
   }
-}
-
-/** @param inForce the rules that PostgreSQL gets instead, or null for the default rules. */
-function whyNotApplied(result: AccessTestResult, inForce: AccessLines | null): string | null {
-  if (result.kind === "good") return null;
-  const consequence = inForce === null ? "the default rules are in effect" : "the old ones stay in effect";
-  if (result.kind === "untried")
-    return `the new pg_hba.conf rules could not be checked on this host, so ${consequence}: ${result.why}`;
-  const [first] = result.faults;
-  const faultText = first === undefined ? "" : `: ${describeFault(first)}`;
-  return `PostgreSQL ${result.version} rejects the new pg_hba.conf rules, so ${consequence}${faultText}`;
 }
 
 function hashesOf({ hba, identMaps }: AccessLines): readonly string[] {
