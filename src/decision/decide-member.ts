@@ -75,6 +75,7 @@ import { missingWalOf } from "./replication/missing-wal.ts";
 import {
   mayRefetchDamage,
   mustReplayPossiblyZeroedWal,
+  whyDivergedBeyondGap,
   whyNeverConsistent,
 } from "./replication/stuck-standby.ts";
 import { decideFinishedReclone, decideStandbyLeaderReclone } from "./site/decide-major-reclone.ts";
@@ -393,6 +394,9 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
     // present epoch's (see `disconnectFromFormerPrimary`).
     if (walEpoch !== reign.epoch && pledgedEpoch < walEpoch)
       return act("pledging", { kind: "pledge", epoch: walEpoch });
+    const divergence = whyDivergedBeyondGap(view, reign, recovery.consistentAt);
+    if (divergence !== null)
+      return isWaitingForWal === true ? decideDamagedWal(view, reign, divergence) : keepWaiting;
     if (mayRefetchDamage(view, reign, recovery.consistentAt.lsn)) {
       const damage = isWaitingForWal === true ? whyNeverConsistent(view, recovery) : null;
       return damage === null ? keepWaiting : decideDamagedWal(view, reign, damage);

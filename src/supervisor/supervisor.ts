@@ -519,8 +519,10 @@ export class Supervisor {
     // pledge usually does that, but a former primary did not pledge while it ran as a standby.
     if (receivesWal(request.settings) && request.epoch > this.#fencing.current.walEpoch) {
       await this.#spareWal.putAside();
-      if (request.fork !== undefined && this.#isDisconnectedStandby)
+      if (request.fork !== undefined && this.#isDisconnectedStandby) {
+        await this.#standbyFiles.refuseDivergedBeyondGap(request.fork);
         await this.#standbyFiles.endTornRecord(request.fork);
+      }
     }
     if (this.#restarter.isUnderWay) throw unavailable("PostgreSQL is being restarted in place right now");
     const { running } = this.#postmaster;

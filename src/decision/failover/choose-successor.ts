@@ -167,10 +167,11 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
     // While a standby replays, the failed primary may start again and pledge. Its unacknowledged tail would
     // make it the successor, with the fault for which it is being replaced. A gap that a power cut has left in
     // that tail would hold the failover. So the old primary is left out for as long as the standbys' pledges
-    // prove a choice without a loss.
+    // prove a choice.
     const standbyIds = participantIds.filter((id) => id !== reign.primaryId);
     const choice = chooseByPledges(view, reign, standbyIds);
-    if (choice.kind === "replaying" || (choice.kind === "chosen" && choice.loss === null)) return choice;
+    if (choice.kind === "replaying" || (choice.kind === "chosen" && choice.loss !== ACCEPTED_LOSS))
+      return choice;
   }
   return chooseByPledges(view, reign, participantIds);
 }

@@ -2,7 +2,7 @@
  * Decides what a standby does about an obstacle to its WAL replay (`cluster/replication/replay-obstacle.ts`):
  * restart, wait, or get a new clone. A standby whose WAL receiver cannot start may be restarted too.
  */
-import { formatLsn, type Lsn, mayBeInsideRecord } from "../../base/lsn.ts";
+import { formatLsn, type Lsn, mayBeInsideRecord, type Position } from "../../base/lsn.ts";
 import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { Member } from "../../cluster/member.ts";
 import type {
@@ -94,21 +94,31 @@ export function whyDamageNeedsClone(
   reign: EpochState,
   postgres: StandbyStatus,
 ): string | null {
-  const { state, obstacle, promises, reignKnownMs, confirmedWal } = view;
-  // With its gap filled, a standby that has old WAL beyond the switch point would replay that WAL, and could
-  // then neither follow nor be seen to have diverged.
-  const damageLsn = postgres.damagedAtLsn ?? postgres.replayedLsn;
-  const switchLsn = switchPointOf(reign, postgres.timeline)?.lsn ?? 0;
-  const hasDivergedBeyondGap =
-    confirmedWal?.timeline === postgres.timeline && damageLsn < switchLsn && switchLsn < confirmedWal.lsn;
-  if (hasDivergedBeyondGap && state.following == null)
-    return `${CLONE_REASONS.walDamaged} ${formatLsn(damageLsn)}`;
+  const { state, obstacle, promises, reignKnownMs } = view;
+  const damagedAt = { timeline: postgres.timeline, lsn: postgres.damagedAtLsn ?? postgres.replayedLsn };
+  const divergence = whyDivergedBeyondGap(view, reign, damagedAt);
+  if (divergence !== null) return divergence;
   if (obstacle?.kind !== "damaged-wal" || promises.walEpoch !== reign.epoch) return null;
   // A member of a standby cluster is not cloned, because the source may have the same damage, and the
   // member's data would be the only copy left.
   if (state.following != null || isPastTimelineSwitch(reign, postgres, obstacle.atLsn)) return null;
   if (Math.min(obstacle.forMs, reignKnownMs) < ARCHIVE_REPAIR_WAIT_MS) return null;
   return `${CLONE_REASONS.walDamaged} ${formatLsn(obstacle.atLsn)}`;
+}
+
+/**
+ * Returns the reason for a clone of a standby whose replay stops at `damagedAt`, before the switch point, and that
+ * has old WAL beyond the switch point. With its gap filled it would replay that WAL, and could then neither follow
+ * nor be seen to have diverged. Null for every other standby.
+ */
+export function whyDivergedBeyondGap(
+  { state, confirmedWal }: MemberView,
+  reign: EpochState,
+  { timeline, lsn }: Position,
+): string | null {
+  const switchLsn = switchPointOf(reign, timeline)?.lsn ?? 0;
+  const hasDiverged = confirmedWal?.timeline === timeline && lsn < switchLsn && switchLsn < confirmedWal.lsn;
+  return hasDiverged && state.following == null ? `${CLONE_REASONS.walDamaged} ${formatLsn(lsn)}` : null;
 }
 
 /**

@@ -12,12 +12,14 @@ import { aligned } from "./wal-records.ts";
 import { hasPageAt, openIfExists, segmentName, type WalSizes } from "./wal-segments.ts";
 
 const XLP_FIRST_IS_CONTRECORD = 0x0001;
+/** The index of `xlp_rem_len` among the 32-bit words of a page. */
+const REMAINING_BYTES_WORD = 4;
 const SHORT_HEADER_BYTES = 24;
 const LONG_HEADER_BYTES = 40;
 
 /**
  * Returns the end LSN of the last complete record at or before `upTo`, which must be the end of a page. The
- * pages are read backwards, so the time depends only on the length of the incomplete record.
+ * pages are read backwards, and segments that the incomplete record fills are skipped.
  *
  * @returns null if the files do not show that LSN, as after a WAL switch.
  */
@@ -37,12 +39,26 @@ export function endOfCompleteRecords(walDirectory: string, upTo: Position, sizes
         readSync(file, new Uint8Array(page), 0, sizes.pageBytes, pageLsn - startLsn);
         const end = lastRecordEndIn(page, pageLsn === startLsn ? LONG_HEADER_BYTES : SHORT_HEADER_BYTES);
         if (end !== "none") return end === null ? null : ((pageLsn + end) as Lsn);
+        const isLastPage = pageLsn + sizes.pageBytes === startLsn + sizes.segmentBytes;
+        if (isLastPage && isSegmentInsideRecord(file, page, sizes)) pageLsn = startLsn;
       }
     } finally {
       closeSync(file);
     }
   }
   return null;
+}
+
+/** Checks whether the record that spans the segment's last page also spans all pages before it. */
+function isSegmentInsideRecord(file: number, lastPage: ArrayBuffer, sizes: WalSizes): boolean {
+  const firstHeader = new Uint32Array(SHORT_HEADER_BYTES / 4);
+  readSync(file, firstHeader, 0, SHORT_HEADER_BYTES, 0);
+  const pagesBefore = sizes.segmentBytes / sizes.pageBytes - 1;
+  const bytesBefore =
+    pagesBefore * (sizes.pageBytes - SHORT_HEADER_BYTES) - (LONG_HEADER_BYTES - SHORT_HEADER_BYTES);
+  return (
+    firstHeader[REMAINING_BYTES_WORD] === (new Uint32Array(lastPage)[REMAINING_BYTES_WORD] ?? 0) + bytesBefore
+  );
 }
 
 /**
@@ -53,7 +69,7 @@ function lastRecordEndIn(page: ArrayBuffer, headerBytes: number): number | "none
   // Typed arrays have the byte order of the machine, as the WAL has.
   const words = new Uint32Array(page);
   const isContinued = ((new Uint16Array(page)[1] ?? 0) & XLP_FIRST_IS_CONTRECORD) !== 0;
-  let offset = headerBytes + (isContinued ? aligned(words[4] ?? 0) : 0);
+  let offset = headerBytes + (isContinued ? aligned(words[REMAINING_BYTES_WORD] ?? 0) : 0);
   if (offset > page.byteLength) return "none";
   while (offset < page.byteLength) {
     const length = words[offset / 4] ?? 0;

@@ -2,6 +2,7 @@
  * Finds how far a running standby has received and replayed WAL, and why its replay is stuck, from its WAL
  * files and its processes. This needs no SQL session, so nothing that the standby replays can block it.
  */
+
 import { statSync } from "node:fs";
 import { readdir, readlink } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -32,6 +33,7 @@ import type { RunningPostmaster } from "../postmaster.ts";
 import { processTitle } from "../process/process-table.ts";
 import { WORKER_TITLES } from "../process/progress-watch.ts";
 import type { StartupProcessState, SupervisorReport } from "../socket/protocol.ts";
+import { unavailable } from "../socket/refused.ts";
 import { exists } from "../status/disk-probe.ts";
 import type { ObservationRequest } from "./wal-extent.ts";
 
@@ -143,6 +145,32 @@ export class StandbyFiles {
     }
   }
 
+  /**
+   * Keeps a standby from following a new primary if it has a gap before `fork`, and records beyond `fork`. It
+   * would fill the gap from that primary, and then replay the abandoned records. The end of its WAL is recorded
+   * instead, from which the member sees that the data needs a clone.
+   * @throws {RequestRefused} once for such a standby, and while its WAL is being read.
+   */
+  async refuseDivergedBeyondGap(fork: Position): Promise<void> {
+    const { data, postmaster } = this.#parts;
+    const server = postmaster.running;
+    const control = await data.readControl();
+    if (server === null || control === null || this.#settings?.late !== undefined) return;
+    const { confirmedWal } = data;
+    if (confirmedWal?.timeline === fork.timeline && confirmedWal.lsn > fork.lsn) return;
+    const beyond = await this.#findWalBeyond(server, control, fork);
+    if (beyond === null) return;
+    const scanBefore = this.#lastScan;
+    const end = await this.#findWalEnd(server, control, control.redoLsn, false);
+    if (end === null && (this.#isScanning || this.#lastScan !== scanBefore))
+      throw unavailable(
+        "its WAL is still being read, because it goes beyond the new primary's timeline switch",
+      );
+    if (end?.timeline !== fork.timeline || end.lsn >= fork.lsn) return;
+    data.recordConfirmedWal({ timeline: fork.timeline, lsn: beyond.endLsn });
+    throw unavailable(`its WAL has a gap at ${formatLsn(end.lsn)}, and has diverged beyond it`);
+  }
+
   /** The settings of the running server. Null if the server has exited meanwhile. */
   get #settings(): ManagedSettings | null {
     return this.#parts.postmaster.running === null ? null : this.#parts.configuration.effective;
@@ -239,7 +267,7 @@ export class StandbyFiles {
     control: ControlData,
     end: Position,
   ): Promise<WalBeyondGap | null> {
-    const { fencing, paths } = this.#parts;
+    const { fencing, paths, postmaster } = this.#parts;
     const key = `${server.pid} ${server.startTicks} ${fencing.current.pledgedEpoch} ${formatPosition(end)}`;
     if (this.#beyondSearch?.key === key) return this.#beyondSearch.result;
     const walDirectory = join(paths.dataDirectory, "pg_wal");
@@ -247,7 +275,8 @@ export class StandbyFiles {
       this.#beyondSearch = null;
       throw error;
     });
-    this.#beyondSearch = { key, result };
+    // A WAL receiver may still add records, so a result from its time is not shared.
+    if (postmaster.walReceiverStatus() === null) this.#beyondSearch = { key, result };
     return result;
   }
 

@@ -106,6 +106,54 @@ describeLife("that standby restarts before anybody has seen the damage", threeMe
   });
 });
 
+describeLife("it restarts, and the damage is in its last segment", threeMembers, (part) => {
+  part("the failover waits, because complete records follow the damage", async (life) => {
+    const [primary, damaged, behind] = await bringUp(life);
+    await life.sql(damaged, "SELECT pg_wal_replay_pause()");
+    await stopSending(life, primary, behind);
+    await commitRows(life, primary);
+    const segment = await life.sql(primary, "SELECT pg_walfile_name(pg_current_wal_lsn())");
+    await Promise.all([primary, damaged].map((member) => life.cluster.killEverything(member)));
+    flipBit(fileOf(damaged, segment));
+    await life.cluster.start(damaged);
+    await expectWaitForOldPrimary(life, primary);
+  });
+});
+
+describeLife(
+  "a standby with a gap, and a commit that the new primary lacks, returns",
+  threeMembers,
+  (part) => {
+    part("it is cloned, and does not replay that commit", async (life) => {
+      const [primary, damaged, sound] = await bringUp(life);
+      await life.command("topology", "set", "--durability", "async", "--yes");
+      const isAsync = "SELECT current_setting('synchronous_standby_names') = ''";
+      await life.until("commits wait for nobody", async () => (await life.sql(primary, isAsync)) === "t");
+      await life.sql(damaged, "SELECT pg_wal_replay_pause()");
+      const segment = await commitRows(life, primary);
+      const count = (member: LocalMember) => life.sql(member, "SELECT count(*) FROM kept");
+      await life.until("the other has the rows", async () => (await count(sound)) === `${ROWS}`);
+      await stopSending(life, primary, sound);
+      await life.sql(primary, "INSERT INTO reported VALUES (1)");
+      const hasAll = "SELECT bool_or(flush_lsn = pg_current_wal_flush_lsn()) FROM pg_stat_replication";
+      await life.until("one has that commit", async () => (await life.sql(primary, hasAll)) === "t");
+      await life.cluster.killEverything(damaged);
+      rmSync(fileOf(damaged, segment));
+      // The old primary's member returns without its data, so that a majority can promote the other standby.
+      await life.cluster.killEverything(primary);
+      rmSync(primary.dataDirectory, { recursive: true });
+      await life.cluster.start(primary);
+      expect(await life.successorOf(primary)).toBe(sound);
+      await life.cluster.start(damaged);
+      await life.untilWhole();
+      await life.sql(sound, "INSERT INTO reported VALUES (2)");
+      const rows = () => life.sql(damaged, "TABLE reported");
+      await life.until("it has the new commit", async () => (await rows()).includes("2"));
+      expect(await rows()).toBe("2");
+    });
+  },
+);
+
 describeLife("that standby admits no session", threeMembers, (part) => {
   part("its files show the damage, and the failover waits", async (life) => {
     const [primary, damaged, behind] = await bringUp(life);

@@ -41,7 +41,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
         16,
       ) as TimelineId;
       server.sql(`SELECT count(pg_logical_emit_message(true, 'test',
-        repeat('x', CASE WHEN n % 1000 = 0 THEN 500000 ELSE n * 37 % 700 END))) FROM generate_series(1, 20000) n`);
+        repeat('x', CASE WHEN n = 19500 THEN 40000000 WHEN n % 1000 = 0 THEN 500000 ELSE n * 37 % 700 END))) FROM generate_series(1, 20000) n`);
       const to = lsnOf(server.sql("SELECT pg_current_wal_flush_lsn()"));
       await server.ask({ kind: "stop", mode: "immediate", deadlineMs: WAIT_MS_MAX });
 

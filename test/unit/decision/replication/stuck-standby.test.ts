@@ -367,6 +367,9 @@ describe("a failover with such a standby", () => {
     const primariesSeen = [{ epoch: epoch(1), status: status("m1", { postgres }) }];
     const chosen = succession({ m2: pledgedStandby(), m3: pledgedStandby() }, undefined, { primariesSeen });
     expect(chosen).toMatchObject({ kind: "chosen", loss: expect.stringContaining("role etl") });
+    const seen = { m1: pledgedStandby(200), m2: pledgedStandby(180), m3: pledgedStandby(170) };
+    const afterWait = succession(seen, undefined, { primariesSeen, wasReplayAwaited: true });
+    expect(afterWait).toMatchObject({ kind: "chosen", memberId: id("m2") });
   });
 });
 
