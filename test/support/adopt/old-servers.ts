@@ -22,6 +22,7 @@ export function runAs(life: ClusterLife, program: string, ...args: readonly stri
 export const configDirectoryOf = (member: LocalMember) => join(dirname(member.dataDirectory), "etc");
 
 export interface OldServer {
+  readonly initdbOptions?: readonly string[];
   /** Lines of its postgresql.conf. */
   readonly settings?: readonly string[];
   /** Of its command line. */
@@ -37,7 +38,8 @@ export function startOldPrimary(
   const { dataDirectory } = member;
   const etc = configDirectoryOf(member);
   mkdirSync(etc, { recursive: true });
-  runAs(life, "initdb", "-N", "-D", dataDirectory, "-U", "postgres", "--auth=trust", "--no-instructions");
+  const options = ["--auth=trust", "--no-instructions", ...(old.initdbOptions ?? [])];
+  runAs(life, "initdb", "-N", "-D", dataDirectory, "-U", "postgres", ...options);
   for (const name of ["postgresql.conf", "pg_hba.conf", "pg_ident.conf"])
     renameSync(join(dataDirectory, name), join(etc, name));
   writeFileSync(join(etc, "pg_hba.conf"), rules);

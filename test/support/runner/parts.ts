@@ -273,7 +273,14 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   ],
   access: e2e(
     ...["break-glass", "declared-roles", "own-certificates", "authority", "certificates"],
-    ...["role-certificates", "access", "existing-certificates", "swagger-browser", "fuzzed-api"],
+    ...[
+      "closed-access",
+      "role-certificates",
+      "access",
+      "existing-certificates",
+      "swagger-browser",
+      "fuzzed-api",
+    ],
     ...["scopes-in-effect", "bad-input", "local-access", "client-certificates", "identity"],
     ...["syslog-daemon", "crowded-api"],
   ),

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { describeRulesNotInForce } from "../../../../src/api/hba/describe-hba.ts";
 import { adviceOnAlterSystem } from "../../../../src/api/parameters/describe-alter-system.ts";
 import { describeLostSlots } from "../../../../src/api/replication/describe-lost-slots.ts";
 import { describeObstacles, remedyForObstacles } from "../../../../src/api/status/describe-obstacles.ts";
@@ -66,6 +67,18 @@ test("a configuration file that PostgreSQL rejects is a warning about its member
   const snapshot = { ...seeing({}, { configProblem: "a typo" }), raft: createFake().ports.consensus()?.raft };
   const warnings = describeWarnings(snapshot as ClusterSnapshot, "2027-01-01T00:00:00Z");
   expect(warnings.filter(({ code }) => code === "config-rejected")).toMatchObject([{ text: "m2: a typo." }]);
+});
+
+test("rules that are not in force are a warning, while the server runs", () => {
+  const access = { revision: 1, askedRevision: null, problem: "a typo" };
+  const warningsWith = (m2: Partial<MemberStatus>) =>
+    describeRulesNotInForce({
+      ...seeing({}, m2),
+      raft: createFake().ports.consensus()?.raft,
+    } as ClusterSnapshot);
+  expect(warningsWith({ access })).toMatchObject([{ code: "rules-not-in-force", member: "m2" }]);
+  expect(warningsWith({ access, postgres: { kind: "absent" } })).toEqual([]);
+  expect(warningsWith({ access: { ...access, problem: null } })).toEqual([]);
 });
 
 test("values of ALTER SYSTEM that differ are advised of, and only plain ones are quoted", () => {

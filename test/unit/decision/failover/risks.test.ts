@@ -135,6 +135,19 @@ test("damage starts no failover, and takes nobody out of the synchronous standby
   for (const name of NAMES) expect(decideCluster(viewWith({ damaged: [name] })).reason).toBe("steady");
 });
 
+test("a member with only a part of the pg_hba.conf rules ranks last, and is no veto", () => {
+  const fenced = reign({ fence: { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 } });
+  const state = stateWith({}, { reign: fenced });
+  const pledged = (at: number) => ({ postgres: pledgedStandby(at), promises: { pledgedEpoch: epoch(1) } });
+  const more = { access: { revision: 2, problem: "rejected", isPartial: true } };
+  const successors = [100, 101].map((at) => {
+    const seen = { m2: { ...pledged(at), more }, m3: pledged(100) };
+    const found = chooseSuccessor(clusterView(state, seen, { fenceSinceMs: NOW_MS - 10_000 }), fenced);
+    return found.kind === "chosen" ? memberName(state, found.memberId) : found.kind;
+  });
+  expect(successors).toEqual(["m3", "m2"]);
+});
+
 test("a failover passes over a damaged member, unless it has more WAL", () => {
   const fenced = reign({ fence: { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 } });
   const state = stateWith({ damaged: ["m2"] }, { reign: fenced });
