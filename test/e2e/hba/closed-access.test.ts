@@ -40,6 +40,11 @@ async function untilAllAdmit(life: ClusterLife, roles: string): Promise<void> {
   );
 }
 
+/** Runs a command while there is no primary yet. */
+async function succeedOnFirst(life: ClusterLife, ...args: string[]): Promise<void> {
+  expect(await life.ask(life.cluster.member("m1"), ...args)).toMatchObject({ exitCode: 0 });
+}
+
 async function initializeWithRules(life: ClusterLife): Promise<void> {
   await life.form();
   const file = join(life.cluster.root, "spec.yaml");
@@ -47,14 +52,14 @@ async function initializeWithRules(life: ClusterLife): Promise<void> {
     { type: "host", databases: ["all"], users: ["former"], address: "all", method: "reject" },
     { type: "host", databases: ["all"], users: ["all"], address: "all", method: "scram-sha-256" },
   ];
-  // Only the first member tests the rules now, so that the second has to test them with the cluster's data.
+  // The second member misses this test of the rules, so it has to test them with the cluster's data.
   const late = life.cluster.member("m2");
   await life.cluster.killEverything(late);
   writeFileSync(file, JSON.stringify({ access: { rules } }), { mode: 0o644 });
-  await life.command("apply", "--file", file);
+  await succeedOnFirst(life, "apply", "--file", file);
   await life.cluster.start(late);
   await life.seen("all answer", ({ members }) => members.every(({ state }) => state === "empty"));
-  await life.command("init", "--wal-segment-mb", "64");
+  await succeedOnFirst(life, "init", "--wal-segment-mb", "64");
   await life.untilWhole();
   await life.sql(await life.primary(), ROLES);
 }
@@ -79,7 +84,7 @@ describeLife(
     });
 
     part("keeps the rules", async (life) => {
-      await life.command("adopt", "m1", "--yes");
+      await succeedOnFirst(life, "adopt", "m1", "--yes");
       expect(admittedOn(life, life.cluster.member("m1"))).toBe("app");
     });
 
