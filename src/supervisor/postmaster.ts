@@ -681,7 +681,11 @@ export function parsePidFile(text: string): PidFile | null {
 
 /** Reads a data directory's `postmaster.pid`. Returns null if the file is missing or damaged. */
 export function readPidFile(dataDirectory: string): PidFile | null {
-  return readLockFile(join(dataDirectory, "postmaster.pid"));
+  const file = readLockFile(join(dataDirectory, "postmaster.pid"));
+  if (file?.socket == null || /^[/@]/.test(file.socket.directory)) return file;
+  // A relative socket directory starts at the data directory, and libpq would take it for a host name. The
+  // path is not normalized, because `..` leads elsewhere if the data directory is a symbolic link.
+  return { ...file, socket: { ...file.socket, directory: `${dataDirectory}/${file.socket.directory}` } };
 }
 
 /**
