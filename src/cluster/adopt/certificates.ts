@@ -212,13 +212,18 @@ function describeRemedy(
     .replaceAll(" \n", "\n");
 }
 
-function tlsChangesOn({ state, server }: AdoptionInput, host: AdoptionHost): readonly PlannedChange[] {
+function tlsChangesOn(adoption: AdoptionInput, host: AdoptionHost): readonly PlannedChange[] {
+  const { state, server } = adoption;
   const { places } = host.facts.tls;
   const { shown, clientAuthorities, hasClientRevocations } = operatorTlsOn(host);
   const hasClientCas = clientAuthorities.length > 0;
   const hasRevocationLists = hasClientCas
     ? hasClientRevocations
     : (state.roleCertificates ?? []).some(({ revoked }) => revoked !== undefined);
+  const whichCas = hasClientCas ? "the cluster's CA, and those of client-ca-file" : "only the cluster's CA";
+  // A server without a CA ignores client certificates. A server with one ends the handshake with a
+  // certificate that it cannot verify, whatever the rules say.
+  const hasIgnoredClientCertificates = formerTlsOn(adoption, host)?.caFile === null;
   const whyNoRevocationLists = "revocation lists of your own CAs are set with client-crl-file";
   const plannedSettings: readonly (readonly [TlsParameter, string, string])[] = [
     ["ssl", "on", "members replicate over TLS, and clients may use it"],
@@ -231,7 +236,9 @@ function tlsChangesOn({ state, server }: AdoptionInput, host: AdoptionHost): rea
     [
       "ssl_ca_file",
       places.authorities,
-      hasClientCas ? "the cluster's CA, and those of client-ca-file" : "only the cluster's CA",
+      hasIgnoredClientCertificates
+        ? `${whichCas}. A client that presents a certificate from another CA is locked out, even with the right password: add its CA to client-ca-file, or remove its sslcert`
+        : whichCas,
     ],
     [
       "ssl_crl_file",

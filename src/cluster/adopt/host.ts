@@ -52,6 +52,8 @@ export interface HostFacts {
    * guacamole.
    */
   readonly lostEnvironment: readonly string[];
+  /** The target of the link `pg_wal`. Absent if it is no link, or if the supervisor is of an older release. */
+  readonly walDirectory?: string;
   /** The settings that guacamole will apply on this host. The member adds them to its supervisor's answer. */
   readonly own?: PlannedHostSettings;
 }

@@ -10,11 +10,18 @@ import {
   type Parameters,
   parametersOf,
 } from "../parameters/parameters.ts";
+import { retainsWalForMembers } from "../replication/retained-wal.ts";
 import { hasSecretName, maskedSetting, maskedText } from "../spec/secrets.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../spec/spec.ts";
-import { standbyNameOf } from "../state.ts";
+import { type ClusterState, standbyNameOf } from "../state.ts";
 import type { ExistingServer } from "./existing-server.ts";
-import { type AdoptionHost, type AdoptionInput, serverOn, standbyHosts } from "./host.ts";
+import {
+  type AdoptionHost,
+  type AdoptionInput,
+  type PlannedHostSettings,
+  serverOn,
+  standbyHosts,
+} from "./host.ts";
 import type { PlannedChange, PlanPart } from "./part.ts";
 import {
   adoptedLayers,
@@ -56,9 +63,7 @@ export function planParameters(adoption: AdoptionInput): PlanPart {
   const layers = layersWithAdopted(adoption.state.spec);
   return {
     changes: mergeCommonChanges(
-      hosts.flatMap((host) =>
-        parameterChangesOn(host, primary, layers, standbyNameOf(adoption.state, host.member.id)),
-      ),
+      hosts.flatMap((host) => parameterChangesOn(host, primary, layers, adoption.state)),
       hosts.length,
     ),
     warnings: [
@@ -99,7 +104,7 @@ function parameterChangesOn(
   host: HostWithServer,
   primary: HostWithServer,
   layers: ParameterLayers,
-  clusterName: string,
+  state: ClusterState,
 ): readonly PlannedChange[] {
   const { member, server, facts } = host;
   const role = host === primary ? "primary" : "standby";
@@ -111,8 +116,11 @@ function parameterChangesOn(
     ...facts.own?.defaults,
     ...configuredValues,
     ...facts.own?.[role],
-    cluster_name: clusterName,
+    ...valuesThatFollowRole(facts.own),
+    cluster_name: standbyNameOf(state, member.id),
   };
+  if (retainsWalForMembers(state) && "wal_keep_size" in valuesAfter)
+    valuesAfter["wal_keep_size"] += " or more";
   const names = new Set([...Object.keys(valuesAfter), ...server.settings.map(({ name }) => name)]);
   const changes = [...names].sort().flatMap((name) => {
     // A standby's parameter that is not set anywhere after the adoption has PostgreSQL's default, which the
@@ -142,6 +150,18 @@ function parameterChangesOn(
   return [...changes, { member: member.name, ...logChange, why: "guacamole starts the server" }];
 }
 
+/**
+ * Describes both values of each parameter that guacamole sets by the server's role, because a failover gives
+ * every server the other role. A standby's `primary_conninfo` needs no mention on the primary.
+ */
+function valuesThatFollowRole({ primary = {}, standby = {} }: Partial<PlannedHostSettings> = {}): Parameters {
+  return Object.fromEntries(
+    Object.entries(standby)
+      .filter(([name, value]) => name !== "primary_conninfo" && value !== primary[name])
+      .map(([name, value]) => [name, `${primary[name]} as the primary, ${value} as a standby`]),
+  );
+}
+
 /** Returns the value with which a server runs, or null if the server does not know the parameter. */
 function valueOn({ settings, parameters }: ExistingServer, name: string): string | null {
   const parameter = parameters?.find((each) => each.name === name);
@@ -161,6 +181,7 @@ function whyChanged(name: string, configuredValues: Parameters, isFromPrimary: b
   if (name === RESTORE_COMMAND_PARAMETER)
     return `guacamole runs the spec's command itself, when a member needs WAL from the archive: ${maskedText(value ?? "none")}`;
   if (FORMER_SERVICE_PARAMETERS.has(name)) return "it belongs to the former service";
+  if (name === "wal_keep_size") return "it keeps the WAL that other members need";
   if (name === "max_wal_senders") return "standbys and clones need them";
   if (isFromPrimary) return "as on the primary";
   return value === undefined ? "the default; 'guacamole config set' changes it" : "it is set in the spec";

@@ -3,7 +3,7 @@
  * programs, the packages of extensions, directories for tablespaces, and readable files.
  */
 import type { ExistingServer } from "./existing-server.ts";
-import type { AdoptionInput, DataRequirements } from "./host.ts";
+import type { AdoptionHost, AdoptionInput, DataRequirements } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
 /** Returns the server's major version and the directories of its tablespaces. */
@@ -46,5 +46,19 @@ export function planPrerequisites({ server, primary, others }: AdoptionInput): P
           `On ${member.name}, PostgreSQL's system user cannot read ${equipment.unreadable.slice(0, 10).join(", ")}, so clones, rewinds and backups would fail. Move that out of the data directory, or give it to that user.`,
         ],
   );
-  return { obstacles: [...obstacles, ...unreadableObstacles] };
+  return {
+    warnings: separateWalWarnings(primary, others),
+    obstacles: [...obstacles, ...unreadableObstacles],
+  };
+}
+
+/** Warns that a clone does not get the primary's separate WAL directory, which is usually a disk of its own. */
+function separateWalWarnings(primary: AdoptionHost, others: readonly AdoptionHost[]): readonly string[] {
+  const { walDirectory } = primary.facts;
+  const clones = others.filter(({ data }) => data === null).map(({ member }) => member.name);
+  return walDirectory === undefined || clones.length === 0
+    ? []
+    : [
+        `${primary.member.name} has its WAL in ${walDirectory}, but on ${clones.join(", ")} it will be inside the data directory, whose disk needs room for it. To move it later: 'guacamole maintenance on NAME', move pg_wal, and leave a symbolic link.`,
+      ];
 }

@@ -1,5 +1,5 @@
 /** Collects the facts about this host from which an adoption is planned. */
-import { accessSync, constants, existsSync, readdirSync, readFileSync } from "node:fs";
+import { accessSync, constants, existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
@@ -17,6 +17,7 @@ import { runProgram, SHORT_PROGRAM_MS_MAX } from "../../system/program.ts";
 import type { SupervisorComponents } from "../components.ts";
 import { type CertificateSummary, certificateSummariesOf } from "../identity/tls-files.ts";
 import { readPidFile } from "../postmaster.ts";
+import { hasWalLink } from "../replication/separate-wal.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { lostEnvironment } from "./environment.ts";
 import type { ExistingDataAdopter } from "./existing-data.ts";
@@ -65,6 +66,9 @@ export async function readHostFacts(
     ),
     isGuarded: isGuarded(paths),
     lostEnvironment: server.ok ? lostEnvironment(paths.dataDirectory) : [],
+    ...(hasWalLink(paths.dataDirectory)
+      ? { walDirectory: readlinkSync(join(paths.dataDirectory, "pg_wal")) }
+      : {}),
     ...(await readSlotsAndRules(installation.binDirectory, paths.dataDirectory, server.ok)),
     tls: readTlsFacts(server.ok ? server.value : null, paths, configuration.offeredTls),
     patroni: readPatroni(paths),

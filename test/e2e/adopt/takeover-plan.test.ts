@@ -1,7 +1,7 @@
 /** What clients see of a primary and its standby before and after a takeover: each difference is one that the plan has named. */
 import { expect } from "bun:test";
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import type { ExistingServerDocument } from "../../../src/api/adopt/existing-server-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import {
@@ -29,6 +29,9 @@ const LOGINS = ["visitor", "barred", "ann", "old", "plain", "postgres"].flatMap(
     ),
   ),
 );
+
+/** The plan names these although they may change only later: with a failover, or while a member lags. */
+const VARYING_PARAMETERS = ["wal_keep_size", "wal_receiver_timeout", "wal_retrieve_retry_interval"];
 
 /** Over TCP, as a superuser without settings of its own. */
 function observe(life: ClusterLife, { postgresPort }: LocalMember, query: string): readonly string[] {
@@ -98,6 +101,8 @@ describeLife(
       startOldPrimary(life, primary, RULES, {
         settings: [
           "include_dir = 'conf.d'",
+          // Patroni's sample configuration has a relative socket directory.
+          `unix_socket_directories = '${relative(primary.dataDirectory, primary.socketDirectory)}'`,
           "tcp_keepalives_idle = 60",
           "tcp_user_timeout = 30s",
           "archive_command = 'test -f %p'",
@@ -240,6 +245,7 @@ describeLife(
               ),
           )
           .map(({ subject }) => subject)
+          .filter((each) => !VARYING_PARAMETERS.includes(each))
           .filter((each) => isParameter(each) && !differing.includes(each));
         expect({ name, unchanged }).toEqual({ name, unchanged: [] });
       }

@@ -76,7 +76,8 @@ export function memberSlotOfPatroni(name: string): string {
  */
 function featuresOfPostgres(document: Section): readonly PatroniFeature[] {
   const postgres = sectionOf(document["postgresql"]);
-  const methods = postgres["create_replica_methods"];
+  // Patroni also accepts the key's older name, which Spilo writes.
+  const methods = postgres["create_replica_methods"] ?? postgres["create_replica_method"];
   return enabledFeatures({
     callbacks: isTruthy(postgres["callbacks"]),
     pre_promote: isTruthy(postgres["pre_promote"]),

@@ -81,6 +81,15 @@ test("Debian's snakeoil certificate is one warning", () => {
   expect(plan).toMatchObject({ obstacles: [], warnings: [expect.stringContaining("snakeoil")] });
 });
 
+test("a server that has ignored client certificates begins to refuse those of other CAs", () => {
+  const whyOf = (takeover: AdoptionInput) =>
+    planCertificates(takeover).changes?.find(({ subject }) => subject === "ssl_ca_file")?.why;
+  const refusal = wording("certificate-from-another-ca");
+  expect(whyOf(takeoverWith({ caFile: null, authorities: [] }, BY_PASSWORD))).toContain(refusal);
+  expect(whyOf(takeoverWith({}, BY_PASSWORD, {}))).not.toContain(refusal);
+  expect(whyOf(takeoverOf())).not.toContain(refusal);
+});
+
 test("files in the data directory get another place", () => {
   const said = warningsOf(takeoverWith({ keyFile: "/data/server.key" }, BY_PASSWORD));
   expect(said).toContain(wording("copy-out-of-data-directory", "/data/server.key"));

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
 import type { ExistingParameter } from "../../../../src/cluster/adopt/existing-server.ts";
-import type { AdoptionInput, PlannedHostSettings } from "../../../../src/cluster/adopt/host.ts";
+import type { AdoptionInput, HostFacts, PlannedHostSettings } from "../../../../src/cluster/adopt/host.ts";
 import { planParameters } from "../../../../src/cluster/adopt/parameters.ts";
 import { dataRequirementsOf, planPrerequisites } from "../../../../src/cluster/adopt/prerequisites.ts";
 import { differingVariableNames } from "../../../../src/supervisor/adopt/environment.ts";
@@ -76,6 +76,31 @@ describe("the parameters of a takeover", () => {
     expect(limits([{ name: "barman", isLogical: false, usedBy: null }])).toEqual([]);
   });
 
+  test("name the values that the primary has once it is a standby", () => {
+    const own = {
+      ...OWN,
+      primary: { wal_receiver_timeout: "60s", fsync: "on", primary_conninfo: "" },
+      standby: { wal_receiver_timeout: "120s", fsync: "on", primary_conninfo: "host=m2" },
+    };
+    const server = settings({ wal_receiver_timeout: "60s", fsync: "on" });
+    const { changes = [] } = planParameters(takeoverOf(server, [null, null], [{ own }]));
+    expect(changes.filter(({ subject }) => subject in own.primary)).toMatchObject([
+      { subject: "wal_receiver_timeout", before: "60s", after: expect.stringMatching(/60s.*120s/) },
+    ]);
+  });
+
+  test("name wal_keep_size where members raise it", () => {
+    const takeover = takeoverOf(settings({ wal_keep_size: "128MB" }));
+    const changesWith = (replication: { memberSlots?: boolean }) => {
+      const state = { ...takeover.state, featureLevel: 8, spec: { ...takeover.state.spec, replication } };
+      return planParameters({ ...takeover, state }).changes?.filter(
+        ({ subject }) => subject === "wal_keep_size",
+      );
+    };
+    expect(changesWith({})).toMatchObject([{ before: "128MB", after: "128MB or more" }]);
+    expect(changesWith({ memberSlots: false })).toEqual([]);
+  });
+
   test("are shown without passwords", () => {
     const primary = settings({ "app.api_token": "hush", archive_command: "put postgres://u:hush@h" });
     const standby = settings({ primary_conninfo: "host=a password=hush" });
@@ -123,4 +148,14 @@ test("a host that lacks an extension, or a place for a tablespace's copy, is an 
     expect.stringContaining(wording("lacks-extensions", "m2", "postgis")),
     expect.stringContaining(wording("cannot-keep-its-copies", "m3", "/dev/null/a (b)")),
   ]);
+});
+
+test("a clone does not get the primary's separate WAL directory, and the plan says so", () => {
+  const warningsOf = (standbys: readonly (object | null)[], facts: Partial<HostFacts>) =>
+    planPrerequisites(takeoverOf({}, standbys, [facts])).warnings;
+  expect(warningsOf([{}, null], { walDirectory: "/wal" })).toEqual([
+    expect.stringContaining(wording("has-its-wal-in", "m1", "/wal", "m3")),
+  ]);
+  expect(warningsOf([{}, {}], { walDirectory: "/wal" })).toEqual([]);
+  expect(warningsOf([{}, null], {})).toEqual([]);
 });

@@ -205,6 +205,13 @@ test("what has no counterpart is named, or is in the way", () => {
   expect(obstacles).toEqual([expect.stringContaining("standby_cluster")]);
 });
 
+test.each(["create_replica_methods", "create_replica_method"])("%s is named", (key) => {
+  const featuresWith = (...methods: string[]) =>
+    parsePatroniLocalConfig({ postgresql: { [key]: methods } }, "patroni.yml").features;
+  expect(featuresWith("wal_e", "basebackup")).toEqual(["create_replica_methods"]);
+  expect(featuresWith("basebackup")).toEqual([]);
+});
+
 test("permanent slots and members' slots have Patroni's names", () => {
   const slots = {
     a: null,
