@@ -8,6 +8,7 @@ import { found } from "./founding.ts";
 import { HarmWatch } from "./harm-watch.ts";
 import { Healing } from "./healing.ts";
 import { DATA_DIRECTORY } from "./host.ts";
+import { judgeAccess } from "./judges/access.ts";
 import { judgeCopies } from "./judges/copies.ts";
 import { type Evidence, type Happened, judgeHarm } from "./judges/harm.ts";
 import { judgeLedger, judgeOneWriter } from "./judges/ledger.ts";
@@ -134,6 +135,7 @@ class Episode {
       this.#comparedMs = Date.now();
     });
     for (const subject of this.#subjects) await subject.judge?.(world);
+    await judgeAccess(world);
     await this.healing.heedWarnings(false);
   }
 

@@ -1,10 +1,13 @@
 /** From empty hosts to a cluster of the drawn shape that is written to. */
+import { DATA_QUERY, describeData, initdbOptions, initOptions, walSizes } from "./data-shape.ts";
 import { DATA_DIRECTORY, DISKS, type Host, SHARED } from "./host.ts";
 import { addMember, prepareHost, TABLESPACES } from "./joining.ts";
+import { PROBING_ROLES, RULES } from "./judges/access.ts";
 import { insist } from "./operator.ts";
 import { SecondSite } from "./second-site.ts";
 import { formerRelease, hasArchive, hasPoolers, type Shape } from "./shape.ts";
 import { archiveCommands, hasArchiveSetting, PGBACKREST } from "./storage.ts";
+import { Finding } from "./subject.ts";
 import { beginSchedule } from "./subjects/schedule.ts";
 import type { World } from "./world.ts";
 import { LOGIN, tables } from "./writers.ts";
@@ -19,26 +22,25 @@ const DURABILITIES: Readonly<Record<Shape["durability"], readonly string[]>> = {
 export const createTablespace = (name: string): string =>
   `create tablespace ${name} location '${DISKS.data}/${name}'`;
 
+interface PlainServer {
+  /** The options of `initdb`. */
+  readonly options: readonly string[];
+  readonly settings: readonly string[];
+  /** All lines of its `pg_hba.conf`. */
+  readonly rules: readonly string[];
+}
+
 /** A PostgreSQL without guacamole, which every host may reach. */
-export async function startPlainServer(host: Host, settings: readonly string[]): Promise<void> {
-  await host.succeed(
-    "initdb",
-    "-D",
-    DATA_DIRECTORY,
-    "--no-sync",
-    "--data-checksums",
-    "--wal-segsize=4",
-    "--auth-local=peer",
-    // Poolers cannot follow a rule with `trust`, and `status` warns of one for good.
-    "--auth-host=scram-sha-256",
-    "--auth-host=scram-sha-256",
-  );
+export async function startPlainServer(host: Host, { options, settings, rules }: PlainServer): Promise<void> {
+  await host.succeed("initdb", "-D", DATA_DIRECTORY, "--no-sync", ...options);
   const lines = ["listen_addresses='*'", "unix_socket_directories='/run/postgresql'", ...settings];
   await host.succeed("sh", "-c", `printf '%s\\n' "$@" >>${DATA_DIRECTORY}/postgresql.conf`, "sh", ...lines);
   await host.succeed(
     "sh",
     "-c",
-    `echo 'host all all all scram-sha-256' >>${DATA_DIRECTORY}/pg_hba.conf; sync -f ${DATA_DIRECTORY}`,
+    `printf '%s\\n' "$@" >${DATA_DIRECTORY}/pg_hba.conf; sync -f ${DATA_DIRECTORY}`,
+    "sh",
+    ...rules,
   );
   await host.succeed("pg_ctl", "start", "-D", DATA_DIRECTORY, "-l", `${DISKS.data}/plain.log`);
 }
@@ -59,20 +61,24 @@ async function foundFirstSite(world: World): Promise<void> {
   const settings = settingsOf(shape);
   if (shape.origin === "adopted") {
     world.members.add(first);
-    await startPlainServer(
-      first,
-      settings.map(([name, value]) => `${name}='${value}'`),
-    );
+    await startPlainServer(first, {
+      options: initdbOptions(shape, shape.major),
+      settings: settings.map(([name, value]) => `${name}='${value}'`),
+      rules: RULES,
+    });
     await createStanza(world);
     await startApplication(world);
   }
   first.startGuacamole();
   world.members.add(first);
   await insist(world, ["form", "--name", "soak"], { on: first });
+  // The other members join afterwards, so they get rules that they have never tested, like every new host.
+  const hasRules = shape.origin === "adopted" || (await setRules(world));
   while (world.members.size < (shape.members === "four" ? 4 : 3)) await addMember(world);
   if (shape.origin === "adopted") await insist(world, ["adopt", first.name, "--yes"]);
   else {
-    await insist(world, ["init"]);
+    await insist(world, ["init", ...initOptions(shape)]);
+    if (!hasRules) await setRules(world);
     await createStanza(world);
     if (settings.length > 0) {
       await insist(world, ["config", "set", ...settings.map((each) => each.join("="))]);
@@ -82,10 +88,25 @@ async function foundFirstSite(world: World): Promise<void> {
     if (shape["wal-disk"] === "small") await addWalDisks(world);
     await startApplication(world);
   }
+  const data = await world.onPrimary([DATA_QUERY]);
+  if (data !== describeData(shape))
+    throw new Finding(
+      "the data has the shape that was asked for",
+      `it has ${data}, not ${describeData(shape)}`,
+    );
   await insist(world, ["topology", "set", ...DURABILITIES[shape.durability]]);
   if (hasPoolers(shape)) await chooseMode(world);
   // Release 0.3.0 refuses it for a cluster with tablespaces.
   if (hasArchive(shape)) await insist(world, ["backup", "create"], { isNeedless: /has tablespaces/ });
+}
+
+/** @returns false before `init` with a release up to 0.4.0, which takes no rules then. */
+async function setRules(world: World): Promise<boolean> {
+  const { outcome } = await insist(world, ["hba", "set", "--file", "-", "--no-wait"], {
+    input: `${RULES.join("\n")}\n`,
+    isNeedless: /not initialized yet/,
+  });
+  return outcome === "done";
 }
 
 /** All at once, while nobody writes yet. */
@@ -107,6 +128,7 @@ async function chooseMode(world: World): Promise<void> {
 
 function settingsOf(shape: Shape): readonly (readonly [string, string])[] {
   return Object.entries({
+    ...walSizes(shape),
     ...(shape.logical === "yes" && { wal_level: "logical" }),
     ...(shape["two-phase"] === "yes" && { max_prepared_transactions: "10" }),
     ...(shape["wal-disk"] === "small" && { max_wal_size: "96MB", wal_keep_size: "128MB" }),
@@ -127,7 +149,8 @@ async function startApplication(world: World): Promise<void> {
   const hasTablespace = world.shape.tablespace === "yes";
   const role = `create role ledger login password '${LOGIN.password}'`;
   const space = hasTablespace ? [createTablespace(TABLESPACES[0])] : [];
-  for (const each of [role, "create database ledger", ...space]) await world.onPrimary([each], "postgres");
+  for (const each of [role, ...PROBING_ROLES, "create database ledger", ...space])
+    await world.onPrimary([each], "postgres");
   await world.onPrimary([tables(hasTablespace ? TABLESPACES[0] : "pg_default").join("; ")]);
   world.writers.start(world.hosts.filter(({ name }) => name !== "outside"));
   if (hasPoolers(world.shape)) world.writers.startPooled(world.hosts, (host) => world.poolers.includes(host));

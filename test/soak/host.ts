@@ -24,6 +24,8 @@ import { WAIT_MS_MAX } from "../support/limits.ts";
 import { IMAGE_MARK } from "../support/runner/enclosure.ts";
 import type { Run } from "../support/tested-binary.ts";
 import { untilTrue } from "../support/until.ts";
+import { hasLargeSegments } from "./data-shape.ts";
+import type { Shape } from "./shape.ts";
 
 /** Where each disk is mounted. */
 export const DISKS = {
@@ -38,6 +40,8 @@ export const DATA_DIRECTORY = `${DISKS.data}/data`;
 export const SHARED = "/var/lib/backups";
 
 const SIZES: Readonly<Record<Disk, string>> = { data: "3G", own: "128M", wal: "1G" };
+/** It holds the WAL of the data and of a copy that is set aside, and takes only the memory that is used. */
+const SIZES_FOR_LARGE_SEGMENTS = { ...SIZES, data: "8G" };
 const AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups", "--"];
 /** As in the systemd unit. */
 const NOT_RESTARTED: readonly (number | null)[] = [65, 77];
@@ -59,6 +63,7 @@ while :; do sleep 3600 & wait $! || true; done
 `;
 
 export interface Site {
+  readonly shape: Shape;
   readonly directory: string;
   readonly shared: string;
   readonly binDirectory: string;
@@ -120,7 +125,8 @@ export class Host {
     const image = this.#image(disk);
     if (disk !== "own") this.#hasWalDisk = disk === "wal";
     runHere("truncate", "--size=0", image);
-    runHere("truncate", `--size=${SIZES[disk]}`, image);
+    const sizes = hasLargeSegments(this.#site.shape) ? SIZES_FOR_LARGE_SEGMENTS : SIZES;
+    runHere("truncate", `--size=${sizes[disk]}`, image);
     runHere("mkfs.ext4", "-qF", "-m0", `-Eroot_owner=${uid}:${gid},lazy_journal_init=1`, image);
   }
 

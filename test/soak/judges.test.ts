@@ -1,6 +1,7 @@
 /** The soak's judges see faults that are planted. */
 import { describe, expect, test } from "bun:test";
 import { failureOf } from "./failure-of.ts";
+import { RULES } from "./judges/access.ts";
 import { guacamole } from "./operator.ts";
 import type { Scene } from "./scene.ts";
 import { action } from "./subject.ts";
@@ -18,6 +19,10 @@ const onStandby =
   (command: string): Plant =>
   ({ world, cast }) =>
     guacamole(world, ["member", command, cast.standby.name]);
+const withoutRule =
+  (rule: (typeof RULES)[number]): Plant =>
+  ({ world }) =>
+    guacamole(world, ["hba", "remove", String(RULES.indexOf(rule) + 1)]);
 const setIndex = (isReady: boolean): string =>
   `update pg_index set indisready = ${isReady} where indrelid = 'ledger'::regclass`;
 
@@ -29,6 +34,8 @@ describe.skipIf(refusal !== null)(`the soak${refusal === null ? "" : ` (${refusa
       sql(`${setIndex(false)}; insert into ledger values (-1); ${setIndex(true)}`),
     ],
     ["'writable' means that commits are acknowledged", sql("revoke all on ledger from ledger")],
+    ["a role that the rules reject is refused", withoutRule("host all former all reject")],
+    ["a client without TLS is refused", withoutRule("hostnossl all all all reject")],
     ["each failover has a cause", ({ world }) => guacamole(world, ["switchover"])],
     ["each restart has a cause", onStandby("restart")],
     ["each clone has a cause", onStandby("reinit")],

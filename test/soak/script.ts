@@ -10,7 +10,8 @@
  */
 import { defined } from "../../src/base/assert.ts";
 import { SeededRandom } from "../support/seeded-random.ts";
-import { drawFeatures, formerRelease, madePossible, SHAPES, type Shape } from "./shape.ts";
+import { drawData, USUAL_DATA } from "./data-shape.ts";
+import { drawFeatures, formerRelease, LAYOUTS, madePossible, SHAPES, type Shape } from "./shape.ts";
 import type { Action, Choices, Chosen } from "./subject.ts";
 
 export interface Step {
@@ -27,7 +28,7 @@ export interface Script {
 }
 
 /** What this machine and this binary can do of the shapes. */
-export type Possible = { readonly [Name in keyof Shape]?: readonly Shape[Name][] };
+export type Possible = { readonly [Name in keyof typeof LAYOUTS]?: readonly Shape[Name][] };
 
 /** Operators and troubles in one round. */
 const MIXTURES = [
@@ -65,9 +66,13 @@ export function drawScript(
   focus: readonly Action[] = [],
 ): Script {
   const random = new SeededRandom(seed);
-  const shapes = { ...SHAPES, ...possible };
+  const shapes = { ...LAYOUTS, ...possible };
   const drawShape = (): Shape =>
-    drawFeatures(random, madePossible(choose(random, shapes)), shapes.pooler.includes("yes"));
+    drawFeatures(
+      random,
+      madePossible({ ...choose(random, shapes), ...USUAL_DATA }),
+      shapes.pooler.includes("yes"),
+    );
   let shape = drawShape();
   const fits = (action: Action): boolean => action.fits?.(shape) !== false;
   while (!focus.every(fits)) shape = drawShape();
@@ -76,7 +81,8 @@ export function drawScript(
   const used = fitting.filter(() => random.chance(65));
   const upgrade = formerRelease(shape) !== null ? actions.find(({ name }) => name === "upgrade") : undefined;
   return {
-    shape,
+    // The data has a source of its own, so that its choices change no step of a seed.
+    shape: drawData(new SeededRandom(~seed), shape),
     rounds: Array.from({ length: rounds }, (_, at) => {
       const given = (at === 0 ? upgrade : undefined) ?? (focus.length > 0 ? random.pick(focus) : undefined);
       const round = withCompany(random, drawRound(random, used, given), actions, fits);
@@ -191,7 +197,7 @@ export function readScript(text: string, actions: readonly Action[]): Script {
   }
   if (!Bun.deepEquals(shape, madePossible(shape)))
     throw new Error(
-      "archive=pgbackrest needs major=15, and schedule=yes an archive; origin=from-0.3.0 can have neither pgBackRest nor pooler, schedule, notifications, own-certificates or second-site; wal-disk=small needs origin=init",
+      "archive=pgbackrest needs major=15, and schedule=yes an archive; origin=from-0.3.0 can have neither pgBackRest nor pooler, schedule, notifications, own-certificates or second-site; wal-disk=small needs origin=init; locale-provider, checksums and group-access need origin=adopted; builtin needs major=17 or later, and icu neither major=16 nor SQL_ASCII",
     );
   return { shape, rounds };
 }

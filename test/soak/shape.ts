@@ -7,9 +7,11 @@ import {
   type Release,
 } from "../support/releases/releases.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
+import { DATA_SHAPES, withPossibleData } from "./data-shape.ts";
 import type { Chosen } from "./subject.ts";
 
-export const SHAPES = {
+/** All of a shape but its data. An action's `fits` goes by these alone. */
+export const LAYOUTS = {
   major: ["15", "16", "17", "18"],
   /** `degrade` is `quorum` that goes on with fewer copies. */
   durability: ["quorum", "quorum", "degrade", "async"],
@@ -44,6 +46,8 @@ export const SHAPES = {
   "own-certificates": ["no", "yes"],
   "second-site": ["no", "yes"],
 } as const;
+
+export const SHAPES = { ...LAYOUTS, ...DATA_SHAPES } as const;
 
 export type Shape = Chosen<typeof SHAPES>;
 
@@ -81,8 +85,12 @@ export function madePossible(wanted: Shape): Shape {
   const drawn: Shape = wanted.origin === "init" ? wanted : { ...wanted, "wal-disk": "no" };
   const known: Shape = drawn.origin === "from-0.3.0" ? { ...drawn, ...WITHOUT_EXTRAS, pooler: "no" } : drawn;
   const shape: Shape = hasArchive(known) ? known : { ...known, schedule: "no" };
-  if (shape.archive !== "pgbackrest") return shape;
-  return { ...shape, major: "15", origin: shape.origin === "from-0.3.0" ? "init" : shape.origin };
+  if (shape.archive !== "pgbackrest") return withPossibleData(shape);
+  return withPossibleData({
+    ...shape,
+    major: "15",
+    origin: shape.origin === "from-0.3.0" ? "init" : shape.origin,
+  });
 }
 
 /**

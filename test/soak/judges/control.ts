@@ -2,11 +2,14 @@
 import { DATA_DIRECTORY, DISKS, type Host } from "../host.ts";
 import type { World } from "../world.ts";
 
-/** Nothing of guacamole's is left: neither its settings, nor its order to start as a standby. */
+/**
+ * Nothing of guacamole's is left: neither its settings, nor its order to start as a standby.
+ * PostgreSQL starts only with a `min_wal_size` of at least two segments.
+ */
 const START = `cd ${DATA_DIRECTORY} && rm -f postmaster.pid standby.signal recovery.signal postgresql.auto.conf &&
   echo 'local all all trust' >pg_hba.conf &&
   printf '%s\\n' "listen_addresses=''" "unix_socket_directories='/run/postgresql'" max_prepared_transactions=100 wal_level=logical \\
-    max_replication_slots=100 max_logical_replication_workers=0 >postgresql.conf &&
+    max_replication_slots=100 max_logical_replication_workers=0 min_wal_size=512MB >postgresql.conf &&
   { pg_ctl start -D . -t 120 -l ../plain.log >/dev/null || { tail -n 3 ../plain.log; exit 1; }; }`;
 
 /**

@@ -11,7 +11,13 @@ async function findDisobedient(world: World, isRejected: boolean): Promise<strin
   const hosts = world.promptServers;
   const logins = await Promise.all(
     hosts.map((host) =>
-      host.run(["psql", "-Xw", `host=${host.link.address} user=guest dbname=ledger`, "-c", ""]),
+      host.run([
+        "psql",
+        "-Xw",
+        `host=${host.link.address} user=guest dbname=ledger sslmode=require`,
+        "-c",
+        "",
+      ]),
     ),
   );
   const wrong = hosts.filter((_, at) => logins[at]?.stderr.includes("rejects connection") !== isRejected);

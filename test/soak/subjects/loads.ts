@@ -27,7 +27,7 @@ const WEIGHTS: Readonly<Record<string, number>> = {
 const serversOf = (hosts: readonly Host[], port: number): readonly Server[] =>
   hosts.filter(({ isOn }) => isOn).map(({ name, link }) => ({ name, host: link.address, port }));
 
-/** The default rules admit no physical replication. */
+/** The cluster's rules admit no physical replication. */
 async function admitConsumers(world: World): Promise<void> {
   const rules = `select count(*) from pg_hba_file_rules where '${USERS.consumer}' = any(user_name)`;
   if ((await world.onPrimary([rules])) !== "0") return;

@@ -3,6 +3,7 @@ import { processesOf } from "../../faults/host-processes.ts";
 import { POINTS, RECORDS, tearRecord } from "../../faults/torn-record.ts";
 import { REMAINS } from "../../support/load/schema.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
+import { hasLargeSegments } from "../data-shape.ts";
 import type { Host } from "../host.ts";
 import { action, type Subject } from "../subject.ts";
 import type { World } from "../world.ts";
@@ -49,9 +50,11 @@ const tear = action({
       const standbys = world.promptServers.filter((host) => host !== primary);
       const isImpossible =
         (chosen.record === "prepare" && world.shape["two-phase"] === "no") || chosen.at === "beyond-segments";
+      // A record that spans whole segments of a large size would take too much memory.
+      const isTooLong = chosen.at === "beyond-segments" && hasLargeSegments(world.shape);
       const { what } = await tearRecord({
         record: isImpossible ? "message" : chosen.record,
-        point: chosen.at,
+        point: isTooLong ? "beyond-segment" : chosen.at,
         random: new SeededRandom(Number(chosen.seed)),
         primary: serverOf(primary),
         standbys: standbys.map(serverOf),

@@ -1,4 +1,5 @@
 /** The cluster subscribes to a server outside, which is written to all the time. Every row arrives, also after a new copy. */
+import { initdbOptions, USUAL_DATA } from "../data-shape.ts";
 import { startPlainServer } from "../founding.ts";
 import type { Host } from "../host.ts";
 import { prepareHost } from "../joining.ts";
@@ -15,7 +16,11 @@ async function publisher(world: World): Promise<Host> {
   const host = world.host("outside");
   if (host.isOn) return host;
   await prepareHost(world, host);
-  await startPlainServer(host, ["wal_level=logical", "shared_buffers=16MB"]);
+  await startPlainServer(host, {
+    options: initdbOptions(USUAL_DATA, world.shape.major),
+    settings: ["wal_level=logical", "shared_buffers=16MB"],
+    rules: ["local all all peer", "host all all all scram-sha-256"],
+  });
   const role = `create role reader login replication password '${PASSWORD}'`;
   await host.psql(
     [TABLE, role, "grant select on news to reader", "create publication news for table news"],

@@ -1,5 +1,6 @@
 /** What the soak draws, prints and reads, and which advice it follows. */
 import { describe, expect, test } from "bun:test";
+import { DATA_SHAPES } from "../../soak/data-shape.ts";
 import { adviceIn } from "../../soak/healing.ts";
 import { actionNamed, drawScript, readScript, writeScript } from "../../soak/script.ts";
 import { loadSubjects } from "../../soak/subject.ts";
@@ -15,6 +16,23 @@ describe("a script", () => {
 
   test("is read as it was printed", () => {
     for (const script of scripts) expect(readScript(writeScript(script), actions)).toEqual(script);
+  });
+
+  test("has the same cluster for any number of rounds", () => {
+    expect(scripts.map((_, seed) => drawScript(seed, 1, actions, {}).shape)).toEqual(
+      scripts.map(({ shape }) => shape),
+    );
+  });
+
+  test.each(Object.keys(DATA_SHAPES) as (keyof typeof DATA_SHAPES)[])("can have every %s", (name) => {
+    expect(new Set(scripts.map(({ shape }) => shape[name]))).toEqual(new Set(DATA_SHAPES[name]));
+  });
+
+  test("has large segments in created and in adopted clusters, and the largest only without an archive", () => {
+    const above = (mb: number) =>
+      scripts.map(({ shape }) => shape).filter((shape) => Number(shape["segment-mb"]) > mb);
+    expect(new Set(above(32).map(({ origin }) => origin))).toEqual(new Set(["init", "adopted"]));
+    expect(new Set(above(64).map(({ archive }) => archive))).toEqual(new Set(["no"]));
   });
 
   test("can have every action, but none that does not fit its cluster", () => {
@@ -64,6 +82,8 @@ describe("a script", () => {
     ["round\n0 switch", "the actions are"],
     ["round\n0 switchover from=other", "the choices are to"],
     ["cluster major=14", "major is one of 15, 16, 17, 18"],
+    ["cluster origin=init checksums=no", "need origin=adopted"],
+    ["cluster origin=adopted major=15 locale-provider=builtin", "builtin needs major=17"],
   ])("is refused with its line and the way out: %j", (text, words) => {
     expect(() => readScript(text, actions)).toThrow(words);
   });
