@@ -145,7 +145,9 @@ describeLife(
       await life.cluster.start(primary);
       expect(await life.successorOf(primary)).toBe(sound);
       await life.cluster.start(damaged);
-      await life.untilWhole();
+      await life.seen("it streams", ({ members }) =>
+        members.some(({ name, state }) => name === damaged.name && state === "streaming"),
+      );
       await life.sql(sound, "INSERT INTO reported VALUES (2)");
       const rows = () => life.sql(damaged, "TABLE reported");
       await life.until("it has the new commit", async () => (await rows()).includes("2"));
