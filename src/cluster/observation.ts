@@ -436,7 +436,7 @@ export interface AccessStatus {
   readonly askedRevision?: number | null;
   /** Why the configured rules are not known to be in effect. */
   readonly problem: string | null;
-  /** True if PostgreSQL has only the rules before one that it rejects, and so refuses some applications. */
+  /** True if PostgreSQL rejects the rules and has a narrower form of them, which refuses some applications. */
   readonly isPartial?: boolean;
 }
 

@@ -19,16 +19,18 @@ import {
 import { rename, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { EPOCH_ZERO, type Epoch } from "../base/ids.ts";
+import { isSameJson } from "../base/json-hash.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { CustomTlsInUse } from "../cluster/identity/custom-tls.ts";
 import {
+  type AccessLines,
   type ManagedSettings,
   receivesWal,
   type Upstream,
   withoutWalSources,
 } from "../cluster/managed-settings.ts";
-import type { ConfigDrift } from "../cluster/observation.ts";
+import type { AccessStatus, ConfigDrift } from "../cluster/observation.ts";
 import { isOn } from "../cluster/parameters/check-parameters.ts";
 import type { Parameters } from "../cluster/parameters/parameters.ts";
 import type { LibraryAnswer } from "../cluster/parameters/server-settings.ts";
@@ -140,6 +142,8 @@ export class Configuration {
    * start with those has failed.
    */
   #fallback: { readonly parameters: Parameters } | null = null;
+  /** The rules for applications that were last written to `pg_hba.conf`. Undefined if none were. */
+  #writtenRules: AccessLines | null | undefined;
   #prefersSyncfs = false;
   /** The last test of parameters in the queue. Tests run one at a time. */
   #testQueue: Promise<unknown> = Promise.resolve();
@@ -385,6 +389,15 @@ export class Configuration {
       this.#paths.identFile,
       renderIdent(superuserSystemUsers, asksPassword === true ? [] : memberIds, access.inForce),
     );
+    this.#writtenRules = access.inForce;
+  }
+
+  /** The state of the rules for applications. Rules that a full disk has kept out of the file are not in force. */
+  get accessStatus(): AccessStatus {
+    const { status, inForce } = this.#options.access;
+    if (this.#writtenRules === undefined || isSameJson(this.#writtenRules, inForce)) return status;
+    const problem = "the new pg_hba.conf rules could not be written yet, so the old ones stay in effect";
+    return { ...status, revision: this.#writtenRules?.revision ?? null, problem };
   }
 
   /**

@@ -739,7 +739,7 @@ export class Supervisor {
       ...(problem === null ? {} : { startProblem: problem }),
       needsClone: this.#data.needsClone,
       ...this.#configuration.tls,
-      access: this.#access.status,
+      access: this.#configuration.accessStatus,
       breakGlass: this.#breakGlass.statuses,
       lastExit,
       hasAside: managedDirectoryId(this.#paths.asideDirectory) !== null,

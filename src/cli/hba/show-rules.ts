@@ -3,7 +3,6 @@
  * them.
  */
 import type { HbaDocument } from "../../api/hba/access-documents.ts";
-import type { SpecChangeDocument } from "../../api/spec/spec-documents.ts";
 import { printResult, type WaitOptions } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -36,16 +35,16 @@ export async function awaitAndShowRules(
 }
 
 /**
- * Waits until the running servers have applied the rules, if a change of the spec has changed them. A server
- * that does not run admits nobody, and gets the rules before it starts.
+ * Waits until the running servers have applied the rules, if one of these paths in the spec concerns them. A
+ * server that does not run admits nobody, and gets the rules before it starts.
  * @throws {CliError} as `awaitRulesApplied` does.
  */
-export async function awaitChangedRules(
+export async function awaitRulesOfSpec(
   ports: CliPorts,
   client: Client,
-  changes: readonly SpecChangeDocument[],
+  paths: readonly string[],
 ): Promise<void> {
-  if (!changes.some(({ path }) => /^access(\.|$)/.test(path))) return;
+  if (!paths.some((path) => /^access(\.|$)/.test(path))) return;
   const { members } = await client.get("/v1/cluster");
   const runningNames = members.filter(({ position }) => position !== null).map(({ name }) => name);
   const hba = await awaitRulesApplied(ports, client, (name) => runningNames.includes(name));

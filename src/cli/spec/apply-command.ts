@@ -5,7 +5,7 @@ import type { CliPorts } from "../client/ports.ts";
 import type { Client } from "../client/typed-client.ts";
 import { positiveInteger } from "../client/typed-values.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
-import { awaitChangedRules } from "../hba/show-rules.ts";
+import { awaitRulesOfSpec } from "../hba/show-rules.ts";
 import { awaitParametersInEffect, RESTART_OPTION, warnOfRestart } from "../parameters/config-commands.ts";
 import { warnOfDropsAndDisconnects } from "./edit-command.ts";
 import { readSpecFile } from "./read-spec.ts";
@@ -49,7 +49,8 @@ Examples:
       if (shouldRestart) await warnOfRestart(ports, options);
       const applied = await put(options.dryRun);
       printResult(ports, options.output, applied, renderApplied);
-      if (!isDryRun) await awaitChangedRules(ports, client, applied.changes);
+      // Unchanged rules are awaited too, because this may be the repetition of an `apply` that has failed on them.
+      if (!isDryRun) await awaitRulesOfSpec(ports, client, Object.keys(spec.sections));
       if (shouldRestart) {
         await awaitParametersInEffect(ports, client, options, null);
         // Declared extensions may have been waiting for the restart to load their libraries.

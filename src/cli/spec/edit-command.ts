@@ -7,7 +7,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { warnWithCountdown } from "../client/warn-first.ts";
-import { awaitChangedRules } from "../hba/show-rules.ts";
+import { awaitRulesOfSpec } from "../hba/show-rules.ts";
 import { parseSpecFile } from "./read-spec.ts";
 import { renderApplied } from "./render-spec.ts";
 import { sendSpec, specForConnectedCluster } from "./send-spec.ts";
@@ -75,7 +75,7 @@ export function editCommand(ports: CliPorts, onlySections?: readonly (keyof Spec
       });
       if (applied === null) ports.terminal.err("Nothing was changed.\n");
       else printResult(ports, options.output, applied, renderApplied);
-      await awaitChangedRules(ports, client, applied?.changes ?? []);
+      await awaitRulesOfSpec(ports, client, applied?.changes.map(({ path }) => path) ?? []);
     });
 }
 

@@ -12,7 +12,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { type Client, VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
 import { positiveInteger } from "../client/typed-values.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
-import { awaitChangedRules } from "../hba/show-rules.ts";
+import { awaitRulesOfSpec } from "../hba/show-rules.ts";
 import { editCommand, warnOfDropsAndDisconnects } from "./edit-command.ts";
 import { fullExportOf, renderFullExport } from "./full-file.ts";
 import { renderBlame, renderChanges, renderHistory } from "./render-spec.ts";
@@ -185,6 +185,6 @@ function rollbackCommand(ports: CliPorts) {
         deadlineMs: VALIDATION_DEADLINE_MS,
       });
       printResult(ports, options.output, history, renderHistory);
-      await awaitChangedRules(ports, client, history.versions[0]?.changes ?? []);
+      await awaitRulesOfSpec(ports, client, history.versions[0]?.changes.map(({ path }) => path) ?? []);
     });
 }

@@ -58,6 +58,11 @@ export function whyUnfitForAllClients(
   return isRefusingUnlikePrimary ? `refuses new sessions (${refusal.why})` : null;
 }
 
+/** Checks whether a member refuses clients because of a rejected `pg_hba.conf` rule, and the primary does not. */
+function lacksRulesOfPrimary(view: FitnessView, { access }: MemberStatus): boolean {
+  return access?.isPartial === true && primaryStatusOf(view)?.access?.isPartial !== true;
+}
+
 /**
  * Checks whether the readers of at least one database cannot log in on a member. A missing library or
  * collation is ignored, because it fails only the statements that use it.
@@ -66,6 +71,7 @@ export function refusesSomeReaders(view: FitnessView, status: MemberStatus | nul
   if (status == null) return false;
   return (
     whyUnfitForAllClients(view, status) !== null ||
+    lacksRulesOfPrimary(view, status) ||
     problemsNotOnPrimary(view, status).some(({ kind }) => kind === "login")
   );
 }

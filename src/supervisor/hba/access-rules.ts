@@ -4,7 +4,7 @@ import { isSameJson } from "../../base/json-hash.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { AccessTestResult } from "../../cluster/hba/access-test-result.ts";
-import { chooseRules } from "../../cluster/hba/choose-rules.ts";
+import { chooseRules, closeRejectedLines } from "../../cluster/hba/choose-rules.ts";
 import { SECRET_OPTIONS } from "../../cluster/hba/hba-rule.ts";
 import type { AccessLines } from "../../cluster/managed-settings.ts";
 import type { AccessStatus } from "../../cluster/observation.ts";
@@ -39,7 +39,7 @@ interface StoredAccess {
   readonly proven: readonly string[];
   /** The rules that PostgreSQL is given, or null for guacamole's default rules. */
   readonly inForce: AccessLines | null;
-  /** True if `inForce` is only the beginning of a list that PostgreSQL has rejected. */
+  /** True if `inForce` is a narrower form of a list that PostgreSQL has rejected. */
   readonly isPartial?: boolean;
   /** The revision of the rules that the member requested last, whether or not they were accepted. */
   readonly askedRevision: number | null;
@@ -102,7 +102,8 @@ export class AccessRules {
     this.#wanted = wanted;
     if (wanted === null || (inForce !== null && problem === null)) return;
     if (inForce === null) {
-      const chosen = chooseRules(wanted, { kind: "untried", why: "the supervisor has just started" }, null);
+      const untried = { kind: "untried", why: "the supervisor has just started" } as const;
+      const chosen = chooseRules(wanted, untried, null, null);
       // This is not stored, so that a full disk cannot keep the supervisor from starting.
       this.#stored = { ...this.#stored, ...chosen, askedRevision: wanted.revision };
     }
@@ -163,8 +164,11 @@ export class AccessRules {
       inForce !== null &&
       !isSame &&
       (result.kind !== "bad" || (await this.#verdictOn(inForce, deadlineMs)).kind !== "bad");
+    const closed = result.kind === "bad" ? closeRejectedLines(wanted, result.faults) : null;
+    const isClosedValid = closed !== null && (await this.#verdictOn(closed, deadlineMs)).kind === "good";
     if (wanted !== this.#wanted) return;
-    const chosen = chooseRules(wanted, result, mayStay ? { inForce, isPartial } : null);
+    const previous = mayStay ? { inForce, isPartial } : null;
+    const chosen = chooseRules(wanted, result, previous, isClosedValid ? closed : null);
     this.#store({ ...this.#stored, ...chosen, askedRevision: wanted.revision });
     if (result.kind === "untried") this.#startRetries(wanted);
     else this.#stopRetries();

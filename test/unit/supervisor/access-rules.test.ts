@@ -6,12 +6,13 @@ import { join } from "node:path";
 import { chooseRules } from "../../../src/cluster/hba/choose-rules.ts";
 import { AccessRules, type AccessRulesOptions } from "../../../src/supervisor/hba/access-rules.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { until } from "../../support/until.ts";
 
 const rulesOf = (revision: number, ...hba: string[]) => ({ revision, hba, identMaps: ["map a b"] });
 const OLD = rulesOf(1, "host all old all md5");
 const NEW = rulesOf(2, "host all former all reject", "host all ops all pam", "host all all all md5");
-const BEFORE_PAM = { ...NEW, hba: ["host all former all reject"] };
+const PAM_CLOSED = { ...NEW, hba: NEW.hba.with(1, expect.stringMatching(/^host +all +ops +all +reject$/)) };
 
 /** It exits silently while the file `broken` exists, and rejects the lines that contain the text of `rejects`. */
 const POSTGRES = `#!/bin/sh
@@ -50,7 +51,7 @@ function createHost() {
         installation: { version, binDirectory: directory.path },
         superuserSystemUsers: [],
         install: () => installed.push(rules.inForce),
-        clock: { sleep: () => Bun.sleep(10) },
+        clock: { sleep: (durationMs: number, signal: AbortSignal) => realClock.sleep(durationMs / 100, signal) },
         log: { warn() {} },
       } as unknown as AccessRulesOptions);
       started.push(rules);
@@ -80,7 +81,7 @@ test("if the test cannot run, the previous rules stay until a retry succeeds", a
   expect([host.installed, rules.status.problem]).toEqual([[NEW], null]);
 });
 
-test("without previous rules the wanted ones are installed, and cut short if a retry rejects one", async () => {
+test("without previous rules the wanted ones are installed, and narrowed if a retry rejects one", async () => {
   using host = createHost();
   const rules = host.supervise();
   await rules.applyIfAccepted(null);
@@ -90,7 +91,7 @@ test("without previous rules the wanted ones are installed, and cut short if a r
   expect([rules.inForce, rules.status.problem]).toEqual([NEW, expect.stringContaining("unchecked")]);
   host.mendTest();
   await until("they are installed", async () => host.installed[0] ?? null);
-  expect([host.installed, rules.status.isPartial]).toEqual([[BEFORE_PAM], true]);
+  expect([host.installed, rules.status.isPartial]).toEqual([[PAM_CLOSED], true]);
 });
 
 test("rejected rules leave the previous ones only while those are valid", async () => {
@@ -104,10 +105,18 @@ test("rejected rules leave the previous ones only while those are valid", async 
   rules = host.supervise("18.2");
   rules.resume(NEW);
   await rules.recheck();
-  expect([rules.inForce, rules.status.isPartial]).toEqual([BEFORE_PAM, true]);
+  expect([rules.inForce, rules.status.isPartial]).toEqual([PAM_CLOSED, true]);
   host.reject("");
   await rules.recheck();
   expect([rules.inForce, rules.status]).toEqual([NEW, { revision: 2, askedRevision: 2, problem: null }]);
+});
+
+test("a line that is rejected with every method leaves only the rules before it", async () => {
+  using host = createHost();
+  host.reject(" ops ");
+  const rules = host.supervise();
+  await rules.applyIfAccepted(NEW);
+  expect([rules.inForce?.hba, rules.status.isPartial]).toEqual([NEW.hba.slice(0, 1), true]);
 });
 
 test("accepted rules stay without a problem if a new version cannot test them", async () => {
@@ -138,7 +147,7 @@ test.each([
 
 test("a fault that names no rule, as in a user name map, leaves no rule", () => {
   const faults = [{ line: null, message: "invalid regular expression" }];
-  expect(chooseRules(NEW, { kind: "bad", version: "18.1", faults }, null)).toMatchObject({
+  expect(chooseRules(NEW, { kind: "bad", version: "18.1", faults }, null, null)).toMatchObject({
     inForce: { hba: [], identMaps: [] },
     isPartial: true,
   });
