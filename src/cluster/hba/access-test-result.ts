@@ -1,3 +1,6 @@
+import { MASK } from "../spec/secrets.ts";
+import { SECRET_OPTIONS } from "./hba-rule.ts";
+
 /**
  * The result of letting PostgreSQL parse new `pg_hba.conf` and `pg_ident.conf` lines before they are used.
  * `version` is the version of that PostgreSQL.
@@ -15,7 +18,12 @@ export interface AccessFault {
   readonly message: string;
 }
 
-/** Formats an error as one sentence for people. */
+/** Formats an error as one sentence for people, without the secrets in the rejected line. */
 export function describeFault({ line, message }: AccessFault): string {
-  return line === null ? message : `'${line.replace(/\s+/g, " ")}': ${message}`;
+  if (line === null) return message;
+  const tokens = (line.match(/(?:"[^"]*"|[^\s"])+/g) ?? []).map((token) => {
+    const name = /^"?(\w+)=/.exec(token)?.[1] ?? "";
+    return SECRET_OPTIONS.has(name) ? `${name}=${MASK}` : token;
+  });
+  return `'${tokens.join(" ")}': ${message}`;
 }
