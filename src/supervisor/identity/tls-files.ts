@@ -39,6 +39,8 @@ export class TlsFiles {
   #inUse = NO_CUSTOM_TLS;
   /** The custom client CAs that are in the server's files now. */
   #trustedClientCas: TlsFileContents["clients"] = null;
+  /** The revocation lists that this process has written last. Null if there are none. */
+  #revocationLists: string | null = null;
 
   constructor(paths: StatePaths, log: Log) {
     this.#paths = paths;
@@ -115,12 +117,16 @@ export class TlsFiles {
   }
 
   /**
-   * Writes the server's files from the stored material, on a host with custom TLS.
+   * Writes the server's files from the stored material, on a host with custom TLS. On other hosts it only
+   * restores the revocation lists, because a configuration that is written while their file is missing would
+   * admit revoked certificates.
    * @param asksPassword whether `pg_hba.conf` asks members for their password. Only then may the custom CAs
    * be trusted, or the custom certificate be presented.
    */
   applyCustomTls(asksPassword: boolean): void {
     const stored = this.#stored;
+    if (stored === null && this.#revocationLists !== null)
+      writeChangedFiles([[this.#paths.revocationsFile, this.#revocationLists]]);
     if (stored === null) return;
     // As soon as there is one revocation list, OpenSSL refuses every certificate whose CA has no list. That
     // would lock out either the clients of the custom CA or the members. So the first custom lists are used
@@ -155,6 +161,7 @@ export class TlsFiles {
     if (revocationsPem === null) rmSync(paths.revocationsFile, { force: true });
     this.#inUse = describeCustomTls(material);
     this.#trustedClientCas = clients;
+    this.#revocationLists = revocationsPem === null ? null : lists;
     return isChanged;
   }
 }

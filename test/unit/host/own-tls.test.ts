@@ -256,6 +256,14 @@ describe("PostgreSQL's files", () => {
     });
   });
 
+  test("get the revocation lists back if their file has vanished", () => {
+    const { files, arranged } = installed("vanished", {}, "ours ");
+    rmSync(statePaths(join(directory, "vanished")).revocationsFile);
+    expect([arranged(false).lists, files.refusesRevoked]).toEqual(["ours ", true]);
+    files.install({ kind: "install-certificates", ...member, revocationsPem: null });
+    expect(arranged(false).lists).toBeNull();
+  });
+
   test("keep the owner's CAs while lists come and go", () => {
     const clients = (revocationsPem: string | null) => ({ clients: { caPem: root, revocationsPem } });
     const { files, arranged } = installed("changing", clients(null));
