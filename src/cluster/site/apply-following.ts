@@ -9,7 +9,7 @@
  * pledges (records on disk that they accept no more WAL of the epoch) and the choice of a successor.
  */
 
-import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
+import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type Generation, type TimelineId } from "../../base/ids.ts";
 import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { nextUnusedEpoch } from "../failover/next-unused-epoch.ts";
@@ -66,11 +66,12 @@ export function initializeStandbyCluster(
     line: line("follow.begun", fields),
   });
   if (!admitted.ok) return admitted.error;
+  const guarded = "link" in from ? withRulesAwaitingMirror(admitted.value) : admitted.value;
   return accept(
     {
       ...notices.reduce(
         (loggedState, notice) => logOperation(loggedState, command, operationId, "cloning", notice),
-        withSpentSecrets(admitted.value, change.spentHashes),
+        withSpentSecrets(guarded, change.spentHashes),
       ),
       initialization: { memberId: headId, operationId, options: { encoding: "", locale: "" } },
       systemIdentifier,
@@ -79,6 +80,26 @@ export function initializeStandbyCluster(
     },
     event(command, "site.following", fields),
   );
+}
+
+/**
+ * Replaces the default rules by one that rejects all applications, until the primary site's rules have been
+ * copied. The data comes over PostgreSQL's port and the rules over the API, so the data may arrive without
+ * them.
+ */
+function withRulesAwaitingMirror(state: ClusterState): ClusterState {
+  if (state.featureLevel < 9 || state.spec.access !== undefined) return state;
+  const generation = (state.generation + 1) as Generation;
+  const comment = "The rules of the primary site have not been copied yet.";
+  const rule = {
+    type: "host",
+    databases: ["all"],
+    users: ["all"],
+    address: "all",
+    method: "reject",
+    comment,
+  } as const;
+  return { ...state, generation, spec: { ...state.spec, access: { revision: generation, hba: [rule] } } };
 }
 
 /**

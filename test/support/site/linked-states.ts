@@ -21,11 +21,14 @@ export function after(state: ClusterState, ...changes: readonly Change[]): Clust
 }
 
 /** The first writes, and the second follows it. */
-export function linkedStates(): { readonly first: ClusterState; readonly second: ClusterState } {
+export function linkedStates(featureLevel = 6): {
+  readonly first: ClusterState;
+  readonly second: ClusterState;
+} {
   const formed = stateOf({
     clusterId: "00000000-0000-4000-8000-0000000000bb" as ClusterId,
     name: "west",
-    featureLevel: 6,
+    featureLevel,
     initialization: null,
     systemIdentifier: null,
     reign: null,
@@ -33,7 +36,7 @@ export function linkedStates(): { readonly first: ClusterState; readonly second:
   const first = after(
     stateOf({
       name: "east",
-      featureLevel: 6,
+      featureLevel,
       reign: reignOf({ lineage: { timeline: HISTORY.timeline, ancestors: [] } }),
     }),
     { kind: "add-link", linkId: LINK_ID, secret: "of-the-token", expiresAtMs: 5_000 },

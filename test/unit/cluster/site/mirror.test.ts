@@ -51,6 +51,15 @@ test("the largest number of roles arrives in steps, and is replaced by as many o
   expect(mirrorHashOf(mirrored(copy, other))).toBe(mirrorHashOf(other));
 });
 
+test("a new site rejects all applications until the rules have arrived", () => {
+  const sites = linkedStates(9);
+  expect(accessInForce(sites.second).hba).toMatchObject([
+    { type: "host", databases: ["all"], users: ["all"], address: "all", method: "reject" },
+  ]);
+  for (const writer of [sites.first, { ...sites.first, requiresTls: true as const }])
+    expect(accessInForce(mirrored(sites.second, writer))).toEqual(accessInForce(writer));
+});
+
 test("default rules with TLS, powerful roles and reported drift are the same, and their removal too", () => {
   const writer = {
     ...declared(first, { drift: "report", roles: { app: {} } }),
