@@ -91,7 +91,17 @@ const INITDB_CONF_OVERRIDES = {
  * The largest WAL segment size for which the WAL sizes in `INITDB_CONF_OVERRIDES` are used. With larger segments initdb's
  * sizes stay, because PostgreSQL does not start with a `min_wal_size` of less than two segments.
  */
-export const WAL_SIZE_OVERRIDE_SEGMENT_MB_MAX = 32;
+const WAL_SIZE_OVERRIDE_SEGMENT_MB_MAX = 32;
+
+/**
+ * Returns the WAL size settings for large segments, with which PostgreSQL does not start on its built-in
+ * sizes. The values are those that `initdb` writes.
+ */
+export function walSizesFor(segmentMb: number): string {
+  return segmentMb > WAL_SIZE_OVERRIDE_SEGMENT_MB_MAX
+    ? `min_wal_size = ${5 * segmentMb}MB\nmax_wal_size = ${64 * segmentMb}MB\n`
+    : "";
+}
 
 const TUNED_PARAMETERS_HEADING =
   "# Suggested for the hardware at initialization. The spec overrides them: 'guacamole config show'.";

@@ -57,6 +57,8 @@ export interface BackupRecovery {
   readonly signal: AbortSignal;
 }
 
+const KEPT_WAL_MB_MIN = 128;
+
 /** Files that an earlier run or recovery of a server may have left in the data directory. */
 const LEFTOVER_FILES = ["postmaster.pid", "postmaster.opts", "standby.signal", "promote"] as const;
 
@@ -138,13 +140,17 @@ async function runServer(recovery: BackupRecovery): Promise<readonly UnusableObj
   rmSync(recoverySignal, { force: true });
   writeFileSync(recoverySignal, "");
   if (recovery.restoreCommand !== null) removeFromAutoConf(dataDirectory, new Set(["restore_command"]));
+  // This server archives nothing. Without `wal_keep_size`, a checkpoint would remove the new timeline's first
+  // segment before a member has archived it. PostgreSQL rounds the size down to whole segments.
+  const { walSegmentBytes } = await requireControlData(recovery, dataDirectory);
+  const settings = { wal_keep_size: `${Math.max(KEPT_WAL_MB_MIN, walSegmentBytes / 2 ** 20)}MB` };
   // The WAL record of `CREATE TABLESPACE` names an absolute path, where files may remain even after their
   // data directory is gone. With a read-only `pg_tblspc`, PostgreSQL cannot create the link, and recovery
   // fails before it writes to that path.
   const links = join(dataDirectory, "pg_tblspc");
   if (!recovery.mayLinkTablespaces) chmodSync(links, 0o500);
   try {
-    await using server = startIsolatedServer(recovery, { logFile: recoveryLogOf(workDirectory) });
+    await using server = startIsolatedServer(recovery, { logFile: recoveryLogOf(workDirectory), settings });
     const isPromoted = await server.untilReady(clock, () => !existsSync(recoverySignal));
     const isClean = isPromoted && (await server.stop("fast"));
     if (signal.aborted) throw new Error("it was cancelled");
@@ -192,9 +198,6 @@ export function recoverySettings({
     datestyle: "ISO",
     recovery_min_apply_delay: "0",
     recovery_target_action: "promote",
-    // This server archives nothing. Without this setting, a checkpoint would remove the new timeline's first
-    // segment before a member has archived it.
-    wal_keep_size: "128MB",
     ...(stopLsn === undefined
       ? target !== null && targetSettings(target, timeline)
       : {

@@ -11,7 +11,7 @@ import { runProgram, SHORT_PROGRAM_MS_MAX } from "../../system/program.ts";
 import { replaceKeepingOriginal } from "../adopt/base-file.ts";
 import { requireControlData } from "../control-data.ts";
 import { writeDataFile } from "../data-files.ts";
-import { WAL_SIZE_OVERRIDE_SEGMENT_MB_MAX } from "../initdb.ts";
+import { walSizesFor } from "../initdb.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import type { CloneRun } from "../replication/clone.ts";
 import { askByReplicationProtocol } from "./remote-psql.ts";
@@ -65,16 +65,6 @@ export async function replaceSourceConfigFiles(
     else log.warn("supervisor.clone.settings-not-copied", { names: name, why: check.error.message });
   }
   writeDataFile(baseFile, `${header}${lines.join("")}`);
-}
-
-/**
- * Returns the WAL size settings for large segments, with which PostgreSQL does not start on its built-in
- * sizes. The values are those that `initdb` writes.
- */
-function walSizesFor(segmentMb: number): string {
-  return segmentMb > WAL_SIZE_OVERRIDE_SEGMENT_MB_MAX
-    ? `min_wal_size = ${5 * segmentMb}MB\nmax_wal_size = ${64 * segmentMb}MB\n`
-    : "";
 }
 
 /**
