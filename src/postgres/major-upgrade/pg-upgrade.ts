@@ -6,6 +6,7 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
+import { writeDurably } from "../../disk/durable-file.ts";
 import {
   type JobProgramOptions,
   type ProgramFailure,
@@ -19,7 +20,7 @@ import { programSessionSettings, renderPgOptions } from "../session-settings.ts"
 import type { Installation } from "../versions.ts";
 import { linkCarriedOverEntries } from "./carried-over-entries.ts";
 import { permissionModesOf } from "./relation-files.ts";
-import { type LocalServer, rolesEncodingOf } from "./survey-server.ts";
+import { bootstrapSuperuserOf, type LocalServer, rolesEncodingOf } from "./survey-server.ts";
 
 /**
  * The old or the new data directory of an upgrade, with the binaries and the configuration that its server
@@ -52,6 +53,12 @@ export interface UpgradeRun {
 }
 
 const OUTPUT_DIRECTORY = "pg_upgrade_output.d";
+/**
+ * The file in the work directory that names the bootstrap superuser of the new data. `pg_upgrade` needs that
+ * name in a later step, when no server runs.
+ */
+const SUPERUSER_FILE = "upgrade-superuser";
+const HBA_FILE = "upgrade-hba.conf";
 const JOBS_MAX = 8;
 const MESSAGE_CHARACTERS_MAX = 1_500;
 
@@ -79,7 +86,8 @@ function prepareServerSettings(run: UpgradeRun, side: "old" | "made"): ScratchSe
 
 /** Removes the upgrade's configuration files, because they contain parameters that may be secret. */
 export function removeConfigurations(workDirectory: string): void {
-  for (const side of ["old", "made"]) rmSync(join(workDirectory, `upgrade-${side}.conf`), { force: true });
+  for (const file of ["upgrade-old.conf", "upgrade-made.conf", HBA_FILE])
+    rmSync(join(workDirectory, file), { force: true });
 }
 
 function runUpgradeProgram(run: UpgradeRun, command: readonly string[]) {
@@ -92,8 +100,9 @@ function runUpgradeProgram(run: UpgradeRun, command: readonly string[]) {
 }
 
 /**
- * Creates the empty new data, with the checksum setting and WAL segment size of `like`, and with the encoding
- * of the server's role names. `pg_upgrade` sets the encoding of each database itself.
+ * Creates the empty new data, with the checksum setting and WAL segment size of `like`, and with the server's
+ * bootstrap superuser and the encoding of its role names. `pg_upgrade` sets the encoding of each database
+ * itself.
  */
 export async function initdbLike(
   run: UpgradeRun,
@@ -102,6 +111,7 @@ export async function initdbLike(
   walDirectory: string | null,
 ): Promise<void> {
   const { programs, dataDirectory } = run.made;
+  const superuser = (await bootstrapSuperuserOf(server)).name;
   const noChecksumsOptions = programs.major >= 18 ? ["--no-data-checksums"] : [];
   const command = [
     join(programs.binDirectory, "initdb"),
@@ -111,11 +121,19 @@ export async function initdbLike(
     ...(permissionModesOf(run.old.dataDirectory).file === 0o600 ? [] : ["--allow-group-access"]),
     ...(walDirectory === null ? [] : [`--waldir=${walDirectory}`]),
     `--encoding=${await rolesEncodingOf(server)}`,
-    ...["--username=postgres", "--auth=reject", "--locale=C", "--no-instructions"],
+    ...[`--username=${superuser}`, "--auth=reject", "--locale=C", "--no-instructions"],
   ];
   const initdbResult = await runUpgradeProgram(run, command);
   if (!initdbResult.ok) throw new Error(initdbResult.error.message);
   linkCarriedOverEntries(run.old.dataDirectory, dataDirectory);
+  writeDurably(join(run.workDirectory, SUPERUSER_FILE), superuser);
+}
+
+/** Returns the name of the bootstrap superuser with which `initdbLike` has created the new data. */
+export function superuserOfNewData({ workDirectory }: UpgradeRun): string {
+  const file = join(workDirectory, SUPERUSER_FILE);
+  // A supervisor of an earlier release writes no such file, and always uses `postgres`.
+  return existsSync(file) ? readFileSync(file, "utf8") : "postgres";
 }
 
 /**
@@ -143,7 +161,7 @@ export async function querySingleUser(
 /**
  * Runs `pg_upgrade --link`.
  * @param livePort if not null, `pg_upgrade` only runs its checks, against the old server that listens on this
- * port.
+ * port. That server admits no other bootstrap superuser than `postgres`.
  * @throws {Error} with the reason, which may name a log file.
  */
 export async function pgUpgrade(run: UpgradeRun, livePort: number | null): Promise<void> {
@@ -153,13 +171,18 @@ export async function pgUpgrade(run: UpgradeRun, livePort: number | null): Promi
   const modeOptions =
     livePort === null ? [`--jobs=${jobs}`, "--no-sync"] : ["--check", `--old-port=${livePort}`];
   const portOptions = livePort === 50_432 ? ["--new-port=50433"] : [];
+  // The member's rules need not admit the bootstrap superuser. `trust` is safe, because these servers have
+  // only a Unix socket, which `pg_upgrade` restricts to this system user.
+  writeFileSync(join(workDirectory, HBA_FILE), "local all all trust\n", { mode: 0o600 });
+  const optionsOf = (side: "old" | "made") =>
+    scratchArguments({ ...prepareServerSettings(run, side), hba_file: HBA_FILE }).join(" ");
+  const loginOptions = [`--username=${superuserOfNewData(run)}`, `--socketdir=${workDirectory}`];
   const result = await runUpgradeProgram(run, [
     join(made.programs.binDirectory, "pg_upgrade"),
-    ...["--link", ...modeOptions, ...portOptions, "--username=postgres", `--socketdir=${workDirectory}`],
+    ...["--link", ...modeOptions, ...portOptions, ...loginOptions],
     ...[`--old-bindir=${old.programs.binDirectory}`, `--new-bindir=${made.programs.binDirectory}`],
     ...[`--old-datadir=${old.dataDirectory}`, `--new-datadir=${made.dataDirectory}`],
-    `--old-options=${scratchArguments(prepareServerSettings(run, "old")).join(" ")}`,
-    `--new-options=${scratchArguments(prepareServerSettings(run, "made")).join(" ")}`,
+    ...[`--old-options=${optionsOf("old")}`, `--new-options=${optionsOf("made")}`],
   ]);
   if (!result.ok)
     throw new Error(result.error.wasCancelled ? result.error.message : whyPgUpgradeFailed(run, result.error));
@@ -191,11 +214,14 @@ function whyPgUpgradeFailed({ made, workDirectory }: UpgradeRun, { message }: Pr
     const lines = readFileSync(join(copiedDirectory, name), "utf8").split("\n");
     return name.endsWith(".txt") ? lines : lines.filter((line) => /\b(?:ERROR|FATAL|error):/.test(line));
   });
+  // The command line of a server that has not started is left out, because it is so long that the cause would
+  // be cut off.
   const lastOutput =
     message
       .split(/ ok\n/)
       .at(-1)
       ?.replaceAll(outputDirectory, copiedDirectory)
+      .replace(/^".*\/pg_ctl" .*$/m, "")
       .replace("Failure, exiting", "") ?? "";
   const text = [lastOutput, ...new Set(details)].join(" ").replace(/-{4,}/g, "").replace(/\s+/g, " ").trim();
   return `pg_upgrade says: ${text.slice(0, MESSAGE_CHARACTERS_MAX)}`;

@@ -160,6 +160,20 @@ export function rolesEncodingOf(server: LocalServer): Promise<string> {
   return runPsql(server, "template1", query);
 }
 
+/** The role that `initdb` has created, which has the OID 10. `pg_upgrade` works only as that role. */
+export interface BootstrapSuperuser {
+  readonly name: string;
+  readonly canLogIn: boolean;
+}
+
+/** @throws {Error} with the message of `psql`. */
+export async function bootstrapSuperuserOf(server: LocalServer): Promise<BootstrapSuperuser> {
+  // The name is read as bytes, because a login compares it without converting its encoding.
+  const query = `SELECT jsonb_build_array(encode(convert_to(rolname, getdatabaseencoding()), 'hex'), rolcanlogin AND rolsuper) FROM pg_roles WHERE oid = 10`;
+  const [hex, canLogIn] = await queryJson<[string, boolean]>(server, "template1", query);
+  return { name: Buffer.from(hex, "hex").toString(), canLogIn };
+}
+
 async function queryJson<Answer>(server: LocalServer, database: string, query: string): Promise<Answer> {
   return parseJson(await runPsql(server, database, query)) as Answer;
 }

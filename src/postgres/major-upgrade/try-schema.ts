@@ -14,7 +14,7 @@ import { psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
 import { ScratchServer } from "../scratch-server.ts";
 import { programSessionSettings } from "../session-settings.ts";
 import { dumpSchema } from "./dump-schema.ts";
-import { initdbLike, type UpgradeRun } from "./pg-upgrade.ts";
+import { initdbLike, superuserOfNewData, type UpgradeRun } from "./pg-upgrade.ts";
 import { databasesOf, type LocalServer, NAMES_LISTED_MAX, superuserEnvironmentOf } from "./survey-server.ts";
 
 export interface SchemaTest {
@@ -89,8 +89,11 @@ async function testSchemaOnce(testDirectory: string, schemaTest: SchemaTest): Pr
   await initdbLike(run, server, { hasChecksums: false, walSegmentBytes: 16 * 2 ** 20 }, null);
   await using scratch = startScratchServer(run, port, logFile);
   if (!(await scratch.untilReady(clock))) throw new Error(failureMessagesOf(readFileSync(logFile, "utf8")));
+  const user = superuserOfNewData(run);
   const session: SuperuserSession = {
     kind: "superuser",
+    user,
+    database: "postgres",
     socket: { directory: run.workDirectory, port },
     settings: { ...programSessionSettings(major), ...SESSION_SETTINGS },
   };
@@ -100,9 +103,14 @@ async function testSchemaOnce(testDirectory: string, schemaTest: SchemaTest): Pr
   // Only the roles are dumped, because a restored tablespace would be created in the directory of the real
   // tablespace.
   const roleOptions = ["--roles-only", "--no-role-passwords", "--binary-upgrade", "--quote-all-identifiers"];
-  const dumped = await runTool("pg_dumpall", [...roleOptions, "--no-sync", `--file=${file}`], {
-    environment: superuserEnvironmentOf(server),
-  });
+  // `pg_dumpall` creates every role but its current one, which must be the one that the scratch server has.
+  const dumped = await runTool(
+    "pg_dumpall",
+    [...roleOptions, `--role=${user}`, "--no-sync", `--file=${file}`],
+    {
+      environment: superuserEnvironmentOf(server),
+    },
+  );
   if (!dumped.ok) throw new Error(dumped.error.message);
   const restoredRoles = await psql({
     binDirectory,
@@ -158,7 +166,7 @@ function startScratchServer({ made, workDirectory, program }: UpgradeRun, port: 
     workDirectory: dirname(made.dataDirectory),
     name: "trial",
     configuration: `${made.configuration}max_slot_wal_keep_size = -1\n`,
-    hba: "local all postgres trust",
+    hba: "local all all trust",
     logFile,
     signal: program.signal,
     // `-b` is the binary upgrade mode, in which `pg_upgrade` runs its servers.

@@ -1,14 +1,16 @@
 /** The step `check` of a major upgrade: the checks that one host runs while its server keeps running. */
 
-import { existsSync, realpathSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { renderBytes } from "../../base/byte-size.ts";
+import { describeFault } from "../../cluster/hba/access-test-result.ts";
 import {
   KEEPS_REPLICATION_FROM_MAJOR,
   userCodeWarningOf,
 } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { firstSpaceShortage } from "../../disk/disk-space.ts";
 import { requireControlData } from "../../postgres/control-data.ts";
+import { testAccessRules } from "../../postgres/hba/validate-access.ts";
 import { requireMovable } from "../../postgres/major-upgrade/carried-over-entries.ts";
 import {
   initdbLike,
@@ -16,7 +18,11 @@ import {
   querySingleUser,
   type UpgradeRun,
 } from "../../postgres/major-upgrade/pg-upgrade.ts";
-import { type ServerSurvey, surveyServer } from "../../postgres/major-upgrade/survey-server.ts";
+import {
+  bootstrapSuperuserOf,
+  type ServerSurvey,
+  surveyServer,
+} from "../../postgres/major-upgrade/survey-server.ts";
 import { testSchema } from "../../postgres/major-upgrade/try-schema.ts";
 import { tablespacesOf, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
 import { requireArchiveCaughtUp } from "./archive-remaining-wal.ts";
@@ -54,19 +60,23 @@ export async function checkHost(job: UpgradeJob): Promise<StepResult> {
   const { facts, isPrimary, extensions, catalogBytes, lastArchived, locks, ownSubscriptions, authors } =
     await surveyServer(server);
   if (facts.archive !== "none") await requireArchiveCaughtUp(job, isPrimary);
-  await requireFreeSpace(paths.dataDirectory, catalogBytes);
+  const superuser = await bootstrapSuperuserOf(server);
+  if (!superuser.canLogIn)
+    throw new Error(
+      `pg_upgrade logs in as the role that initdb has created, which is ${superuser.name}. Allow that until the upgrade is done: ALTER ROLE "${superuser.name.replaceAll('"', '""')}" SUPERUSER LOGIN`,
+    );
+  const control = await requireControlData(installation, paths.dataDirectory);
+  await requireFreeSpace(paths.dataDirectory, catalogBytes, control.walSegmentBytes);
   const wal = separateWalDirectoryOf(paths);
-  await initdbLike(
-    run,
-    server,
-    await requireControlData(installation, paths.dataDirectory),
-    wal && upgradeWalDirectoryOf(wal),
-  );
+  await initdbLike(run, server, control, wal && upgradeWalDirectoryOf(wal));
   const newControl = await requireControlData(run.made.programs, run.made.dataDirectory);
   await testRelink(job, newControl);
   const notes = await checkArchive(job, facts, lastArchived);
   await requireExtensions(run, extensions);
-  await pgUpgrade(run, server.port);
+  await requireRulesAccepted(job, run);
+  const canCheckLive = superuser.name === "postgres";
+  if (canCheckLive) await pgUpgrade(run, server.port);
+  const uncheckedNote = `pg_upgrade --check was left out, because it would have to log in to the running server as ${superuser.name}, the role that initdb has created. pg_upgrade makes these checks during the downtime, and --rehearse makes them on a copy`;
   const schemaNotes = isPrimary ? await testSchemaOf(job) : [];
   if (request.isUpgrader !== true) await removeNewData(paths, null);
   const subscriptionsNote = `the subscriptions ${ownSubscriptions.join(", ")} replicate from this same server, and stop with it. Stop writes to their source databases first: if a change is not yet replicated, the upgrade is undone`;
@@ -78,6 +88,7 @@ export async function checkHost(job: UpgradeJob): Promise<StepResult> {
     facts: { ...facts, build: newControl.build },
     notes: [
       ...notes,
+      ...(isPrimary && !canCheckLive ? [uncheckedNote] : []),
       ...schemaNotes,
       ...(areSubscriptionsAtRisk ? [subscriptionsNote] : []),
       ...(losesLocks ? [locksNote] : []),
@@ -108,18 +119,20 @@ function requireUnusedPaths({ paths: { asideDirectory, dataDirectory }, request 
 
 /**
  * Checks the free space for the new catalogs and their dump, for the WAL that creates them, and for the
- * catalogs of the databases whose default tablespace is elsewhere.
+ * catalogs of the databases whose default tablespace is elsewhere. The WAL takes whole segments, and the test
+ * of linking needs one more.
  */
 async function requireFreeSpace(
   dataDirectory: string,
   catalogBytes: ServerSurvey["catalogBytes"],
+  segmentBytes: number,
 ): Promise<void> {
   const totalBytes = [...catalogBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
   const tablespaceDirectoryOf = (oid: string) =>
     [join(dataDirectory, "pg_tblspc", oid)].find(existsSync) ?? dataDirectory;
   const shortage = await firstSpaceShortage([
     { place: dataDirectory, bytes: totalBytes + SPARE_BYTES },
-    { place: join(dataDirectory, "pg_wal"), bytes: totalBytes },
+    { place: join(dataDirectory, "pg_wal"), bytes: totalBytes + 2 * segmentBytes },
     ...[...catalogBytes].map(([oid, bytes]) => ({ place: tablespaceDirectoryOf(oid), bytes })),
   ]);
   if (shortage === null) return;
@@ -139,4 +152,24 @@ async function requireExtensions(run: UpgradeRun, needed: readonly string[]): Pr
   throw new Error(
     `PostgreSQL ${run.made.programs.major} lacks the extensions ${missing.join(", ")}. Install them for it, or drop them`,
   );
+}
+
+/**
+ * Checks that the new major version accepts this member's `pg_hba.conf` rules. Its build may lack an
+ * authentication method.
+ */
+async function requireRulesAccepted({ paths }: UpgradeJob, { made }: UpgradeRun): Promise<void> {
+  const { binDirectory, version } = made.programs;
+  const result = await testAccessRules({
+    ...{ ...paths, binDirectory, version, dataDirectory: made.dataDirectory },
+    workDirectory: paths.stateDirectory,
+    hba: readFileSync(paths.hbaFile, "utf8"),
+    ident: readFileSync(paths.identFile, "utf8"),
+  });
+  if (result.kind === "untried")
+    throw new Error(`the pg_hba.conf rules could not be tested on PostgreSQL ${version}: ${result.why}`);
+  if (result.kind === "bad")
+    throw new Error(
+      `PostgreSQL ${version} rejects the pg_hba.conf rules: ${result.faults.slice(0, 1).map(describeFault)}. Change them first`,
+    );
 }

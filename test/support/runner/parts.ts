@@ -111,7 +111,12 @@ const EXHAUSTIVE_UNITS = filesIn(
   "consensus/rolling-upgrade",
   "cli/spec/largest-spec",
 );
-const SLOW_POSTGRES = filesIn(POSTGRES, "backup/before-drops", "host-job-troubles");
+const SLOW_POSTGRES = filesIn(
+  POSTGRES,
+  "backup/before-drops",
+  "backup/large-segment-restore",
+  "host-job-troubles",
+);
 
 export const CHECK: Runs = [
   ...paths("test/scenarios", "test/tidy"),
@@ -437,7 +442,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
 
   sources: e2e("follow-plain", "follow-patroni", "follow-least", "unopened-head", "source-from-file"),
 
-  "major-upgrade": e2e("major-upgrade", "upgrade-crashes", "upgrade-layouts"),
+  "major-upgrade": e2e("major-upgrade", "upgrade-crashes", "upgrade-layouts", "bootstrap-superuser"),
 
   "around-upgrades": e2e("upgraded-backups", "upgraded-replication", "pooled-upgrade", "tried-schema"),
 
