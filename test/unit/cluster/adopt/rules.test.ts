@@ -123,7 +123,7 @@ describe("the rules of a takeover", () => {
       "local sales all md5\nlocal all app md5\nlocal all all trust\nlocal all all reject\nhostssl all all all trust";
     const plan = planned([{ ...accessOf(hba), hasTls: false }]);
     expect(plan.said("login").join()).toStartWith(
-      `m1: local sales all md5; local all all trust -> ${wording("system-users", "root and postgres")}`,
+      `m1: local sales all md5; ${verbatim("local all all trust")} -> ${wording("system-users", "root and postgres")}`,
     );
     expect(plan.said("rule").join()).toContain(
       `${wording("matches-nobody")} -> ${wording("matches-clients-that-tls", "use")}`,
