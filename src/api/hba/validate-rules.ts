@@ -63,7 +63,7 @@ function requireValidList(field: string, items: readonly ListItem[], countMax: n
  * Lets the PostgreSQL of each reachable member test all rules, including the rules for other members and
  * roles, because the meaning of a line does not depend on where it applies.
  *
- * @throws {ApiProblem} 422 if any server rejects the rules, 503 if no server could test them.
+ * @throws {ApiProblem} 422 if any server rejects a new rule, 503 if no server could test them.
  */
 export async function validateRules(
   ports: ApiPorts,
@@ -79,7 +79,9 @@ export async function validateRules(
       trial: await testOnMember(ports, snapshot, member, lines),
     })),
   );
-  const errors = results.flatMap(({ member, trial }) => fieldErrorsOf(member, trial, lines));
+  // A rule that is committed already must not block other changes, such as locking out a role.
+  const committedLines = new Set<string | null>(state.spec.access?.hba.map(renderRuleLine));
+  const errors = results.flatMap(({ member, trial }) => fieldErrorsOf(member, trial, lines, committedLines));
   if (errors.length > 0) {
     const [first] = errors;
     throw new ApiProblem({
@@ -93,9 +95,9 @@ export async function validateRules(
   const tried = results.map(({ member, trial }) => ({
     member: member.name,
     isGood: trial.kind === "good",
-    detail: trial.kind === "untried" ? trial.why : `PostgreSQL ${trial.version} accepts them`,
+    detail: describeTrial(trial),
   }));
-  if (tried.some(({ isGood }) => isGood)) return tried;
+  if (results.some(({ trial }) => trial.kind !== "untried")) return tried;
   throw new ApiProblem({
     status: 503,
     code: "hba-untried",
@@ -103,6 +105,13 @@ export async function validateRules(
     hint: "Try again when PostgreSQL runs on at least one member: see 'guacamole status'.",
     headers: { "retry-after": "1" },
   });
+}
+
+function describeTrial(trial: AccessTestResult): string {
+  if (trial.kind === "untried") return trial.why;
+  return trial.kind === "good"
+    ? `PostgreSQL ${trial.version} accepts them`
+    : `PostgreSQL ${trial.version} rejects one of the earlier rules`;
 }
 
 /** Returns one line for each rule and map entry, whichever members and roles the rule is for. */
@@ -125,9 +134,11 @@ function fieldErrorsOf(
   member: Member,
   result: AccessTestResult,
   { hba, identMaps }: AccessLines,
+  ignoredLines: ReadonlySet<string | null>,
 ): readonly FieldError[] {
   if (result.kind !== "bad") return [];
-  return result.faults.map((fault) => {
+  const faults = result.faults.filter(({ line }) => !ignoredLines.has(line));
+  return faults.map((fault) => {
     const ruleIndex = hba.indexOf(fault.line ?? "");
     const entryIndex = identMaps.indexOf(fault.line ?? "");
     const field =

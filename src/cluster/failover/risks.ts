@@ -5,10 +5,10 @@
 import type { MemberId } from "../../base/ids.ts";
 import { formatDamagedPage, type Member, unconfirmedDamageOf } from "../member.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
-import { type FitnessView, hasOtherCollationVersion } from "../status/fitness.ts";
+import { type FitnessView, hasOtherCollationVersion, lacksRulesOfPrimary } from "../status/fitness.ts";
 
 export interface Risk {
-  readonly kind: "damage" | "name" | "collation";
+  readonly kind: "damage" | "name" | "collation" | "rules";
   /** The risk, as the end of a sentence that starts with the member's name. */
   readonly why: string;
   /** Whether an unattended change waits because of this risk. The impact mentions the risk in either case. */
@@ -58,6 +58,13 @@ export function risksOf(
     risks.push({
       kind: "collation",
       why: "has another version of a collation",
+      blocksUnattendedChange: true,
+    });
+  const status = observations.get(member.id)?.status;
+  if (status !== undefined && lacksRulesOfPrimary(view, status))
+    risks.push({
+      kind: "rules",
+      why: "refuses the clients of a pg_hba.conf rule that its PostgreSQL rejects",
       blocksUnattendedChange: true,
     });
   return risks;

@@ -20,10 +20,13 @@ export interface AccessFault {
 
 /** Formats an error as one sentence for people, without the secrets in the rejected line. */
 export function describeFault({ line, message }: AccessFault): string {
-  if (line === null) return message;
-  const tokens = (line.match(/(?:"[^"]*"|[^\s"])+/g) ?? []).map((token) => {
+  return line === null ? message : `'${replaceSecretOptions(line, MASK).replace(/\s+/g, " ")}': ${message}`;
+}
+
+/** Returns a line of `pg_hba.conf` in which each secret option has the value `replacement`. */
+export function replaceSecretOptions(line: string, replacement: string): string {
+  return line.replace(/(?:"[^"]*"|[^\s"])+/g, (token) => {
     const name = /^"?(\w+)=/.exec(token)?.[1] ?? "";
-    return SECRET_OPTIONS.has(name) ? `${name}=${MASK}` : token;
+    return SECRET_OPTIONS.has(name) ? `${name}=${replacement}` : token;
   });
-  return `'${tokens.join(" ")}': ${message}`;
 }

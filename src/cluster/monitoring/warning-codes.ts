@@ -177,7 +177,7 @@ export const WARNINGS = {
   ),
   "rules-not-in-force": warning(
     "A member's PostgreSQL or pooler does not have the cluster's `pg_hba.conf` rules, or they could not be checked there. It may admit clients that the rules refuse, or refuse clients that they admit.",
-    "`guacamole hba show` says which rules the member has, and why. Correct a rejected rule, or install a PostgreSQL that supports it and run `guacamole member restart NAME`. A check that could not run is retried automatically.",
+    "`guacamole hba show` says which rules the member has, and why. Correct a rejected rule, or install a PostgreSQL that supports it and run `guacamole member restart NAME`. A client that a standby refuses does not try the next host of its connection string, so `guacamole member stop NAME` helps until then. A check that could not run is retried automatically.",
   ),
   "purge-deletes-data": warning(
     "A cluster in `/etc/postgresql` points to a member's data, WAL or a tablespace, and guacamole has no permission to change its files. `apt purge` or `pg_dropcluster` would delete the data.",

@@ -59,7 +59,7 @@ export function whyUnfitForAllClients(
 }
 
 /** Checks whether a member refuses clients because of a rejected `pg_hba.conf` rule, and the primary does not. */
-function lacksRulesOfPrimary(view: FitnessView, { access }: MemberStatus): boolean {
+export function lacksRulesOfPrimary(view: FitnessView, { access }: MemberStatus): boolean {
   return access?.isPartial === true && primaryStatusOf(view)?.access?.isPartial !== true;
 }
 

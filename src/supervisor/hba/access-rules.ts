@@ -3,9 +3,8 @@ import type { Clock } from "../../base/clock.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { AccessTestResult } from "../../cluster/hba/access-test-result.ts";
+import { type AccessTestResult, replaceSecretOptions } from "../../cluster/hba/access-test-result.ts";
 import { chooseRules, closeRejectedLines } from "../../cluster/hba/choose-rules.ts";
-import { SECRET_OPTIONS } from "../../cluster/hba/hba-rule.ts";
 import type { AccessLines } from "../../cluster/managed-settings.ts";
 import type { AccessStatus } from "../../cluster/observation.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
@@ -142,7 +141,8 @@ export class AccessRules {
   eraseSecrets(): void {
     const { inForce } = this.#stored;
     this.#stopRetries();
-    this.#wanted = inForce && { ...inForce, hba: inForce.hba.map(withoutSecretOptions) };
+    const erase = (line: string) => replaceSecretOptions(line, "erased");
+    this.#wanted = inForce && { ...inForce, hba: inForce.hba.map(erase) };
     this.#store({ ...this.#stored, proven: [], inForce: this.#wanted, problem: null });
   }
 
@@ -220,7 +220,7 @@ export class AccessRules {
       workDirectory: paths.stateDirectory,
       hba: renderHba(lines),
       ident: renderIdent(superuserSystemUsers, [], lines),
-    });
+    }).catch((error: unknown): AccessTestResult => ({ kind: "untried", why: messageOf(error) }));
     if (result.kind === "good") {
       const previouslyAccepted = this.#stored.version === version ? this.#stored.proven : [];
       const proven = [...new Set([...hashesOf(lines), ...previouslyAccepted])].slice(0, ACCEPTED_LINES_MAX);
@@ -251,11 +251,4 @@ function hashesOf({ hba, identMaps }: AccessLines): readonly string[] {
   const isRule = (line: string) => line !== "" && !line.startsWith("#");
   const lines = [...hba.filter(isRule), ...identMaps.map((line) => `ident ${line}`)];
   return lines.map((line) => createHash("sha256").update(line).digest("base64").slice(0, 16));
-}
-
-function withoutSecretOptions(line: string): string {
-  return line.replace(/(?:"[^"]*"|[^\s"])+/g, (token) => {
-    const name = /^"?(\w+)=/.exec(token)?.[1] ?? "";
-    return SECRET_OPTIONS.has(name) ? `${name}=erased` : token;
-  });
 }

@@ -35,7 +35,7 @@ export interface FakeMember {
   readonly started: unknown[];
   readonly interrupt: AbortController;
   guacamole(argv: readonly string[], over?: Partial<CliPorts>): Promise<Ran>;
-  /** Called instead of waiting. */
+  /** Called instead of waiting. Unless a test replaces it, the members apply the `pg_hba.conf` rules then. */
   onSleep: () => void;
   close(): Promise<void>;
 }
@@ -61,7 +61,7 @@ export async function startFakeMember(): Promise<FakeMember> {
     socketPath,
     started,
     interrupt,
-    onSleep: () => {},
+    onSleep: () => applyRules(member.fake),
     async guacamole(argv, over = {}) {
       let out = "";
       let err = "";
@@ -120,4 +120,13 @@ export async function startFakeMember(): Promise<FakeMember> {
     },
   };
   return member;
+}
+
+function applyRules(fake: FakeMember["fake"]): void {
+  const revision = fake.state?.spec.access?.revision;
+  if (revision === undefined) return;
+  const access = { revision, askedRevision: revision, problem: null };
+  if (fake.local !== null) fake.local = { ...fake.local, access };
+  for (const [id, seen] of fake.observations)
+    fake.observations.set(id, { ...seen, status: { ...seen.status, access } });
 }

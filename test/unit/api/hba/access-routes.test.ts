@@ -181,6 +181,16 @@ describe("PUT /v1/access/hba", () => {
     expect(fake.state?.spec.access).toBeUndefined();
   });
 
+  test("is not blocked by a committed rule that a member rejects", async () => {
+    const fake = living();
+    expect((await ask(fake, "PUT", PATH, { rules: [RULE] })).status).toBe(200);
+    fake.hosts["try-access"] = (_memberId, { lines: { hba } }) =>
+      ok({ kind: "bad", version: "15.18", faults: [{ line: hba[1] ?? null, message: "it is wrong" }] });
+    const lockOut = { ...RULE, method: "reject" };
+    expect((await ask(fake, "PUT", PATH, { rules: [lockOut, RULE] })).status).toBe(200);
+    expect(fake.state?.spec.access?.hba).toHaveLength(2);
+  });
+
   test("is refused if no member can check the rules", async () => {
     const fake = living();
     fake.hosts["try-access"] = () => ok({ kind: "untried", why: "the disk is full" });

@@ -200,7 +200,7 @@ test("guacamole hba: a rule that cannot be read, or that a member's PostgreSQL r
   };
   const added = await guacamole(["hba", "add", "host all all all md5"]);
   expect(added.code).toBe(5);
-  expect(added.err).toContain(wording("keeps-old-rules", "m2", "it is wrong"));
+  expect(added.err).toContain("m2 it is wrong");
 });
 
 test("options of a group of commands reach its subcommand, also the default one", async () => {

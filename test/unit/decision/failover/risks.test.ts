@@ -140,6 +140,8 @@ test("a member with only a part of the pg_hba.conf rules ranks last, and is no v
   const state = stateWith({}, { reign: fenced });
   const pledged = (at: number) => ({ postgres: pledgedStandby(at), promises: { pledgedEpoch: epoch(1) } });
   const more = { access: { revision: 2, problem: "rejected", isPartial: true } };
+  const risks = risksIn({ more: { m2: more } }, { kind: "switchover", toId: id("m2") });
+  expect(risks).toHaveLength(1);
   const successors = [100, 101].map((at) => {
     const seen = { m2: { ...pledged(at), more }, m3: pledged(100) };
     const found = chooseSuccessor(clusterView(state, seen, { fenceSinceMs: NOW_MS - 10_000 }), fenced);
