@@ -51,7 +51,9 @@ function createHost() {
         installation: { version, binDirectory: directory.path },
         superuserSystemUsers: [],
         install: () => installed.push(rules.inForce),
-        clock: { sleep: (durationMs: number, signal: AbortSignal) => realClock.sleep(durationMs / 100, signal) },
+        clock: {
+          sleep: (durationMs: number, signal: AbortSignal) => realClock.sleep(durationMs / 100, signal),
+        },
         log: { warn() {} },
       } as unknown as AccessRulesOptions);
       started.push(rules);
