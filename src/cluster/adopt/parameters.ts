@@ -125,9 +125,9 @@ function parameterChangesOn(
   const changes = [...names].sort().flatMap((name) => {
     // A standby's parameter that is not set anywhere after the adoption has PostgreSQL's default, which the
     // primary's value shows.
+    const showsDefault = whyManagedByGuacamole(name) === null && !FORMER_SERVICE_PARAMETERS.has(name);
     const value =
-      valuesAfter[name] ??
-      (role === "standby" && whyManagedByGuacamole(name) === null ? valueOn(primary.server, name) : null);
+      valuesAfter[name] ?? (role === "standby" && showsDefault ? valueOn(primary.server, name) : null);
     if (PARAMETERS_REPORTED_ELSEWHERE.has(name) || (value !== null && runsWith(server, name, value)))
       return [];
     const before = valueOn(server, name) ?? "";

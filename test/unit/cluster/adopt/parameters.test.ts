@@ -101,6 +101,14 @@ describe("the parameters of a takeover", () => {
     expect(changesWith({ memberSlots: false })).toEqual([]);
   });
 
+  test("name the former service's pid file on a standby too", () => {
+    const server = settings({ external_pid_file: "/run/15-main.pid" });
+    const { changes = [] } = planParameters(takeoverOf(server, [server, null]));
+    expect(changes.filter(({ subject }) => subject === "external_pid_file")).toMatchObject([
+      { member: null },
+    ]);
+  });
+
   test("are shown without passwords", () => {
     const primary = settings({ "app.api_token": "hush", archive_command: "put postgres://u:hush@h" });
     const standby = settings({ primary_conninfo: "host=a password=hush" });
