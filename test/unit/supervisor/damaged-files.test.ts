@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
+import { UNCONFIGURED_SETTINGS } from "../../../src/postgres/adopt/planned-settings.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { PromotionRecord } from "../../../src/supervisor/failover/promotion-record.ts";
 import { Watchdog } from "../../../src/supervisor/failover/watchdog.ts";
@@ -106,15 +107,13 @@ describe.each(DAMAGES)("a file that holds %s", (_name, contents) => {
     },
   );
 
-  test("lets in no application before the rules are sent again", async () => {
+  test("leaves the configured pg_hba.conf rules in force", async () => {
+    const access = { revision: 7, hba: ["host all former all reject"], identMaps: [] };
+    const settings = { ...UNCONFIGURED_SETTINGS, access };
+    writeFileSync(paths.settingsFile, JSON.stringify({ settings, epoch: 1 }));
     writeFileSync(paths.accessFile, contents);
-    const supervisor = begin();
-    const response = await supervisor.handle({ kind: "look" });
-    await supervisor.close();
-    expect(response.ok && response.look).toMatchObject({
-      settingsHash: null,
-      access: { revision: 0, problem: expect.stringContaining(paths.accessFile) },
-    });
+    await begin().close();
+    expect(readFileSync(paths.hbaFile, "utf8")).toEndWith("\n\nhost all former all reject\n");
   });
 
   test("counts a running server as told to promote, and no later one (F2)", () => {
