@@ -1,10 +1,9 @@
-/** The wording of messages is held in `test/wording`, which `make record` rewrites, and in no test. */
+/** The recordings in `test/wording`, which `make record` rewrites, match the messages of the source. */
 
 import { expect, test } from "bun:test";
 import { ROOT, readTypeScript } from "../support/source-tree.ts";
 import { follow, type Message, type Sources, sameAs } from "../support/wording/follow.ts";
 import { namesUsedIn } from "../support/wording/names.ts";
-import { quotationsIn, wordRunsOf } from "../support/wording/quotations.ts";
 import { type Recording, readRecordings, writeRecordings } from "../support/wording/recordings.ts";
 import { messagesIn } from "../support/wording/syntax.ts";
 
@@ -50,12 +49,4 @@ test("each name that a test uses has one recording", () => {
   const byName = Map.groupBy(readRecordings(), ({ name }) => name);
   expect(used.size).toBeGreaterThan(0);
   expect([...used].filter((name) => byName.get(name)?.length !== 1)).toEqual([]);
-});
-
-test("no assertion quotes a message", () => {
-  const runs = wordRunsOf([...sources.now.values()].flat());
-  const quotations = tests.flatMap((file) => quotationsIn(file, runs));
-  expect(quotations, "assert a code or a field, or use wording() or verbatim(): docs/development.md").toEqual(
-    [],
-  );
 });

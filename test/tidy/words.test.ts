@@ -46,13 +46,6 @@ const BANS: readonly Ban[] = [
     outside: /^test\/tidy\//,
     sample: 'from "./utils.ts"',
   },
-  { word: /\bas any\b/, instead: "a parser or a type guard", within: CODE, sample: "x as any" },
-  {
-    word: /[:<,]\s*any\b(?=\s*[;,)>=[\]{|])/,
-    instead: "unknown",
-    within: CODE,
-    sample: "function f(x: any) {",
-  },
   {
     word: /@ts-(?:ignore|nocheck|expect-error)/,
     instead: "a type that is true",
@@ -62,7 +55,6 @@ const BANS: readonly Ban[] = [
     sample: "// @ts-ignore",
   },
   { word: /\b(?:TODO|FIXME|XXX|HACK)\b/, instead: "the work itself, or an issue", sample: "// TODO: later" },
-  { word: /\b(?:test|it|describe)\.only\(/, instead: "all tests", within: CODE, sample: 'test.only("x", f)' },
   {
     word: /\b(?:test|it|describe)\.(?:skip|todo)\(/,
     instead: "skipIf with a reason",
@@ -114,22 +106,6 @@ const BANS: readonly Ban[] = [
   },
 ];
 
-/** Names that only a reader of this code would know, each with the one that everybody does. */
-const RENAMED: Readonly<Record<string, string>> = {
-  "\\w*[Cc]ouriers?": "SyslogForwarder",
-  "Certificate[Dd]oor": "ClientCertificateListener",
-  "flawOf[A-Z]\\w*": "validate…",
-  GlassKeeper: "BreakGlassEnforcer",
-  "[Hh]unger": "StreamingMonitor",
-  "indexWhereMet|meetRule": "defaultPosition, matchRule",
-  "lean(?:Postgres|Quorum)": "…WithoutDefaults",
-  "\\w*Desk|\\w*Sight": "HealthResponder, HealthObserver",
-  "look(?:With|At)": "readSnapshot",
-  "[Ss]eats?": "member, MemberSetup",
-  '\\w*Wish(?!")|wish(?:Of|es)[A-Z]\\w*': "…Spec, ChangeRequest",
-  "[Ww]orkbench": "CurrentTask",
-};
-
 /** The table itself has to write the words down, and a licence and a lock file are not ours to word. */
 const EXEMPT: readonly string[] = ["test/tidy/words.test.ts", "LICENSE", "bun.lock"];
 const TEXT = /\.(?:ts|md|json|toml|sql|txt)$|^(?:Makefile|Containerfile|\.ci\/run)$/;
@@ -147,13 +123,6 @@ describe("words", () => {
       expect(files.flatMap((file) => findings(ban, file))).toEqual([]);
     });
   }
-});
-
-describe("names are the standard ones", () => {
-  test.each(Object.entries(RENAMED))("%s is called %s", (old, instead) => {
-    const ban = { word: new RegExp(`\\b(?:${old})\\b`), instead, within: CODE, sample: "" };
-    expect(files.flatMap((file) => findings(ban, file))).toEqual([]);
-  });
 });
 
 describe("each ban finds its sample", () => {

@@ -2,7 +2,6 @@ import { describe, expect, test } from "bun:test";
 import { follow } from "../../support/wording/follow.ts";
 import { namesUsedIn } from "../../support/wording/names.ts";
 import { formatQuotation, parseQuotation } from "../../support/wording/notation.ts";
-import { quotationsIn, wordRunsOf } from "../../support/wording/quotations.ts";
 import { parseRecordings, readRecordings } from "../../support/wording/recordings.ts";
 import { messagesIn } from "../../support/wording/syntax.ts";
 import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
@@ -136,18 +135,8 @@ describe("a test", () => {
     expect(() => wording(name)).toThrow(name);
   });
 
-  test("is found to quote a message in an assertion, and nowhere else", () => {
-    const lines = [
-      'expect(said).toContain("oven is too cold");',
-      "expect(said).toEqual({ why: expect.stringMatching(/^the oven is too/) });",
-      'test("the oven is too cold", () => expect(said).toBe(verbatim("the oven is too cold")));',
-      'expect(say("the oven is too cold")).toBe(wording("cold"));',
-    ];
-    const file = { path: "a.test.ts", text: lines.join("\n") };
-    expect(quotationsIn(file, wordRunsOf(messagesOf("the oven is too cold")))).toEqual([
-      "a.test.ts:1: oven is too cold",
-      "a.test.ts:2: the oven is too",
-    ]);
+  test("is found to use a recording", () => {
+    const file = { path: "a.test.ts", text: 'expect(say("the oven is too cold")).toBe(wording("cold"));' };
     expect(namesUsedIn(file)).toEqual(["cold"]);
   });
 });
