@@ -128,5 +128,5 @@ describeLife(
         expect((await through(life, member, "SELECT 1")).stderr).toContain("refused");
     });
   },
-  whyNoPgBouncer(),
+  whyNoPgBouncer() ?? whyNoPgBouncer("bookworm"),
 );

@@ -156,7 +156,7 @@ async function byPgBouncer(port: number, client: Client, more = ""): Promise<Out
   }
 }
 
-describe.skipIf(whyNoPgBouncer() !== null)(`rules on PgBouncer ${whyNoPgBouncer() ?? ""}`, () => {
+describe.skipIf(whyNoPgBouncer() !== null)(`rules on PgBouncer (${whyNoPgBouncer() ?? "a real one"})`, () => {
   const port = freePort();
   let directory: string;
   let pgBouncer: Bun.Subprocess;
