@@ -20,7 +20,7 @@ const hasFakeTime = readdirSync("/usr/lib")
   .some((each) => readdirIfAny(`/usr/lib/${each}/faketime`));
 
 test.skipIf(refusal !== null)(
-  "ends on a primary that is cut off from everybody, and on its successor, both in time",
+  "ends on a primary that is cut off from everybody, and on its successor, both in time (needs network namespaces)",
   () =>
     onHosts("three", async (cluster, stage) => {
       const former = await cluster.primary();
@@ -46,7 +46,7 @@ test.skipIf(refusal !== null)(
 );
 
 test.skipIf(refusal !== null || !hasFakeTime)(
-  "is not extended by clocks that are set back, and ends at once if one is set ahead",
+  "is not extended by clocks that are set back, and ends at once if one is set ahead (needs network namespaces and libfaketime)",
   () =>
     onHosts("three, clocks of their own", async (cluster, stage) => {
       const primary = await cluster.primary();

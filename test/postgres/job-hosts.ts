@@ -106,20 +106,23 @@ export function testTroubles(kind: JobKind, hostOf: () => TestServer): void {
   const job = JOB_CASES[kind];
   const rules: JobRules = JOBS[kind];
 
-  test.skipIf(DISK_MEGABYTES === null)("ends on a full disk, and runs again afterwards", async () => {
-    const host = hostOf();
-    const disk = { dataDirectory: dirname(host.paths.dataDirectory) };
-    for (const isFull of [true, false]) {
-      const scene = sceneOn(host);
-      const { answered } = await hold(job, scene);
-      if (isFull) fillDisk(disk);
-      await cancel(job, scene);
-      await answered;
-      await untilIdle(host);
-      freeDisk(disk);
-      await reset(host);
-    }
-  });
+  test.skipIf(DISK_MEGABYTES === null)(
+    "ends on a full disk, and runs again afterwards (needs mounts)",
+    async () => {
+      const host = hostOf();
+      const disk = { dataDirectory: dirname(host.paths.dataDirectory) };
+      for (const isFull of [true, false]) {
+        const scene = sceneOn(host);
+        const { answered } = await hold(job, scene);
+        if (isFull) fillDisk(disk);
+        await cancel(job, scene);
+        await answered;
+        await untilIdle(host);
+        freeDisk(disk);
+        await reset(host);
+      }
+    },
+  );
 
   if (rules.record !== undefined)
     test("is finished by the next supervisor, after whichever record the last one was killed", async () => {

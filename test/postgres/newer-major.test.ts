@@ -9,7 +9,7 @@ import { allMajors } from "../support/postgres/postgres-majors.ts";
 const [older, newer] = allMajors();
 
 test.skipIf(newer === undefined)(
-  "a server starts with the programs of its data, not with newer ones",
+  "a server starts with the programs of its data, not with newer ones (needs two major versions)",
   async () => {
     if (older === undefined || newer === undefined) throw new Error("there are not two majors");
     const farm = await PostgresFarm.create(older);

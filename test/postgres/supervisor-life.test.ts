@@ -123,7 +123,13 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       await m1.ask({ kind: "promote", epoch: epoch(1), timelines: NONE, needsLease: false });
       const primary = await m1.probed("primary", ({ timeline }) => timeline === 2);
       expect(primary.isProvisioned).toBe(false);
-      expect((await m1.look()).promises).toEqual({
+      // The supervisor gives the data its id a moment after the start.
+      const promises = await until("the data has its id", async () => {
+        const { promises } = await m1.look();
+        return promises.dataId === undefined ? null : promises;
+      });
+      expect(promises).toEqual({
+        dataId: expect.any(String),
         newestEpoch: epoch(1),
         pledgedEpoch: epoch(0),
         walEpoch: epoch(1),

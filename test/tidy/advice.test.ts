@@ -84,7 +84,7 @@ test("all advice is accepted", () => {
     flawOf(line, IN_MESSAGES.has(line) && !ONLY_NAMED.includes(line) ? TO_TYPE : INCOMPLETE),
   ]).filter(([, flaw]) => flaw !== null);
   expect(flaws).toEqual([]);
-}, 60_000);
+});
 
 test.each(["guacamole database show", "guacamole pause"])("would be reported in a message: %s", (line) =>
   expect(flawOf(line, TO_TYPE)).not.toBeNull(),

@@ -179,54 +179,57 @@ test("a recovery that ends just before the end of a segment keeps its first segm
 
 const [oldest, ...later] = allMajors();
 
-describe.skipIf(later.length === 0)("a host without data that has chosen another major", () => {
-  let farm: PostgresFarm;
-  let m1: TestServer;
-  let backup: string;
+describe.skipIf(later.length === 0)(
+  "a host without data that has chosen another major (needs two major versions)",
+  () => {
+    let farm: PostgresFarm;
+    let m1: TestServer;
+    let backup: string;
 
-  async function loseData(): Promise<void> {
-    await m1.ask({ kind: "stop", mode: "immediate", deadlineMs: WAIT_MS_MAX });
-    await m1.endSupervisor("SIGKILL");
-    rmSync(m1.paths.dataDirectory, { recursive: true, force: true });
-    rmSync(m1.paths.restoreFile, { force: true });
-    await m1.supervise(undefined, later.at(-1)?.binDirectory);
-  }
+    async function loseData(): Promise<void> {
+      await m1.ask({ kind: "stop", mode: "immediate", deadlineMs: WAIT_MS_MAX });
+      await m1.endSupervisor("SIGKILL");
+      rmSync(m1.paths.dataDirectory, { recursive: true, force: true });
+      rmSync(m1.paths.restoreFile, { force: true });
+      await m1.supervise(undefined, later.at(-1)?.binDirectory);
+    }
 
-  beforeAll(async () => {
-    if (oldest === undefined) throw new Error("there is a PostgreSQL to test with");
-    farm = await PostgresFarm.create(oldest);
-    m1 = await farm.addPrimary("m1");
-    backup = `${m1.paths.dataDirectory}.backup`;
-    m1.sql("CREATE TABLE kept AS SELECT 1 AS x");
-    const from = ["-h", m1.socketDirectory, "-p", String(m1.port), "-U", "postgres"];
-    m1.runAsOwner([join(m1.binDirectory, "pg_basebackup"), "-D", backup, "-c", "fast", "-N", ...from]);
-  });
-
-  afterAll(() => farm.remove());
-
-  test("recovers a backup with the programs of that backup, and runs it with them after a restart", async () => {
-    await loseData();
-    await m1.ask({ kind: "configure", epoch: epoch(1), timelines: [], settings: m1.settings() });
-    const source = { kind: "directory", value: backup } as const;
-    const restore = { target, source, restoreCommand: "false", acceptsShorter: true } as const;
-    await m1.restore({ kind: "begin-restore", restore });
-    const ended = await until("the restore has ended", async () => {
-      const report = await m1.restore({ kind: "describe-restore" });
-      return report?.phase === "ready" || report?.phase === "failed" ? report : null;
+    beforeAll(async () => {
+      if (oldest === undefined) throw new Error("there is a PostgreSQL to test with");
+      farm = await PostgresFarm.create(oldest);
+      m1 = await farm.addPrimary("m1");
+      backup = `${m1.paths.dataDirectory}.backup`;
+      m1.sql("CREATE TABLE kept AS SELECT 1 AS x");
+      const from = ["-h", m1.socketDirectory, "-p", String(m1.port), "-U", "postgres"];
+      m1.runAsOwner([join(m1.binDirectory, "pg_basebackup"), "-D", backup, "-c", "fast", "-N", ...from]);
     });
-    expect(ended.problem).toBeNull();
-    await m1.endSupervisor("SIGKILL");
-    await m1.supervise(undefined, later.at(-1)?.binDirectory);
-    await m1.restore({ kind: "adopt-restored", epoch: epoch(1), clusterId: CLUSTER_ID });
-    await m1.ask({ kind: "configure", epoch: epoch(2), timelines: [], settings: m1.settings() });
-    await m1.ask({ kind: "start", epoch: epoch(2) });
-    await m1.probed("standby");
-    expect(m1.sql("TABLE kept")).toBe("1");
-  });
 
-  test("takes the programs of a backup that somebody puts in place", async () => {
-    await loseData();
-    renameSync(backup, m1.paths.dataDirectory);
-    expect((await m1.look()).dataDirectory.kind).not.toBe("foreign");
-  });
-});
+    afterAll(() => farm.remove());
+
+    test("recovers a backup with the programs of that backup, and runs it with them after a restart", async () => {
+      await loseData();
+      await m1.ask({ kind: "configure", epoch: epoch(1), timelines: [], settings: m1.settings() });
+      const source = { kind: "directory", value: backup } as const;
+      const restore = { target, source, restoreCommand: "false", acceptsShorter: true } as const;
+      await m1.restore({ kind: "begin-restore", restore });
+      const ended = await until("the restore has ended", async () => {
+        const report = await m1.restore({ kind: "describe-restore" });
+        return report?.phase === "ready" || report?.phase === "failed" ? report : null;
+      });
+      expect(ended.problem).toBeNull();
+      await m1.endSupervisor("SIGKILL");
+      await m1.supervise(undefined, later.at(-1)?.binDirectory);
+      await m1.restore({ kind: "adopt-restored", epoch: epoch(1), clusterId: CLUSTER_ID });
+      await m1.ask({ kind: "configure", epoch: epoch(2), timelines: [], settings: m1.settings() });
+      await m1.ask({ kind: "start", epoch: epoch(2) });
+      await m1.probed("standby");
+      expect(m1.sql("TABLE kept")).toBe("1");
+    });
+
+    test("takes the programs of a backup that somebody puts in place", async () => {
+      await loseData();
+      renameSync(backup, m1.paths.dataDirectory);
+      expect((await m1.look()).dataDirectory.kind).not.toBe("foreign");
+    });
+  },
+);

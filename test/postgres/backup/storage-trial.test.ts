@@ -10,7 +10,7 @@ import { PostgresFarm, type TestServer } from "../../support/postgres/postgres-f
 
 const ID = "0b1e6f0a-5c1d-4c7e-9a55-3f2d8e7b6a41";
 
-describe.skipIf(PGBACKREST.refusal !== null)(`a trial of a stanza ${PGBACKREST.refusal ?? ""}`, () => {
+describe.skipIf(PGBACKREST.refusal !== null)("a trial of a stanza (needs pgbackrest)", () => {
   let farm: PostgresFarm;
   let m1: TestServer;
   const place = (...names: readonly string[]) => join(dirname(m1.paths.dataDirectory), ...names);

@@ -184,7 +184,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     });
 
     test.skipIf(mountRefusal() !== null)(
-      "a home without room is refused before anything is copied",
+      "a home without room is refused before anything is copied (needs mounts)",
       async () => {
         m1.runAsOwner(["mv", place(homes.fast), place("away")]);
         const disk = TinyDisk.mount(place(homes.fast), 1);

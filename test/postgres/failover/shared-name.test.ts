@@ -11,7 +11,7 @@ const installation = postgresMajors().at(-1);
 const LOOK_EVERY_MS = 200;
 
 test.skipIf(installation === undefined)(
-  "two servers that stream with one name are distinguished from one that has reconnected",
+  "two servers that stream with one name are distinguished from one that has reconnected (needs PostgreSQL)",
   async () => {
     if (installation === undefined) throw new Error("there is no PostgreSQL");
     const farm = await PostgresFarm.create(installation);

@@ -165,7 +165,7 @@ describePrimary(
         const left = linesOf({ ...foreseen, tables: foreseen.tables.filter(({ cure }) => cure === null) });
         expect([at, sql(statements), refused()]).toEqual([at, "", left]);
       }
-    }, 120_000);
+    });
 
     test("a later table, a lost key and a publication by SQL are found, also while the table is locked", async () => {
       sql(`${RESET}; ${KEYED}`);

@@ -164,16 +164,12 @@ class Week {
 const days = ({ done }: Week) => done.map(({ what, atMs }) => `${Math.floor((atMs - MONDAY) / DAY)} ${what}`);
 const SEEDS = Array.from({ length: Number(process.env["SEEDS"] ?? 3) }, (_, at) => at + 1);
 
-test.each(SEEDS)(
-  "each time of a week gets one backup of its type, with seed %d",
-  async (seed) => {
-    const week = new Week(seed);
-    await week.pass(7 * DAY);
-    const incrementals = [0, 1, 2, 3, 4, 5].map((day) => `${day} incremental`);
-    expect(days(week).toSorted()).toEqual(["0 full", ...incrementals, "6 full", "6 rehearsal"]);
-  },
-  120_000,
-);
+test.each(SEEDS)("each time of a week gets one backup of its type, with seed %d", async (seed) => {
+  const week = new Week(seed);
+  await week.pass(7 * DAY);
+  const incrementals = [0, 1, 2, 3, 4, 5].map((day) => `${day} incremental`);
+  expect(days(week).toSorted()).toEqual(["0 full", ...incrementals, "6 full", "6 rehearsal"]);
+});
 
 test("days without a leader are made up by one backup, of the largest type that was missed", async () => {
   const week = new Week(1);

@@ -14,7 +14,7 @@ function keysOf(release: Release): Readonly<Record<string, string>> {
 
 for (const release of RELEASES)
   test.skipIf(whyNoHistory(release) !== null)(
-    `every key of release ${release.version} still exists, and takes the same kind of value`,
+    `every key of release ${release.version} still exists, and takes the same kind of value (needs the git history)`,
     () => {
       const keys = keysOf(release);
       expect(Object.keys(keys).length).toBeGreaterThan(30);

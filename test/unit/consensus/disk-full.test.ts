@@ -40,7 +40,7 @@ function fill(name: string): void {
 }
 
 test.skipIf(!canMount)(
-  "a leader with a full disk loses nothing, transfers the leadership, continues while it can, and ends when there is no room at all",
+  "a leader with a full disk loses nothing, transfers the leadership, continues while it can, and ends when there is no room at all (needs mounts)",
   async () => {
     const one = await members.start(await members.form());
     await until(one, () => one.raft.isReady);

@@ -90,7 +90,7 @@ async function raiseTo(level: number): Promise<void> {
 
 for (const release of RELEASES)
   test.skipIf(whyNoHistory(release) !== null)(
-    `members of release ${release.version} and of this one agree in every mixture`,
+    `members of release ${release.version} and of this one agree in every mixture (needs the git history)`,
     async () => {
       const released = await codeOf(release);
       members = new Members(SHORT_LOG, released);

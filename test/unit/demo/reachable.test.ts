@@ -76,7 +76,7 @@ describe("the directory of a demo cluster", () => {
     expect(readdirSync(comma)).toEqual([]);
   });
 
-  test.skipIf(!IS_ROOT)("is not in a directory that only root can enter", () => {
+  test.skipIf(!IS_ROOT)("is not in a directory that only root can enter (needs root)", () => {
     const closed = directory("closed", 0o700);
     const open = directory("open", 0o755);
     expect(dirname(createReachableDirectory(user, "trial-", [closed, open]))).toBe(open);
@@ -95,7 +95,7 @@ describe("programs", () => {
     expect(readdirSync(root)).toEqual(["open"]);
   });
 
-  describe.skipIf(!IS_ROOT)("in a directory that only root can enter", () => {
+  describe.skipIf(!IS_ROOT)("in a directory that only root can enter (needs root)", () => {
     test("are copied to where the user can run them", () => {
       const binary = program(join(directory("closed", 0o700), "guacamole"), 'test "$1 $2" = "x version"');
       const command = reachableCommand(user, [binary, "x"], root);

@@ -264,7 +264,7 @@ describe("doctor on a disk", () => {
 });
 
 test.skipIf(process.getuid?.() !== 0)(
-  "root is told of a spec's secret that the member cannot read",
+  "root is told of a spec's secret that the member cannot read (needs root)",
   async () => {
     const [spec, secret] = [join(root, "spec.yaml"), join(root, "app")];
     writeFileSync(spec, "declared: {roles: {app: {password: {file: app}}}}", { mode: 0o644 });

@@ -13,14 +13,16 @@ const ADDRESSES = new Map([
 ]);
 
 for (const release of releasesFrom(RELEASE_0_6_0))
-  test.skipIf(whyNoHistory(release) !== null)(`the addresses of release ${release.version} are read`, () =>
-    inMemory(async (directory) => {
-      const released = await loadRelease<{ writeAddresses: typeof writeAddresses }>(
-        release,
-        join(directory, "release"),
-        ["host/members/address-file"],
-      );
-      released.writeAddresses(directory, ADDRESSES);
-      expect(readAddresses(directory, LOG)).toEqual(ADDRESSES);
-    }),
+  test.skipIf(whyNoHistory(release) !== null)(
+    `the addresses of release ${release.version} are read (needs the git history)`,
+    () =>
+      inMemory(async (directory) => {
+        const released = await loadRelease<{ writeAddresses: typeof writeAddresses }>(
+          release,
+          join(directory, "release"),
+          ["host/members/address-file"],
+        );
+        released.writeAddresses(directory, ADDRESSES);
+        expect(readAddresses(directory, LOG)).toEqual(ADDRESSES);
+      }),
   );

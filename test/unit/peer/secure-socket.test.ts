@@ -130,19 +130,22 @@ test("data for a slow receiver is kept in order", async () => {
 const WITHOUT_NETWORK = ["unshare", "--user", "--map-root-user", "--net"];
 const hasNamespaces = Bun.spawnSync([...WITHOUT_NETWORK, "true"]).success;
 
-test.skipIf(!hasNamespaces)("an attempt without a route fails after the call has returned", async () => {
-  const script = `
+test.skipIf(!hasNamespaces)(
+  "an attempt without a route fails after the call has returned (needs namespaces)",
+  async () => {
+    const script = `
     const { dialSecurely } = await import(${JSON.stringify(join(ROOT, "src/peer/secure-socket.ts"))});
     let order = [];
     const onFailed = () => { order.push("failed"); console.log(order.join(", ")); };
     dialSecurely({ host: "${host}", port: 1 }, JSON.parse(process.env.OWN), { onFailed, onSecure: () => {} });
     order.push("returned");`;
-  const OWN = JSON.stringify(await credentials(authority, M2));
-  const { stdout } = Bun.spawnSync([...WITHOUT_NETWORK, process.execPath, "-e", script], {
-    env: { ...process.env, OWN },
-  });
-  expect(stdout.toString().trim()).toBe("returned, failed");
-});
+    const OWN = JSON.stringify(await credentials(authority, M2));
+    const { stdout } = Bun.spawnSync([...WITHOUT_NETWORK, process.execPath, "-e", script], {
+      env: { ...process.env, OWN },
+    });
+    expect(stdout.toString().trim()).toBe("returned, failed");
+  },
+);
 
 test("an attempt that was given up reports nothing later", async () => {
   const server = await serve(5_000);

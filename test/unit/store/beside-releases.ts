@@ -29,7 +29,7 @@ function livedThrough(code: StoreCode, directory: string, life: Life, level: num
   return liveThrough(code, directory, entriesOf(code, requestsAt(level, life), life.perTransaction));
 }
 
-/** Whether a life at a level takes too long for `make test`: the longest life, and all at the level that `first-release.test.ts` has too. */
+/** Whether a life at a level takes too long for `make test-full`: the longest life, and all at the level that `first-release.test.ts` has too. */
 const isSlow = (level: number, name: string): boolean =>
   level === FIRST_RELEASE.featureLevel || name === "limits";
 
@@ -39,33 +39,36 @@ export function describeBesideReleases(
   more?: (release: Release, codeOf: () => StoreCode, sources: string) => void,
 ): void {
   for (const release of releasesFrom(RELEASE_0_3_0))
-    describe.skipIf(whyNoHistory(release) !== null)(`beside release ${release.version}`, () => {
-      const root = mkdtempSync(join(tmpdir(), "guacamole-released-"));
-      const levels = RELEASES.map(({ featureLevel }) => featureLevel).filter(
-        (each) => each <= release.featureLevel,
-      );
-      const lives = Object.entries(livesUpTo(release.featureLevel));
-      let released: StoreCode;
-      beforeAll(async () => {
-        released = await loadStore(release, join(root, "release"));
-      });
-      afterAll(() => rmSync(root, { recursive: true, force: true }));
+    describe.skipIf(whyNoHistory(release) !== null)(
+      `beside release ${release.version} (needs the git history)`,
+      () => {
+        const root = mkdtempSync(join(tmpdir(), "guacamole-released-"));
+        const levels = RELEASES.map(({ featureLevel }) => featureLevel).filter(
+          (each) => each <= release.featureLevel,
+        );
+        const lives = Object.entries(livesUpTo(release.featureLevel));
+        let released: StoreCode;
+        beforeAll(async () => {
+          released = await loadStore(release, join(root, "release"));
+        });
+        afterAll(() => rmSync(root, { recursive: true, force: true }));
 
-      describe.each(levels)(
-        "at feature level %d entries, answers, events, states and hashes are the same",
-        (level) => {
-          for (const [name, life] of lives.filter(([each]) => isSlow(level, each) === (which === "slow")))
-            test(name, () =>
-              inMemory((directory) => {
-                const theirs = livedThrough(released, directory, life, level);
-                const ours = livedThrough(THIS_STORE, directory, life, level);
-                const [our, their] = firstDifference(ours, theirs);
-                expect(our).toEqual(their);
-              }),
-            );
-        },
-      );
+        describe.each(levels)(
+          "at feature level %d entries, answers, events, states and hashes are the same",
+          (level) => {
+            for (const [name, life] of lives.filter(([each]) => isSlow(level, each) === (which === "slow")))
+              test(name, () =>
+                inMemory((directory) => {
+                  const theirs = livedThrough(released, directory, life, level);
+                  const ours = livedThrough(THIS_STORE, directory, life, level);
+                  const [our, their] = firstDifference(ours, theirs);
+                  expect(our).toEqual(their);
+                }),
+              );
+          },
+        );
 
-      more?.(release, () => released, join(root, "release"));
-    });
+        more?.(release, () => released, join(root, "release"));
+      },
+    );
 }

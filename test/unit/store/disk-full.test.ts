@@ -1,5 +1,5 @@
 import { Database } from "bun:sqlite";
-import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import {
   closeSync,
   existsSync,
@@ -27,7 +27,6 @@ import { commandEntry, entry, formIn, inDirectory, M1, noteCommand, openStore, w
 import { canMount, canMountImages, onLyingDisk, onTinyDisk } from "./tiny-disk.ts";
 
 // A busy machine takes its time.
-setDefaultTimeout(60_000);
 
 const MEGABYTE = 1024 * 1024;
 // Without the right to mount there is no small disk to fill.
@@ -77,7 +76,7 @@ function errorOf(action: () => void): unknown {
   return null;
 }
 
-describe.skipIf(cannotMount)("a full disk", () => {
+describe.skipIf(cannotMount)("a full disk (needs mounts)", () => {
   test("undoes the whole batch, and the store continues once there is room", () =>
     onTinyDisk(24 * MEGABYTE, (directory) => {
       const path = formIn(directory);
@@ -254,7 +253,7 @@ describe("the reserve", () => {
       }
     }));
 
-  test.skipIf(cannotMount)("is not taken if that would take the last room", () =>
+  test.skipIf(cannotMount)("is not taken if that would take the last room (needs mounts)", () =>
     onTinyDisk(10 * MEGABYTE, (directory) => {
       const store = openStore(formIn(directory));
       expect(store.refillDiskReserve()).toBe(false);
@@ -265,7 +264,7 @@ describe("the reserve", () => {
 });
 
 describe("after an error of the disk", () => {
-  test.skipIf(cannotMount)("SQLITE_FULL undoes the transaction", () =>
+  test.skipIf(cannotMount)("SQLITE_FULL undoes the transaction (needs mounts)", () =>
     onTinyDisk(MEGABYTE, (directory) => {
       const raw = new Database(join(directory, "x.db"));
       raw.run("PRAGMA locking_mode = EXCLUSIVE");

@@ -151,19 +151,21 @@ describe("an encryption key", () => {
       }
     }));
 
-  test.skipIf(process.getuid?.() !== 0)("may be a file of root's that an access list opens to one user", () =>
-    inDirectory((directory) => {
-      const path = formIn(directory);
-      chmodSync(storeKeyPathOf(path), 0o440);
-      openStore(path).close();
-      expect(revokeGroupAccessToKey(storeKeyPathOf(path))).toBe(false);
-      chownSync(storeKeyPathOf(path), 1, 1);
-      expect(() => openStore(path)).toThrow(wording("can-be-read-by-other-users"));
-      expect(revokeGroupAccessToKey(storeKeyPathOf(path))).toBe(false);
-      // Root reads for the member.
-      chownSync(directory, 1, 1);
-      openStore(path).close();
-    }),
+  test.skipIf(process.getuid?.() !== 0)(
+    "may be a file of root's that an access list opens to one user (needs root)",
+    () =>
+      inDirectory((directory) => {
+        const path = formIn(directory);
+        chmodSync(storeKeyPathOf(path), 0o440);
+        openStore(path).close();
+        expect(revokeGroupAccessToKey(storeKeyPathOf(path))).toBe(false);
+        chownSync(storeKeyPathOf(path), 1, 1);
+        expect(() => openStore(path)).toThrow(wording("can-be-read-by-other-users"));
+        expect(revokeGroupAccessToKey(storeKeyPathOf(path))).toBe(false);
+        // Root reads for the member.
+        chownSync(directory, 1, 1);
+        openStore(path).close();
+      }),
   );
 
   test("that a volume has opened to its group is read by all, and closed by a start alone", () =>

@@ -61,7 +61,7 @@ const NOT_HELD: Readonly<Record<string, readonly string[]>> = {
 };
 
 describe.skipIf(whyNoHistory(FIRST_RELEASE) !== null)(
-  "the logs contain everything that release 0.2.0 can answer",
+  "the logs contain everything that release 0.2.0 can answer (needs the git history)",
   () => {
     const root = mkdtempSync(join(tmpdir(), "guacamole-first-release-"));
     const tree = join(root, "release");

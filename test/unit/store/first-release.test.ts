@@ -58,7 +58,7 @@ describe("below feature level 5, commands are answered as release 0.2.0 answers 
 });
 
 describe.skipIf(whyNoHistory(FIRST_RELEASE) !== null)(
-  "the logs contain everything that release 0.2.0 can answer",
+  "the logs contain everything that release 0.2.0 can answer (needs the git history)",
   () => {
     const root = mkdtempSync(join(tmpdir(), "guacamole-first-release-"));
     const tree = join(root, "release");

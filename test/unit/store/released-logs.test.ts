@@ -116,7 +116,7 @@ const NOT_STORED: Readonly<Record<string, readonly string[]>> = {
 };
 
 test.skipIf(whyNoHistory(LAST_RELEASE) !== null)(
-  `each sentence that the rules of release ${LAST_RELEASE.version} store is in its logs, so that none can be reworded unnoticed`,
+  `each sentence that the rules of release ${LAST_RELEASE.version} store is in its logs, so that none can be reworded unnoticed (needs the git history)`,
   () =>
     inMemory(async (directory) => {
       extractRelease(LAST_RELEASE, join(directory, "release"));

@@ -77,7 +77,7 @@ describe("pledges on disk", () => {
   });
 
   const noMount = mountRefusal();
-  test.skipIf(noMount !== null)("can be written to a full disk, also repeatedly", () => {
+  test.skipIf(noMount !== null)("can be written to a full disk, also repeatedly (needs mounts)", () => {
     const disk = TinyDisk.mount(join(directory, "full"), 1);
     try {
       const file = join(disk.directory, "promises.json");

@@ -134,7 +134,7 @@ describe("a member's client", () => {
 
   for (const release of RELEASES)
     test.skipIf(whyNoHistory(release) !== null)(
-      `is understood by release ${release.version}, or hears "unsupported"`,
+      `is understood by release ${release.version}, or hears "unsupported" (needs the git history)`,
       async () => {
         const isRecorded = RECORDED_RELEASES.includes(release);
         const module = isRecorded ? "supervisor/socket/parse-request" : "supervisor/parse-request";

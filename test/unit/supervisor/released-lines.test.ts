@@ -84,7 +84,7 @@ describe.each([...RECORDED_RELEASES])("with release $version", (release) => {
   });
 
   test.skipIf(whyNoHistory(release) !== null)(
-    "each kind of request, answer and event of that release is recorded",
+    "each kind of request, answer and event of that release is recorded (needs the git history)",
     () => {
       const done = exchanges
         .map(({ asked, answered }) => ({ ...JSON.parse(asked), ...JSON.parse(answered) }))

@@ -15,7 +15,7 @@ import { untilTrue } from "../../../support/until.ts";
 
 const MB = 2 ** 20;
 
-describe.skipIf(mountRefusal() !== null)("the watch of a host's disks", () => {
+describe.skipIf(mountRefusal() !== null)("the watch of a host's disks (needs mounts)", () => {
   let root: string;
   let disks: TinyDisk[];
   let watch: DiskSpaceWatch;

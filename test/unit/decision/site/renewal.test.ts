@@ -306,4 +306,4 @@ test("however reports are delayed, no site's data goes during a way back or afte
     ends.add(`${isPromoted} ${first.systemIdentifier} ${second.systemIdentifier}`);
   }
   expect(ends.size).toBeGreaterThanOrEqual(5);
-}, 60_000);
+});
