@@ -36,6 +36,11 @@ RUN_TESTS := $(BUN) test/support/runner/run-tests.ts $(addprefix --jobs ,$(JOBS)
 RUN_ENCLOSED := $(BUN) test/support/runner/run-enclosed.ts
 SIMULATIONS := test/simulation/raft test/simulation/control-plane
 SEEDS ?= 100
+# The files that differ from that commit, or are new. Without git nobody knows, so Biome gets all.
+SINCE ?= HEAD
+CHANGED = $(shell git diff --name-only --diff-filter=d '$(SINCE)' -- 2>/dev/null && git ls-files --others --exclude-standard || echo .)
+# Without any path Biome would take all, so it always gets one that it ignores.
+BIOME_ON_CHANGED = $(BIOME_FLAGS) --no-errors-on-unmatched package.json $(CHANGED)
 
 # --use-system-ca: otherwise a host whose CAs are one file, without links named by their hashes, trusts only those that Bun brings.
 # __dirname: pino would embed the clone's path, for its transports, which guacamole does not use.
@@ -68,10 +73,10 @@ IMAGE ?= guacamole:$(VERSION)
 IMAGE_CONTEXT := dist
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-long test-table test-some simulate simulate-long faults soak record record-release record-pages picture bench bench-failover bench-api build build-arm64 prepare package site release release-key image clean distclean
+.PHONY: help setup demo check static format test test-full test-long test-table test-some simulate simulate-long faults soak record record-release record-pages picture bench bench-failover bench-api build build-arm64 majors prepare package site release release-key image clean distclean
 
 help: ## Show this list
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
+	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
 
 setup: $(PACKAGES_STAMP) ## Install the pinned Bun and the packages (other targets do this when needed)
 
@@ -99,8 +104,13 @@ demo: build ## Run three local members through two failovers, and check every ac
 	@bin_dir="$$($(BUN) test/support/postgres/find-postgres.ts)" && dist/guacamole demo --bin-dir "$$bin_dir" \
 	  $(addprefix --pgbouncer ,$(wildcard $(TOOLS)/pgbouncer-trixie/pgbouncer)) $(ARGS)
 
-check: static ## Before each commit: formatting, lint, types, dead code, quick unit tests, scenarios, a short simulation (under a minute)
-	@$(RUN_TESTS) check
+check: setup ## Before each commit: the types, and the format, lint and unit tests of the changed files (SINCE=main: of a branch)
+	@echo "check: format and lint"
+	@$(BIOME) ci $(BIOME_ON_CHANGED)
+	@echo "check: types"
+	@$(RUN_TOOL)/tsc
+	@$(if $(filter . src/console/% src/api/%,$(CHANGED)),$(RUN_TOOL)/tsc --project src/console)
+	@$(RUN_TESTS) --for-changes $(CHANGED)
 
 static: setup
 	@echo "check: format and lint"
@@ -111,13 +121,17 @@ static: setup
 	@echo "check: unused files, exports and packages"
 	@$(RUN_TOOL)/knip --no-progress
 
-format: setup ## Format the code, sort imports, and apply the linter's safe fixes
-	@$(BIOME) check --write $(BIOME_FLAGS) .
+format: setup ## Format the changed files, sort their imports, and apply the linter's safe fixes (SINCE=main: of a branch)
+	@$(BIOME) check --write $(BIOME_ON_CHANGED)
 
-test: static build ## Run the main test suite, which includes real PostgreSQL
-	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
+test: build ## Run the quick tests, with failovers and a restore on real PostgreSQL
+	@$(BUN) test/support/postgres/find-postgres.ts >/dev/null
 	@# No shell in between: make waits until the runner has counted what a signal cut short.
 	@exec $(RUN_TESTS) $(RUNNER_ARGS) --for-release test
+
+test-full: static build ## Run the linter, the type checker, the quick tests and all others but the long ones (ONLY=rest: after make test)
+	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
+	@exec $(RUN_TESTS) $(RUNNER_ARGS) --for-release $(or $(ONLY),test rest)
 
 test-long: build ## Run the long tests (many hours on two cores), without the files that have passed on this source: PART=faults (PART=--help lists them), SHARD=2/8, JOBS=4
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
@@ -177,6 +191,10 @@ bench-failover: build ## Benchmark write downtime after each failure, against Pa
 bench-api: build ## Benchmark the API's latency and throughput, against Patroni's (root; ARGS=--help)
 	@$(BUN) test/support/site/patroni-programs.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-api.ts $(ARGS)
+
+# For .ci/run, whose quick tests must run on the same major versions as the rest.
+majors: setup
+	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 
 build: setup ## Compile the executable, dist/guacamole
 	@echo "build: dist/guacamole $(VERSION) ($(COMMIT))"

@@ -1,4 +1,4 @@
-/** Two minutes of the soak, for `make test`: loads, pauses that must do no harm, and crashes under the worst of loads. */
+/** Two minutes of the soak, for `make test-full`: loads, pauses that must do no harm, and crashes under the worst of loads. */
 import { expect, test } from "bun:test";
 import { whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
 import { failureOf } from "./failure-of.ts";

@@ -1,14 +1,13 @@
-/** No test is forgotten: each file runs in `make test` or in a part of `make test-long`, and the docs name each part. */
+/** No test is forgotten: each file runs in `make test-full` or in a part of `make test-long`, and the docs name each part. */
 
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import {
-  CHECK,
   fileByFile,
   filesOf,
   LONG_PARTS,
-  partOfCommit,
+  REST_OF_FULL,
   type Runs,
   runsOf,
   TEST,
@@ -20,42 +19,24 @@ const files = readTypeScript("test")
   .filter((path) => path.endsWith(".test.ts"));
 
 const pathsOf = (runs: Runs): readonly string[] => runs.map(({ path }) => path);
-const everything = [TEST, ...Object.values(LONG_PARTS)].flatMap(pathsOf);
+const everything = [TEST, REST_OF_FULL, ...Object.values(LONG_PARTS)].flatMap(pathsOf);
 
 describe("the parts of the tests", () => {
   test("contain each file", () => {
     expect(files.length).toBeGreaterThan(100);
-    const run = new Set([TEST, ...Object.values(LONG_PARTS)].flat().flatMap(filesOf));
+    const run = new Set([TEST, REST_OF_FULL, ...Object.values(LONG_PARTS)].flat().flatMap(filesOf));
     expect(files.filter((file) => !run.has(file))).toEqual([]);
   });
 
   test("name only existing files", () => {
-    const left = [TEST, ...Object.values(LONG_PARTS)].flat().flatMap(({ without = [] }) => without);
-    expect(
-      [...everything, ...pathsOf(CHECK), ...left].filter((path) => !existsSync(join(ROOT, path))),
-    ).toEqual([]);
-  });
-
-  test("are chosen by a commit's hash, and each can be chosen", () => {
-    const hashes = Array.from({ length: 64 }, (_, at) => at.toString(16).padStart(8, "0"));
-    const chosen = (hasDebian: boolean) => new Set(hashes.map((hash) => partOfCommit(hash, hasDebian)));
-    const all = Object.keys(LONG_PARTS);
-    expect(chosen(true)).toEqual(new Set(all));
-    expect(chosen(false)).toEqual(
-      new Set(
-        all.filter(
-          (name) =>
-            !/^(packages|release$|images|shutdowns|production|kube|helm-|manual-|newest-postgres|(newest-)?ansible)/.test(
-              name,
-            ),
-        ),
-      ),
-    );
-    expect(() => partOfCommit("unknown", true)).toThrow("no hash");
+    const left = [TEST, REST_OF_FULL, ...Object.values(LONG_PARTS)]
+      .flat()
+      .flatMap(({ without = [] }) => without);
+    expect([...everything, ...left].filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
   });
 
   test("run no file twice in the same way", () => {
-    const runs = fileByFile([TEST, ...Object.values(LONG_PARTS)].flat());
+    const runs = fileByFile([TEST, REST_OF_FULL, ...Object.values(LONG_PARTS)].flat());
     const ways = runs.map(
       ({ path, environment = {} }) => `${path} ${Object.entries(environment).toSorted()}`,
     );

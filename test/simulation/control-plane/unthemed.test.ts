@@ -1,4 +1,4 @@
-/** Histories without a theme. A few of them already show something, so `make check` runs this file. */
+/** Histories without a theme. A few of them already show something, so `make test` runs this file. */
 
 import { expect, test } from "bun:test";
 import { live, liveWhole } from "./history.ts";

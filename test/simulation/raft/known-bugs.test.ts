@@ -7,7 +7,7 @@ const USUAL_SEEDS = 500;
 /** How many copies run at once. */
 const LANES = 2;
 
-// With fewer seeds than usual (`make check`, `make test`) or a single one, only a few bugs are tried, to see that the harness works.
+// With fewer seeds than usual (`make test-full`) or a single one, only a few bugs are tried, to see that the harness works.
 const isWhole = process.env["SEED"] === undefined && Number(process.env["SEEDS"] ?? "0") >= USUAL_SEEDS;
 const bugs = isWhole ? KNOWN_BUGS : KNOWN_BUGS.filter((_, at) => at % 15 === 3);
 

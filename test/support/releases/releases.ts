@@ -26,7 +26,7 @@ export const RELEASES: readonly Release[] = [
 export const LAST_RELEASE = defined(RELEASES.at(-1), "there are releases");
 
 /**
- * The releases that a slow test tries in this run. `make test` sets `GUACAMOLE_TEST_RELEASES=main` and gets only the main one; the part `releases`
+ * The releases that a slow test tries in this run. `make test-full` sets `GUACAMOLE_TEST_RELEASES=main` and gets only the main one; the part `releases`
  * sets `others`. Without the variable a test tries all.
  */
 export function chosenReleases(all: readonly Release[], main = LAST_RELEASE): Release[] {

@@ -1,11 +1,11 @@
 /**
- * Which tests belong to `make check`, to `make test` and to each part of `make test-long`. docs/development.md says what they
+ * Which tests belong to `make test`, to the rest of `make test-full` and to each part of `make test-long`. docs/development.md says what they
  * hold; test/tidy/parts.test.ts, that none is forgotten.
  */
 
 import type { DebianRelease } from "../hosts/debian-base.ts";
 import { wantsNewestPostgres } from "../postgres/newest-postgres.ts";
-import { listFiles } from "../source-tree.ts";
+import { listFiles, readSource } from "../source-tree.ts";
 
 /** One run of `bun test`. */
 export interface TestRun {
@@ -58,9 +58,11 @@ const filesIn = (folder: string, ...names: readonly string[]): Runs =>
 
 const pathsOf = (runs: Runs): readonly string[] => runs.map(({ path }) => path);
 
+const TEST_FILES = listFiles().filter(({ path }) => path.endsWith(".test.ts"));
+
 /** By the names of their files, in whichever subject's folder they lie. */
 function e2e(...names: readonly string[]): Runs {
-  const all = listFiles().filter(({ path }) => path.startsWith("test/e2e/"));
+  const all = TEST_FILES.filter(({ path }) => path.startsWith("test/e2e/"));
   return names.map((name) => {
     const [file, ...others] = all.filter(({ path }) => path.endsWith(`/${name}.test.ts`));
     if (file === undefined || others.length > 0)
@@ -85,25 +87,6 @@ function alternate(one: Runs, other: Runs): Runs {
   ]);
 }
 
-/** The longest first. */
-const LIGHT_UNITS = units(
-  "decision",
-  "raft",
-  "cluster",
-  "supervisor",
-  "agent",
-  "system",
-  "postgres",
-  "bootstrap",
-  "support",
-  "base",
-  "console",
-  "demo",
-  "disk",
-  "faults",
-  "packaging",
-  "soak",
-);
 const EXHAUSTIVE_UNITS = filesIn(
   "test/unit",
   "store/first-release-texts",
@@ -118,14 +101,6 @@ const SLOW_POSTGRES = filesIn(
   "host-job-troubles",
 );
 
-export const CHECK: Runs = [
-  ...paths("test/scenarios", "test/tidy"),
-  { path: UNTHEMED, environment: { CLUSTER_SEEDS: "6" } },
-  { path: "test/simulation/raft", environment: { SEEDS: "20" } },
-  ...LIGHT_UNITS,
-  ...paths("test/transcripts"),
-];
-
 /** One run for each large folder of `test/postgres`, and one for the rest. The files of a run share one `initdb`. */
 function postgresByFolder(): Runs {
   const folders = ["failover", "backup", "replication", "roles", "status"].map((name) => ({
@@ -135,7 +110,7 @@ function postgresByFolder(): Runs {
   return [{ path: POSTGRES, without: [...pathsOf(SLOW_POSTGRES), ...folders.flatMap(filesOf)] }, ...folders];
 }
 
-/** Of whole clusters, `make test` has what nothing else shows, and what a user sees first. */
+/** Of whole clusters, `make test-full` has what nothing else shows, and what a user sees first. */
 const REAL_TESTS: Runs = [
   ...using({ ...NEWEST, ...MAIN_RELEASE, MANY_ROLES: "200" }, postgresByFolder()),
   ...paths("test/soak/production-day.test.ts", "test/faults/faults.test.ts"),
@@ -180,15 +155,50 @@ const COMPUTING_TESTS: Runs = [
   ),
   { path: "test/simulation/raft", environment: { SEEDS: "100" } },
   ...units("peer"),
-  ...LIGHT_UNITS,
+  ...units("decision", "raft", "cluster", "supervisor", "agent", "system", "postgres", "bootstrap"),
+  ...units("support", "base", "console", "demo", "disk", "faults", "packaging", "soak"),
   ...paths("test/transcripts"),
 ];
 
+/**
+ * The files and folders of `make test`. It must fit into five minutes on two cores, so a new entry needs a measurement. It takes only the files that
+ * skip nothing, and so needs no root, no git history and no program beside PostgreSQL.
+ */
+const QUICK = pathsOf([
+  ...e2e("life-of-a-cluster", "failover", "who-may-do-what"),
+  ...filesIn(POSTGRES, "backup/sealed-recovery", "hba/access"),
+  ...filesIn(`${POSTGRES}/failover`, "promotion", "second-failover", "lease", "short-pause"),
+  ...paths(UNTHEMED, RAFT_HISTORIES, "test/transcripts"),
+  ...units("decision", "raft", "cluster", "supervisor", "agent", "postgres", "base", "disk", "config"),
+  ...units("api/identity", "api/console", "api/server/authorization.test.ts", "api/spec/wiring.test.ts"),
+  ...filesIn("test/unit/store", "sqlite-log-store", "crash"),
+]);
+
+const QUICK_FILES = new Set(
+  TEST_FILES.filter(({ path }) => QUICK.some((each) => path === each || path.startsWith(`${each}/`)))
+    .filter((file) => !readSource(file).text.includes("skipIf"))
+    .map(({ path }) => path),
+);
+
+/** The same runs with only some of their files. A run that has none of them is dropped. */
+function narrowed(runs: Runs, isKept: (file: string) => boolean): Runs {
+  return runs.flatMap((run) => {
+    const dropped = filesOf(run).filter((file) => !isKept(file));
+    if (dropped.length === 0) return [run];
+    if (dropped.length === filesOf(run).length) return [];
+    return [{ ...run, without: [...(run.without ?? []), ...dropped] }];
+  });
+}
+
 /** Tests of real servers mostly wait, so each should run beside one that computes. */
-export const TEST: Runs = alternate(REAL_TESTS, COMPUTING_TESTS);
+const depthOf = (isKept: (file: string) => boolean): Runs =>
+  alternate(narrowed(REAL_TESTS, isKept), narrowed(COMPUTING_TESTS, isKept));
+
+export const TEST: Runs = depthOf((file) => QUICK_FILES.has(file));
+export const REST_OF_FULL: Runs = depthOf((file) => !QUICK_FILES.has(file));
 
 /**
- * `make test` runs `test/postgres` on the newest major. The oldest one takes the other branch of every comparison of majors in `src`, so it gets all
+ * `make test-full` runs `test/postgres` on the newest major. The oldest one takes the other branch of every comparison of majors in `src`, so it gets all
  * files but these. They test what the supervisor does with processes, disks and its own records, and PostgreSQL is only a process to them.
  */
 const ALIKE_ON_EVERY_MAJOR = filesIn(
@@ -247,13 +257,14 @@ const WITH_NEWEST_PGBOUNCER: Runs = [
   ...e2e("server-connections", "pooled-failovers", "random-rules", "copies-and-cancels", "changed-modes"),
 ];
 
-/**
- * The rest, by the names that `make test-long PART=…` takes. CI runs one of them after `make test`, so cut a part that takes more than about ten minutes on
- * two quiet cores. All chosen parts make one queue in this order: it should not end with a long file.
- */
-export const LONG_PARTS: Readonly<Record<string, Runs>> = {
-  // This one story cannot be cut, and takes half an hour of one core.
-  "kubelet-cluster": filesIn(PACKAGES, "kubelet-cluster"),
+/** The long parts that are no subject's folder. */
+const CROSS_PARTS = {
+  // The one story of `kubelet-cluster` cannot be cut, and takes half an hour of one core.
+  kubernetes: [
+    ...filesIn(PACKAGES, "kubelet-cluster", "kubelet", "kubernetes-checks"),
+    // The pods share the weight of one cgroup, while Linux gives that weight to each session of another test. Beside those, a primary starves and is replaced.
+    { path: `${PACKAGES}/kubernetes.test.ts`, needsAllCores: true },
+  ],
   histories: using({ CLUSTER_SEEDS: "672" }, paths(HISTORIES, UNTHEMED, HIDDEN_LOSSES)),
   soak: inShares(6, "test/soak/soak.test.ts"),
   "soak-judges": paths("test/soak/judges.test.ts"),
@@ -264,6 +275,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     ...using({ SEEDS: "500" }, paths(RAFT_BUGS, RAFT_HISTORIES)),
     ...e2e("consensus-crashes", "consensus-disks"),
   ],
+  faults: [...inShares(2, "test/faults/rarer-faults.test.ts"), ...paths("test/faults/break-glass.test.ts")],
   releases: [
     ...using(OTHER_RELEASES, e2e("upgrade", "surface")),
     ...EXHAUSTIVE_UNITS,
@@ -276,180 +288,49 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     { path: "test/e2e/members/upgrade-with-sites.test.ts", needsAllCores: true },
     ...e2e("upgrade-with-replication"),
   ],
-  access: e2e(
-    ...["break-glass", "declared-roles", "own-certificates", "authority", "certificates"],
-    ...[
-      "closed-access",
-      "role-certificates",
-      "access",
-      "existing-certificates",
-      "swagger-browser",
-      "fuzzed-api",
-    ],
-    ...["scopes-in-effect", "bad-input", "local-access", "client-certificates", "identity"],
-    ...["syslog-daemon", "crowded-api"],
-  ),
-  operations: e2e(
-    ...["load-balancer", "spec", "said-and-done", "planned-restarts", "parameters", "new-addresses"],
-    ...["membership", "automatic-initialization", "side-by-side", "stale-reads", "hooks"],
-    ...["patroni-scenarios", "maintenance-window", "preferred-zone", "host-file", "removed-disk", "facts"],
-  ),
-  recovery: e2e(
-    ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],
-    ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
-    ...["former-members", "small-wal-disks", "kept-commits"],
-  ),
-  backups: e2e(
-    ...["week-of-backups", "unscheduled-backups", "retention", "backup-types"],
-    ...["unsound-backups", "damage-reports", "own-stanza", "production-doctor"],
-    ...["rehearsals", "rehearsal-safety", "rehearsal-damage", "damaged-backup"],
-  ),
-  "from-backups": e2e(
-    ...["lost-cluster", "clone-fallbacks", "clone-from-backup", "lost-archive", "lost-restored-host"],
-    ...["lost-wal", "lost-wal-pgbackrest", "clone-hangs", "drill"],
-  ),
-  "later-pgbackrest": using(LATER, WITH_LATER_PGBACKREST),
-  "newest-pgbackrest": using({ GUACAMOLE_TEST_PGBACKREST: "newest" }, WITH_NEWEST_PGBACKREST),
-  "newest-pgbouncer": using({ GUACAMOLE_TEST_PGBOUNCER: "newest" }, WITH_NEWEST_PGBOUNCER),
-  // The part `images` backs up to S3 with the later pgBackRest.
-  s3: [...e2e("s3", "repository-host"), ...using(LATER, e2e("repository-host"))],
-  pooler: e2e(
-    ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],
-    ...["closed-ports", "full-server"],
-    "failing-dns",
-    "ipv6",
-    "copies-and-cancels",
-    "budget",
-    "random-rules",
-    "changed-names",
-    "changed-modes",
-    "server-connections",
-    "borne-pauses",
-    "lost-commits",
-    "pooled-demo",
-  ),
+} satisfies Readonly<Record<string, Runs>>;
+
+/** The runs that a subject's part has beside its folder's plain files: a file with variables, or one from elsewhere. */
+const SUBJECT_EXTRAS: Readonly<Record<string, Runs>> = {
+  failover: using(OLDEST_AND_NEWEST, e2e("vanished-wal")),
   replication: [
     ...using({ GUACAMOLE_TEST_MAJORS: "17,18", CHANGES_OF_PRIMARY: "10" }, e2e("logical-replication")),
-    ...using(OLDEST_AND_NEWEST, e2e("upstreams")),
-    ...e2e("random-declarations", "replication-slots", "delayed-standby", "paused-subscriptions"),
-    ...e2e("failing-starts", "publication-guards"),
-    ...using(OLDEST_AND_NEWEST, e2e("warm-standbys")),
+    ...using(OLDEST_AND_NEWEST, e2e("upstreams", "warm-standbys")),
   ],
-  takeovers: e2e(
-    ...["former-start", "existing-replication", "takeover-plan"],
-    ...["existing-database", "existing-standbys", "takeover-completion"],
-    "from-one-file",
+  pooler: e2e("planned-changes"),
+  status: e2e("said-and-done"),
+  console: paths("test/project"),
+};
+
+const PLACED_FILES = new Set(
+  [TEST, REST_OF_FULL, ...Object.values(CROSS_PARTS), ...Object.values(SUBJECT_EXTRAS)]
+    .flat()
+    .flatMap(filesOf),
+);
+
+/** A run for each file of the folder that has no place above. So a new file needs no entry here. */
+const restOf = (folder: string): Runs =>
+  paths(...filesOf({ path: folder }).filter((file) => !PLACED_FILES.has(file)));
+
+const SUBJECTS = new Set(TEST_FILES.flatMap(({ path }) => /^test\/e2e\/([^/]+)\//.exec(path)?.[1] ?? []));
+
+/**
+ * The rest, by the names that `make test-long PART=…` takes: one part for each subject's folder in `test/e2e`, and some across the subjects. All chosen
+ * parts make one queue in this order: it should not end with a long file.
+ */
+export const LONG_PARTS: Readonly<Record<string, Runs>> = {
+  ...CROSS_PARTS,
+  packages: restOf(PACKAGES),
+  manual: restOf(MANUAL),
+  ...Object.fromEntries(
+    [...SUBJECTS].map((name) => [name, [...(SUBJECT_EXTRAS[name] ?? []), ...restOf(`test/e2e/${name}`)]]),
   ),
-  faults: [
-    ...inShares(2, "test/faults/rarer-faults.test.ts"),
-    ...paths("test/faults/break-glass.test.ts"),
-    ...using(OLDEST_AND_NEWEST, e2e("vanished-wal")),
-    ...e2e(
-      "locked-catalogs",
-      "torn-records",
-      "unreplayable-wal",
-      "updated-programs",
-      "crowded-primary",
-      "remedies",
-      "sick-servers",
-    ),
-    ...e2e("host-changes", "cut-off", "data-volume", "full-disks", "trouble", "hosts", "at-rest"),
-  ],
-  packages: [...filesIn(PACKAGES, "compose", "rpm-file", "rpm-on-hosts"), ...filesIn(MANUAL, "install")],
-  release: filesIn(PACKAGES, "release"),
-  images: filesIn(PACKAGES, "image", "arm64"),
-  shutdowns: [...filesIn(PACKAGES, "reboot"), ...e2e("orderly-end", "clean-stops", "container-logs")],
-  ansible: filesIn(MANUAL, "ansible"),
+
+  // These run files once more, with another version of a program.
+  "later-pgbackrest": using(LATER, [...WITH_LATER_PGBACKREST, ...e2e("repository-host")]),
+  "newest-pgbackrest": using({ GUACAMOLE_TEST_PGBACKREST: "newest" }, WITH_NEWEST_PGBACKREST),
+  "newest-pgbouncer": using({ GUACAMOLE_TEST_PGBOUNCER: "newest" }, WITH_NEWEST_PGBOUNCER),
   "newest-ansible": using({ GUACAMOLE_TEST_ANSIBLE: "newest" }, filesIn(MANUAL, "ansible")),
-  production: filesIn(MANUAL, "production", "three-hosts"),
-  // The pods share the weight of one cgroup, while Linux gives that weight to each session of another test. Beside those, a primary starves and is replaced.
-  kubernetes: [{ path: `${PACKAGES}/kubernetes.test.ts`, needsAllCores: true }],
-  "helm-checks": filesIn(PACKAGES, "kubernetes-checks"),
-  kubelet: filesIn(PACKAGES, "kubelet"),
-
-  // The manual: from the installation to daily work.
-  "manual-basics": filesIn(
-    MANUAL,
-    "daily-work",
-    "readme",
-    "connect",
-    "keepalived",
-    "quick-start",
-    "api",
-    "monitoring",
-  ),
-
-  // The manual: backups, replication and security.
-  "manual-recipes": filesIn(
-    MANUAL,
-    ...[
-      "backup-and-restore",
-      "one-table",
-      "one-table-pgbackrest",
-      "backup-schedule",
-      "backup-retention",
-      "rehearsals",
-      "pooler",
-      "lost-cluster",
-      "pgbackrest",
-      "lone-member",
-      "replication",
-      "logical-replication",
-      "security",
-    ],
-    "notifications",
-  ),
-
-  // The manual: existing databases.
-  "manual-moves": filesIn(
-    MANUAL,
-    "existing-databases",
-    ...["patroni", "patroni-to-8008", "repmgr", "pg-auto-failover", "managed"].map(
-      (name) => `moves/from-${name}`,
-    ),
-  ),
-
-  // The manual: upgrades and maintenance.
-  "manual-upgrades": filesIn(
-    MANUAL,
-    "upgrades-and-maintenance",
-    "major-by-hand",
-    "major-upgrade",
-    "upgrade-guacamole",
-    "copy-data",
-    "second-site",
-    "patroni-counterparts",
-  ),
-
-  monitoring: e2e("prometheus", "notifications", "support-bundle"),
-
-  drivers: e2e("both-ports", "drivers"),
-
-  sites: e2e(
-    "handover",
-    "operated-follower",
-    "pooled-sites",
-    "after-handover",
-    "sites-from-file",
-    "carried-slots",
-  ),
-
-  "ready-site": e2e("ready-site", "hanging-archive"),
-
-  "certified-sites": e2e("certified-sites", "certified-old-sites", "certified-follower", "unlinked-sites"),
-
-  "upgraded-sites": e2e("upgraded-sites", "undone-sites"),
-
-  sources: e2e("follow-plain", "follow-patroni", "follow-least", "unopened-head", "source-from-file"),
-
-  "major-upgrade": e2e("major-upgrade", "upgrade-crashes", "upgrade-layouts", "bootstrap-superuser"),
-
-  "around-upgrades": e2e("upgraded-backups", "upgraded-replication", "pooled-upgrade", "tried-schema"),
-
-  extensions: e2e("extensions"),
-
-  console: [...paths("test/project"), ...e2e("maintenance-in-a-browser", "tickets")],
-
   majors: [
     ...using(NEWEST, SLOW_POSTGRES),
     ...using({ GUACAMOLE_TEST_MAJORS: "others" }, e2e("failover")),
@@ -479,24 +360,24 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
 
 /** What each name on the command line stands for; null: it is none of these, but a path. */
 export function runsOfPart(name: string): Runs | null {
-  if (name === "check") return CHECK;
   if (name === "test") return TEST;
+  if (name === "rest") return REST_OF_FULL;
   return Object.hasOwn(LONG_PARTS, name) ? fileByFile(LONG_PARTS[name] ?? []) : null;
 }
 
 /** What a path on the command line stands for: one run, but one for each file on Debian hosts. */
 export function runsOf(path: string): Runs {
   const folder = `${path.replace(/^\.\/|\/$/g, "")}/`;
-  const inside = listFiles().filter((file) => file.path.startsWith(folder) && file.path.endsWith(".test.ts"));
+  const inside = TEST_FILES.filter((file) => file.path.startsWith(folder));
   return needsDebian({ path }) && inside.length > 0 ? paths(...inside.map((file) => file.path)) : [{ path }];
 }
 
 /** The test files of a run. */
 export function filesOf({ path, without = [] }: TestRun): readonly string[] {
   if (path.endsWith(".test.ts")) return [path];
-  return listFiles()
-    .map((file) => file.path)
-    .filter((file) => file.startsWith(`${path}/`) && file.endsWith(".test.ts") && !without.includes(file));
+  return TEST_FILES.map((file) => file.path).filter(
+    (file) => file.startsWith(`${path}/`) && !without.includes(file),
+  );
 }
 
 /** The same runs with one for each file, so that each file has a result of its own. */
@@ -573,18 +454,4 @@ export function needsKubernetes({ path }: TestRun): boolean {
 
 export function startsServers({ path }: TestRun): boolean {
   return REAL_FOLDERS.some((real) => path.includes(real));
-}
-
-/**
- * One of the long parts, by a commit's hash: each commit has one, and many commits have all.
- *
- * @param hasDebian Debian hosts can be made on this machine.
- */
-export function partOfCommit(hash: string, hasDebian: boolean): string {
-  const names = Object.entries(LONG_PARTS)
-    .filter(([, runs]) => hasDebian || !runs.some((run) => needsDebian(run) || needsNewestPostgres(run)))
-    .map(([name]) => name);
-  const name = names[Number.parseInt(hash.slice(0, 8), 16) % names.length];
-  if (name === undefined) throw new Error(`'${hash}' is no hash of a commit`);
-  return name;
 }

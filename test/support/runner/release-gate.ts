@@ -1,5 +1,5 @@
 /**
- * Tells `make release` whether `make test` and every long part have passed on this source. `RELEASE_RESULTS` may name a directory with the
+ * Tells `make release` whether `make test`, `make test-full` and every long part have passed on this source. `RELEASE_RESULTS` may name a directory with the
  * results of other machines, at any depth.
  */
 
@@ -9,11 +9,12 @@ import { allMajors } from "../postgres/postgres-majors.ts";
 import { parseShare } from "../share.ts";
 import { LongRun } from "./long-run.ts";
 import { fileByFile, LONG_PARTS, type Runs } from "./parts.ts";
-import { MAKE_TEST, readKeys } from "./result-keys.ts";
+import { MAKE_TEST, MAKE_TEST_FULL, readKeys } from "./result-keys.ts";
 import { RESULTS_DIRECTORY, Results } from "./results.ts";
 
 export const ALL_PARTS: ReadonlyMap<string, Runs> = new Map([
   ["test", [MAKE_TEST]],
+  ["test-full", [MAKE_TEST_FULL]],
   ...Object.entries(LONG_PARTS).map(([name, runs]) => [name, fileByFile(runs)] as const),
 ]);
 
@@ -42,7 +43,7 @@ function main(handedIn: string): number {
   if (all.counts.failed === 0) return 0;
   process.stderr.write(
     `make release: Not all tests have passed on this source, with PostgreSQL ${majors.join(", ")} and with none skipped.
-Run 'make test test-long RUNNER_ARGS=--complete', or name other machines' results with RESULTS=DIRECTORY. UNTESTED=1 makes a trial.\n`,
+Run 'make test-full test-long RUNNER_ARGS=--complete', or name other machines' results with RESULTS=DIRECTORY. UNTESTED=1 makes a trial.\n`,
   );
   return 1;
 }

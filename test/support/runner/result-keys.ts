@@ -3,8 +3,9 @@
 import type { TestRun } from "./parts.ts";
 import { type Environment, TestedContent } from "./tested-content.ts";
 
-/** Stands for all of `make test`, which has one result. Its static checks and `test/tidy` read every file. */
+/** Each of these two depths has one result, which depends on every file. The second includes the static checks. */
 export const MAKE_TEST: TestRun = { path: "make test" };
+export const MAKE_TEST_FULL: TestRun = { path: "make test-full" };
 
 export interface Circumstances {
   /** Tests loop over the majors that are installed. */
@@ -21,7 +22,7 @@ export function readKeys(
 ): (run: TestRun) => string {
   return (run) => {
     const hash =
-      run === MAKE_TEST
+      run === MAKE_TEST || run === MAKE_TEST_FULL
         ? content.hashOfAll(environment)
         : content.hashOf(run.path, { ...environment, ...run.environment });
     return Bun.SHA256.hash(JSON.stringify([run, hash, majors, otherBinary]), "hex").slice(0, 32);

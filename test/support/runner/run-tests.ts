@@ -1,6 +1,6 @@
 /**
  * Runs tests and ends with the one line that people and programs read: `N passed, N failed` (and `, N skipped` where there
- * were any), summed over all runs. Right before it stands what failed, and how to run that alone.
+ * were any), summed over all runs. Before it stand what was skipped and why, the time, what failed, and how to run that alone.
  *
  * A run that crashed, hung, found no test, was interrupted or was not begun counts as a failure: a guard that saw nothing must not
  * say yes.
@@ -27,6 +27,7 @@ import { allMajors } from "../postgres/postgres-majors.ts";
 import { parseShare } from "../share.ts";
 import { fetchPatroni } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
+import { runsForChanges } from "./changes.ts";
 import { findEnclosure } from "./enclosure.ts";
 import { LongRun } from "./long-run.ts";
 import { COMPANIONS, fetchNewest, isWanted } from "./newest-companions.ts";
@@ -44,7 +45,7 @@ import {
   needsPgvector,
   needsRelease,
   needsSeaweedFs,
-  partOfCommit,
+  REST_OF_FULL,
   type Runs,
   runsOf,
   runsOfPart,
@@ -52,21 +53,21 @@ import {
   TEST,
   type TestRun,
 } from "./parts.ts";
-import { MAKE_TEST, readKeys } from "./result-keys.ts";
+import { MAKE_TEST, MAKE_TEST_FULL, readKeys } from "./result-keys.ts";
 import { RESULTS_DIRECTORY, Results } from "./results.ts";
 import { type Ended, Tally, whenAllHaveEnded } from "./tally.ts";
 import { add, closingLine, isSuccess } from "./test-report.ts";
 
 const USAGE = `usage: bun test/support/runner/run-tests.ts [OPTION…] NAME|PATH…
 
-NAME is check, test, long (all that these leave out), or a part of it: ${Object.keys(LONG_PARTS).join(", ")}.
+NAME is test, rest (what make test-full adds), long (all that these leave out), or a part of it: ${Object.keys(LONG_PARTS).join(", ")}.
 
   --jobs N                so many runs at once: by default one and a half for each core, but one if only paths are named
   --remember              of long parts: keep each file's result, run only files that have none or have failed, and print a table
   --shard N/OF            with --remember: only this machine's share of the files, such as 2/8
   --table                 with --remember: run nothing
-  --for-release           of test, after the static checks: keep its result, which make release asks for
-  --then-part-of COMMIT   one of these parts afterwards, chosen by the commit's hash
+  --for-release           of test, and of rest after the static checks: keep their results, which make release asks for
+  --for-changes           the paths are changed files: run the quick tests that concern them
   --complete              the machine should have all that tests need: a skipped test fails, and so does a missing PostgreSQL
   --closing-line-to FILE  the last line goes there instead
 `;
@@ -76,7 +77,7 @@ const OPTIONS = {
   shard: { type: "string" },
   table: { type: "boolean", default: false },
   "for-release": { type: "boolean", default: false },
-  "then-part-of": { type: "string" },
+  "for-changes": { type: "boolean", default: false },
   complete: { type: "boolean", default: false },
   "closing-line-to": { type: "string" },
   help: { type: "boolean" },
@@ -156,28 +157,28 @@ function rememberedRun(parts: ReadonlyMap<string, Runs>, shard: string, maySkip:
   });
 }
 
-/** Returns a listener that keeps one result for all of `make test`, once its last run has ended. */
-function rememberMakeTest(maySkip: boolean): (run: TestRun, ended: Ended) => void {
-  const remembered = rememberedRun(new Map([["test", [MAKE_TEST]]]), "1/1", maySkip);
-  return whenAllHaveEnded(TEST, (sum) => remembered.note(MAKE_TEST, sum, Date.now()));
+/** Returns listeners that each keep one result for a depth, once its last run has ended. */
+function rememberDepths(maySkip: boolean): readonly ((run: TestRun, ended: Ended) => void)[] {
+  const remembered = rememberedRun(new Map([["test", [MAKE_TEST, MAKE_TEST_FULL]]]), "1/1", maySkip);
+  return [
+    whenAllHaveEnded(TEST, (sum) => remembered.note(MAKE_TEST, sum, Date.now())),
+    whenAllHaveEnded(REST_OF_FULL, (sum) => remembered.note(MAKE_TEST_FULL, sum, Date.now())),
+  ];
 }
 
 async function main(args: string[]): Promise<number> {
-  const { values, positionals } = parseArgs({ args, allowPositionals: true, options: OPTIONS });
-  if (values.help || positionals.length === 0) {
+  const { values, positionals: names } = parseArgs({ args, allowPositionals: true, options: OPTIONS });
+  const { complete, "for-changes": isForChanges, "closing-line-to": closingFile } = values;
+  if (values.help || (names.length === 0 && !isForChanges)) {
     write(USAGE);
     return values.help ? 0 : 2;
   }
-  const { complete, "then-part-of": commit, "closing-line-to": closingFile } = values;
-  const rest = commit === undefined ? [] : [partOfCommit(commit, complete || whyNoDebian() === null)];
   if (!values.remember && (values.table || values.shard !== undefined))
     throw new Error("--shard and --table need --remember");
-  const names = [...positionals, ...rest];
-  const jobs = jobsFor(names, values.jobs);
+  const jobs = jobsFor(isForChanges ? ["test"] : names, values.jobs);
   const long = values.remember ? longRunOf(names, values.shard ?? "1/1", !complete) : null;
-  const all = values.table ? [] : (long?.remaining ?? chosen(names));
-  const noteMakeTest = values["for-release"] ? rememberMakeTest(!complete) : null;
-  for (const part of rest) say(`of the rest, '${part}' follows, by this commit's hash`);
+  const all = values.table ? [] : (long?.remaining ?? (isForChanges ? runsForChanges(names) : chosen(names)));
+  const depthListeners = values["for-release"] ? rememberDepths(!complete) : [];
 
   const interrupted = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
@@ -187,8 +188,8 @@ async function main(args: string[]): Promise<number> {
   const found = findEnclosure();
   if ("refusal" in found)
     say(`what they start is not enclosed, and outlives a runner that is killed: ${found.refusal}`);
-  if (all.some(startsServers)) prepare(fetchPgBouncers);
-  if (all.some(startsServers)) prepare(fetchLaterPgBackRest);
+  if (all.some((run) => startsServers(run) && !TEST.includes(run)))
+    for (const each of [fetchPgBouncers, fetchLaterPgBackRest]) prepare(each);
   if (wantsNewestPostgres(process.env) || all.some(needsNewestPostgres))
     prepare(() => {
       fetchNewestPostgres();
@@ -198,7 +199,7 @@ async function main(args: string[]): Promise<number> {
     if (all.some((run) => isWanted(companion, { ...process.env, ...run.environment })))
       prepare(() => say(fetchNewest(companion)));
   if (all.some(needsPatroni)) prepare(fetchPatroni);
-  if (all.some(needsKubernetes)) prepare(fetchKubernetes);
+  if (!isForChanges && all.some(needsKubernetes)) prepare(fetchKubernetes);
   if (all.some(needsGuest)) for (const each of [fetchKubernetes, makeGuestBase]) prepare(each);
   if (all.some(needsPgvector)) prepare(fetchPgvector);
   if (all.some(needsSeaweedFs)) prepare(fetchSeaweedFs);
@@ -221,7 +222,7 @@ async function main(args: string[]): Promise<number> {
     isResumable: long !== null,
     onEnded(run, ended) {
       long?.note(run, ended, Date.now());
-      noteMakeTest?.(run, ended);
+      for (const listen of depthListeners) listen(run, ended);
     },
   });
   // Tests that loop over the majors are not even skipped where one is missing.
@@ -233,6 +234,10 @@ async function main(args: string[]): Promise<number> {
   } finally {
     clone.remove();
   }
+  tally.tellSkipped();
+  say(
+    `${(performance.now() / 60_000).toFixed(1)} minutes, and ${(tally.cpuSeconds / 60).toFixed(1)} of processor time`,
+  );
   tally.tellFirstFailure();
   if (long !== null) write(`\n${long.table}\n`);
   const counts = long === null ? tally.counts : add(before, long.counts);

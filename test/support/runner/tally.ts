@@ -42,7 +42,9 @@ export interface TallySettings extends Omit<Surroundings, "clone" | "hear"> {
 
 export class Tally {
   counts: Counts = NOTHING;
+  cpuSeconds = 0;
   readonly #stories: string[] = [];
+  readonly #skips: string[] = [];
   readonly #settings: TallySettings;
 
   constructor(settings: TallySettings) {
@@ -79,6 +81,12 @@ export class Tally {
     this.#settings.write(`tests: FAILED ${what}\n`);
   }
 
+  /** Prints one line for each file and reason. */
+  tellSkipped(): void {
+    for (const [skip, { length }] of Map.groupBy(this.#skips.toSorted(), (each) => each))
+      this.#settings.write(`tests: skipped ${length} in ${skip}\n`);
+  }
+
   /** The first failure is the likeliest cause of the others, and only one fits into ten lines. */
   tellFirstFailure(): void {
     const [first, ...more] = this.#stories;
@@ -91,8 +99,10 @@ export class Tally {
     const hear = (text: string): void => (isShown ? write(text) : undefined);
     const beganMs = performance.now();
     const outcome = await runBunTest(run, { ...surroundings, clone: cloneOf(run), hear });
-    const { counts, stories, output, cpuSeconds } = outcome;
+    const { counts, stories, skips, output, cpuSeconds } = outcome;
     this.counts = add(this.counts, counts);
+    this.cpuSeconds += cpuSeconds;
+    this.#skips.push(...skips);
     this.#stories.push(...stories);
     if (counts.failed > 0) write(`\n${isShown ? "" : output}\n${stories.join("\n")}\n`);
     const seconds = Math.round((performance.now() - beganMs) / 1_000);

@@ -58,6 +58,8 @@ export interface Verdict {
   readonly counts: Counts;
   /** What failed, why, and how to run it again. At least one, if anything failed. */
   readonly stories: readonly string[];
+  /** For each test that counts as skipped, its file and the reason. */
+  readonly skips: readonly string[];
 }
 
 /** What a run counts for. */
@@ -83,6 +85,7 @@ export function judgeRun(run: TestRun, seen: Seen, maySkip: boolean): Verdict {
   ];
   return {
     counts: { ...counts, failed: counts.failed + more.length },
+    skips: skipped.filter((each) => !missed.includes(each)).map(describeSkip),
     stories: [...storiesOf(report), ...more].map(
       (story) => `${story}\nagain: ${commandToRepeat(run, story, output)}`,
     ),
@@ -137,6 +140,12 @@ function skippedOf(report: string): readonly Testcase[] {
   return [...report.matchAll(/(<testcase\b[^>]*[^/]>)\s*<skipped\b/g)].map(([, tag = ""]) =>
     readTestcase(tag),
   );
+}
+
+/** A title has the reason in parentheses, at the end of the test's name or of a group's. */
+function describeSkip({ place, title }: Testcase): string {
+  const reason = title.split(" > ").flatMap((name) => /\((.* [a-z].*)\)$/.exec(name)?.[1] ?? [])[0];
+  return `${place.replace(/:\d+$/, "")}: ${reason ?? title}`;
 }
 
 export function add(one: Counts, other: Counts): Counts {

@@ -7,18 +7,20 @@ import { join } from "node:path";
 import { ROOT } from "../../support/source-tree.ts";
 import { untilTrue } from "../../support/until.ts";
 
-/** `count LINE` leaves it where the runner would. */
+/** `count LINE` leaves it where the runner would. The script is that of the first make, and `REST` that of the second. */
 const MAKE = `
-echo "$* RECORD=$RECORD" >"$TMPDIR/asked"
-eval "set -- \${2#RUNNER_ARGS=}"
+echo "$* RECORD=$RECORD" >>"$TMPDIR/asked"
+target=$1
+for each; do case $each in RUNNER_ARGS=*) eval "set -- \${each#RUNNER_ARGS=}";; esac; done
 for file; do :; done
 count() { echo "$1" >"$file"; }
+if [ "$target" = test-full ]; then eval "\${REST:-true}"; exit; fi
 `;
 /** As the runner does at a signal. */
 const COUNTS_WHEN_ENDED = `trap 'count "4 passed, 2 failed"; exit 2' TERM`;
 const HANG = "while :; do sleep 1; done";
-/** The parent of make is `timeout`, for which the time is over when this signal comes. */
-const TIME_IS_OVER = "kill -ALRM $PPID";
+/** `timeout` leads make's process group, and its time is over when this signal comes. */
+const TIME_IS_OVER = `kill -ALRM "$(cut -d ' ' -f 5 /proc/$$/stat)"`;
 
 let directory = "";
 beforeEach(() => {
@@ -28,7 +30,7 @@ afterEach(() => rmSync(directory, { recursive: true }));
 
 function start(make: string, standIns: Readonly<Record<string, string>> = {}, args: readonly string[] = []) {
   const all = {
-    ...{ id: "echo 1000", git: "echo 0123abcd", node: "", npm: "" },
+    ...{ id: "echo 1000", node: "", npm: "" },
     ...{ "apt-get": "exit 100", "dpkg-query": "echo installed", make: `${MAKE}${make}` },
     ...standIns,
   };
@@ -58,6 +60,16 @@ test.each([
   expect(await endOf(start(make))).toMatchObject({ last, code });
 });
 
+test.each([
+  ["both pass", "", 'count "5 passed, 0 failed, 1 skipped"', "12 passed, 0 failed, 1 skipped", 0],
+  ["the quick tests fail", "exit 2", 'count "5 passed, 0 failed"', "12 passed, 1 failed", 1],
+  ["the rest fails", "", 'count "5 passed, 3 failed"; exit 2', "12 passed, 3 failed", 1],
+  ["the linter fails", "", "exit 2", "7 passed, 1 failed", 1],
+])("sums the counts of both depths when %s", async (_what, quick, rest, last, code) => {
+  const make = `REST='${rest}'${MAKE}count "7 passed, 0 failed"; ${quick}`;
+  expect(await endOf(start("", { make }))).toMatchObject({ last, code });
+});
+
 test("fails with the runner's count when the time is over", async () => {
   expect(await endOf(start(`${COUNTS_WHEN_ENDED}; ${TIME_IS_OVER}; ${HANG}`))).toEqual({
     before: "ci: FAILED: not through after 85 minutes",
@@ -78,11 +90,15 @@ test("hands an interruption on, and waits for the count", async () => {
   await untilTrue("make runs", () => existsSync(join(directory, "begun")));
   run.kill("SIGTERM");
   expect(await endOf(run)).toMatchObject({ last: "4 passed, 2 failed", code: 1 });
+  expect(asked()).not.toContain("test-full");
 });
 
 test("lets no test be skipped where it can install, and none record", async () => {
   await endOf(start("", { id: "echo 0" }));
-  expect(asked()).toMatch(/--then-part-of 0123abcd --complete .* RECORD=$/m);
+  expect(asked()).toMatch(
+    /^majors test RUNNER_ARGS=--complete .* RECORD=\ntest-full RUNNER_ARGS=--complete .* ONLY=rest RECORD=\n$/,
+  );
+  rmSync(join(directory, "asked"));
   await endOf(start(""));
   expect(asked()).not.toContain("--complete");
 });

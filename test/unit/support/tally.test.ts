@@ -55,6 +55,7 @@ class Trial {
   /** @returns the closing line. */
   async run(...runs: readonly TestRun[]): Promise<string> {
     await this.#tally.run(runs, this.jobs);
+    this.#tally.tellSkipped();
     return closingLine(this.#tally.counts);
   }
 
@@ -173,6 +174,12 @@ describe("skipped tests", () => {
 
   test("are counted as such where the machine may lack something", async () => {
     expect(await new Trial().run(file("some", GOOD, LACKING))).toBe("1 passed, 0 failed, 1 skipped");
+  });
+
+  test("are listed at the end, by file and reason", async () => {
+    const trial = new Trial();
+    await trial.run(file("some", GOOD, LACKING, LACKING));
+    expect(trial.said).toEndWith("tests: skipped 2 in some.test.ts: there is no image\n");
   });
 
   test("fail with their reason where it should lack nothing", async () => {
