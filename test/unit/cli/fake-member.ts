@@ -123,8 +123,8 @@ export async function startFakeMember(): Promise<FakeMember> {
 }
 
 function applyRules(fake: FakeMember["fake"]): void {
-  const revision = fake.state?.spec.access?.revision;
-  if (revision === undefined) return;
+  const revision = fake.state?.spec.access?.revision ?? null;
+  if (revision === null && fake.local?.access === undefined) return;
   const access = { revision, askedRevision: revision, problem: null };
   if (fake.local !== null) fake.local = { ...fake.local, access };
   for (const [id, seen] of fake.observations)
