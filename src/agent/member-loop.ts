@@ -23,7 +23,7 @@ import {
 } from "../cluster/state.ts";
 import { decideMember } from "../decision/decide-member.ts";
 import { isReplayAwaited } from "../decision/failover/awaited-replay.ts";
-import { shouldDisconnectClients } from "../decision/failover/cut-off.ts";
+import { isCutOffInPause, shouldDisconnectClients } from "../decision/failover/cut-off.ts";
 import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/epoch-seen.ts";
 import { primaryChanges } from "../decision/failover/primary-changes.ts";
 import { needsLease } from "../decision/failover/quorum.ts";
@@ -190,6 +190,7 @@ export class MemberLoop {
   /** The kind of the action that the running plan is carrying out. */
   #currentAction: Action["kind"] | null = null;
   #lastPlanReason = "";
+  #isCutOffInPause = false;
   #specInForce: AppliedSpecVersion | null = null;
   #statusSequence = 0;
   readonly #startWatch = new StartWatch();
@@ -250,6 +251,10 @@ export class MemberLoop {
   /** When the last iteration finished, by the monotonic clock. Null before the first iteration. */
   get iteratedAtMs(): number | null {
     return this.#iteratedAtMs;
+  }
+
+  get isCutOffInPause(): boolean {
+    return this.#isCutOffInPause;
   }
 
   /**
@@ -499,6 +504,7 @@ export class MemberLoop {
     this.#backupClone.recordPlan(plan);
     this.#copyWatch.observe(view, plan, status.work, nowMs);
     this.#publish({ ...status, postgres: withStreamHealth }, plan, cohortKnown);
+    this.#isCutOffInPause = isCutOffInPause(view);
     if (shouldDisconnectClients(view, plan)) void this.#clientDisconnector?.sendAway();
     const delayMs = Math.min(
       this.#carryOut(plan, local),

@@ -25,6 +25,7 @@ export interface MemberForApi
     | "linkSecretHashes"
     | "stalledReason"
     | "isStranded"
+    | "isCutOffInPause"
     | "ownRemoval"
     | "form"
     | "join"

@@ -4,6 +4,7 @@
  * request that has passed all of them reaches an endpoint.
  */
 import { hashJson } from "../../base/json-hash.ts";
+import { normalizeHealthPath } from "../../cluster/status/health.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import { isTicket } from "../console/ticket.ts";
 import { requireEndpointAllowsTicket, TicketAuthenticator } from "../console/ticket-gate.ts";
@@ -114,7 +115,7 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     const { search } = attempt.target;
     // Monitoring that was set up for Patroni scrapes `/metrics` without TLS and without a token.
     const isScrape = origin === "in-clear" && attempt.target.pathname === "/metrics";
-    const pathname = isScrape ? PATRONI_METRICS_PATH : attempt.target.pathname;
+    const pathname = isScrape ? PATRONI_METRICS_PATH : normalizeHealthPath(attempt.target.pathname);
     if (origin === "in-clear" && !isHealthCheck(method, pathname)) throw tlsRequired();
     refuseCrossSite(request);
     const { endpoint, checkBody } = routes.find(method, pathname);

@@ -2,7 +2,9 @@
  * Audits API requests. It records refusals and reads of secrets, logs changes, and rate-limits clients that
  * send invalid tokens.
  */
+
 import { parseJson } from "../../base/nesting.ts";
+import { parseRequestUrl } from "../../base/request-url.ts";
 import { describeLocalAuditEntry } from "../history/describe-audit.ts";
 import { LocalAuditEntries, type LocalAuditEntry } from "../history/remembered-attempts.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -245,14 +247,4 @@ function* childrenOf(value: unknown, path: string): Generator<readonly [string, 
   else if (typeof value === "object" && value !== null)
     for (const name of Object.keys(value))
       yield [path === "" ? name : `${path}.${name}`, Reflect.get(value, name)];
-}
-
-/**
- * Parses the path and the query of a request. Never throws.
- *
- * The host is ignored, and may be missing, because load balancers use HTTP/1.0 without a `Host` header. Bun's
- * `url` is only a path in that case, and it is invalid if the header is invalid.
- */
-export function parseRequestUrl(url: string): URL {
-  return new URL(`http://localhost/${url.replace(/^[a-z]+:\/\/[^/?#]*/i, "").replace(/^\//, "")}`);
 }

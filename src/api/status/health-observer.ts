@@ -62,6 +62,11 @@ export class HealthObserver {
       hostMs: failureTimeoutsOf(state.spec).hostMs,
       ...(state.following?.headId === selfId && state.following.ending === null ? { isHead: true } : {}),
       ...(selfStatus?.reason === "cut-off" || this.#ports.isStranded?.() === true ? { isCutOff: true } : {}),
+      ...(this.#ports.isCutOffInPause?.() === true ? { isCutOffInPause: true } : {}),
+      ...(snapshot.raft.leaderId === null ? { isLeaderless: true } : {}),
+      ...(state.reign !== null && selfStatus?.leaseEndedIn === state.reign.epoch
+        ? { hasLeaseEnded: true }
+        : {}),
       ...(selfStatus !== null && whyDataUnknown(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),
       ...(refusesAllClients(selfStatus?.checks?.refusal) ? { isRefusing: true } : {}),
       ...(shouldRedirectReaders(snapshot, selfStatus) ? { isUnfit: true } : {}),

@@ -55,10 +55,21 @@ export interface HealthView {
    */
   readonly mayBeOver?: boolean;
   /**
+   * Set if commits already waited for a standby when the member was last heard, and that was only a short
+   * while ago. The missing streams are then no sign of a failover.
+   */
+  readonly wasAwaitingStandby?: true;
+  /**
    * Set if this primary is cut off from the other members, so that its sessions are being terminated. It may
    * show commits that its successor does not have.
    */
   readonly isCutOff?: true;
+  /** Set if this primary is cut off, but keeps its sessions because automatic failover is paused. */
+  readonly isCutOffInPause?: true;
+  /** Set if this member knows no Raft leader, so that it would not learn of a failover. */
+  readonly isLeaderless?: true;
+  /** Set if the supervisor has stopped PostgreSQL in the present epoch, because its lease ended. */
+  readonly hasLeaseEnded?: true;
   /** Set if the data directory is not the one that the member had before (`known-data.ts`). */
   readonly isUnknown?: true;
   /** Set if PostgreSQL runs, but refuses the sessions of all applications (`refusal.ts`). */
@@ -97,6 +108,7 @@ const yes = (reason: string): Verdict => ({ isOk: true, reason });
 const no = (reason: string): Verdict => ({ isOk: false, reason });
 
 const NO_CLUSTER_VERDICT = no("this member belongs to no cluster yet");
+const CUT_OFF_VERDICT = no("this host reaches neither the other members nor a standby");
 
 /** The part of the cluster state that the answers depend on. */
 export function healthStateOf(state: ClusterState): HealthState {
@@ -133,9 +145,9 @@ function servingPostgresOf({ self, state, isRefusing }: HealthView): PostgresSta
  * running, and enough standbys stream for a commit to be acknowledged.
  */
 function checkPrimary(view: HealthView | null): Verdict {
-  const asLeader = checkLeader(view);
-  if (!asLeader.isOk || view === null || view.state.reign === null) return asLeader;
-  if (view.isCutOff === true) return no("this host reaches neither the other members nor a standby");
+  const asAppointed = checkAppointed(view);
+  if (!asAppointed.isOk || view === null || view.state.reign === null) return asAppointed;
+  if (view.isCutOff === true) return CUT_OFF_VERDICT;
   if (view.isRefusing === true) return no("PostgreSQL refuses new sessions");
   const postgres = servingPostgresOf(view);
   if (postgres?.kind !== "primary")
@@ -157,7 +169,7 @@ function unadoptedRoleOf({ self }: HealthView): "primary" | "standby" | null {
 /**
  * Passes if this member is the appointed primary and is not fenced, even if it does not accept writes yet.
  */
-function checkLeader(view: HealthView | null): Verdict {
+function checkAppointed(view: HealthView | null): Verdict {
   if (view === null) return NO_CLUSTER_VERDICT;
   const { self, state } = view;
   if (self === null) return no("this member has not checked its PostgreSQL yet");
@@ -173,6 +185,23 @@ function checkLeader(view: HealthView | null): Verdict {
   if (view.mayBeOver === true)
     return no("guacamole is not responding here, and no standby confirms that this is still the primary");
   return yes("this member is the cluster's primary");
+}
+
+/**
+ * The check for `/leader`, which decides where a virtual address is, and whose failure makes a load balancer
+ * end sessions. It therefore passes during a promotion and while commits wait for a standby, but fails
+ * wherever a successor could be promoted without this host's knowledge.
+ */
+function checkLeader(view: HealthView | null): Verdict {
+  const asAppointed = checkAppointed(view?.wasAwaitingStandby ? { ...view, mayBeOver: false } : view);
+  if (!asAppointed.isOk || view === null || view.state.reign === null) return asAppointed;
+  if (view.isCutOff === true || view.isCutOffInPause === true) return CUT_OFF_VERDICT;
+  if (view.self?.postgres.kind === "primary" || servingPostgresOf(view)?.kind === "primary")
+    return asAppointed;
+  if (view.hasLeaseEnded === true) return no("the primary's lease has ended");
+  return view.isLeaderless === true
+    ? no("PostgreSQL is not running as primary, and this member knows no Raft leader")
+    : asAppointed;
 }
 
 /**
@@ -258,7 +287,7 @@ function tagVerdict(view: HealthView, query: URLSearchParams): Verdict {
  */
 function checkReadOnly(view: HealthView | null, query: URLSearchParams): Verdict {
   const asPrimary = checkPrimary(view);
-  if (asPrimary.isOk || view === null || !checkLeader(view).isOk)
+  if (asPrimary.isOk || view === null || !checkAppointed(view).isOk)
     return asPrimary.isOk ? asPrimary : checkReplica(view, query);
   if (view.isCutOff === true) return asPrimary;
   const hasReplicatedFirstCommits =
@@ -369,6 +398,15 @@ const syncCheck = synchronousCheckOf("all");
 const quorumCheck = synchronousCheckOf("some");
 const asyncCheck = synchronousCheckOf("none");
 
+/**
+ * Returns the path of a health check without repeated leading slashes, and any other path unchanged.
+ * vip-manager asks for `//leader` by default, which Patroni accepts.
+ */
+export function normalizeHealthPath(path: string): string {
+  const normalized = path.replace(/^\/+/, "/");
+  return Object.hasOwn(HEALTH_CHECKS, normalized) ? normalized : path;
+}
+
 export const HEALTH_CHECKS: Readonly<Record<string, HealthCheck>> = {
   "/": checkPrimary,
   "/primary": checkPrimary,
@@ -399,7 +437,7 @@ export const HEALTH_MEANINGS: Readonly<Record<string, string>> = {
   "/primary": "200: PostgreSQL here accepts writes",
   "/read-write": "200: PostgreSQL here accepts writes",
   "/master": "Alias of /primary",
-  "/leader": "200: this member was chosen as primary (it may not accept writes yet)",
+  "/leader": "200: this member was chosen as primary, and is not cut off (it may not accept writes yet)",
   "/standby-leader": "200: the standby leader of a standby cluster, which streams from the source",
   "/standby_leader": "Alias of /standby-leader",
   "/replica": "200: a running standby (?lag=10MB: which has at most that much left to replay)",

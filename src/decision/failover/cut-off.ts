@@ -103,6 +103,16 @@ function mayStayWritable(state: ClusterState): boolean {
   return reign.cohort.k === 0 || reign.pendingCohort?.k === 0;
 }
 
+/**
+ * Checks whether only a pause keeps this primary from becoming read-only. An operator can still promote
+ * another member, or end the pause, and this host would learn of neither.
+ */
+export function isCutOffInPause(view: MemberView): boolean {
+  const { leaderlessMs = null, unwitnessedMs = null, state } = view;
+  if (leaderlessMs === null || unwitnessedMs === null || (state.pauses ?? []).length === 0) return false;
+  return !mayStayWritable({ ...state, pauses: [] }) && cutOffMs(view) >= 0;
+}
+
 /** Checks whether the clients that use this primary must be disconnected now. */
 export function shouldDisconnectClients(view: MemberView, { reason }: Plan): boolean {
   return reason === "cut-off" && cutOffMs(view) >= DISCONNECT_GRACE_MS;

@@ -17,7 +17,8 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { HEALTH_CHECKS, statusCodeOf } from "../../cluster/status/health.ts";
+import { parseRequestUrl } from "../../base/request-url.ts";
+import { HEALTH_CHECKS, normalizeHealthPath, statusCodeOf } from "../../cluster/status/health.ts";
 import type { HealthEndpoints, HealthNotice, PortCertificate } from "../../cluster/status/health-notice.ts";
 import { routeConnectionsToListener } from "../process/libc.ts";
 import { PortSharingCheck } from "../process/next-release.ts";
@@ -248,8 +249,8 @@ export class HealthResponder {
   }
 
   async #answer(request: Request): Promise<Response> {
-    // For a request without a `Host` header, as HAProxy sends it, the runtime gives only the path as the URL.
-    const { pathname, searchParams } = new URL(request.url, "http://localhost");
+    const { pathname: requestedPath, searchParams } = parseRequestUrl(request.url);
+    const pathname = normalizeHealthPath(requestedPath);
     const check = Object.hasOwn(HEALTH_CHECKS, pathname) ? HEALTH_CHECKS[pathname] : undefined;
     if (check === undefined || !["GET", "HEAD", "OPTIONS"].includes(request.method))
       return memberUnavailableResponse();

@@ -38,6 +38,8 @@ export interface SupervisorFacts {
  * that.
  */
 const UNCONFIRMED_PRIMARY_MS_MAX = 60_000;
+/** A restart or an upgrade of the member process takes less than this, even on a busy host. */
+const MEMBER_RESTART_MS_MAX = 15_000;
 /**
  * A primary whose disk has hung for at least this long fails its health checks. While the member is
  * unresponsive, no failover would remove that primary from the load balancers.
@@ -61,7 +63,12 @@ const TCP_BACKOFF_MS = 3_000;
 export function viewWithoutMember(lastView: HealthView, facts: SupervisorFacts): HealthView {
   const { self, state } = lastView;
   if (self === null) return { ...lastView, isPrimarySeen: false };
-  const postgres = postgresWithoutMember(lastView, asSeenByClients(self.postgres), facts);
+  const lastStatus = asSeenByClients(self.postgres);
+  const postgres = postgresWithoutMember(lastView, lastStatus, facts);
+  const wasAwaitingStandby =
+    postgres.kind === "primary" &&
+    !isWritable(state, lastView.selfId, lastStatus) &&
+    facts.silentMs < MEMBER_RESTART_MS_MAX;
   return {
     ...lastView,
     self: { ...self, postgres, promises: facts.promises },
@@ -69,6 +76,7 @@ export function viewWithoutMember(lastView: HealthView, facts: SupervisorFacts):
     ...(lastView.pooler === undefined ? {} : { pooler: facts.pooler ?? "unknown" }),
     ...(facts.poolerClosedFor === undefined ? {} : { poolerClosedFor: facts.poolerClosedFor }),
     mayBeOver: !isWritable(state, lastView.selfId, postgres),
+    ...(wasAwaitingStandby ? { wasAwaitingStandby } : {}),
   };
 }
 

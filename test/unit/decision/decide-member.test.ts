@@ -5,7 +5,11 @@ import { type ClusterSpec, DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../src/c
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
 import { primarySettings } from "../../../src/decision/desired-settings.ts";
-import { settingsIfCutOff, shouldDisconnectClients } from "../../../src/decision/failover/cut-off.ts";
+import {
+  isCutOffInPause,
+  settingsIfCutOff,
+  shouldDisconnectClients,
+} from "../../../src/decision/failover/cut-off.ts";
 import type { MemberView } from "../../../src/decision/member-view.ts";
 import { decideSwitchoverStop } from "../../../src/decision/members/planned-stops.ts";
 import type { Plan } from "../../../src/decision/plan.ts";
@@ -706,6 +710,17 @@ describe("a primary that is cut off", () => {
     expect(decide(LONG, clusterState({ spec: REFUSES_STALE_READS }))).toBe("serving");
     const paused = clusterState({ pauses: [{ reason: "maintenance", by: "ann", atMs: 0 }] });
     expect(decide(LONG, paused)).toBe("serving");
+  });
+
+  test("knows that it is cut off during a pause, unless it acknowledges commits alone", () => {
+    const pauses = [{ reason: "maintenance", by: "ann", atMs: 0 }];
+    const knows = (extra: Partial<MemberView>, state = clusterState({ pauses })) =>
+      isCutOffInPause(view(primary(1, []), state, { ...own, ...LONG, ...extra }));
+    expect(knows({})).toBe(true);
+    expect(knows({ unwitnessedMs: 1_999 })).toBe(false);
+    expect(knows({ leaderlessMs: null })).toBe(false);
+    expect(knows({ otherVoters: [{ refusedAgoMs: 0 }, { refusedAgoMs: 0 }] })).toBe(false);
+    expect(knows({}, clusterState({ pauses, reign: reign({ cohort: cohort(0) }) }))).toBe(false);
   });
 });
 

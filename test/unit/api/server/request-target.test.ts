@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { parseRequestUrl } from "../../../../src/api/server/request-auditor.ts";
+import { parseRequestUrl } from "../../../../src/base/request-url.ts";
 
 const target = (url: string) => {
   const { pathname, search } = parseRequestUrl(url);

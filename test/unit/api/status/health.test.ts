@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { createApi } from "../../../../src/api/server/create-api.ts";
 import { parseByteSize } from "../../../../src/base/byte-size.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
@@ -218,6 +219,60 @@ describe("health checks on the primary", () => {
       expect(await codes(alone({ lineage: null }), ["/read-only"])).toEqual({ "/read-only": 503 });
     });
   });
+});
+
+describe("/leader on the appointed primary", () => {
+  const STOPPED = { kind: "starting", detail: "" } as const;
+  const leader = async (fake: Fake) => (await codes(fake, ["/leader"]))["/leader"];
+  const leaderless = (fake: Fake): Fake => {
+    Object.assign(fake.ports.consensus()?.raft ?? {}, { leaderId: null });
+    return fake;
+  };
+
+  test("fails while it is cut off, also during a pause, in which it keeps its readers", async () => {
+    const fake = createFake();
+    fake.local = statusOf(M1, PRIMARY, { reason: "cut-off" });
+    expect(await leader(fake)).toBe(503);
+    const paused = createFake({ isCutOffInPause: () => true });
+    expect(await codes(paused, ["/leader", "/read-only"])).toEqual({ "/leader": 503, "/read-only": 200 });
+  });
+
+  test("fails once the lease of this epoch has ended, until PostgreSQL is primary again", async () => {
+    const fake = createFake();
+    const { epoch } = reignOf();
+    fake.local = statusOf(M1, STOPPED, { leaseEndedIn: epoch });
+    expect(await leader(fake)).toBe(503);
+    fake.local = statusOf(M1, PRIMARY, { leaseEndedIn: epoch });
+    expect(await leader(fake)).toBe(200);
+    fake.local = statusOf(M1, STANDBY, { leaseEndedIn: (epoch - 1) as Epoch });
+    expect(await leader(fake)).toBe(200);
+  });
+
+  test.each([STOPPED, STANDBY])("needs a Raft leader while PostgreSQL is $kind", async (postgres) => {
+    const fake = createFake();
+    fake.local = statusOf(M1, postgres);
+    expect(await leader(fake)).toBe(200);
+    expect(await leader(leaderless(fake))).toBe(503);
+  });
+
+  test("needs no Raft leader while PostgreSQL is primary, even if commits wait or the supervisor restarts", async () => {
+    const fake = leaderless(createFake());
+    fake.local = statusOf(M1, { ...PRIMARY, standbys: [] });
+    expect(await leader(fake)).toBe(200);
+    fake.local = statusOf(M1, { kind: "unknown", detail: "no answer", bySql: PRIMARY });
+    expect(await leader(fake)).toBe(200);
+  });
+});
+
+test("repeated leading slashes reach the health checks, and no other route", async () => {
+  const api = createApi(createFake().ports);
+  const ask = async (path: string, origin: "in-clear" | "network", method = "GET") =>
+    (await api.handle(new Request(`http://localhost${path}`, { method }), origin)).status;
+  for (const origin of ["in-clear", "network"] as const)
+    expect([await ask("//leader", origin), await ask("//replica?lag=1MB", origin)]).toEqual([200, 503]);
+  for (const path of ["//v1/cluster", "//metrics", "//host/leader", "//leader/../v1/cluster"])
+    expect([path, await ask(path, "in-clear"), await ask(path, "network")]).toEqual([path, 403, 404]);
+  expect(await ask("//leader", "in-clear", "POST")).toBe(403);
 });
 
 describe("health checks on a standby", () => {

@@ -65,6 +65,14 @@ describe("a primary whose member is silent", () => {
     expect(answered(told(M1, SENDING), { isSending: (pid) => pid === 103 })).toEqual(["/health"]);
   });
 
+  test("stays the leader for the time of a restart if its commits already waited for a standby", () => {
+    const waiting = told(M1, { ...PRIMARY, standbys: [] });
+    expect(answered(waiting)).toEqual(["/leader", "/health"]);
+    expect(answered(waiting, { silentMs: 15_000 })).toEqual(["/health"]);
+    expect(answered({ ...waiting, isCutOff: true })).toEqual(["/health"]);
+    expect(answered(waiting, { isSameServer: false })).toEqual([]);
+  });
+
   test("is none after its own pledge, or once a newer epoch was seen", () => {
     const { promises } = statusOf(M1, PRIMARY);
     const pledged = { ...promises, pledgedEpoch: 3 as Epoch };
