@@ -47,6 +47,35 @@ chmod -R a+rX .
 `;
 
 /**
+ * Takes the packages, the sources that may come from experimental, and the programs. Each program gets a script that tells it where its
+ * libraries and modules are.
+ */
+const WITH_INTERPRETERS = `
+for source in $2; do printf 'Package: src:%s\\nPin: release a=experimental\\nPin-Priority: 500\\n\\n' "$source"; done > preferences
+add_experimental='sed -i "p; s/ unstable / experimental /" "$1/etc/apt/sources.list"'
+list_versions='for each in "$1"/var/cache/apt/archives/*.deb; do dpkg-deb --show "$each"; done > versions'
+unpack --include="$1" --setup-hook='copy-in preferences /etc/apt' --setup-hook="$add_experimental" \\
+  --extract-hook="$list_versions" unstable root
+ln -s "\${loader#root/}" loader
+mv root/usr . && rm -rf root preferences usr/share/doc usr/share/locale
+for name in $3; do
+  cat > "$name" <<'END'
+#!/bin/sh
+self=$(readlink -f "$0")
+usr=$(dirname "$self")/usr
+lib=$(dirname "$(readlink -f "$usr/../loader")")
+list() { IFS=:; echo "$*"; }
+export PYTHONHOME="$usr" PYTHONPATH="$usr/lib/python3/dist-packages"
+export RUBYLIB="$(list "$usr"/lib/ruby/vendor_ruby "$usr"/lib/ruby/[0-9]* "$lib"/ruby/[0-9]*)"
+export GEM_PATH="$(list "$usr"/share/rubygems-integration/all "$lib"/rubygems-integration/* "$usr"/lib/ruby/gems/*)"
+exec "$usr/../loader" --library-path "$lib" --argv0 "$self" "$usr/bin/$(basename "$self")" "$@"
+END
+  chmod 755 "$name"
+done
+chmod -R a+rX .
+`;
+
+/**
  * Makes `.tools/<program>-<suite>/<program>`, a script that runs it with its own libraries. The directory can be copied as a whole. Does nothing
  * where it cannot be done.
  *
@@ -68,6 +97,27 @@ export function fetchDebianProgram(suite: string, path: string): void {
  */
 export function fetchDebianTree(directory: string, name: string, programs: string): void {
   make(directory, AS_A_TREE, [name, programs, directory]);
+}
+
+export interface DebianPackages {
+  readonly packages: readonly string[];
+  /** The source packages whose version in experimental is taken, if there is one. */
+  readonly experimental?: readonly string[];
+  /** The programs of `/usr/bin` that get a script of the same name in the directory, such as `python3`. */
+  readonly programs: readonly string[];
+}
+
+/**
+ * Makes `<directory>/usr` with packages of unstable that are written in Python, Ruby or another language, and `<directory>/versions` with their
+ * versions. The directory can be copied as a whole. Does nothing where it cannot be done.
+ *
+ * @throws {Error} with what mmdebstrap says.
+ */
+export function fetchDebianPackages(
+  directory: string,
+  { packages, experimental = [], programs }: DebianPackages,
+): void {
+  make(directory, WITH_INTERPRETERS, [packages.join(","), experimental.join(" "), programs.join(" ")]);
 }
 
 /** Runs the recipe in an empty directory, which gets its name only when it is complete. */

@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs
 import { join, relative } from "node:path";
 import { type PostgresUser, postgresUser, succeedsAs } from "../../../src/demo/postgres-user.ts";
 import { createReachableDirectory } from "../../../src/demo/reachable.ts";
+import { APPLICATIONS_DIRECTORY } from "../applications/install.ts";
 import { LATER_PGBACKREST_DIRECTORY } from "../backup/later-pgbackrest.ts";
 import { SEAWEEDFS_DIRECTORY } from "../backup/s3-store.ts";
 import { EMULATOR_DIRECTORY } from "../hosts/arm64-emulator.ts";
@@ -46,6 +47,7 @@ const LINKED: readonly string[] = [
   ".tools/site",
   SEAWEEDFS_DIRECTORY,
   EMULATOR_DIRECTORY,
+  APPLICATIONS_DIRECTORY,
   NEWEST_ANSIBLE.directory,
   relative(ROOT, debianBase(12)),
   relative(ROOT, debianBase(13)),

@@ -430,6 +430,14 @@ export function needsPatroni({ path }: TestRun): boolean {
   return "test/e2e/site/follow-patroni.test.ts".startsWith(path.replace(/^\.\//, ""));
 }
 
+/** Whether a run includes a test that starts the applications of `test/support/applications`. */
+export function needsApplications({ path }: TestRun): boolean {
+  const own = path.replace(/^\.\//, "");
+  return TEST_FILES.some(
+    (file) => file.path.startsWith(own) && readSource(file).text.includes("/applications/install.ts"),
+  );
+}
+
 /** Whether a run includes the test that uses pgvector. */
 export function needsPgvector({ path }: TestRun): boolean {
   return "test/e2e/parameters/extensions.test.ts".startsWith(path.replace(/^\.\//, ""));

@@ -11,6 +11,7 @@ import { availableParallelism, totalmem } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { fetchProjectTools } from "../../project/tools.ts";
+import { fetchApplications } from "../applications/install.ts";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { fetchSeaweedFs } from "../backup/s3-store.ts";
 import { makeGuestBase } from "../guest/guest-root.ts";
@@ -36,6 +37,7 @@ import {
   debianOf,
   fileByFile,
   LONG_PARTS,
+  needsApplications,
   needsDebian,
   needsGuest,
   needsImages,
@@ -198,6 +200,7 @@ async function main(args: string[]): Promise<number> {
   for (const companion of COMPANIONS)
     if (all.some((run) => isWanted(companion, { ...process.env, ...run.environment })))
       prepare(() => say(fetchNewest(companion)));
+  if (all.some(needsApplications)) prepare(fetchApplications);
   if (all.some(needsPatroni)) prepare(fetchPatroni);
   if (!isForChanges && all.some(needsKubernetes)) prepare(fetchKubernetes);
   if (all.some(needsGuest)) for (const each of [fetchKubernetes, makeGuestBase]) prepare(each);
