@@ -50,8 +50,8 @@ async function holders({ hosts }: ManualHosts): Promise<readonly string[]> {
 async function untilAllLeadTo(story: ManualHosts, { name }: DebianHost): Promise<void> {
   const primary = new RegExp(`^${name}\\|f$`);
   await untilReached(story, page.code("postgresql://"), primary);
-  await untilReached(story, `host=app port=5000 ${AS_APP}`, primary);
-  await untilReached(story, `host=app port=5001 ${AS_APP}`, /^m\d\|t$/);
+  await untilReached(story, `host=127.0.0.1 port=5000 ${AS_APP}`, primary);
+  await untilReached(story, `host=127.0.0.1 port=5001 ${AS_APP}`, /^m\d\|t$/);
   await untilReached(story, `host=${ADDRESS} ${AS_APP} ${VERIFIED}`, primary);
   expect(await holders(story)).toEqual([name]);
 }
@@ -84,7 +84,12 @@ describeManual(import.meta.path, {}, (part) => {
     await story.untilWhole();
     const all = page.code("postgresql://");
     expect(await reached(story, all)).toBe("m3|f");
-    expect(await reached(story, (await page.inline("guacamole dsn --format libpq", m1)).trim())).toBe("m3|f");
+    expect(
+      await reached(
+        story,
+        /postgresql:\S+/.exec(await page.inline("guacamole dsn --format libpq", m1))?.[0] ?? "",
+      ),
+    ).toBe("m3|f");
     const forReads = page.code("target_session_attrs=prefer");
     expect(await reached(story, all.replace(/\?.*/, `?${forReads}`))).toBe("m1|t");
     expect(await reached(story, `${all}&sslmode=disable`)).toMatch(
@@ -94,14 +99,16 @@ describeManual(import.meta.path, {}, (part) => {
 
   part("HAProxy has a port for the primary and one for the standbys", async (story) => {
     const [m1, app] = [story.host("m1"), story.host("app")];
-    await app.install("haproxy");
-    await page.run("authority", m1);
-    copyFileSync(join(m1.root, "root/orders-ca.crt"), join(app.root, "etc/haproxy/orders-ca.crt"));
-    appendFileSync(join(app.root, page.code("/etc/haproxy/haproxy.cfg")), page.text("haproxy"));
-    await page.inline("systemctl restart haproxy", app);
-    await untilReached(story, `host=app port=5000 ${AS_APP}`, /^m3\|f$/);
+    await page.run("print", m1, { only: "haproxy.cfg" });
+    copyFileSync(join(m1.root, "root/haproxy.cfg"), join(app.root, "root/haproxy.cfg"));
+    await page.run("haproxy", app, { only: "apt-get", answers: { "[Y/n]": "" } });
+    for (const only of ["cp ", "systemctl"]) await page.run("haproxy", app, { only });
+    app.write("/etc/haproxy/orders-ca.crt", await m1.succeed("guacamole", "certificates", "ca"));
+    const [dsn = ""] = /postgresql:\S+/.exec(await page.run("print", m1, { only: "dsn" })) ?? [];
+    await untilReached(story, `${dsn}&${VERIFIED.replace(" ", "&")}`, /^m3\|f$/);
+    await untilReached(story, `host=127.0.0.1 port=5000 ${AS_APP}`, /^m3\|f$/);
     for (const standby of ["m1", "m2"])
-      await untilReached(story, `host=app port=5001 ${AS_APP}`, new RegExp(`^${standby}\\|t$`));
+      await untilReached(story, `host=127.0.0.1 port=5001 ${AS_APP}`, new RegExp(`^${standby}\\|t$`));
   });
 
   part("the virtual address is on the primary's host, and in its certificate", async (story) => {

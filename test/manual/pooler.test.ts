@@ -1,6 +1,6 @@
 /** The guide's pooler and docs/reference/pgbouncer.md: node-postgres behind one address, through a switchover, maintenance and the loss of a host. */
 import { expect } from "bun:test";
-import { appendFileSync, cpSync, symlinkSync } from "node:fs";
+import { cpSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { PoolerDocument } from "../../src/api/pooler/pooler-documents.ts";
 import { LOGIN } from "../support/cluster-story.ts";
@@ -107,11 +107,12 @@ describeManual(import.meta.path, {}, (part) => {
       const [m1, app] = [story.host("m1"), story.host("app")];
       await app.install("haproxy");
       const ca = await m1.succeed("guacamole", "certificates", "ca");
-      app.write("/etc/haproxy/orders-ca.crt", ca);
-      appendFileSync(join(app.root, page.code("/etc/haproxy/haproxy.cfg")), page.text("balancer"));
-      await page.inline("systemctl restart haproxy", app);
-      const dsn = (await page.inline("guacamole dsn --pooler --address", m1)).trim();
-      const connectionString = dsn.replace("@", `:${LOGIN.password}@`);
+      // The load runs on another host, so this is a shared HAProxy.
+      app.write("/etc/haproxy/haproxy.cfg", await m1.succeed("guacamole", "haproxy", "--bind", "0.0.0.0"));
+      await app.succeed("systemctl", "restart", "haproxy");
+      const [dsn = ""] =
+        /postgresql:\S+/.exec(await page.inline("guacamole dsn --pooler --address", m1)) ?? [];
+      const connectionString = dsn.replace("@127.0.0.1", `:${LOGIN.password}@${app.address}`);
       place = { connectionString, database: "orders", ssl: { ca } };
       await untilServing(story);
       const seen = await underLoad(story, async (used) => {
@@ -123,7 +124,7 @@ describeManual(import.meta.path, {}, (part) => {
         await m1.succeed("guacamole", "maintenance", "on", used.name);
         await story.until("HAProxy drains the host", async () => {
           const { stdout } = await app.run("journalctl", "--unit=haproxy");
-          return stdout.includes(`orders_pooled/${used.name} is stopping`);
+          return stdout.includes(`orders_poolers/${used.name} is DOWN`);
         });
         expect(await health(story, used)).toBe("503");
         await m1.succeed("guacamole", "maintenance", "off", used.name);

@@ -3,7 +3,7 @@
  * the restricted rules of docs/guide/operations.md, and the recovery without a key of docs/reference/lost-cluster.md.
  */
 import { afterAll, expect } from "bun:test";
-import { mkdirSync, rmSync } from "node:fs";
+import { copyFileSync, mkdirSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
 import { type DebianHost, MACHINE_ADDRESS } from "../support/hosts/debian-hosts.ts";
@@ -40,10 +40,10 @@ async function provide(story: ManualHosts): Promise<void> {
   };
 }
 
-/** The page's psql writes a note. @returns the address of the server that has taken it. */
-async function write(host: DebianHost, note: string): Promise<string> {
+/** The page's psql writes a note from the application's host. @returns the address of the server that has taken it. */
+async function write(story: ManualHosts, note: string): Promise<string> {
   const insert = `INSERT INTO notes VALUES ('${note}') RETURNING inet_server_addr()`;
-  const said = await page.run("application", host, {
+  const said = await page.run("balancer", story.host("app"), {
     only: "psql",
     answers: { "Password for user app:": PASSWORD, "orders=>": `\\conninfo \\\\ ${insert} \\g \\q` },
   });
@@ -140,9 +140,15 @@ describeManual(import.meta.path, { debian: 13, image: "bare" }, (part) => {
     const [m1, primary] = [story.host("m1"), await story.primary()];
     await page.run("application", m1, { only: "role set" });
     await page.run("application", m1, { only: "role password", answers: NEW_PASSWORD });
-    for (const only of ["database set", "certificates ca"]) await page.run("application", m1, { only });
+    for (const only of ["database set", "certificates ca", "haproxy.cfg", "orders.dsn"])
+      await page.run("application", m1, { only });
+    const app = await story.addHost("app", "10.1.0.7", "postgres");
+    for (const file of ["orders-ca.crt", "haproxy.cfg", "orders.dsn"])
+      copyFileSync(join(m1.root, "root", file), join(app.root, "root", file));
+    await page.run("balancer", app, { only: "apt-get", answers: { "[Y/n]": "" } });
+    for (const only of ["cp ", "systemctl"]) await page.run("balancer", app, { only });
     await story.sql(primary, "SET ROLE app; CREATE TABLE notes (note text PRIMARY KEY)", "orders");
-    expect(await write(m1, "a")).toBe(primary.address);
+    expect(await write(story, "a")).toBe(primary.address);
     const [other = m1] = await story.standbys();
     for (const port of [5432, POOLER_PORT]) {
       const psql = (mode: string) => {
@@ -175,27 +181,23 @@ describeManual(import.meta.path, { debian: 13, image: "bare" }, (part) => {
     await story.until("the webhook is told of the failover", async () => promotions() > before);
     await former.boot();
     expect(await expectSound(story)).toBe(successor);
-    await page.run("application", successor, { only: "certificates ca" });
-    expect(await write(successor, "b")).toBe(successor.address);
+    expect(await write(story, "b")).toBe(successor.address);
   });
 
   part("a PITR from the first backup, across both timelines, gives the rows of its moment", async (story) => {
     const primary = await story.primary();
     await story.ledger.stop();
     const moment = await story.sql(primary, "SELECT clock_timestamp()");
-    await write(primary, "too late");
+    await write(story, "too late");
     await page.inline("guacamole restore begin", primary, { fill: { TIME: `'${moment}'` } });
     await untilEachSays(story, NOTES, "a,b", { database: "orders" });
     const restored = await untilAllStream(story);
     await story.expectNothingLost();
-    expect(await write(primary, "c")).toBe(restored.address);
+    expect(await write(story, "c")).toBe(restored.address);
   });
 
   part("the restricted rules admit one network, also through each pooler, and no other", async (story) => {
-    const [inside, outside] = await Promise.all([
-      story.addHost("app", "10.1.0.7", "postgres"),
-      story.addHost("other", "10.2.0.7", "postgres"),
-    ]);
+    const [inside, outside] = [story.host("app"), await story.addHost("other", "10.2.0.7", "postgres")];
     const [m1, primary] = [story.host("m1"), await story.primary()];
     const ways = [...story.hosts.map((host) => ({ host, port: POOLER_PORT })), { host: primary, port: 5432 }];
     const answers = (client: DebianHost) =>

@@ -35,7 +35,7 @@ export function poolerAddresses(
       ),
     ...(listed.length === 1
       ? [
-          `This connection string names only the pooler on ${preferred.name}, and stops working if that host fails. docs/reference/pgbouncer.md shows how to put one address in front of all poolers.`,
+          `This connection string names only the pooler on ${preferred.name}, and stops working if that host fails. 'guacamole haproxy' puts one address in front of all poolers.`,
         ]
       : []),
   ];

@@ -45,6 +45,7 @@ import { applyCommand } from "../spec/apply-command.ts";
 import { specCommand } from "../spec/spec-commands.ts";
 import { initCommand, statusCommand } from "../status/cluster-commands.ts";
 import { dsnCommand } from "../status/dsn-command.ts";
+import { haproxyCommand } from "../status/haproxy-command.ts";
 import { explainUnknownCommand } from "./command-suggestions.ts";
 import { renderCompletion } from "./completion.ts";
 import { completionsOf } from "./completion-tree.ts";
@@ -103,6 +104,7 @@ export function createProgram(
     .addCommand(statusCommand(ports, finish))
     .addCommand(consoleCommand(ports))
     .addCommand(dsnCommand(ports))
+    .addCommand(haproxyCommand(ports))
     .addCommand(explainCommand(ports))
     .addCommand(historyCommand(ports))
     .addCommand(eventsCommand(ports))

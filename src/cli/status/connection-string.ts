@@ -10,6 +10,7 @@ import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { PGBOUNCER_NAME_PATTERN, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
+import { djangoSettings, railsSettings } from "./framework-settings.ts";
 
 export const FORMATS = [
   "uri",
@@ -24,6 +25,8 @@ export const FORMATS = [
   "npgsql",
   "postgres.js",
   "node-postgres",
+  "rails",
+  "django",
 ] as const;
 export const TARGET_ROLES = ["primary", "standby", "any"] as const;
 
@@ -90,6 +93,11 @@ const LIBPQ_KEEPALIVE_PARAMETERS = {
  * takes.
  */
 const HOST_RECHECK_SECONDS = 1;
+/**
+ * How long postgres.js waits before it replaces a connection. By default each connection that a failover
+ * resets triples that time for the whole pool, up to 20 s.
+ */
+const POSTGRES_JS_BACKOFF_SECONDS = 0.25;
 
 /**
  * The value of `target_session_attrs` for each role. Writers use `read-write` instead of `primary`, because a
@@ -128,6 +136,24 @@ const FORMATTERS_BY_DRIVER: Readonly<Record<ConnectionRequest["format"], DriverF
   npgsql,
   "postgres.js": postgresJs,
   "node-postgres": nodePostgres,
+  // Ruby's pg 1.4 and 1.5 give up all hosts when `connect_timeout` expires for the first. Without it,
+  // `tcp_user_timeout` ends the attempt, and libpq goes on to the next host.
+  rails: (addresses, request) =>
+    railsSettings(
+      keywordValues(addresses, request, {
+        connect_timeout: addresses.length > 1 ? undefined : connectTimeoutSeconds(request),
+        ...LIBPQ_KEEPALIVE_PARAMETERS,
+      }),
+      request.mode === "transaction",
+    ),
+  django: (addresses, request) =>
+    djangoSettings(
+      keywordValues(addresses, request, {
+        connect_timeout: connectTimeoutSeconds(request),
+        ...LIBPQ_KEEPALIVE_PARAMETERS,
+      }),
+      request.mode === "transaction",
+    ),
 };
 
 /**
@@ -174,6 +200,8 @@ export function driverOptions(request: ConnectionRequest): string | null {
   }
   if (format === "asyncpg")
     return `timeout=${connectTimeoutSeconds(request)}${mode === "transaction" ? ", statement_cache_size=0" : ""}`;
+  if (format === "node-postgres")
+    return `{ ssl: { ca }, connectionTimeoutMillis: ${connectTimeoutSeconds(request) * 1_000}, keepAlive: true, keepAliveInitialDelayMillis: ${KEEPALIVE.idleSeconds * 1_000} }`;
   if (format === "pgx" && mode === "transaction")
     return "config.DefaultQueryExecMode = pgx.QueryExecModeExec (version 4: config.PreferSimpleProtocol = true)";
   return format === "psycopg" && mode === "transaction" ? "prepare_threshold=None" : null;
@@ -357,6 +385,7 @@ function postgresJs(addresses: readonly string[], request: ConnectionRequest): s
       sslmode: "prefer",
       connect_timeout: connectTimeoutSeconds(request),
       keep_alive: KEEPALIVE.idleSeconds,
+      backoff: POSTGRES_JS_BACKOFF_SECONDS,
     },
   );
 }
@@ -371,7 +400,7 @@ function nodePostgres([address]: readonly string[], request: ConnectionRequest):
     throw new CliError(
       EXIT.usage,
       "node-postgres takes one host, and cannot find the primary.",
-      "Add --pooler, or name HAProxy with --address: see docs/reference/drivers.md.",
+      "Run HAProxy on the application's host ('guacamole haproxy'), and add --address 127.0.0.1:5000.",
     );
   // node-postgres decodes the path with `decodeURI`, which leaves `?` and `#` encoded.
   if (/[?#]/.test(database))
@@ -383,7 +412,13 @@ function nodePostgres([address]: readonly string[], request: ConnectionRequest):
   return `postgresql://${user === undefined ? "" : `${encodeURIComponent(user)}@`}${address}/${encodeURI(database)}`;
 }
 
-function splitHostPort(address: string): { readonly host: string; readonly port: string } {
+export interface HostPort {
+  readonly host: string;
+  readonly port: string;
+}
+
+/** Splits `host:port`, and removes the brackets of an IPv6 address. */
+export function splitHostPort(address: string): HostPort {
   const colonIndex = address.lastIndexOf(":");
   return {
     host: address.slice(0, colonIndex).replace(/^\[(.*)\]$/, "$1"),

@@ -2,25 +2,13 @@ import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { poolerAddresses, poolModeOf } from "../pooler/pooler-addresses.ts";
-import {
-  type ConnectionRequest,
-  connectionString,
-  driverOptions,
-  FORMATS,
-  TARGET_ROLES,
-} from "./connection-string.ts";
+import { connectionString, driverOptions, FORMATS, TARGET_ROLES } from "./connection-string.ts";
+import { noticesFor } from "./dsn-notices.ts";
 
 const NO_TIMEOUTS_NOTICE =
   "This string has no time limits, so a dead host can block a client for minutes. To add timeouts, name your driver with --format: see docs/reference/drivers.md.\n";
 
-/**
- * The drivers that do not try the next host after a dead one, whatever the connection string or the options
- * say.
- */
-const DRIVERS_BLOCKED_BY_DEAD_HOST: Partial<Record<ConnectionRequest["format"], string>> = {
-  asyncpg: "asyncpg",
-  psycopg: "psycopg before 3.1.13",
-};
+const NO_PASSWORD_NOTICE = "Give the application its password separately, for example as PGPASSWORD.\n";
 
 const BYPASSED_POOLERS_NOTICE =
   "This string bypasses the connection poolers, so a switchover ends its sessions. Add --pooler to connect through them.\n";
@@ -30,7 +18,7 @@ export function dsnCommand(ports: CliPorts) {
   return clientCommand("dsn")
     .summary("print the connection string for applications")
     .description(
-      "Prints a multi-host connection string, with which clients find the primary automatically, including after a failover. It contains no password. The driver formats include timeouts for a dead host; uri and keywords do not, because no timeout option is common to all drivers. Options that a driver needs but cannot read from the string are printed on stderr. With --pooler, the string and options match the pool mode of --user.",
+      "Prints a multi-host connection string, with which clients find the primary automatically, including after a failover. It contains no password. The driver formats include the timeouts that do not limit a query's duration; uri and keywords have none, because no timeout option is common to all drivers. What a driver still needs is printed on stderr. Every driver recovers fastest through 'guacamole haproxy', with --address. With --pooler, the string and options match the pool mode of --user.",
     )
     .option("--user <role>", "the role that connects")
     .option("--database <database>", "the database")
@@ -42,7 +30,7 @@ export function dsnCommand(ports: CliPorts) {
     .addOption(
       new Option(
         "--format <format>",
-        "the driver (libpq: psql and psycopg2; psycopg: its version 3), or plain uri or keywords",
+        "the driver (libpq: psql and psycopg2; psycopg: its version 3), the settings of rails or django, or plain uri or keywords",
       )
         .choices(FORMATS)
         .default("uri" as const),
@@ -55,7 +43,7 @@ export function dsnCommand(ports: CliPorts) {
     )
     .addHelpText(
       "after",
-      '\nExamples:\n  psql "$(guacamole dsn --format libpq --user app --database orders)"\n  guacamole dsn --role standby --format jdbc\n  guacamole dsn --pooler --format node-postgres --user app --database orders',
+      '\nExamples:\n  psql "$(guacamole dsn --format libpq --user app --database orders)"\n  guacamole dsn --role standby --format jdbc\n  guacamole dsn --address 127.0.0.1:5000 --format rails --user app --database orders',
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
@@ -79,15 +67,10 @@ export function dsnCommand(ports: CliPorts) {
         ports.terminal.err(
           `Also pass these options to the driver, which cannot read them from the string: ${neededOptions}\n`,
         );
-      const blockedDriver =
-        options.address === undefined ? DRIVERS_BLOCKED_BY_DEAD_HOST[options.format] : undefined;
-      if (blockedDriver !== undefined)
-        ports.terminal.err(
-          `${blockedDriver} does not try the next host if one is dead. Put HAProxy in front, and name it with --address: see docs/reference/drivers.md.\n`,
-        );
       const isGenericFormat = options.format === "uri" || options.format === "keywords";
       if (isGenericFormat && ports.terminal.isInteractive) ports.terminal.err(NO_TIMEOUTS_NOTICE);
-      for (const note of notes) ports.terminal.err(`${note}\n`);
+      for (const note of [...noticesFor(request), ...notes]) ports.terminal.err(`${note}\n`);
+      if (ports.terminal.isInteractive) ports.terminal.err(NO_PASSWORD_NOTICE);
       const bypassesPoolers =
         poolers === undefined && cluster.members.some(({ pooler }) => pooler !== undefined);
       if (bypassesPoolers && ports.terminal.isInteractive) ports.terminal.err(BYPASSED_POOLERS_NOTICE);

@@ -1,4 +1,4 @@
-/** A new cluster behind its poolers and the manual's HAProxy: a pause of 5 s ends no session, and a dead host is left. */
+/** A new cluster behind its poolers and HAProxy: a pause of 5 s ends no session, and a dead host is left. */
 
 import { afterAll, expect } from "bun:test";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
@@ -60,6 +60,7 @@ async function bear(life: ClusterLife, what: string, pause: () => Promise<void>)
     await held.goOn(what, 60);
     const answers = await Promise.all(pooled.map((session) => session.ask("SELECT pg_backend_pid()")));
     expect(answers).toEqual(pids.map(String));
+    expect(haproxy.said).not.toContain("orders_pooled");
   } finally {
     await Promise.all([held.end(), ...pooled.map((session) => session.end())]);
   }
@@ -76,7 +77,7 @@ describeLife(
         directory: life.cluster.root,
         servers: life.cluster.members.map((member) => ({ ...member, address: member.host.address })),
         authority: await life.command("certificates", "ca"),
-        hasManualsTimes: true,
+        hasPoolers: true,
       });
       await life.until("HAProxy knows who the standbys are", async () => haproxy?.knowsRoles === true);
     });
@@ -116,6 +117,9 @@ describeLife(
       setPlugged(life, primary, false);
       await life.successorOf(primary);
       await life.until("both have ended", async () => direct.problem !== null && pooled.hasEnded);
+      await life.until("HAProxy leaves its pooler", async () =>
+        (haproxy?.said ?? "").includes(`orders_pooled/${primary.name} is DOWN`),
+      );
       await Promise.all([direct.end(), pooled.end()]);
       setPlugged(life, primary, true);
       await life.untilWhole();

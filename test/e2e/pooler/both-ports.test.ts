@@ -141,7 +141,6 @@ async function printStrings(life: ClusterLife, { writePort, pooledPort }: Haprox
 /** With the role, the addresses and the ports of the manual. */
 function asInManual({ cluster }: ClusterLife, client: DriverClient): Printed {
   const ours = new Map<string, string>([
-    ["127.0.0.1", "10.0.0.9"],
     [`${haproxy?.writePort}`, "5000"],
     [`${haproxy?.pooledPort}`, "6432"],
     ...cluster.members.flatMap(({ host, postgresPort, poolerPort }, at): [string, string][] => [

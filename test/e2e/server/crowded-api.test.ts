@@ -11,7 +11,7 @@ import { untilTrue } from "../../support/until.ts";
 
 const DESCRIPTORS = 300;
 const CROWD = 700;
-/** HAProxy gives up a server after three checks of one second each, as `docs/guide/connecting.md` sets it. */
+/** A load balancer with short checks gives up a server after three of one second each. */
 const PATIENCE_MS = 3_000;
 
 const directory = mkdtempSync(join(tmpdir(), "guacamole-crowd-"));

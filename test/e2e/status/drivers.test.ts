@@ -96,14 +96,25 @@ async function expectOfEach(
   expect(answers).toEqual(some.map(({ name }): string[] => [name, expected as string]));
 }
 
-/** The manual's pool. HAProxy listens on 127.0.0.1, for which the members' certificates are valid. */
+/** A pool with the printed options. HAProxy listens on 127.0.0.1, for which the members' certificates are valid. */
 async function pool(life: ClusterLife, address: string, enter: readonly string[] = []): Promise<Session> {
   const who = ["--user", USER, "--database", "postgres"];
-  const dsn = await life.command("dsn", "--format", "node-postgres", "--address", address, ...who);
+  const json = await life.command(
+    "dsn",
+    "--format",
+    "node-postgres",
+    "--address",
+    address,
+    ...who,
+    "-o",
+    "json",
+  );
   const CA = await life.command("certificates", "ca");
-  return open(start([...enter, ...NODE_POSTGRES.command(life.cluster.root)], { CA }), NODE_POSTGRES, {
-    dsn: dsn.trim(),
-  });
+  return open(
+    start([...enter, ...NODE_POSTGRES.command(life.cluster.root)], { CA }),
+    NODE_POSTGRES,
+    JSON.parse(json),
+  );
 }
 
 describeLife(
@@ -196,12 +207,7 @@ describeLife(
           (await connect(life, driver))(WHERE),
         );
         if (balanced === null) return;
-        await life.until(
-          "HAProxy takes the dead host out",
-          async () =>
-            new RegExp(`orders_write/${successor.name} is UP`).test(haproxy?.said ?? "") &&
-            /orders_write\/m1 is DOWN/.test(haproxy?.said ?? ""),
-        );
+        await life.until("HAProxy takes the dead host out", async () => haproxy?.writesTo === successor.name);
         expect(await balanced(WHERE)).toBe(successor.host.address);
       },
     );

@@ -1,4 +1,4 @@
-/** HAProxy before the members, as docs/guide/connecting.md has it: clients know one address for writes and one for reads. */
+/** HAProxy before the members, as `guacamole haproxy` configures it: clients know one address for writes and one for reads. */
 
 import { afterAll, expect } from "bun:test";
 import postgres from "postgres";
@@ -36,9 +36,15 @@ function withHealthPorts(): LocalCluster {
 function oldSection({ cluster }: ClusterLife): string {
   const servers = cluster.members.map(
     ({ name, postgresPort }) =>
-      `    server ${name} 127.0.0.1:${postgresPort} maxconn 100 check no-check-ssl port ${healthPorts.get(name)}`,
+      `    server ${name} 127.0.0.1:${postgresPort} maxconn 100 check port ${healthPorts.get(name)}`,
   );
   return `
+defaults
+    mode tcp
+    timeout connect 4s
+    timeout client 30m
+    timeout server 30m
+
 listen postgres
     bind 127.0.0.1:${OLD_WRITE_PORT}
     option httpchk
@@ -267,7 +273,7 @@ describeLife(
           return seen.some((each) => each?.isWritable === true && each.reign?.primary !== primary.name);
         });
         await life.until("HAProxy takes the frozen host out", async () =>
-          balancer().said.includes(`orders_write/${primary.name} is DOWN`, loggedBefore),
+          balancer().said.includes(`orders_primary/${primary.name} is DOWN`, loggedBefore),
         );
         await life.untilWritesGoOn();
         await life.until("a standby reads", async () => (await standbyAnswers(balancer().readPort)) === true);

@@ -35,7 +35,7 @@ export const RELEASES: Readonly<Record<DebianRelease, Contents>> = {
     suite: "trixie",
     major: 17,
     recommending: ["pgbackrest", "pgbouncer", "keepalived"],
-    alone: ["docker.io", "docker-cli", "docker-compose"],
+    alone: ["docker.io", "docker-cli", "docker-compose", "haproxy"],
   },
 };
 

@@ -1,6 +1,6 @@
 /** The tables of docs/reference/drivers.md, from the results of the drivers' clients. */
 import { expectGenerated, markdownTable } from "../generated.ts";
-import { DRIVERS, type Driver, NODE_POSTGRES, type Printed, poolOfManual } from "../status/drivers.ts";
+import { DRIVERS, type Driver, type Printed } from "../status/drivers.ts";
 import type { DriverClient, Way } from "./driver-client.ts";
 
 const PAGE = "docs/reference/drivers.md";
@@ -48,7 +48,7 @@ export function expectStringsOnPage(
     const texts = clients
       .filter((client) => client.driver === driver)
       .map((client) => {
-        const { dsn, options = driver === NODE_POSTGRES ? poolOfManual() : undefined } = stringOf(client);
+        const { dsn, options } = stringOf(client);
         return [client.way, `\`${dsn}\`${options === undefined ? "" : ` with \`${options}\``}`] as const;
       });
     return grouped(texts).map((group, at) => [

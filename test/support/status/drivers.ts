@@ -14,7 +14,6 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { ConnectionRequest } from "../../../src/cli/status/connection-string.ts";
-import { Page } from "../../manual/runner/page.ts";
 import { ROOT } from "../source-tree.ts";
 import { bareEnvironment } from "../tested-binary.ts";
 
@@ -121,9 +120,6 @@ export const DRIVERS: readonly Driver[] = [
   },
 ];
 
-/** How the manual makes a pool of node-postgres. Its `ca` is `CA` in the application's environment. */
-export const poolOfManual = (): string => new Page("docs/reference/drivers.md").code("new pg.Pool");
-
 function compile(command: string[], environment: Readonly<Record<string, string>> = {}): void {
   const { success, stderr } = Bun.spawnSync(command, { env: { ...bareEnvironment(), ...environment } });
   if (!success) throw new Error(`${command.join(" ")}: ${stderr}`);
@@ -149,8 +145,9 @@ export class Application {
 
   connect(driver: Driver, { dsn, options = "" }: Printed): Promise<string> {
     if (driver !== NODE_POSTGRES) return this.ask("connect", dsn, options);
-    const handler = new Page("docs/reference/drivers.md").code("pool.on(");
-    return this.ask("connect", dsn, `const pool = ${poolOfManual()}; ${handler}; return pool;`);
+    // The options' `ca` is `CA` in the application's environment.
+    const pool = `new pg.Pool({ connectionString, ...${options} })`;
+    return this.ask("connect", dsn, `const pool = ${pool}; pool.on("error", console.error); return pool;`);
   }
 
   /** @returns the answer; if the application ends, `failed:` and its last words. */

@@ -172,7 +172,7 @@ test("plain dsn names the servers, and with --pooler says what it does not know"
 test.each([
   ["--pooler --role standby", wording("needs-database")],
   ["--pooler --role standby --database a/b", wording("needs-database")],
-  ["--format node-postgres", wording("add-pooler")],
+  ["--format node-postgres", wording("run-haproxy")],
   ["--pooler --address a", wording("host-and-port")],
 ])("dsn %s is refused", async (words, why) => {
   const { code, out, err } = await run(`dsn ${words}`);

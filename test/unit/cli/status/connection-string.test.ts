@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
+import { parse } from "yaml";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import {
   type ConnectionRequest,
@@ -103,6 +104,77 @@ test("options that no string can hold stay out of what a script reads, and so do
   expect(json.err).not.toContain("HAProxy");
 });
 
+test.each(["jdbc", "pgx", "postgres.js", "rails", "django"])(
+  "%s is warned of a dead host, unless HAProxy runs on its host",
+  async (format) => {
+    const dsn = ["dsn", "--format", format, "--database", "orders"];
+    const direct = await member.guacamole(dsn);
+    expect(direct.err).toMatch(/(dead|dies).*'guacamole haproxy'/);
+    expect(direct.out).not.toMatch(/socketTimeout|statement_timeout|query_timeout/);
+    expect(await member.guacamole([...dsn, "--address", "127.0.0.1:5000"])).toMatchObject({
+      code: 0,
+      err: "",
+    });
+  },
+);
+
+test("a client at a balancer's address is told how to get that name into the certificate", async () => {
+  const dsn = ["dsn", "--format", "node-postgres", "--address"];
+  expect((await member.guacamole([...dsn, "db.example:5000"])).err).toContain(
+    'add "db.example" to [postgres] certificate-names',
+  );
+  const local = await member.guacamole([...dsn, "127.0.0.1:5000"]);
+  expect(local.err).toContain("{ ssl: { ca }, connectionTimeoutMillis: 5000,");
+  expect(local.err).not.toContain("certificate-names");
+});
+
+const ODD = { user: `o'n "a": #b`, database: "<%= exit %>\\é", role: "primary" } as const;
+const TWO = ["10.0.0.1:5432", "[fd00::2]:5433"];
+
+test("Rails gets YAML that is no template, and no connect_timeout for several hosts", () => {
+  const text = connectionString(at(...TWO), { ...ODD, format: "rails" });
+  expect(text).not.toContain("<%");
+  expect(parse(text)).toEqual({
+    adapter: "postgresql",
+    database: ODD.database,
+    username: ODD.user,
+    host: "10.0.0.1,fd00::2",
+    port: "5432,5433",
+    target_session_attrs: "read-write",
+    keepalives_idle: 2,
+    keepalives_interval: 1,
+    keepalives_count: 8,
+    tcp_user_timeout: 10_000,
+  });
+  const pooled = { ...ODD, format: "rails", poolers: ["127.0.0.1:6432"], mode: "transaction" } as const;
+  expect(parse(connectionString(at(), pooled))).toMatchObject({
+    connect_timeout: 60,
+    prepared_statements: false,
+    advisory_locks: false,
+  });
+});
+
+test("Django gets a dictionary, without server-side cursors in transaction pooling", () => {
+  const read = (text: string) =>
+    JSON.parse(text.replaceAll(": True", ": true").replaceAll(/,(?=\n *})/g, ""));
+  const direct = read(connectionString(at(...TWO), { ...ODD, format: "django" }));
+  expect(direct).toMatchObject({
+    NAME: ODD.database,
+    USER: ODD.user,
+    HOST: "10.0.0.1,fd00::2",
+    PORT: "5432,5433",
+    OPTIONS: { target_session_attrs: "read-write", connect_timeout: 5 },
+  });
+  expect(direct).not.toHaveProperty("DISABLE_SERVER_SIDE_CURSORS");
+  const pooled = { ...ODD, format: "django", poolers: TWO, mode: "transaction" } as const;
+  expect(read(connectionString(at(), pooled)).DISABLE_SERVER_SIDE_CURSORS).toBe(true);
+});
+
+test.each(["rails", "django"])("%s is refused without a database", async (format) => {
+  const refused = await member.guacamole(["dsn", "--format", format]);
+  expect(refused).toMatchObject({ code: 2, out: "", err: expect.stringContaining("--database") });
+});
+
 test("postgres.js gets no IPv6 address, which it would misread", () => {
   expect(() => connectionString(at("[fd00::2]:5433"), { role: "primary", format: "postgres.js" })).toThrow(
     wording("cannot-read-ipv-address", "[fd00::2]:5433"),
@@ -134,7 +206,7 @@ test("a person is told that a plain string has no time limits, and a script is n
   };
   expect((await member.guacamole(["dsn"])).err).toBe("");
   await member.guacamole(["dsn", "--format", "libpq"], { terminal });
-  expect(err).toBe("");
+  expect(err).toMatch(/^[^\n]*PGPASSWORD.\n$/);
   await member.guacamole(["dsn"], { terminal });
   expect(err).toContain(wording("no-time-limits"));
 });

@@ -1,0 +1,52 @@
+/** Says what an application still needs besides the connection string that `guacamole dsn` prints. */
+
+import { type ConnectionRequest, splitHostPort } from "./connection-string.ts";
+
+/** What goes wrong at a dead host whatever the connection string says, for the drivers where something does. */
+const AT_DEAD_HOST: Partial<Record<ConnectionRequest["format"], string>> = {
+  asyncpg: "asyncpg does not try the next host if one is dead.",
+  psycopg: "psycopg before 3.1.13 does not try the next host if one is dead.",
+  django:
+    "While the first host is dead, each new connection of Django waits 5 s, and with psycopg before 3.1.13 it fails.",
+  rails: "While the first host is dead, each new connection of Rails waits 10 s.",
+  jdbc: "If a host dies, pgJDBC's open connections hang for up to two hours. socketTimeout=SECONDS ends them, but also every query that takes longer.",
+  pgx: "If a host dies, pgx's open connections hang for up to 15 minutes. A context's deadline ends them, but also every query that takes longer. pgx before 5.4.3 does not try the next host.",
+  "postgres.js": "If a host dies, the open connections of postgres.js hang for up to 15 minutes.",
+  "node-postgres":
+    "If a host dies, the open connections of node-postgres hang for up to 15 minutes. query_timeout ends them, but also every query that takes longer.",
+};
+
+/** Checks whether a host is the client's own, under a name that every member's certificate has. */
+export function isLocalHost(host: string): boolean {
+  return host === "127.0.0.1" || host === "localhost";
+}
+
+/** Returns the notices that a script's author needs as much as a person at a terminal. */
+export function noticesFor(request: ConnectionRequest): readonly string[] {
+  return [usageNoticeFor(request), routeNoticeFor(request)].filter((notice) => notice !== null);
+}
+
+function usageNoticeFor({ format, mode }: ConnectionRequest): string | null {
+  if (format === "node-postgres")
+    return "ca is the output of 'guacamole certificates ca'. Add pool.on(\"error\", console.error), and a handler on each client that you check out, or an ended session ends the process.";
+  if (format === "rails" && mode === "transaction")
+    return "Transaction pooling has no advisory locks, so nothing keeps two Rails migrations apart. Run one at a time, or connect directly for them.";
+  return null;
+}
+
+function routeNoticeFor({ format, address, poolers }: ConnectionRequest): string | null {
+  if (address === undefined) {
+    const problem = AT_DEAD_HOST[format];
+    const option = poolers === undefined ? "--address 127.0.0.1:5000" : "--address 127.0.0.1:6432";
+    return problem === undefined
+      ? null
+      : `${problem} To avoid that, run HAProxy on the application's host ('guacamole haproxy'), and add ${option}.`;
+  }
+  const { host } = splitHostPort(address);
+  if (isLocalHost(host)) return null;
+  const why =
+    format === "node-postgres"
+      ? "node-postgres verifies the server's certificate, so"
+      : "If the client verifies the server's certificate,";
+  return `${why} it must name ${host}: add "${host}" to [postgres] certificate-names in each host's guacamole.toml, and restart guacamole.`;
+}

@@ -1,0 +1,94 @@
+import { isIP } from "node:net";
+import { InvalidArgumentError } from "@commander-js/extra-typings";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { readCertificates } from "../client/read-text.ts";
+import { renderLines } from "../client/render-table.ts";
+import { isLocalHost } from "./dsn-notices.ts";
+import { renderHaproxyConfig } from "./haproxy-config.ts";
+
+const SHARED_BALANCER_NOTICE =
+  "One HAProxy for several hosts is a single point of failure, and the pg_hba.conf rules see only its address: see docs/guide/connecting.md.";
+
+/** Defines `guacamole haproxy`. */
+export function haproxyCommand(ports: CliPorts) {
+  return clientCommand("haproxy")
+    .summary("print a whole HAProxy configuration, for each application host")
+    .description(
+      "Prints a haproxy.cfg for HAProxy 2.4 or later, with the members, their poolers, the CA certificates, and check times that follow the heartbeat timeout. It contains no secret. Run HAProxy on each application host, and print the connection string with 'guacamole dsn --address'.",
+    )
+    .option("--bind <ip>", "the address at which HAProxy accepts clients", parseIp, "127.0.0.1")
+    .option("--write-port <port>", "the port that leads to the primary", parsePort, 5000)
+    .option("--read-port <port>", "the port that leads to the standbys", parsePort, 5001)
+    .option("--pooler-port <port>", "the port that leads to the poolers, if there are any", parsePort, 6432)
+    .option("--api-ca <file>", "the CA certificate of members that have [api] certificate-file")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole haproxy > haproxy.cfg\n  guacamole dsn --address 127.0.0.1:5000 --format jdbc --user app --database orders\n  guacamole dsn --pooler --address 127.0.0.1:6432 --format django --user app --database orders",
+    )
+    .action(async (options) => {
+      if (new Set([options.writePort, options.readPort, options.poolerPort]).size < 3)
+        throw new CliError(EXIT.usage, "--write-port, --read-port and --pooler-port must differ.");
+      const apiCaPem = options.apiCa === undefined ? "" : await readCertificates(options.apiCa);
+      const client = await openClient(ports, options);
+      const cluster = await client.get("/v1/cluster");
+      const members = cluster.members.filter(({ kind }) => kind !== "witness");
+      if (members.length === 0)
+        throw new CliError(
+          EXIT.refused,
+          "No member has PostgreSQL yet.",
+          "'guacamole status' says what to do first.",
+        );
+      if (options.apiCa === undefined) refuseOwnCertificates(members);
+      const { trusted } = await client.get("/v1/certificates/authority");
+      const { timing } = await client.get("/v1/topology");
+      const config = renderHaproxyConfig({
+        ...options,
+        clusterName: cluster.name,
+        members: members.map((member) => ({ ...member, poolerAddress: member.pooler?.address })),
+        caPem: [...trusted.map(({ certificatePem }) => certificatePem), apiCaPem].join(""),
+        heartbeatTimeoutMs: timing.suspectMs,
+      });
+      printResult(ports, options.output, { config }, () => config);
+      const notices = [
+        ...members
+          .filter(({ version }) => version === null)
+          .map(
+            ({ name }) => `${name} is not responding. If it has a pooler, that is missing from this file.`,
+          ),
+        ...(isLocalHost(options.bind) ? [] : [SHARED_BALANCER_NOTICE]),
+      ];
+      if (notices.length > 0) ports.terminal.err(renderLines(notices));
+    });
+}
+
+/**
+ * Refuses a configuration in which every check of a member would fail. An API that presents the member's own
+ * certificate has the same expiry as that certificate.
+ * @throws {CliError}
+ */
+function refuseOwnCertificates(members: ClusterDocument["members"]): void {
+  const names = members
+    .filter(
+      ({ certificates }) => certificates !== null && certificates.apiEndsAt !== certificates.memberEndsAt,
+    )
+    .map(({ name }) => name);
+  if (names.length > 0)
+    throw new CliError(
+      EXIT.usage,
+      `The API of ${names.join(", ")} has a certificate of your own, which HAProxy could not verify.`,
+      "Name the certificate of its CA with --api-ca.",
+    );
+}
+
+function parseIp(text: string): string {
+  if (isIP(text) !== 0 && !text.includes("%")) return text;
+  throw new InvalidArgumentError("Must be an IP address, such as 127.0.0.1, or 0.0.0.0 for all.");
+}
+
+function parsePort(text: string): number {
+  if (/^[1-9]\d{0,4}$/.test(text) && Number(text) <= 65_535) return Number(text);
+  throw new InvalidArgumentError("Must be a port from 1 to 65535.");
+}

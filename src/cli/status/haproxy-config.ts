@@ -1,0 +1,182 @@
+/**
+ * Renders a whole configuration of HAProxy 2.4 or later for a cluster.
+ *
+ * HAProxy limits a check's TLS handshake to the check's interval, so a frequent check fails on a busy host.
+ * The frequent checks therefore only choose where new sessions go, and where none passes, HAProxy uses a
+ * server that a patient check vouches for. Sessions are ended by proof, which is that another member is the
+ * primary, or by a patient check.
+ */
+
+import { isIPv6 } from "node:net";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { splitHostPort } from "./connection-string.ts";
+
+export interface BalancedMember {
+  readonly name: string;
+  readonly apiAddress: string;
+  readonly postgresAddress: string;
+  /** Absent if the member's host has no pooler. */
+  readonly poolerAddress?: string | undefined;
+}
+
+export interface HaproxyRequest {
+  readonly clusterName: string;
+  /** The members that have PostgreSQL. */
+  readonly members: readonly BalancedMember[];
+  /** The CA certificates (PEM) that vouch for the members' APIs. */
+  readonly caPem: string;
+  readonly heartbeatTimeoutMs: number;
+  /** The IP address at which HAProxy accepts clients. */
+  readonly bind: string;
+  readonly writePort: number;
+  readonly readPort: number;
+  readonly poolerPort: number;
+}
+
+/** The shortest time that a patient check allows for a handshake, and again for the answer. */
+const PATIENT_CHECK_MS_MIN = 2_000;
+/** The interval of the check of a host, which is also the time that its kernel has to accept a connection. */
+const HOST_CHECK_MS = 500;
+const HOST_RECHECK_MS_MIN = 50;
+/** The number of failed checks in a row after which a host, or a standby, loses its sessions. */
+const FAILURES_MAX = 4;
+/** HAProxy replaces `.FILE` with the path of the configuration, which contains the CA certificates. */
+const WITH_TLS = `check check-ssl verify required ca-file "\${.FILE}"`;
+
+/** Returns the text of `haproxy.cfg`. @throws {CliError} if a member's address cannot be written in it. */
+export function renderHaproxyConfig(request: HaproxyRequest): string {
+  const { clusterName, heartbeatTimeoutMs, caPem } = request;
+  const prefix = clusterName.replaceAll(/[^\w.-]/g, "_");
+  return `# HAProxy for the PostgreSQL cluster ${prefix}, with a heartbeat timeout of ${heartbeatTimeoutMs} ms.
+# Run 'guacamole haproxy' again after a change of members, poolers, CA or that timeout.
+global
+  user haproxy
+  group haproxy
+  max-spread-checks 1ms
+
+defaults
+  mode tcp
+  option tcpka
+  # This is the longest that HAProxy allows, so that it ends no long query and no idle session.
+  timeout client 24d
+  timeout server 24d
+  timeout connect ${patientMsOf(heartbeatTimeoutMs / 2)}ms
+  timeout check ${patientMsOf(heartbeatTimeoutMs / 3)}ms
+  default-server init-addr libc,none rise 1
+
+${[writeSections, readSection, poolerSections].map((render) => render(prefix, request)).join("")}\
+# The checks trust these CA certificates, which they read from this file.
+.if 0
+${caPem.trim()}
+.endif
+`;
+}
+
+function writeSections(prefix: string, request: HaproxyRequest): string {
+  const { members, heartbeatTimeoutMs } = request;
+  const backendOf = ({ name }: BalancedMember) => `${prefix}_write_${name}`;
+  const isLeader = (member: BalancedMember) => `{ srv_is_up(${backendOf(member)}/${member.name}) }`;
+  const isPrimary = ({ name }: BalancedMember) => `{ srv_is_up(${prefix}_primary/${name}) }`;
+  const backend = (member: BalancedMember) => `backend ${backendOf(member)}
+  option httpchk OPTIONS /leader
+  use-server ${member.name} if TRUE
+  default-server on-marked-down shutdown-sessions
+  ${checkedServer(member)} backup ${WITH_TLS} inter ${patientMsOf(heartbeatTimeoutMs / 2)}ms fastinter 250ms downinter 250ms fall ${FAILURES_MAX}
+${lines(
+  members.filter((other) => other !== member),
+  ({ name, postgresAddress }) =>
+    `${server(name, postgresAddress)} track ${prefix}_primary/${name} on-marked-up shutdown-backup-sessions`,
+)}
+`;
+  return `# These checks find the primary. Their failure ends no session.
+backend ${prefix}_primary
+  option httpchk OPTIONS /primary
+  default-server ${WITH_TLS} inter 500ms downinter 250ms fall 1
+${lines(members, ({ name, apiAddress }) => server(name, apiAddress))}
+# Writers go to the primary, also while its commits wait or its host is too busy for the checks above.
+frontend ${prefix}_write
+  bind ${bindAddress(request, request.writePort)}
+${lines(members, (member) => `use_backend ${backendOf(member)} if ${isPrimary(member)}`)}\
+${lines(members, (member) => `use_backend ${backendOf(member)} if ${isLeader(member)}`)}
+# A member's writers are disconnected as soon as another member is the primary.
+${members.map(backend).join("")}`;
+}
+
+function readSection(prefix: string, request: HaproxyRequest): string {
+  const intervalMs = patientMsOf(request.heartbeatTimeoutMs / FAILURES_MAX);
+  return `listen ${prefix}_read
+  bind ${bindAddress(request, request.readPort)}
+  balance leastconn
+  option redispatch 1
+  option httpchk OPTIONS /replica
+  default-server ${WITH_TLS} inter ${intervalMs}ms fastinter 100ms downinter 1s fall ${FAILURES_MAX} on-marked-down shutdown-sessions
+${lines(request.members, checkedServer)}
+`;
+}
+
+/**
+ * A pooler holds its clients through a change of the primary, and disconnects them itself if it cannot serve.
+ * So HAProxy ends them only if the pooler's host is silent. The last check begins when the heartbeat timeout is
+ * over, so that a pause which the cluster tolerates ends no session.
+ */
+function poolerSections(prefix: string, request: HaproxyRequest): string {
+  const poolers = request.members.flatMap(({ poolerAddress, ...member }) =>
+    poolerAddress === undefined ? [] : { ...member, poolerAddress },
+  );
+  if (poolers.length === 0) return "";
+  const periodMs = Math.ceil(request.heartbeatTimeoutMs / (FAILURES_MAX - 1));
+  const recheckMs = Math.max(HOST_RECHECK_MS_MIN, periodMs - HOST_CHECK_MS);
+  const apiServers = lines(poolers, ({ name, apiAddress }) => server(name, apiAddress));
+  return `# These checks find the poolers that want new clients. Their failure ends no session.
+backend ${prefix}_poolers
+  option httpchk OPTIONS /pooler
+  default-server ${WITH_TLS} inter 1s fastinter 100ms downinter 1s fall 2
+${apiServers}
+# These checks find dead hosts. They need no handshake, so a busy host passes them.
+backend ${prefix}_hosts
+  option ssl-hello-chk
+  default-server check inter ${HOST_CHECK_MS}ms fastinter ${recheckMs}ms downinter ${HOST_CHECK_MS}ms fall ${FAILURES_MAX}
+${apiServers}
+listen ${prefix}_pooled
+  bind ${bindAddress(request, request.poolerPort)}
+  timeout connect 2s
+  option redispatch 1
+  # A request to cancel a query is a new connection, which must reach the pooler of that query.
+  balance random
+  stick-table type ipv6 size 100k
+  stick on src
+  acl all_serve nbsrv(${prefix}_poolers) eq ${poolers.length}
+${lines(poolers, ({ name }) => `use-server ${name} if !all_serve { srv_is_up(${prefix}_poolers/${name}) }`)}\
+  default-server on-marked-down shutdown-sessions
+${lines(poolers, ({ name, poolerAddress }) => `${server(name, poolerAddress)} track ${prefix}_hosts/${name}`)}
+`;
+}
+
+function patientMsOf(wantedMs: number): number {
+  return Math.max(PATIENT_CHECK_MS_MIN, Math.ceil(wantedMs));
+}
+
+function lines<T>(items: readonly T[], render: (item: T) => string): string {
+  return items.map((item) => `  ${render(item)}\n`).join("");
+}
+
+function bindAddress({ bind }: HaproxyRequest, port: number): string {
+  return isIPv6(bind) ? `[${bind}]:${port}` : `${bind}:${port}`;
+}
+
+/** Returns a server's line. @throws {CliError} if HAProxy would read its address as something else. */
+function server(name: string, address: string): string {
+  if (/^[\w.:[\]-]+$/.test(address)) return `server ${name} ${address}`;
+  throw new CliError(
+    EXIT.refused,
+    `HAProxy cannot read the address ${JSON.stringify(address)} of ${name}.`,
+    "Set 'advertise' in that member's guacamole.toml to an IP address or a DNS name.",
+  );
+}
+
+/** Returns a server's line whose checks go to the member's API, which may be on another network. */
+function checkedServer({ name, apiAddress, postgresAddress }: BalancedMember): string {
+  const api = splitHostPort(apiAddress);
+  const otherHost = api.host === splitHostPort(postgresAddress).host ? "" : ` addr ${api.host}`;
+  return `${server(name, postgresAddress)}${otherHost} port ${api.port}`;
+}

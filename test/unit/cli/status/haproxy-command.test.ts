@@ -1,0 +1,85 @@
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { renderHaproxyConfig } from "../../../../src/cli/status/haproxy-config.ts";
+import { ClientAuthority } from "../../../support/identity/client-authority.ts";
+import { applyCommands, PRIMARY, stateOf, statusOf } from "../../api/fixture.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+let member: FakeMember;
+let directory: string;
+beforeEach(async () => {
+  member = await startFakeMember();
+  directory = mkdtempSync(join(tmpdir(), "guacamole-haproxy-"));
+});
+afterEach(async () => {
+  await member.close();
+  rmSync(directory, { recursive: true });
+});
+
+test("the file has every member and the CA, and serves its own host alone", async () => {
+  const { code, out, err } = await member.guacamole(["haproxy"]);
+  expect([code, err]).toEqual([0, ""]);
+  expect(out).toContain(stateOf().authority.certificatePem.trim());
+  expect(out.match(/(?<=^ {2}bind ).*/gm)).toEqual(["127.0.0.1:5000", "127.0.0.1:5001"]);
+  expect(out.match(/(?<=^ {2}use-server )m\d/gm)).toEqual(["m1", "m2", "m3"]);
+});
+
+test("the patient checks follow the heartbeat timeout", async () => {
+  member.fake.state = stateOf({ featureLevel: 9 });
+  applyCommands(member.fake);
+  expect(await member.guacamole(["topology", "set", "--patience", "30s"])).toMatchObject({ code: 0 });
+  expect((await member.guacamole(["haproxy"])).out).toMatch(/ backup check .* inter 15000ms /);
+});
+
+test("a shared HAProxy is told its price", async () => {
+  const { out, err } = await member.guacamole(["haproxy", "--bind", "::", "--write-port", "5432"]);
+  expect(out).toContain("bind [::]:5432\n");
+  expect(err).toContain("single point of failure");
+});
+
+test.each([
+  ["--bind", "a\nb"],
+  ["--write-port", "65536"],
+  ["--read-port", "5000"],
+  ["--api-ca", "/nowhere"],
+])("%s %p is refused", async (option, value) => {
+  expect(await member.guacamole(["haproxy", option, value])).toMatchObject({ code: 2, out: "" });
+});
+
+test("members with their own API certificate need its CA", async () => {
+  const certificates = { memberEndsAtMs: 1, apiEndsAtMs: 2, authorityEndsAtMs: 3, problems: [] };
+  member.fake.local = statusOf(member.fake.selfId, PRIMARY, { certificates });
+  const refused = await member.guacamole(["haproxy"]);
+  expect(refused).toMatchObject({ code: 2, out: "", err: expect.stringContaining("--api-ca") });
+  const { pem } = await ClientAuthority.create([{ CN: ["company"] }]);
+  writeFileSync(join(directory, "ca.crt"), pem);
+  expect((await member.guacamole(["haproxy", "--api-ca", join(directory, "ca.crt")])).out).toContain(
+    pem.trim(),
+  );
+});
+
+const request = (apiAddress: string, postgresAddress: string) => ({
+  clusterName: "orders",
+  members: [{ name: "m1", apiAddress, postgresAddress }],
+  caPem: "",
+  heartbeatTimeoutMs: 6_500,
+  bind: "127.0.0.1",
+  writePort: 1,
+  readPort: 2,
+  poolerPort: 3,
+});
+
+test("checks go to the API's own network", () => {
+  expect(renderHaproxyConfig(request("[fd00::1]:8008", "10.0.0.1:5432"))).toContain(
+    "server m1 10.0.0.1:5432 addr fd00::1 port 8008",
+  );
+});
+
+test.each([
+  ["a#b:8008", "10.0.0.1:5432"],
+  ["10.0.0.1:8008", '"$HOME":5432'],
+])("an address that HAProxy would misread is refused: %s %s", (api, postgres) => {
+  expect(() => renderHaproxyConfig(request(api, postgres))).toThrow("HAProxy cannot read the address");
+});
