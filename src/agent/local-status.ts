@@ -37,7 +37,7 @@ import { isSynchronousFromStart } from "../postgres/failover/synchronous-from-st
 import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
-import { proveReplay, withoutTornRecord } from "./replication/prove-replay.ts";
+import { proveReplay, withoutHarmlessGap, withoutTornRecord } from "./replication/prove-replay.ts";
 import { readReplayObstacle } from "./replication/read-obstacle.ts";
 import type { ReplayStallWatch } from "./replication/replay-stall-watch.ts";
 import { primaryWithoutSession, type ReportedSenders } from "./status/primary-without-session.ts";
@@ -166,6 +166,8 @@ export interface LocalStatusOptions {
   readonly standstill?: ReplayStallWatch;
   /** Whether a failover waits for this standby to show that it can replay its WAL. */
   readonly isReplayAwaited?: boolean;
+  /** Whether this member is a primary whose commits no standby had to acknowledge. */
+  readonly isOnlyCopy?: boolean;
   /**
    * The timeline history of the epoch in which this member is the primary, as it was recorded before this
    * check started. Absent or null if this member is not the primary, or its promotion was not recorded yet.
@@ -313,9 +315,10 @@ async function readWalEnd(
   local: LocalPostgres,
   { postgres, supervisor, isByFiles }: ObservedServer,
   damagedStandby: StandbyStatus | null,
-  { standstill, isReplayAwaited }: LocalStatusOptions,
+  { standstill, isReplayAwaited, isOnlyCopy = false }: LocalStatusOptions,
 ): Promise<{ readonly postgres: PostgresStatus; readonly reach?: WalEndBounds | undefined } | string> {
-  const ask = (request: SupervisorRequest<"look">) => askSupervisor(local, request);
+  const ask = async (request: SupervisorRequest<"look">) =>
+    withoutHarmlessGap(await askSupervisor(local, request), isOnlyCopy);
   const isPledged = supervisor.promises.pledgedEpoch >= supervisor.promises.walEpoch;
   if (damagedStandby !== null) {
     const isFinal = isPledged && damagedStandby.walReceiver === null;
@@ -500,15 +503,13 @@ async function readClosedStandby(
   local: LocalPostgres,
   supervisor: SupervisorReport,
   watch: WatchPrimary,
-  { unopened }: LocalStatusOptions,
+  { unopened, isOnlyCopy = false }: LocalStatusOptions,
 ): Promise<ObservedServer> {
   const { detail } = probeResult;
   const isFrozen = supervisor.postmaster?.state === "stopped";
   const rereadReport = async (endFrom?: Lsn) => {
-    const report = await askSupervisor(
-      local,
-      endFrom === undefined ? STARTUP_REPORT_REQUEST : { ...STARTUP_REPORT_REQUEST, endFrom },
-    );
+    const request = endFrom === undefined ? STARTUP_REPORT_REQUEST : { ...STARTUP_REPORT_REQUEST, endFrom };
+    const report = withoutHarmlessGap(await askSupervisor(local, request), isOnlyCopy);
     // A report about a restarted or promoted server must not be combined with the first report.
     const isSameServer = typeof report !== "string" && instanceOf(report) === instanceOf(supervisor);
     return isSameServer && report.hasStandbySignal === true ? report : null;

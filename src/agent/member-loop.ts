@@ -26,7 +26,7 @@ import { isReplayAwaited } from "../decision/failover/awaited-replay.ts";
 import { isCutOffInPause, shouldDisconnectClients } from "../decision/failover/cut-off.ts";
 import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/epoch-seen.ts";
 import { primaryChanges } from "../decision/failover/primary-changes.ts";
-import { needsLease } from "../decision/failover/quorum.ts";
+import { isOnlyCopy, needsLease } from "../decision/failover/quorum.ts";
 import type { MemberView, WalGapEvidence } from "../decision/member-view.ts";
 import { type Action, type Plan, type RecheckPace, wait } from "../decision/plan.ts";
 import { REASONS } from "../decision/reasons.ts";
@@ -409,6 +409,7 @@ export class MemberLoop {
       unopened: this.#closedStandby,
       standstill: this.#stuckReplayWatch,
       isReplayAwaited: isReplayAwaited({ observations: consensus.observations, selfId }),
+      isOnlyCopy: isOnlyCopy(consensus.state.reign, selfId),
       lineage: consensus.state.reign?.primaryId === selfId ? consensus.state.reign.lineage : null,
       epoch: (consensus.state.following ?? consensus.state.reign)?.epoch,
       watches: workToWatch(

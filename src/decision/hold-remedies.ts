@@ -72,7 +72,7 @@ export const HOLD_REMEDIES: Partial<Readonly<Record<Reason, string>>> = {
     "Start guacamole on one of the missing members; its supervisor is enough. If 'guacamole status' reports unknown data on one, put the right data directory back. If they are permanently lost, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
   "successor-checking-wal": "Wait until the standby has replayed its WAL.",
   "confirmed-wal-damaged":
-    "Start the old primary, which has those commits. If it is permanently lost or cannot start, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
+    "Start the old primary, which has those commits, or the missing standbys if the damage is its own. If they are permanently lost or cannot start, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
   "standbys-recovering": "Wait until they have replayed it, for a minute at most.",
   "switchover-undoing":
     "Wait until the old primary has replayed its WAL. If it cannot, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",

@@ -17,6 +17,19 @@ const READ_AT_ONCE_BYTES_MAX = 64 * 1024;
 type AskSupervisor = (request: SupervisorRequest<"look">) => Promise<SupervisorReport | string>;
 
 /**
+ * Removes from a report a gap that a power cut can have left, if no other member must have this server's commits.
+ * There is nobody to wait for then, so the gap is the end of the WAL, as it is for PostgreSQL alone.
+ */
+export function withoutHarmlessGap(
+  report: SupervisorReport | string,
+  isOnlyCopy: boolean,
+): SupervisorReport | string {
+  if (typeof report === "string") return report;
+  const { walBeyondGap, ...rest } = report;
+  return isOnlyCopy && walBeyondGap?.mayBeUnflushed === true ? rest : report;
+}
+
+/**
  * Returns the standby without the torn record at the end of its WAL, if it has one.
  * @returns an error message if the supervisor does not answer.
  */

@@ -19,6 +19,11 @@ import type { MemberId } from "../../base/ids.ts";
 import { refusesStaleReads } from "../../cluster/spec/spec.ts";
 import { type ClusterState, commitRulesOf, type EpochState, type SyncStandbys } from "../../cluster/state.ts";
 
+/** Checks whether a member is the primary of an epoch in which no commit had to reach a standby. */
+export function isOnlyCopy(reign: EpochState | null, memberId: MemberId): boolean {
+  return reign?.primaryId === memberId && commitRulesOf(reign).every(({ k }) => k === 0);
+}
+
 /**
  * Returns how many of the synchronous standbys must have pledged. Returns null if k is 0, because no number
  * is enough then: the primary acknowledges commits by itself until it stops or its lease expires.

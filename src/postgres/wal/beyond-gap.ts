@@ -2,9 +2,11 @@
  * Finds WAL records that a recovery would never reach, because a record before them is missing or damaged.
  * PostgreSQL takes such a gap for the end of the WAL, and says nothing about what follows.
  */
-import type { Lsn, Position } from "../../base/lsn.ts";
-import { RecoveryPages } from "./recovery-pages.ts";
-import { endOfReplay, readRecordChain } from "./replay-end.ts";
+import type { TimelineId } from "../../base/ids.ts";
+import { LSN_ZERO, type Lsn, type Position } from "../../base/lsn.ts";
+import { IS_LITTLE_ENDIAN, RecoveryPages } from "./recovery-pages.ts";
+import { readRecordChain, recordStartsBefore } from "./replay-end.ts";
+import { missingContinuationPageLsn } from "./torn-record.ts";
 import { endOfWalPages } from "./wal-pages.ts";
 import { aligned, previousLsnOf, RECORD_HEADER_BYTES } from "./wal-records.ts";
 import type { WalSizes } from "./wal-segments.ts";
@@ -12,24 +14,82 @@ import type { WalSizes } from "./wal-segments.ts";
 export interface WalBeyondGap {
   /** The end of the last complete record in the files. */
   readonly endLsn: Lsn;
+  /**
+   * Set if the gap lies in the last segment, where a power cut can have left it. PostgreSQL flushes a segment
+   * before it writes the next.
+   */
+  readonly mayBeUnflushed?: true;
+}
+
+/** The longest run of unwritten pages after which `endOfPagesAcrossGaps` still looks for a written one. */
+const GAP_BYTES_MAX = 32 * 2 ** 20;
+/** The offset of `xlp_tli` in `XLogPageHeaderData`. */
+const PAGE_TIMELINE_OFFSET = 4;
+
+/**
+ * Returns the end of the last page that was written on `timeline`, or `fromLsn` if none follows it. Every page
+ * is read, because `endOfWalPages` bisects, and so can take a damaged page for the end.
+ */
+export async function endOfPagesAcrossGaps(
+  pages: RecoveryPages,
+  timeline: TimelineId,
+  fromLsn: Lsn,
+): Promise<Lsn> {
+  const { pageBytes } = pages.form;
+  let endLsn: number = fromLsn;
+  for (
+    let pageLsn = fromLsn - (fromLsn % pageBytes);
+    pageLsn < endLsn + GAP_BYTES_MAX;
+    pageLsn += pageBytes
+  ) {
+    // A segment of the parent timeline can be recycled under this timeline's name for the same LSN.
+    const pageTimeline = (await pages.at(pageLsn))?.getUint32(PAGE_TIMELINE_OFFSET, IS_LITTLE_ENDIAN);
+    if (pageTimeline === timeline) endLsn = pageLsn + pageBytes;
+  }
+  return endLsn as Lsn;
 }
 
 /**
  * Returns the WAL beyond `replayEnd`, the position at which a recovery ends. Null if there is no complete
  * record beyond it.
+ * @param seenPagesEndLsn a result of `endOfPagesAcrossGaps` since the server's start.
  */
 export async function findWalBeyondGap(
   walDirectory: string,
   replayEnd: Position,
   sizes: WalSizes,
+  seenPagesEndLsn: Lsn,
 ): Promise<WalBeyondGap | null> {
-  const pagesEndLsn = endOfWalPages(walDirectory, sizes, replayEnd.lsn);
-  if (pagesEndLsn === null || pagesEndLsn <= replayEnd.lsn) return null;
+  const bisectedLsn = endOfWalPages(walDirectory, sizes, replayEnd.lsn) ?? LSN_ZERO;
+  const pagesEndLsn = Math.max(bisectedLsn, seenPagesEndLsn) as Lsn;
+  if (pagesEndLsn <= replayEnd.lsn) return null;
   // The ancestors are left out, because their files may continue with abandoned WAL.
   await using pages = new RecoveryPages(walDirectory, { timeline: replayEnd.timeline, ancestors: [] }, sizes);
-  const chainEndLsn = Math.max((await endOfReplay(pages, replayEnd.lsn, pagesEndLsn)) ?? 0, replayEnd.lsn);
-  const endLsn = await endOfRecordsOnPage(pages, chainEndLsn as Lsn);
-  return endLsn > replayEnd.lsn ? { endLsn } : null;
+  const endLsn = await endOfRecordsOnPage(pages, await endOfLastChain(pages, replayEnd.lsn, pagesEndLsn));
+  if (endLsn <= replayEnd.lsn) return null;
+  const gapLsn = (await missingContinuationPageLsn(pages, replayEnd.lsn)) ?? replayEnd.lsn;
+  const lastSegmentLsn = endLsn - 1 - ((endLsn - 1) % sizes.segmentBytes);
+  return gapLsn < lastSegmentLsn ? { endLsn } : { endLsn, mayBeUnflushed: true };
+}
+
+/**
+ * Returns the end of the last chain of records between the two positions, or `gapLsn` if there is none.
+ *
+ * A recycled segment can have an old record exactly where the WAL ends. Its checksum is right, because that does
+ * not cover its position, but its link leads over a segment back, to a place before the gap. No second record
+ * is linked to it.
+ */
+async function endOfLastChain(pages: RecoveryPages, gapLsn: Lsn, pagesEndLsn: Lsn): Promise<Lsn> {
+  for await (const firstLsn of recordStartsBefore(pages, gapLsn, pagesEndLsn)) {
+    let [recordCount, hasOwnLink] = [0, false];
+    const endLsn = await readRecordChain(pages, firstLsn, ({ header, start }) => {
+      recordCount += 1;
+      hasOwnLink = previousLsnOf(header) >= Math.min(gapLsn, start - pages.form.segmentBytes);
+      return true;
+    });
+    if (endLsn !== null && (hasOwnLink || recordCount > 1)) return Math.max(endLsn, gapLsn) as Lsn;
+  }
+  return gapLsn;
 }
 
 /**

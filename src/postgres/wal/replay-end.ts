@@ -48,18 +48,31 @@ export async function endOfReplay(
   knownLsn: Lsn,
   shouldContinue?: (record: WalRecord) => boolean,
 ): Promise<Lsn | null> {
-  const { pageBytes } = pages.form;
-  // The record at `knownLsn` may be torn, and a WAL switch leaves pages without records. So the search goes
-  // back page by page.
-  for (let pageLsn = knownLsn - 1 - ((knownLsn - 1) % pageBytes); pageLsn > redoLsn; pageLsn -= pageBytes) {
-    const page = await pages.at(pageLsn);
-    if (page === null) continue;
-    const start = lsnAfterContinuedRecord(page, pageLsn, pages);
-    if (start >= Math.min(knownLsn, pageLsn + pageBytes)) continue;
+  for await (const start of recordStartsBefore(pages, redoLsn, knownLsn)) {
     const end = await readRecordChain(pages, start, shouldContinue);
     if (end !== null) return end;
   }
-  return readRecordChain(pages, redoLsn, shouldContinue);
+  return null;
+}
+
+/**
+ * Yields where the first record of each page before `knownLsn` would begin, from the last page backwards, and
+ * then `firstLsn`. One page is not enough, because the record at `knownLsn` may be torn, and a WAL switch
+ * leaves pages without records.
+ */
+export async function* recordStartsBefore(
+  pages: RecoveryPages,
+  firstLsn: Lsn,
+  knownLsn: Lsn,
+): AsyncGenerator<number> {
+  const { pageBytes } = pages.form;
+  for (let pageLsn = knownLsn - 1 - ((knownLsn - 1) % pageBytes); pageLsn > firstLsn; pageLsn -= pageBytes) {
+    const page = await pages.at(pageLsn);
+    if (page === null) continue;
+    const start = lsnAfterContinuedRecord(page, pageLsn, pages);
+    if (start < Math.min(knownLsn, pageLsn + pageBytes)) yield start;
+  }
+  yield firstLsn;
 }
 
 /**

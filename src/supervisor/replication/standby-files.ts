@@ -7,7 +7,7 @@ import { statSync } from "node:fs";
 import { readdir, readlink } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { Epoch, TimelineId } from "../../base/ids.ts";
-import { formatLsn, formatPosition, type Lsn, type Position } from "../../base/lsn.ts";
+import { formatLsn, formatPosition, LSN_ZERO, type Lsn, type Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
@@ -15,7 +15,7 @@ import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { type ManagedSettings, receivesWal } from "../../cluster/managed-settings.ts";
 import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
-import { findWalBeyondGap, type WalBeyondGap } from "../../postgres/wal/beyond-gap.ts";
+import { endOfPagesAcrossGaps, findWalBeyondGap, type WalBeyondGap } from "../../postgres/wal/beyond-gap.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
 import { endOfReplay, readRecordChain } from "../../postgres/wal/replay-end.ts";
 import {
@@ -25,6 +25,7 @@ import {
   readAncestors,
 } from "../../postgres/wal/timeline-history.ts";
 import { missingContinuationPageLsn, terminateTornRecord } from "../../postgres/wal/torn-record.ts";
+import { endOfWalPages } from "../../postgres/wal/wal-pages.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { processStat } from "../../system/own-processes.ts";
 import type { SupervisorComponents } from "../components.ts";
@@ -65,6 +66,7 @@ export class StandbyFiles {
     null;
   #isScanning = false;
   #beyondSearch: { readonly key: string; readonly result: Promise<WalBeyondGap | null> } | null = null;
+  #pagesSearch: { readonly key: string; readonly result: Promise<Lsn> } | null = null;
 
   constructor(parts: SupervisorComponents) {
     this.#parts = parts;
@@ -81,6 +83,8 @@ export class StandbyFiles {
     const { data, postmaster, paths } = this.#parts;
     const server = postmaster.running;
     const isRequested = isStarting === true || (endFrom ?? standsAt ?? beyond) !== undefined;
+    // The search begins with the server, so that a later failover does not wait for it.
+    if (server !== null) void this.#searchPages(server);
     if (server === null || !isRequested || data.needsClone !== null) return {};
     // While `backup_label` exists, the control file is not up to date. PostgreSQL removes the label once the
     // control file has the label's content.
@@ -166,9 +170,11 @@ export class StandbyFiles {
       throw unavailable(
         "its WAL is still being read, because it goes beyond the new primary's timeline switch",
       );
-    if (end?.timeline !== fork.timeline || end.lsn >= fork.lsn) return;
+    // A finished scan without any record means that the gap begins at the redo point.
+    const gap = end ?? { timeline: fork.timeline, lsn: control.redoLsn };
+    if (gap.timeline !== fork.timeline || gap.lsn >= fork.lsn) return;
     data.recordConfirmedWal({ timeline: fork.timeline, lsn: beyond.endLsn });
-    throw unavailable(`its WAL has a gap at ${formatLsn(end.lsn)}, and has diverged beyond it`);
+    throw unavailable(`its WAL has a gap at ${formatLsn(gap.lsn)}, and has diverged beyond it`);
   }
 
   /** The settings of the running server. Null if the server has exited meanwhile. */
@@ -271,12 +277,37 @@ export class StandbyFiles {
     const key = `${server.pid} ${server.startTicks} ${fencing.current.pledgedEpoch} ${formatPosition(end)}`;
     if (this.#beyondSearch?.key === key) return this.#beyondSearch.result;
     const walDirectory = join(paths.dataDirectory, "pg_wal");
-    const result = findWalBeyondGap(walDirectory, end, walSizesOf(control)).catch((error: unknown) => {
-      this.#beyondSearch = null;
-      throw error;
-    });
+    const result = this.#searchPages(server)
+      .then((pagesEndLsn) => findWalBeyondGap(walDirectory, end, walSizesOf(control), pagesEndLsn))
+      .catch((error: unknown) => {
+        this.#beyondSearch = null;
+        throw error;
+      });
     // A WAL receiver may still add records, so a result from its time is not shared.
     if (postmaster.walReceiverStatus() === null) this.#beyondSearch = { key, result };
+    return result;
+  }
+
+  /**
+   * Finds the last written page, once for each run of the server. That is enough, because PostgreSQL forgets what
+   * it has received only in a restart. A search that has failed is repeated.
+   */
+  #searchPages({ pid, startTicks }: RunningPostmaster): Promise<Lsn> {
+    const key = `${pid} ${startTicks}`;
+    if (this.#pagesSearch?.key === key) return this.#pagesSearch.result;
+    const { data, paths } = this.#parts;
+    const result = data.readControl().then(async (control) => {
+      if (control === null) throw unavailable("its control file cannot be read");
+      const walDirectory = join(paths.dataDirectory, "pg_wal");
+      const fromLsn = endOfWalPages(walDirectory, walSizesOf(control), control.redoLsn) ?? control.redoLsn;
+      const search = (pages: RecoveryPages, timeline: TimelineId) =>
+        endOfPagesAcrossGaps(pages, timeline, fromLsn);
+      return (await this.#withWalPages(control, search)) ?? LSN_ZERO;
+    });
+    this.#pagesSearch = { key, result };
+    result.catch(() => {
+      this.#pagesSearch = null;
+    });
     return result;
   }
 

@@ -2,11 +2,12 @@
 import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { crc32c } from "../../../src/base/crc32c.ts";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { LSN_ZERO, type Lsn, parseLsn } from "../../../src/base/lsn.ts";
 import { segmentName } from "../../../src/base/wal-names.ts";
 import { readControlData, walSizesOf } from "../../../src/postgres/control-data.ts";
-import { findWalBeyondGap } from "../../../src/postgres/wal/beyond-gap.ts";
+import { endOfPagesAcrossGaps, findWalBeyondGap } from "../../../src/postgres/wal/beyond-gap.ts";
 import { RecoveryPages } from "../../../src/postgres/wal/recovery-pages.ts";
 import { endOfReplay } from "../../../src/postgres/wal/replay-end.ts";
 import { readAncestors } from "../../../src/postgres/wal/timeline-history.ts";
@@ -39,6 +40,16 @@ const LOSES_A_SECTOR: Damage = (segment, at) => void segment.fill(0, at - (at % 
 const FLIPS_A_BIT: Damage = (segment, at) => void segment.writeUInt8((segment[at] ?? 0) ^ 4, at);
 /** As in a recycled segment: older pages follow, with sound records. */
 const HAS_OLD_PAGES: Damage = (segment, at) => void segment.copy(segment, at, at - 4 * PAGE, at);
+/** As in a recycled segment, a sound record begins exactly there, with a link into an earlier segment. */
+const HAS_AN_OLD_RECORD: Damage = (segment, at) => {
+  const record = Buffer.alloc(32);
+  record.writeUInt32LE(record.length, 0);
+  record.writeBigUInt64LE(BigInt(SEGMENT + at - 64), 8);
+  const view = new DataView(record.buffer, record.byteOffset, record.length);
+  record.writeUInt32LE(crc32c(view, 0, 20, crc32c(view, 24, record.length, 0)), 20);
+  record.copy(segment, at);
+};
+const LOSES_A_BLOCK: Damage = (segment, at) => void segment.fill(0, at, at + 4_096);
 
 test.each(postgresMajors().map((installation) => [installation.major, installation] as const))(
   "PostgreSQL %d ends its recovery where the files were read to end",
@@ -66,6 +77,9 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
         ["a record lacks its second segment", long - (long % SEGMENT), ENDS],
         ["old pages follow a page", small - (small % PAGE), HAS_OLD_PAGES],
         ["old records follow a record", last, HAS_OLD_PAGES],
+        ["an old record begins at the end", last, HAS_AN_OLD_RECORD],
+        ["the last segment loses its first block", last - (last % SEGMENT), LOSES_A_BLOCK],
+        ["a page that a bisection tries is lost", last - (last % SEGMENT) + 16 * PAGE, LOSES_A_BLOCK],
       ];
       const copy = `${server.paths.dataDirectory}.copy`;
       const ends = new Set<number>();
@@ -85,20 +99,23 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
 
         const control = await readControlData(binDirectory, copy);
         if (!control.ok) throw new Error(control.error);
-        const read = async (knownLsn: Lsn) => {
-          const history = { timeline, ancestors: readAncestors(copy, timeline) };
-          const pages = new RecoveryPages(join(copy, "pg_wal"), history, walSizesOf(control.value));
-          return endOfReplay(pages, control.value.redoLsn, knownLsn).finally(() => pages.close());
-        };
+        const history = { timeline, ancestors: readAncestors(copy, timeline) };
+        await using pages = new RecoveryPages(join(copy, "pg_wal"), history, walSizesOf(control.value));
+        const read = (knownLsn: Lsn) => endOfReplay(pages, control.value.redoLsn, knownLsn);
         const fromStart = await read(LSN_ZERO);
         const fromItsEnd = await read(fromStart ?? LSN_ZERO);
         const isReceived = damage === ENDS || damage === HAS_OLD_PAGES;
         const fromReceived = isReceived ? await read(lsn as Lsn) : fromStart;
 
         const end = { timeline, lsn: fromStart ?? LSN_ZERO };
-        const beyond = await findWalBeyondGap(join(copy, "pg_wal"), end, walSizesOf(control.value));
-        const hasRecordsBeyond = damage === FLIPS_A_BIT || lsn < long - SEGMENT;
-        expect([title, beyond]).toEqual([title, hasRecordsBeyond ? { endLsn: last } : null]);
+        const pagesEnd = await endOfPagesAcrossGaps(pages, timeline, end.lsn);
+        const beyond = await findWalBeyondGap(join(copy, "pg_wal"), end, pages.form, pagesEnd);
+        const isInLastSegment = damage === FLIPS_A_BIT || damage === LOSES_A_BLOCK;
+        const earlier = lsn < long - SEGMENT ? { endLsn: last } : null;
+        expect([title, beyond]).toEqual([
+          title,
+          isInLastSegment ? { endLsn: last, mayBeUnflushed: true } : earlier,
+        ]);
 
         server.runAsOwner(["rm", "-f", join(copy, "postmaster.pid")]);
         server.runAsOwner(["touch", join(copy, "recovery.signal")]);

@@ -1,6 +1,10 @@
 /** What a pledged standby reports about WAL that it has received and not replayed. */
 import { describe, expect, test } from "bun:test";
-import { proveReplay, withoutTornRecord } from "../../../src/agent/replication/prove-replay.ts";
+import {
+  proveReplay,
+  withoutHarmlessGap,
+  withoutTornRecord,
+} from "../../../src/agent/replication/prove-replay.ts";
 import type { StandbyStatus } from "../../../src/cluster/observation.ts";
 import type { SupervisorReport, SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import { lsn, pledgedStandby } from "../../support/situation.ts";
@@ -65,6 +69,15 @@ describe("the proof", () => {
       isReplayUnproven: true,
     });
   });
+});
+
+test.each([
+  [true, { endLsn: lsn(9), mayBeUnflushed: true }, false],
+  [true, { endLsn: lsn(9) }, true],
+  [false, { endLsn: lsn(9), mayBeUnflushed: true }, true],
+])("only copy: %p; the gap %j counts: %p", (isOnlyCopy, walBeyondGap, counts) => {
+  const report = withoutHarmlessGap({ walBeyondGap } as SupervisorReport, isOnlyCopy);
+  expect(report as object).toEqual(counts ? { walBeyondGap } : {});
 });
 
 describe("a torn record", () => {
