@@ -1,6 +1,6 @@
-import { isIP } from "node:net";
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import { parseIpAddress } from "../../base/ip-network.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -84,7 +84,7 @@ function refuseOwnCertificates(members: ClusterDocument["members"]): void {
 }
 
 function parseIp(text: string): string {
-  if (isIP(text) !== 0 && !text.includes("%")) return text;
+  if (parseIpAddress(text) !== null) return text;
   throw new InvalidArgumentError("Must be an IP address, such as 127.0.0.1, or 0.0.0.0 for all.");
 }
 

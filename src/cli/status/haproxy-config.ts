@@ -7,7 +7,6 @@
  * primary, or by a patient check.
  */
 
-import { isIPv6 } from "node:net";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { splitHostPort } from "./connection-string.ts";
 
@@ -161,7 +160,7 @@ function lines<T>(items: readonly T[], render: (item: T) => string): string {
 }
 
 function bindAddress({ bind }: HaproxyRequest, port: number): string {
-  return isIPv6(bind) ? `[${bind}]:${port}` : `${bind}:${port}`;
+  return bind.includes(":") ? `[${bind}]:${port}` : `${bind}:${port}`;
 }
 
 /** Returns a server's line. @throws {CliError} if HAProxy would read its address as something else. */
