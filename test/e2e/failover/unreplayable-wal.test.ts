@@ -120,38 +120,61 @@ describeLife("it restarts, and the damage is in its last segment", threeMembers,
   });
 });
 
+for (const place of ["after its redo point", "at its redo point"])
+  describeLife(
+    `a standby with a gap ${place}, and a commit that the new primary lacks, returns`,
+    threeMembers,
+    (part) => {
+      part("it is cloned, and does not replay that commit", async (life) => {
+        const [primary, damaged, sound] = await bringUp(life);
+        await life.command("topology", "set", "--durability", "async", "--yes");
+        const isAsync = "SELECT current_setting('synchronous_standby_names') = ''";
+        await life.until("commits wait for nobody", async () => (await life.sql(primary, isAsync)) === "t");
+        await life.sql(damaged, "SELECT pg_wal_replay_pause()");
+        const segment = await commitRows(life, primary);
+        const count = (member: LocalMember) => life.sql(member, "SELECT count(*) FROM kept");
+        await life.until("the other has the rows", async () => (await count(sound)) === `${ROWS}`);
+        await stopSending(life, primary, sound);
+        await life.sql(primary, "INSERT INTO reported VALUES (1)");
+        const hasAll = "SELECT bool_or(flush_lsn = pg_current_wal_flush_lsn()) FROM pg_stat_replication";
+        await life.until("one has that commit", async () => (await life.sql(primary, hasAll)) === "t");
+        const redoSegment = await life.sql(damaged, "SELECT redo_wal_file FROM pg_control_checkpoint()");
+        await life.cluster.killEverything(damaged);
+        rmSync(fileOf(damaged, place === "at its redo point" ? redoSegment : segment));
+        // The old primary's member returns without its data, so that a majority can promote the other standby.
+        await life.cluster.killEverything(primary);
+        rmSync(primary.dataDirectory, { recursive: true });
+        await life.cluster.start(primary);
+        expect(await life.successorOf(primary)).toBe(sound);
+        await life.cluster.start(damaged);
+        await life.seen("it streams", ({ members }) =>
+          members.some(({ name, state }) => name === damaged.name && state === "streaming"),
+        );
+        await life.sql(sound, "INSERT INTO reported VALUES (2)");
+        const rows = () => life.sql(damaged, "TABLE reported");
+        await life.until("it has the new commit", async () => (await rows()).includes("2"));
+        expect(await rows()).toBe("2");
+      });
+    },
+  );
+
 describeLife(
-  "a standby with a gap, and a commit that the new primary lacks, returns",
-  threeMembers,
+  "a power cut leaves a gap in the last segment of a sole member",
+  () => makeCluster(1),
   (part) => {
-    part("it is cloned, and does not replay that commit", async (life) => {
-      const [primary, damaged, sound] = await bringUp(life);
-      await life.command("topology", "set", "--durability", "async", "--yes");
-      const isAsync = "SELECT current_setting('synchronous_standby_names') = ''";
-      await life.until("commits wait for nobody", async () => (await life.sql(primary, isAsync)) === "t");
-      await life.sql(damaged, "SELECT pg_wal_replay_pause()");
-      const segment = await commitRows(life, primary);
-      const count = (member: LocalMember) => life.sql(member, "SELECT count(*) FROM kept");
-      await life.until("the other has the rows", async () => (await count(sound)) === `${ROWS}`);
-      await stopSending(life, primary, sound);
-      await life.sql(primary, "INSERT INTO reported VALUES (1)");
-      const hasAll = "SELECT bool_or(flush_lsn = pg_current_wal_flush_lsn()) FROM pg_stat_replication";
-      await life.until("one has that commit", async () => (await life.sql(primary, hasAll)) === "t");
-      await life.cluster.killEverything(damaged);
-      rmSync(fileOf(damaged, segment));
-      // The old primary's member returns without its data, so that a majority can promote the other standby.
+    part("it starts with all commits before the gap, as PostgreSQL alone would", async (life) => {
+      await life.bringUp();
+      const primary = await life.primary();
+      await life.sql(primary, "CREATE TABLE kept AS SELECT 1 AS n");
+      await life.sql(primary, "SELECT pg_switch_wal()");
+      await life.sql(primary, "CHECKPOINT");
+      await life.sql(primary, "SELECT pg_logical_emit_message(true, 'a', repeat('x', 100000))");
+      const segment = await life.sql(primary, "SELECT pg_walfile_name(pg_current_wal_lsn())");
       await life.cluster.killEverything(primary);
-      rmSync(primary.dataDirectory, { recursive: true });
+      writeFileSync(fileOf(primary, segment), readFileSync(fileOf(primary, segment)).fill(0, 49_152, 57_344));
       await life.cluster.start(primary);
-      expect(await life.successorOf(primary)).toBe(sound);
-      await life.cluster.start(damaged);
-      await life.seen("it streams", ({ members }) =>
-        members.some(({ name, state }) => name === damaged.name && state === "streaming"),
-      );
-      await life.sql(sound, "INSERT INTO reported VALUES (2)");
-      const rows = () => life.sql(damaged, "TABLE reported");
-      await life.until("it has the new commit", async () => (await rows()).includes("2"));
-      expect(await rows()).toBe("2");
+      await life.untilWhole();
+      expect(await life.sql(primary, "TABLE kept")).toBe("1");
     });
   },
 );
