@@ -684,6 +684,11 @@ export interface StandbyStatus extends ObservedRestorePause {
   readonly receivedLsn: Lsn;
   readonly replayedLsn: Lsn;
   /**
+   * When the last replayed transaction ended, by the primary's wall clock. Absent if none was replayed since
+   * the server started. Releases before 0.7.0 omit it.
+   */
+  readonly replayedAtMs?: number;
+  /**
    * The speed of replay (`failover/replay-forecast.ts`). `bytesPerSecond` is null if the rate is unknown, and
    * the field is absent if nothing is known. Releases before 0.5.0 omit it.
    */

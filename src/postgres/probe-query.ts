@@ -92,6 +92,7 @@ const probeQuery = (walNames: string): string => `
     END AS timeline,
     CASE WHEN is_standby THEN greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())::text END AS received_lsn,
     CASE WHEN is_standby THEN pg_last_wal_replay_lsn()::text END AS replayed_lsn,
+    extract(epoch FROM pg_last_xact_replay_timestamp())::float8 AS replayed_at,
     CASE WHEN NOT is_standby THEN pg_current_wal_flush_lsn()::text END AS written_lsn,
     (SELECT status FROM receiver) AS receiver_status,
     (SELECT quiet_ms FROM receiver) AS receiver_quiet_ms,
@@ -352,6 +353,8 @@ export interface ProbeRow {
   readonly timeline: number;
   readonly received_lsn: string | null;
   readonly replayed_lsn: string | null;
+  /** When the last replayed transaction ended, in seconds since 1970. Null if none was replayed yet. */
+  readonly replayed_at: number | null;
   readonly written_lsn: string | null;
   readonly receiver_status: string | null;
   readonly receiver_upstream: string | null;

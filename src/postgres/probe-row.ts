@@ -26,6 +26,7 @@ export function parseProbeRow(row: ProbeRow): ProbedServer {
       kind: "standby",
       receivedLsn: lsnOrZero(row.received_lsn),
       replayedLsn: lsnOrZero(row.replayed_lsn),
+      ...(row.replayed_at == null ? {} : { replayedAtMs: Math.round(row.replayed_at * 1_000) }),
       walReceiver: walReceiver(row),
       ...(row.is_replaying_own_wal ? REPLAYING_OWN_WAL : {}),
       ...(row.is_held_up ? { isHeldUp: true } : {}),

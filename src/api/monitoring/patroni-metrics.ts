@@ -19,6 +19,7 @@ export function renderPatroniMetrics(
   const xlog = (status["xlog"] ?? {}) as Readonly<Record<string, unknown>>;
   const [isPrimary, isReplica] = ["primary", "replica"].map((role) => status["role"] === role);
   const toNumber = (value: unknown) => (typeof value === "number" ? value : Number(value === true));
+  const toSeconds = (time: unknown) => Date.parse(String(time)) / 1_000 || 0;
   const metrics: readonly PatroniMetric[] = [
     [
       "patroni_version",
@@ -36,7 +37,7 @@ export function renderPatroniMetrics(
       "patroni_postmaster_start_time",
       "gauge",
       "When PostgreSQL started, in seconds since 1970, 0 if unknown.",
-      Date.parse(String(status["postmaster_start_time"])) / 1_000 || 0,
+      toSeconds(status["postmaster_start_time"]),
     ],
     ["patroni_primary", "gauge", "1 if this member is the primary.", toNumber(isPrimary)],
     ["patroni_master", "gauge", "1 if this member is the primary.", toNumber(isPrimary)],
@@ -72,12 +73,24 @@ export function renderPatroniMetrics(
       "WAL replayed by a standby.",
       toNumber(xlog["replayed_location"]),
     ],
+    [
+      "patroni_xlog_replayed_timestamp",
+      "gauge",
+      "When the last transaction that a standby has replayed ended, in seconds since 1970, 0 if unknown.",
+      toSeconds(xlog["replayed_timestamp"]),
+    ],
     ["patroni_xlog_paused", "gauge", "1 if replay is paused on a standby.", toNumber(xlog["paused"])],
     [
       "patroni_postgres_streaming",
       "gauge",
       "1 if this standby streams.",
       toNumber(status["replication_state"] === "streaming"),
+    ],
+    [
+      "patroni_postgres_in_archive_recovery",
+      "gauge",
+      "1 if this standby gets its WAL from the archive.",
+      toNumber(status["replication_state"] === "in archive recovery"),
     ],
     [
       "patroni_postgres_server_version",

@@ -2,7 +2,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { formatLsn } from "../../base/lsn.ts";
 import type { Member } from "../../cluster/member.ts";
 import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
-import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterState, memberById } from "../../cluster/state.ts";
 import { type ClusterSnapshot, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
 import { parseHostAndPort } from "../../decision/desired-settings.ts";
 import { stateOf } from "../members/describe-member.ts";
@@ -72,9 +72,13 @@ export function describeSelfForMonitoring(
       xlog: {
         received_location: postgres.receivedLsn,
         replayed_location: postgres.replayedLsn,
+        replayed_timestamp:
+          postgres.replayedAtMs === undefined ? null : formatPatroniTime(postgres.replayedAtMs),
         paused: postgres.isPaused === true,
       },
       ...(postgres.walReceiver === null ? {} : { replication_state: postgres.walReceiver.status }),
+      // A member's standby has no `restore_command`, so it uses the archive only while its member fetches WAL.
+      ...(status.reason === "fetching-wal" ? { replication_state: "in archive recovery" } : {}),
       ...(isSyncStandby(snapshot, status.memberId) ? { quorum_standby: true } : {}),
     };
   }
@@ -147,6 +151,7 @@ function describePatroniMember(snapshot: ClusterSnapshot, member: Member): Recor
     ...parseHostAndPort(member.postgresAddress),
     ...(postgres !== undefined && "timeline" in postgres ? { timeline: postgres.timeline } : {}),
     ...(postgres?.kind === "primary" ? { lsn: formatLsn(postgres.writtenLsn) } : {}),
+    ...((status?.pendingRestart ?? []).length === 0 ? {} : { pending_restart: true }),
     ...(isPrimary
       ? {}
       : {
@@ -178,15 +183,21 @@ function describePatroniTags(member: Member | undefined): Record<string, unknown
 
 /**
  * Builds `/history`: each earlier timeline with the LSN at which it ended, and with its epoch if that is
- * known.
+ * known. The newest entry also has the time of the promotion and the new primary. The cluster state has
+ * neither for older entries, and Patroni too omits them where it does not know them.
  */
 export function describeHistoryForMonitoring(
   snapshot: ClusterSnapshot | null,
-): readonly (readonly [number, number, string])[] {
+): readonly (readonly (number | string)[])[] {
   const reign = snapshot?.state.reign ?? null;
-  if (reign === null) return [];
-  return (reign.lineage?.ancestors ?? []).map(({ timeline, endLsn }) => {
+  if (snapshot === null || reign === null) return [];
+  const promotion = [
+    formatPatroniTime(reign.appointedAtWallMs).replace(" ", "T"),
+    memberById(snapshot.state, reign.primaryId)?.name ?? "",
+  ];
+  return (reign.lineage?.ancestors ?? []).map(({ timeline, endLsn }, index, ancestors) => {
     const epoch = reign.timelines.find((each) => each.timeline === timeline)?.epoch;
-    return [timeline, endLsn, epoch === undefined ? "left" : `end of epoch ${epoch}`];
+    const reason = epoch === undefined ? "left" : `end of epoch ${epoch}`;
+    return [timeline, endLsn, reason, ...(index === ancestors.length - 1 ? promotion : [])];
   });
 }

@@ -60,7 +60,9 @@ const PATRONI_ENDPOINTS: Readonly<Record<string, PatroniEndpoint>> = {
   "/history": {
     summary: "The timeline history, in Patroni's format",
     schema: t.Array(
-      t.Array(t.Union([t.Number(), t.String()]), { description: "Timeline, last position, reason" }),
+      t.Array(t.Union([t.Number(), t.String()]), {
+        description: "Timeline, last position, reason; in the newest entry also the time and the new primary",
+      }),
     ),
     read: describeHistoryForMonitoring,
   },

@@ -437,7 +437,8 @@ export const HEALTH_MEANINGS: Readonly<Record<string, string>> = {
   "/primary": "200: PostgreSQL here accepts writes",
   "/read-write": "200: PostgreSQL here accepts writes",
   "/master": "Alias of /primary",
-  "/leader": "200: this member was chosen as primary, and is not cut off (it may not accept writes yet)",
+  "/leader":
+    "200: this member was chosen as primary (it may not accept writes yet); 503 once it is cut off, its lease has ended, or PostgreSQL is down and no Raft leader is known",
   "/standby-leader": "200: the standby leader of a standby cluster, which streams from the source",
   "/standby_leader": "Alias of /standby-leader",
   "/replica": "200: a running standby (?lag=10MB: which has at most that much left to replay)",

@@ -19,6 +19,7 @@ import { fetchNewestPostgres, NEWEST_BIN } from "../postgres/newest-postgres.ts"
 import { binWithPgvector, fetchPgvector, PGVECTOR } from "../postgres/pgvector.ts";
 import { PATRONI_DIRECTORY } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
+import { NEIGHBOURS_DIRECTORY } from "../status/patroni-neighbours.ts";
 import { removeAfterExit } from "./janitor.ts";
 import { NEWEST_ANSIBLE, NEWEST_PGBACKREST, NEWEST_PGBOUNCER } from "./newest-companions.ts";
 
@@ -48,6 +49,7 @@ const LINKED: readonly string[] = [
   SEAWEEDFS_DIRECTORY,
   EMULATOR_DIRECTORY,
   APPLICATIONS_DIRECTORY,
+  NEIGHBOURS_DIRECTORY,
   NEWEST_ANSIBLE.directory,
   relative(ROOT, debianBase(12)),
   relative(ROOT, debianBase(13)),

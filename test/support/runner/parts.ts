@@ -438,6 +438,11 @@ export function needsApplications({ path }: TestRun): boolean {
   );
 }
 
+/** Whether a run includes the test that uses vip-manager and check_patroni. */
+export function needsNeighbours({ path }: TestRun): boolean {
+  return "test/e2e/status/patroni-neighbours.test.ts".startsWith(path.replace(/^\.\//, ""));
+}
+
 /** Whether a run includes the test that uses pgvector. */
 export function needsPgvector({ path }: TestRun): boolean {
   return "test/e2e/parameters/extensions.test.ts".startsWith(path.replace(/^\.\//, ""));

@@ -28,6 +28,7 @@ import { allMajors } from "../postgres/postgres-majors.ts";
 import { parseShare } from "../share.ts";
 import { fetchPatroni } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
+import { fetchNeighbours } from "../status/patroni-neighbours.ts";
 import { runsForChanges } from "./changes.ts";
 import { findEnclosure } from "./enclosure.ts";
 import { LongRun } from "./long-run.ts";
@@ -42,6 +43,7 @@ import {
   needsGuest,
   needsImages,
   needsKubernetes,
+  needsNeighbours,
   needsNewestPostgres,
   needsPatroni,
   needsPgvector,
@@ -202,6 +204,7 @@ async function main(args: string[]): Promise<number> {
       prepare(() => say(fetchNewest(companion)));
   if (all.some(needsApplications)) prepare(fetchApplications);
   if (all.some(needsPatroni)) prepare(fetchPatroni);
+  if (all.some(needsNeighbours)) prepare(fetchNeighbours);
   if (!isForChanges && all.some(needsKubernetes)) prepare(fetchKubernetes);
   if (all.some(needsGuest)) for (const each of [fetchKubernetes, makeGuestBase]) prepare(each);
   if (all.some(needsPgvector)) prepare(fetchPgvector);

@@ -33,8 +33,11 @@ const FEATURE_MESSAGES: Readonly<Record<PatroniFeature, string>> = {
 /** The features that prevent an adoption. All others cause only a warning. */
 const BLOCKING_FEATURES: readonly PatroniFeature[] = ["citus", "standby_cluster"];
 
+const DCS_READERS_WARNING =
+  "Patroni's keys in etcd or Consul expire soon after it stops, even if it is paused. Programs that read them then cut clients off, so move them first: give vip-manager 'dcs-type: patroni', stop confd, and replace Consul's service registration and pgwatch's discovery with the members' addresses.";
+
 const SYNC_HEALTH_CHECK_WARNING =
-  "Load balancers that check /sync, /read-only-sync or /quorum lose their standbys when Patroni stops: point them at /replica first. Afterwards commits wait for whichever standbys answer first, and these answer /quorum, and neither /sync nor /async.";
+  "Load balancers that check /sync, /read-only-sync, /quorum or /async lose their standbys when Patroni stops or at the takeover: point them at /replica first. Afterwards commits wait for whichever standbys answer first, and these answer /quorum, and neither /sync nor /async.";
 
 /**
  * Plans Patroni's tags and features. `durability.ts` plans its replication mode, and
@@ -53,6 +56,9 @@ export function planPatroni(adoption: AdoptionInput): PlanPart {
     tags: tagsToAdd(each.member.tags, each.local.tags, hasPriorities),
   }));
   const dynamic = primary.facts.patroni?.dynamic;
+  const isUnderPatroni = hosts.some(({ facts }) => facts.patroni !== null);
+  const isSynchronous =
+    adoption.choices.durability === "quorum" || (dynamic?.ok === true && dynamic.value.synchronous !== null);
   const featureMessages = (isBlocking: boolean) =>
     (Object.keys(FEATURE_MESSAGES) as PatroniFeature[])
       .filter((feature) => BLOCKING_FEATURES.includes(feature) === isBlocking)
@@ -77,11 +83,12 @@ export function planPatroni(adoption: AdoptionInput): PlanPart {
       return before === after ? [] : [{ member: member.name, subject: "tags", before, after, why }];
     }),
     warnings: [
+      ...(isUnderPatroni ? [DCS_READERS_WARNING] : []),
       ...memberConfigs.flatMap(({ member, local }) => lostTagWarnings(member.name, member.tags, local)),
       ...(memberConfigs.length === 0 || hasPromotableStandby || adoption.others.length === 0
         ? []
         : ["Every standby has the tag no-failover, so none is ever promoted."]),
-      ...(dynamic?.ok === true && dynamic.value.synchronous !== null ? [SYNC_HEALTH_CHECK_WARNING] : []),
+      ...(isUnderPatroni && isSynchronous ? [SYNC_HEALTH_CHECK_WARNING] : []),
       ...featureMessages(false),
     ],
     obstacles: [...hosts.flatMap(unreadConfigObstacles), ...featureMessages(true)],

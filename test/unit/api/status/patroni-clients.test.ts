@@ -1,6 +1,17 @@
 /** What programs that were made for Patroni ask, and how they judge the answers. */
 import { describe, expect, test } from "bun:test";
-import { checkedApi, createFake, type Fake, M2, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
+import type { Ancestor } from "../../../../src/cluster/failover/timelines.ts";
+import {
+  checkedApi,
+  createFake,
+  type Fake,
+  M2,
+  PRIMARY,
+  reignOf,
+  STANDBY,
+  stateOf,
+  statusOf,
+} from "../fixture.ts";
 
 async function text(fake: Fake, path: string): Promise<{ readonly status: number; readonly body: string }> {
   const answer = await checkedApi(fake.ports).handle(new Request(`http://m1${path}`), "in-clear");
@@ -87,6 +98,46 @@ describe("check_patroni", () => {
     expect((await text(fake, "/config")).body).not.toBe(before.body);
     expect(Object.keys(JSON.parse(before.body))).toEqual(["generation"]);
   });
+});
+
+test("autobase's console finds a pending restart in /cluster", async () => {
+  const fake = createFake();
+  fake.local = statusOf(fake.selfId, PRIMARY, { pendingRestart: ["max_connections"] });
+  const { members } = await json(fake, "/cluster");
+  expect(members.map((each: { pending_restart?: true }) => each.pending_restart)).toEqual([
+    true,
+    undefined,
+    undefined,
+  ]);
+});
+
+test("pgSCV finds the time of the last promotion in /history", async () => {
+  const fake = createFake();
+  const ancestors = [1, 2].map((timeline) => ({ timeline, endLsn: timeline * 100 }) as Ancestor);
+  const appointedAtWallMs = Date.UTC(2027, 0, 31, 14, 3);
+  fake.state = stateOf({
+    reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors }, appointedAtWallMs }),
+  });
+  expect(await json(fake, "/history")).toEqual([
+    [1, 100, expect.any(String)],
+    [2, 200, expect.any(String), "2027-01-31T14:03:00.000+00:00", "m1"],
+  ]);
+});
+
+test("Datadog finds a standby's replay time, and whether it uses the archive", async () => {
+  const fake = createFake();
+  fake.selfId = M2;
+  const values = async () =>
+    [
+      ...(await text(fake, "/metrics")).body.matchAll(
+        /^patroni_(?:xlog_replayed_timestamp|postgres_in_archive_recovery)\S+ (.*)/gm,
+      ),
+    ].map(([, value]) => value);
+  fake.local = statusOf(M2, STANDBY);
+  expect(await values()).toEqual(["0", "0"]);
+  const fetching = { ...STANDBY, walReceiver: null, replayedAtMs: Date.UTC(2027, 0, 31, 14, 3) };
+  fake.local = statusOf(M2, fetching, { reason: "fetching-wal" });
+  expect(await values()).toEqual(["1801404180", "1"]);
 });
 
 describe("load balancers", () => {

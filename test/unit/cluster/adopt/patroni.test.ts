@@ -198,11 +198,19 @@ test("what has no counterpart is named, or is in the way", () => {
   const dynamic = { failsafe_mode: true, standby_cluster: { host: "far" } };
   const { warnings, obstacles } = planPatroni(underPatroni(dynamic, local, { watchdog: { mode: "off" } }));
   expect(warnings).toEqual([
+    expect.stringMatching(/vip-manager.*confd/),
     expect.stringContaining(wording("patroni-tags")),
     expect.stringContaining(wording("feature-of-patroni", "callbacks")),
     expect.stringContaining(wording("feature-of-patroni", "failsafe_mode")),
   ]);
   expect(obstacles).toEqual([expect.stringContaining("standby_cluster")]);
+});
+
+test("checks of /async are named if the takeover makes replication synchronous, and nothing without Patroni", () => {
+  const choices = { durability: "quorum" } as const;
+  expect(planPatroni(underPatroni({})).warnings?.join()).not.toContain("/async");
+  expect(planPatroni({ ...underPatroni({}), choices }).warnings?.join()).toContain("/async");
+  expect(planPatroni({ ...plain(), choices }).warnings).toEqual([]);
 });
 
 test.each(["create_replica_methods", "create_replica_method"])("%s is named", (key) => {
