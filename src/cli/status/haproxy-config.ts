@@ -56,9 +56,13 @@ global
 defaults
   mode tcp
   option tcpka
+  # Without this, a session that is still connecting to a dead host would outlast the end of all others.
+  option abortonclose
   # This is the longest that HAProxy allows, so that it ends no long query and no idle session.
   timeout client 24d
   timeout server 24d
+  # Java waits for the server's answer when it closes a connection, and a dead host sends none.
+  timeout server-fin 1s
   timeout connect ${patientMsOf(heartbeatTimeoutMs / 2)}ms
   timeout check ${patientMsOf(heartbeatTimeoutMs / 3)}ms
   default-server init-addr libc,none rise 1

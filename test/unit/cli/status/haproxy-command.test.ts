@@ -33,6 +33,12 @@ test("the patient checks follow the heartbeat timeout", async () => {
   expect((await member.guacamole(["haproxy"])).out).toMatch(/ backup check .* inter 15000ms /);
 });
 
+test("sessions that are half open or half closed do not wait for a dead host", async () => {
+  const [defaults] = /^defaults\n(?: .*\n)+/m.exec((await member.guacamole(["haproxy"])).out) ?? [];
+  expect(defaults).toContain("  option abortonclose\n");
+  expect(defaults).toContain("  timeout server-fin 1s\n");
+});
+
 test("a shared HAProxy is told its price", async () => {
   const { out, err } = await member.guacamole(["haproxy", "--bind", "::", "--write-port", "5432"]);
   expect(out).toContain("bind [::]:5432\n");
