@@ -73,7 +73,7 @@ IMAGE ?= guacamole:$(VERSION)
 IMAGE_CONTEXT := dist
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-full test-long test-table test-some simulate simulate-long faults soak record record-release record-pages picture bench bench-failover bench-api build build-arm64 majors prepare package site release release-key image clean distclean
+.PHONY: help setup demo check static format test test-full test-long test-table test-some simulate simulate-long faults soak record record-release record-pages picture bench bench-failover bench-applications bench-api build build-arm64 majors prepare package site release release-key image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -187,6 +187,12 @@ bench-failover: build ## Benchmark write downtime after each failure, against Pa
 	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
 	@$(BUN) test/support/site/patroni-programs.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-failover.ts $(ARGS)
+
+bench-applications: build ## Benchmark how soon Django, Rails and four other stacks commit again after each failure, against Patroni (root; ARGS=--help)
+	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
+	@$(BUN) test/support/applications/install.ts
+	@$(BUN) test/bench/applications/newest-patroni.ts
+	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-applications.ts $(ARGS)
 
 bench-api: build ## Benchmark the API's latency and throughput, against Patroni's (root; ARGS=--help)
 	@$(BUN) test/support/site/patroni-programs.ts

@@ -24,6 +24,7 @@ export function secured(directory: string) {
   };
   output([
     ...["openssl", "req", "-x509", "-noenc", "-subj", "/CN=bench"],
+    ...["-addext", "subjectAltName=IP:127.0.0.1,DNS:localhost"],
     ...["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"],
     ...["-keyout", settings.ssl_key_file, "-out", settings.ssl_cert_file],
   ]);

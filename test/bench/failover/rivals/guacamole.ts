@@ -154,6 +154,11 @@ export class GuacamoleServers implements Rival {
     return { origin: `https://${host.address}:${apiPort}`, token: this.#token, caPem };
   }
 
+  /** With it a command finds the first member. */
+  get configPath(): string {
+    return this.#member(0).configPath;
+  }
+
   /** Where clients reach each host's pooler. */
   get poolers(): readonly RivalServer[] {
     return this.servers.map((server, index) => ({ ...server, port: this.#member(index).poolerPort ?? 0 }));

@@ -30,7 +30,7 @@ export function patroniInstallations(postgresVersion: string): readonly PatroniI
   return [...new Map(fitting.map((each) => [each.version, each])).values()];
 }
 
-function described(
+export function described(
   patroni: readonly string[],
   etcd: string,
   environment: PatroniInstallation["environment"],

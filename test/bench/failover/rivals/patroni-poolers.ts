@@ -144,7 +144,8 @@ server_login_retry = 0.05
 `;
 }
 
-function haproxyFile(servers: readonly RivalServer[], port: number): string {
+/** Port 5000 leads to `port` of the primary's host. */
+export function haproxyFile(servers: readonly RivalServer[], port: number): string {
   return `global
   maxconn 200
 defaults
