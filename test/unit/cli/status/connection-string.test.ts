@@ -113,7 +113,7 @@ test.each(["jdbc", "pgx", "postgres.js", "rails", "django"])(
     expect(direct.out).not.toMatch(/socketTimeout|statement_timeout|query_timeout/);
     expect(await member.guacamole([...dsn, "--address", "127.0.0.1:5000"])).toMatchObject({
       code: 0,
-      err: "",
+      err: format === "postgres.js" ? expect.stringMatching(/^[^\n]* have it restarted\.\n$/) : "",
     });
   },
 );
