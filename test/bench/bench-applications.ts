@@ -12,7 +12,7 @@ import { pgBouncerProgram, whyNoPgBouncer } from "../support/pooler/pgbouncer.ts
 import { whyNoHaproxy } from "../support/status/haproxy.ts";
 import { newestPatroni } from "./applications/newest-patroni.ts";
 import { type ApplicationsReport, markdown, type Route } from "./applications/report.ts";
-import { type SetUp, setUpGuacamole, setUpPatroni } from "./applications/set-ups.ts";
+import { PROMPT_ENDS, type SetUp, setUpGuacamole, setUpPatroni } from "./applications/set-ups.ts";
 import { FAILURES, runTrial, type Trial } from "./applications/trial.ts";
 import { CleanUps } from "./clean-ups.ts";
 import { short } from "./failover/report.ts";
@@ -95,7 +95,9 @@ async function main(): Promise<void> {
       const setUp = await setUpFor(route);
       if (route === "haproxy") behindHaproxy = setUp.settings;
       const { version, settings } = setUp.arena.rival;
-      setUps.add(`${version}; ${settings}${route === "patroni" ? `; HAProxy: \`${CHECKS}\`` : ""}`);
+      setUps.add(
+        `${version}; ${settings}${route === "patroni" ? `; HAProxy: \`${[CHECKS, ...PROMPT_ENDS].join(", ")}\`` : ""}`,
+      );
       for (const failure of failures) {
         const trial = await runTrial(failure, setUp, watchMs, systemClock);
         trials.push({ route, ...trial });

@@ -87,8 +87,9 @@ function cellOf(stack: string, trials: readonly Trial[]): string {
   const lateMs = middle(({ backMs, serverMs }) => Math.max(0, (backMs ?? 0) - serverMs));
   const requestMs = middle(({ lastRequestMs }) => lastRequestMs);
   const slow = requestMs > SLOW_REQUEST_MS ? `; then ${seconds(requestMs)} a request` : "";
+  const restart = own.some(({ restarts }) => restarts > 0) ? "; restarted" : "";
   const errors = Math.ceil(middle((each) => each.errors));
-  return `${seconds(middle(({ backMs }) => backMs ?? 0))} (+${seconds(lateMs)}); ${errors}${slow}`;
+  return `${seconds(middle(({ backMs }) => backMs ?? 0))} (+${seconds(lateMs)}); ${errors}${slow}${restart}`;
 }
 
 function stuckText({ outcome, isWarned }: Recovery): string {

@@ -40,6 +40,9 @@ export interface Ground {
   readonly cleanUps: CleanUps;
 }
 
+/** These end half-open and half-closed sessions, as in the file that `guacamole haproxy` prints. */
+export const PROMPT_ENDS = ["option abortonclose", "timeout server-fin 1s"];
+
 /** The first host has the primary. There are poolers only if the path uses them. */
 export async function setUpGuacamole(path: Path, stacks: readonly Stack[], ground: Ground): Promise<SetUp> {
   const rival = new GuacamoleServers({
@@ -80,9 +83,9 @@ export async function setUpPatroni(
   const rival = new PatroniServers("tight", { ...ground.common, parameters }, installation);
   const arena = await openWithOrders(rival, ground);
   const ca = readFileSync(parameters.ssl_cert_file, "utf8");
-  const settings = new Map([...ours].map(([stack, printed]) => [stack, { ...printed, ca, notices: "" }]));
+  const settings = new Map([...ours].map(([stack, printed]) => [stack, { ...printed, ca }]));
   const file = join(directory, "haproxy.cfg");
-  writeFileSync(file, haproxyFile(rival.servers, PORT));
+  writeFileSync(file, haproxyFile(rival.servers, PORT, PROMPT_ENDS));
   return { arena, settings, haproxy: startHaproxy(file, ground) };
 }
 

@@ -18,7 +18,7 @@ export type Failure = (typeof FAILURES)[number];
 export interface Recovery {
   readonly stack: string;
   readonly versions: string;
-  /** `hangs`: when the watch ended, a worker was still waiting or failing. `exits`: the process ended. */
+  /** `hangs`: when the watch ended, a worker was still waiting or failing. `exits`: the process ended for good. */
   readonly outcome: "recovers" | "hangs" | "exits";
   /** From the probe's last commit before the outage until every worker has committed again. Null unless it recovers. */
   readonly backMs: number | null;
@@ -27,6 +27,8 @@ export interface Recovery {
   readonly longestWaitMs: number;
   readonly commits: number;
   readonly errors: number;
+  /** How often its process ended, where `dsn` had asked to restart it then. */
+  readonly restarts: number;
   /** Each different message once. */
   readonly messages: readonly string[];
   /** Acknowledged commits that the new primary does not have. */
@@ -163,7 +165,7 @@ function recoveryOf(
   const byWorker = application.requestsSince((beganWallMs + backWallMs) / 2);
   const firstCommits = byWorker.flatMap((requests) => requests.find(({ error }) => error === "") ?? []);
   const lastRequests = byWorker.flatMap((requests) => requests.at(-1) ?? []);
-  const { commits, errors, longestWaitMs } = application.countsSince(atWallMs);
+  const { commits, errors, restarts, longestWaitMs } = application.countsSince(atWallMs);
   const messages = [...new Set(errors.map((error) => error.slice(0, MESSAGE_LENGTH_MAX)))];
   return {
     stack: application.stack.name,
@@ -175,6 +177,7 @@ function recoveryOf(
     longestWaitMs,
     commits,
     errors: errors.length,
+    restarts,
     messages: outcome === "exits" ? [...messages, application.lastWords] : messages,
     isWarned: /host dies.* hang/.test(application.printed.notices),
   };

@@ -30,30 +30,35 @@ export interface OrderRequest {
 
 export interface Counts {
   readonly commits: number;
+  /** One for each failed request, and one for each restart. */
   readonly errors: readonly string[];
+  readonly restarts: number;
   /** The longest time that any worker went without a commit, including its pause and a wait that still lasts. */
   readonly longestWaitMs: number;
 }
 
+type Output = ReadableStream<Uint8Array<ArrayBuffer>>;
+
 export class RunningApplication {
   readonly stack: Stack;
   readonly printed: Printed;
-  readonly #process: Bun.Subprocess<"ignore", "pipe", "pipe">;
   readonly #requests: OrderRequest[] = [];
-  readonly #read: Promise<unknown>;
+  readonly #restartsWallMs: number[] = [];
+  readonly #running: Promise<void>;
+  #process: Bun.Subprocess | null = null;
+  #isRemoved = false;
+  #hasEnded = false;
   #versions = "";
   #complaints = "";
 
   constructor(stack: Stack, printed: Printed, password: string, pauseMs = PAUSE_MS) {
     this.stack = stack;
     this.printed = printed;
-    const env = {
+    this.#running = this.#run({
       ...bareEnvironment(),
       ...{ DSN: printed.dsn, OPTIONS: printed.options, CA: printed.ca, PGPASSWORD: password },
-      ...{ NAME: crypto.randomUUID(), WORKERS: String(WORKERS), PAUSE_MS: String(pauseMs) },
-    };
-    this.#process = Bun.spawn([...stack.command()], { env, stdio: ["ignore", "pipe", "pipe"] });
-    this.#read = Promise.all([this.#readRequests(), this.#readComplaints()]);
+      ...{ WORKERS: String(WORKERS), PAUSE_MS: String(pauseMs) },
+    });
     remember(this);
   }
 
@@ -62,8 +67,9 @@ export class RunningApplication {
     return this.#versions;
   }
 
+  /** Its process has ended, and is not restarted. */
   get hasEnded(): boolean {
-    return this.#process.exitCode !== null || this.#process.signalCode !== null;
+    return this.#hasEnded;
   }
 
   /** Its last error and the end of its stderr, for the message of a test that fails. */
@@ -96,7 +102,9 @@ export class RunningApplication {
     });
     const errors = byWorker.flat().flatMap(({ error }) => error || []);
     const longestWaitMs = waitsMs.reduce((longest, each) => Math.max(longest, each));
-    return { commits: byWorker.flat().length - errors.length, errors, longestWaitMs };
+    const restarts = this.#restartsWallMs.filter((atMs) => atMs >= wallMs).map(() => "the process ended");
+    const commits = byWorker.flat().length - errors.length;
+    return { commits, errors: [...errors, ...restarts], restarts: restarts.length, longestWaitMs };
   }
 
   /** The references of the acknowledged commits that this server does not have. */
@@ -109,14 +117,30 @@ export class RunningApplication {
 
   /** Its counts can still be read afterwards. */
   async remove(): Promise<void> {
-    this.#process.kill("SIGKILL");
-    await this.#read;
+    this.#isRemoved = true;
+    this.#process?.kill("SIGKILL");
+    await this.#running;
     removed(this);
   }
 
-  async #readRequests(): Promise<void> {
+  /** A program that ends is restarted only if `dsn` has asked for that, and only if it got as far as a request. */
+  async #run(environment: Readonly<Record<string, string>>): Promise<void> {
+    const mayRestart = this.printed.notices.includes("have it restarted");
+    for (;;) {
+      const requestsBefore = this.#requests.length;
+      const env = { ...environment, NAME: crypto.randomUUID() };
+      const child = Bun.spawn([...this.stack.command()], { env, stdio: ["ignore", "pipe", "pipe"] });
+      this.#process = child;
+      await Promise.all([this.#readRequests(child.stdout), this.#readComplaints(child.stderr), child.exited]);
+      if (this.#isRemoved || !mayRestart || this.#requests.length === requestsBefore) break;
+      this.#restartsWallMs.push(Date.now());
+    }
+    this.#hasEnded = true;
+  }
+
+  async #readRequests(stdout: Output): Promise<void> {
     let rest = "";
-    for await (const text of this.#process.stdout.pipeThrough(new TextDecoderStream())) {
+    for await (const text of stdout.pipeThrough(new TextDecoderStream())) {
       const lines = (rest + text).split("\n");
       rest = lines.pop() ?? "";
       for (const line of lines) this.#take(line);
@@ -126,7 +150,7 @@ export class RunningApplication {
   #take(line: string): void {
     const [worker, reference = "", began, ended, error] = line.split("\t");
     if (this.#versions === "") this.#versions = line;
-    // postgres.js prints the server's notices on stdout.
+    // This is the first line after a restart, or a notice that postgres.js has printed.
     else if (error === undefined) this.#complaints += `${line}\n`;
     else {
       const [beganWallMs, endedWallMs] = [Number(began), Number(ended)];
@@ -134,8 +158,7 @@ export class RunningApplication {
     }
   }
 
-  async #readComplaints(): Promise<void> {
-    for await (const text of this.#process.stderr.pipeThrough(new TextDecoderStream()))
-      this.#complaints += text;
+  async #readComplaints(stderr: Output): Promise<void> {
+    for await (const text of stderr.pipeThrough(new TextDecoderStream())) this.#complaints += text;
   }
 }

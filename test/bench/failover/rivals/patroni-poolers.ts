@@ -144,8 +144,12 @@ server_login_retry = 0.05
 `;
 }
 
-/** Port 5000 leads to `port` of the primary's host. */
-export function haproxyFile(servers: readonly RivalServer[], port: number): string {
+/** Port 5000 leads to `port` of the primary's host. @param defaults more lines for that section. */
+export function haproxyFile(
+  servers: readonly RivalServer[],
+  port: number,
+  defaults: readonly string[] = [],
+): string {
   return `global
   maxconn 200
 defaults
@@ -155,7 +159,7 @@ defaults
   timeout server 1h
   timeout check 1s
   option redispatch
-listen statistics
+${defaults.map((line) => `  ${line}\n`).join("")}listen statistics
   mode http
   bind :${STATISTICS_PORT}
   stats uri /
