@@ -23,7 +23,7 @@ import {
 } from "../cluster/state.ts";
 import { decideMember } from "../decision/decide-member.ts";
 import { isReplayAwaited } from "../decision/failover/awaited-replay.ts";
-import { isCutOffInPause, shouldDisconnectClients } from "../decision/failover/cut-off.ts";
+import { isIsolated, shouldDisconnectClients } from "../decision/failover/cut-off.ts";
 import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/epoch-seen.ts";
 import { primaryChanges } from "../decision/failover/primary-changes.ts";
 import { isOnlyCopy, needsLease } from "../decision/failover/quorum.ts";
@@ -190,7 +190,7 @@ export class MemberLoop {
   /** The kind of the action that the running plan is carrying out. */
   #currentAction: Action["kind"] | null = null;
   #lastPlanReason = "";
-  #isCutOffInPause = false;
+  #isIsolated = false;
   #specInForce: AppliedSpecVersion | null = null;
   #statusSequence = 0;
   readonly #startWatch = new StartWatch();
@@ -253,8 +253,8 @@ export class MemberLoop {
     return this.#iteratedAtMs;
   }
 
-  get isCutOffInPause(): boolean {
-    return this.#isCutOffInPause;
+  get isIsolated(): boolean {
+    return this.#isIsolated;
   }
 
   /**
@@ -505,7 +505,7 @@ export class MemberLoop {
     this.#backupClone.recordPlan(plan);
     this.#copyWatch.observe(view, plan, status.work, nowMs);
     this.#publish({ ...status, postgres: withStreamHealth }, plan, cohortKnown);
-    this.#isCutOffInPause = isCutOffInPause(view);
+    this.#isIsolated = isIsolated(view);
     if (shouldDisconnectClients(view, plan)) void this.#clientDisconnector?.sendAway();
     const delayMs = Math.min(
       this.#carryOut(plan, local),

@@ -25,7 +25,7 @@ export interface MemberForApi
     | "linkSecretHashes"
     | "stalledReason"
     | "isStranded"
-    | "isCutOffInPause"
+    | "isIsolated"
     | "ownRemoval"
     | "form"
     | "join"

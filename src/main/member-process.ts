@@ -236,7 +236,7 @@ export class MemberProcess {
       memberId: () => this.#memberId,
       stalledReason: () => this.stalledReason(),
       isStranded: () => this.#strandedWatch?.isStranded === true,
-      isCutOffInPause: () => this.#controlPlane?.memberLoop.isCutOffInPause === true,
+      isIsolated: () => this.#controlPlane?.memberLoop.isIsolated === true,
       ownRemoval: () => this.#removal,
       form: (request) => this.#form(request),
       join: (request) => this.#join(request),

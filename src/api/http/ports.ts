@@ -52,8 +52,8 @@ export interface ApiPorts {
    * would not learn that a successor was promoted. An absent method means false.
    */
   isStranded?(): boolean;
-  /** Checks whether this member is a primary that is cut off during a pause. An absent method means false. */
-  isCutOffInPause?(): boolean;
+  /** Checks whether this member is a primary that reaches no other member. An absent method means false. */
+  isIsolated?(): boolean;
   /** Returns the reason why `form` or `join` stopped halfway, or null if neither did. */
   startFailure(): Refusal | null;
   /**

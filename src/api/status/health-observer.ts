@@ -62,7 +62,7 @@ export class HealthObserver {
       hostMs: failureTimeoutsOf(state.spec).hostMs,
       ...(state.following?.headId === selfId && state.following.ending === null ? { isHead: true } : {}),
       ...(selfStatus?.reason === "cut-off" || this.#ports.isStranded?.() === true ? { isCutOff: true } : {}),
-      ...(this.#ports.isCutOffInPause?.() === true ? { isCutOffInPause: true } : {}),
+      ...(this.#ports.isIsolated?.() === true ? { isIsolated: true } : {}),
       ...(snapshot.raft.leaderId === null ? { isLeaderless: true } : {}),
       ...(state.reign !== null && selfStatus?.leaseEndedIn === state.reign.epoch
         ? { hasLeaseEnded: true }

@@ -64,8 +64,8 @@ export interface HealthView {
    * show commits that its successor does not have.
    */
   readonly isCutOff?: true;
-  /** Set if this primary is cut off, but keeps its sessions because automatic failover is paused. */
-  readonly isCutOffInPause?: true;
+  /** Set if this primary reaches no other member, even if it keeps its sessions, as it does in a pause. */
+  readonly isIsolated?: true;
   /** Set if this member knows no Raft leader, so that it would not learn of a failover. */
   readonly isLeaderless?: true;
   /** Set if the supervisor has stopped PostgreSQL in the present epoch, because its lease ended. */
@@ -195,7 +195,7 @@ function checkAppointed(view: HealthView | null): Verdict {
 function checkLeader(view: HealthView | null): Verdict {
   const asAppointed = checkAppointed(view?.wasAwaitingStandby ? { ...view, mayBeOver: false } : view);
   if (!asAppointed.isOk || view === null || view.state.reign === null) return asAppointed;
-  if (view.isCutOff === true || view.isCutOffInPause === true) return CUT_OFF_VERDICT;
+  if (view.isCutOff === true || view.isIsolated === true) return CUT_OFF_VERDICT;
   if (view.self?.postgres.kind === "primary" || servingPostgresOf(view)?.kind === "primary")
     return asAppointed;
   if (view.hasLeaseEnded === true) return no("the primary's lease has ended");

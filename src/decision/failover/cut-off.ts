@@ -104,13 +104,13 @@ function mayStayWritable(state: ClusterState): boolean {
 }
 
 /**
- * Checks whether only a pause keeps this primary from becoming read-only. An operator can still promote
- * another member, or end the pause, and this host would learn of neither.
+ * Checks whether the primary would count as cut off, but for a pause or for voters that refuse connections.
+ * Neither proves that it has no successor: an operator can end the pause, and a firewall can refuse too.
  */
-export function isCutOffInPause(view: MemberView): boolean {
+export function isIsolated(view: MemberView): boolean {
   const { leaderlessMs = null, unwitnessedMs = null, state } = view;
-  if (leaderlessMs === null || unwitnessedMs === null || (state.pauses ?? []).length === 0) return false;
-  return !mayStayWritable({ ...state, pauses: [] }) && cutOffMs(view) >= 0;
+  if (leaderlessMs === null || unwitnessedMs === null) return false;
+  return !mayStayWritable({ ...state, pauses: [] }) && cutOffMs({ ...view, otherVoters: [] }) >= 0;
 }
 
 /** Checks whether the clients that use this primary must be disconnected now. */

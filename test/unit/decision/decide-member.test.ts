@@ -6,7 +6,7 @@ import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
 import { primarySettings } from "../../../src/decision/desired-settings.ts";
 import {
-  isCutOffInPause,
+  isIsolated,
   settingsIfCutOff,
   shouldDisconnectClients,
 } from "../../../src/decision/failover/cut-off.ts";
@@ -712,14 +712,14 @@ describe("a primary that is cut off", () => {
     expect(decide(LONG, paused)).toBe("serving");
   });
 
-  test("knows that it is cut off during a pause, unless it acknowledges commits alone", () => {
+  test("knows that it is isolated during a pause or behind a firewall that refuses, unless it acknowledges commits alone", () => {
     const pauses = [{ reason: "maintenance", by: "ann", atMs: 0 }];
     const knows = (extra: Partial<MemberView>, state = clusterState({ pauses })) =>
-      isCutOffInPause(view(primary(1, []), state, { ...own, ...LONG, ...extra }));
+      isIsolated(view(primary(1, []), state, { ...own, ...LONG, ...extra }));
     expect(knows({})).toBe(true);
     expect(knows({ unwitnessedMs: 1_999 })).toBe(false);
     expect(knows({ leaderlessMs: null })).toBe(false);
-    expect(knows({ otherVoters: [{ refusedAgoMs: 0 }, { refusedAgoMs: 0 }] })).toBe(false);
+    expect(knows({ otherVoters: [{ refusedAgoMs: 0 }, { refusedAgoMs: 0 }] })).toBe(true);
     expect(knows({}, clusterState({ pauses, reign: reign({ cohort: cohort(0) }) }))).toBe(false);
   });
 });

@@ -233,7 +233,7 @@ describe("/leader on the appointed primary", () => {
     const fake = createFake();
     fake.local = statusOf(M1, PRIMARY, { reason: "cut-off" });
     expect(await leader(fake)).toBe(503);
-    const paused = createFake({ isCutOffInPause: () => true });
+    const paused = createFake({ isIsolated: () => true });
     expect(await codes(paused, ["/leader", "/read-only"])).toEqual({ "/leader": 503, "/read-only": 200 });
   });
 
