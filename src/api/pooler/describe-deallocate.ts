@@ -33,7 +33,7 @@ export function describeLostCommits(snapshot: ClusterSnapshot): Warning[] {
       code: "commits-lost",
       about: role ?? "",
       reporters: [],
-      text: `Commits may be lost: DEALLOCATE ${statement} of ${client} has failed, between ${toInstant(sinceMs)} and ${toInstant(untilMs)}. If that was in a transaction, it was rolled back, and the drivers of PHP and Perl report that as a successful commit. ${currentRisk}`,
+      text: `Commits may be lost: DEALLOCATE ${statement} of ${client} has failed, between ${toInstant(sinceMs)} and ${toInstant(untilMs)}. If that was in a transaction, it was rolled back, and the drivers of PHP, Perl and Rails report that as a successful commit. ${currentRisk}`,
       hint: `${remedy}${CONFIRM_HINT}`,
     };
   });
@@ -94,7 +94,7 @@ export function adviceOnUndetectableFailures(snapshot: ClusterSnapshot): Cluster
   const { state } = snapshot;
   if (state.reign === null || !hasTransactionPooledWriters(snapshot)) return [];
   const text =
-    "With transaction pooling a failed DEALLOCATE can lose commits of PHP and Perl clients, and guacamole may not notice it";
+    "With transaction pooling a failed DEALLOCATE can lose commits of PHP, Perl and Rails clients, and guacamole may not notice it";
   if (state.featureLevel < MODE_CHOICE_FEATURE_LEVEL)
     return [
       { text: `${text} until the upgrade is finished.`, hint: "'guacamole upgrade' says what is missing." },

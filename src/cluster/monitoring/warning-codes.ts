@@ -224,7 +224,7 @@ export const WARNINGS = {
     "Wait for the `VACUUM FULL`, `REINDEX` or transaction to finish, or terminate the process that `guacamole status` names.",
   ),
   "commits-lost": critical(
-    "A `DEALLOCATE` of PHP's PDO or Perl's DBD::Pg has failed under transaction pooling. If it was in a transaction, that was rolled back and reported as committed, which is data loss.",
+    "A `DEALLOCATE` of PHP's PDO, Perl's DBD::Pg or Rails has failed under transaction pooling. If it was in a transaction, that was rolled back and reported as committed, which is data loss.",
     "`guacamole status` names the role and the time, and says whether the role was moved to session pooling. If not, move it with the command shown there, or turn off the driver's prepared statements. Check the application's writes from that time, then run `guacamole confirm lost-commits`.",
   ),
   "pooler-budget-used": warning(
@@ -236,7 +236,7 @@ export const WARNINGS = {
     "`guacamole pooler show` shows the cause. On that host, `guacamole doctor` checks the program and the port, and PgBouncer's log is `$PGDATA.guacamole/pooler.log`. guacamole retries automatically.",
   ),
   "pooler-mode-unchosen": warning(
-    "No pool mode has been chosen, so the poolers use transaction pooling. PHP and Perl drivers can then report transactions as committed that were rolled back.",
+    "No pool mode has been chosen, so the poolers use transaction pooling. PHP, Perl and Rails can then report transactions as committed that were rolled back.",
     "`guacamole pooler set --mode session` works with every driver, but a switchover then ends the sessions. `guacamole status` lists what transaction pooling breaks, with the workarounds. If your applications are compatible, choose `--mode transaction`, for all roles or with `--role` for one.",
   ),
   "pooler-host-refused": warning(

@@ -1,6 +1,6 @@
 /**
  * With transaction pooling, PgBouncer renames prepared statements, so SQL's `DEALLOCATE` cannot free them.
- * The error aborts the transaction, and the drivers PDO and DBD::Pg then report its rollback as a commit.
+ * The error aborts the transaction, and PDO, DBD::Pg and Rails then report its rollback as a commit.
  * Only PostgreSQL's log shows these lost commits (`roadmap/0023-pooler.md`).
  */
 import { loginName } from "../roles/login-pair.ts";

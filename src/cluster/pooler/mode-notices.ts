@@ -13,7 +13,7 @@ import {
 } from "./pooler-spec.ts";
 
 export const DRIVER_WORKAROUNDS =
-  "PHP's PDO needs PDO::PGSQL_ATTR_DISABLE_PREPARES => true, Perl's DBD::Pg needs pg_server_prepare => 0, and psycopg 3 needs prepare_threshold=None.";
+  "PHP's PDO needs PDO::PGSQL_ATTR_DISABLE_PREPARES => true, Perl's DBD::Pg needs pg_server_prepare => 0, Rails needs prepared_statements: false, and psycopg 3 needs prepare_threshold=None.";
 
 /**
  * These drivers prepare an unnamed statement in a separate round trip, and the reset after each transaction
@@ -23,7 +23,7 @@ export const UNNAMED_STATEMENT_WORKAROUNDS =
   "Go's lib/pq needs binary_parameters=yes, and pgx needs QueryExecModeExec (version 4: PreferSimpleProtocol).";
 
 export const TRANSACTION_POOLING_CAVEATS = [
-  "Transaction pooling breaks some drivers, and those of PHP and Perl then report commits that were rolled back, without any error.",
+  "Transaction pooling breaks some drivers, and those of PHP, Perl and Rails then report commits that were rolled back, without any error.",
   DRIVER_WORKAROUNDS,
   UNNAMED_STATEMENT_WORKAROUNDS,
   "pgJDBC loses its connection after a failed COPY, unless it has prepareThreshold=0.",

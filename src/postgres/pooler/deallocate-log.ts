@@ -31,7 +31,7 @@ export type LogSettings = Pick<ServerSettings, "settings" | "overrides">;
  * similar settings write none of these texts for a `DEALLOCATE` that succeeds.
  */
 const CANDIDATE_PATTERNS: Readonly<Record<LogFormat, RegExp>> = {
-  stderr: /(?:: {2}| : )DEALLOCATE (?:pdo_stmt|dbdpg)_/g,
+  stderr: /(?:: {2}| : )DEALLOCATE (?:pdo_stmt_|dbdpg_|a\d)/g,
   csvlog: /,26000,"/g,
   jsonlog: /"state_code":"26000"/g,
 };
@@ -44,10 +44,10 @@ const CANDIDATE_LINES_MAX = 2_000;
 const LINE_CHARS_MAX = 1_000;
 
 /**
- * Matches the statement exactly as PDO and DBD::Pg send it. Both drivers hide its error. psycopg 3 raises the
- * error instead, and so reports no commit.
+ * Matches the statement exactly as PDO, DBD::Pg and Rails' ActiveRecord send it. All three hide its error.
+ * psycopg 3 raises the error instead, and so reports no commit.
  */
-const DRIVER_DEALLOCATE = /^DEALLOCATE (pdo_stmt_[0-9a-f]{8}|dbdpg_[pn]\d{1,10}_[0-9a-f]{1,8})$/;
+const DRIVER_DEALLOCATE = /^DEALLOCATE (pdo_stmt_[0-9a-f]{8}|dbdpg_[pn]\d{1,10}_[0-9a-f]{1,8}|a\d{1,10})$/;
 
 /** Checks cheaply whether `failuresIn` may find a failure in this text. */
 export function hasCandidateLines(log: string, format: LogFormat): boolean {
@@ -74,10 +74,7 @@ export function failuresIn(log: string, format: LogFormat, prefix: string): read
     if (line.startsWith("\t")) continue;
     const failure =
       format === "stderr"
-        ? failureOfLines(
-            [line, ...linesBefore(log, start)].map(readLine),
-            countRoleAndDatabaseEscapes(prefix),
-          )
+        ? failureOfLines([line, ...linesBefore(log, start)].map(readLine), prefix)
         : (format === "csvlog" ? failureOfCsv : failureOfJson)(line);
     if (failure !== null) failuresByPid.set(failure.pid, failure);
     if (++count >= CANDIDATE_LINES_MAX) break;
@@ -115,6 +112,11 @@ function countRoleAndDatabaseEscapes(prefix: string): number {
   return escapesOf(prefix).filter((name) => name === "u" || name === "d").length;
 }
 
+/** Checks whether the prefix has the process id before every name that a client chooses. */
+function hasPidBeforeNames(prefix: string): boolean {
+  return /^[^aud]*[pc]/.test(escapesOf(prefix).join(""));
+}
+
 function escapesOf(prefix: string): readonly string[] {
   return [...prefix.matchAll(/%-?\d*(.)/gs)].map(([, name = ""]) => name);
 }
@@ -133,7 +135,7 @@ const ERROR_LOCATION = /^\w+, prepare\.c:\d+$/;
  */
 function failureOfLines(
   [line, second, third]: readonly (LogLine | null)[],
-  loginNameCount: number,
+  prefix: string,
 ): LoggedFailure | null {
   const statement = DRIVER_DEALLOCATE.exec(line?.text ?? "")?.[1];
   const error = ERROR_LOCATION.test(second?.text ?? "") ? third : second;
@@ -141,7 +143,10 @@ function failureOfLines(
   // A colon would belong to the refused login's own error message. That message would make a forged line
   // longer than the names, and so defeat the length check below.
   if (!error.text.includes(statement) || error.text.includes(":")) return null;
-  if (Buffer.byteLength(error.text) + line.bytes < loginNameCount * FORGED_BYTES_PER_NAME) return null;
+  // If the process id comes first, a forgery under another process's id must also contain the error's prefix.
+  const errorBytes = hasPidBeforeNames(prefix) ? error.bytes : Buffer.byteLength(error.text);
+  const loginNameCount = countRoleAndDatabaseEscapes(prefix);
+  if (errorBytes + line.bytes < loginNameCount * FORGED_BYTES_PER_NAME) return null;
   return { pid: line.pid, statement, mayBeForged: loginNameCount > 0, mayBeHarmless: line.xid === "0" };
 }
 
@@ -279,8 +284,9 @@ export function whyFailuresAreNotLogged(settings: LogSettings): string | null {
   if (value("logging_collector") === "on" && /csvlog|jsonlog/.test(destination)) return null;
   const escapes = escapesOf(prefixOf(settings)).join("");
   if (!/[pc]/.test(escapes)) return "log_line_prefix lacks %p";
+  if (countRoleAndDatabaseEscapes(prefixOf(settings)) < 2) return null;
   // Without a timestamp, real lines are short enough to be forged within the names of a refused login.
-  return countRoleAndDatabaseEscapes(prefixOf(settings)) > 1 && !/[mt]/.test(escapes)
-    ? "log_line_prefix lacks %m"
-    : null;
+  if (!/[mt]/.test(escapes)) return "log_line_prefix lacks %m";
+  // So are the lines with Rails' short statement names, unless the error's prefix counts too.
+  return hasPidBeforeNames(prefixOf(settings)) ? null : "log_line_prefix has %p after %a, %u or %d";
 }

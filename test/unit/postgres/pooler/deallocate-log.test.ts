@@ -48,6 +48,14 @@ test("verbose errors count, and so do the names of Perl, which counts in hexadec
   expect(failuresIn(log, "stderr", DEBIAN)).toMatchObject([{ pid: 77, statement }]);
 });
 
+test.each([
+  [USUAL, HEAD],
+  [DEBIAN, `${HEAD}a@b `],
+  ["%t [%p] %u@%d ", "2026-03-01 10:00:00 UTC [77] a@b "],
+])("the short names of Rails count under the prefix %j", (prefix, head) => {
+  expect(failuresIn(failed(head, "a1"), "stderr", prefix)).toMatchObject([{ pid: 77, statement: "a1" }]);
+});
+
 test("where the prefix has the transaction id, a failure without one may be harmless", () => {
   expect(failuresIn(failed(`${TIME} 812 [77] `), "stderr", "%m %x [%p] ")).toMatchObject([
     { mayBeHarmless: false },
@@ -65,6 +73,7 @@ test.each([
   ],
   ["an EXECUTE", logOf(HEAD, missing(PDO), `STATEMENT:  EXECUTE ${PDO}`)],
   ["a mistyped name", failed(HEAD, "oops")],
+  ["a name that only begins like those of Rails", failed(HEAD, "a1_report")],
   ["a driver's name that is typed in psql", logOf(HEAD, missing(PDO), `STATEMENT:  DEALLOCATE ${PDO};`)],
   ["a failure that psycopg raises", failed(HEAD, "_pg3_1")],
   ["further lines of a statement", `${HEAD}STATEMENT:  SELECT '\n${failed(`\t${HEAD}`, PDO)}`],
@@ -160,6 +169,7 @@ test.each<[Record<string, string>, string | null]>([
   [{ log_line_prefix: "", log_destination: "csvlog", logging_collector: "on" }, null],
   [{ log_line_prefix: DEBIAN }, null],
   [{ log_line_prefix: "[%p] %u@%d " }, "log_line_prefix"],
+  [{ log_line_prefix: "%m %u@%d [%p] " }, "log_line_prefix"],
   [{ log_min_error_statement: "panic" }, "log_min_error_statement"],
 ])("with %j the cause of blindness is %p", (values, cause) => {
   expect(whyFailuresAreNotLogged(settingsOf(values))?.split(" ")[0] ?? null).toBe(cause);
