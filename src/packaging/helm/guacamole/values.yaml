@@ -88,7 +88,7 @@ terminationGracePeriodSeconds: 180
 pooler:
   enabled: false
   # The initial pool mode. session works with every driver, but a switchover ends its sessions. transaction keeps clients
-  # connected, but PHP's and Perl's drivers then lose commits: read docs/reference/pgbouncer.md first.
+  # connected, but PHP, Perl and Rails then lose commits: read docs/reference/pgbouncer.md first.
   # Running poolers keep their mode; change it with spec.pooler.mode.
   firstMode: session
 
