@@ -4,6 +4,7 @@ import { LOGIN } from "../support/cluster-story.ts";
 import { wording } from "../support/wording/wording.ts";
 import { expectSound, threeOf, untilAllStream, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
+import { suitOlderMinor } from "./runner/minor-versions.ts";
 import { Page, succeed } from "./runner/page.ts";
 
 const page = new Page("docs/guide/upgrades.md");
@@ -29,13 +30,6 @@ async function untilArchivedIn(story: ManualHosts, directory: string): Promise<v
     async () => (await primary.run("test", "-f", `${directory}/${file}`)).exitCode === 0,
   );
   expect(await story.sql(primary, "SELECT failed_count FROM pg_stat_archiver")).toBe("0");
-}
-
-/** Step 1 wants the newest 18, and conda-forge's may be older than Debian's 15: 18.6 fails on an option that 15.20 gives each column. */
-async function suitOlderMinor(story: ManualHosts): Promise<void> {
-  const options = "UPDATE pg_attribute SET attoptions = NULL WHERE attoptions::text LIKE '%pg_attver%'";
-  for (const database of [LOGIN.database, "orders"])
-    await story.sql(await story.primary(), `${options} AND attrelid >= 16384`, database);
 }
 
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
@@ -69,7 +63,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const table = "CREATE TABLE kept TABLESPACE space AS SELECT generate_series(1, 1000) AS id";
     await story.sql(m1, table, LOGIN.database);
     await story.sql(m1, "CREATE TABLE kept (id int)", "orders");
-    await suitOlderMinor(story);
+    await suitOlderMinor(story, [LOGIN.database, "orders"]);
   });
 
   part("the checks want the programs, and change nothing", async (story) => {
@@ -121,7 +115,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     );
     await untilEachSays(story, "SELECT count(*) FROM kept", "1000", IN_ORDERS);
     await story.sql(m2, "ALTER SYSTEM SET cursor_tuple_fraction = 0.5");
-    await suitOlderMinor(story);
+    await suitOlderMinor(story, [LOGIN.database, "orders"]);
     // PostgreSQL 15 loses the publisher's slot, so the terminal asks.
     const answers = { [wording("is-that-meant-y-n")]: "y" };
     expect(await page.run("upgrade", m1, { exitCode: 5, answers })).toContain("--give-up-replication");

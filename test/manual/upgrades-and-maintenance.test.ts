@@ -12,6 +12,7 @@ import {
   untilAllStream,
 } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
+import { pretendOlderMinor } from "./runner/minor-versions.ts";
 import { addKeys, Page, succeed } from "./runner/page.ts";
 
 const page = new Page(
@@ -70,11 +71,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
       const started = await startTimes(story);
       const program = `readlink /proc/$(head -n 1 ${story.dataDirectory}/postmaster.pid)/exe`;
       const upgrade = async (host: DebianHost) => {
-        // Debian has one minor version at a time. So the installed one passes for an older one, and is replaced file by file.
-        await succeed(
-          host,
-          "sed -i '/^Package: postgresql-15$/,/^$/s/^Version: .*/Version: 15.0/' /var/lib/dpkg/status",
-        );
+        await pretendOlderMinor(host);
         await page.run("minor-version", host, { only: "apt-get", answers: { "[Y/n]": "y" } });
         expect(await succeed(host, program)).toContain("(deleted)");
       };

@@ -4,6 +4,8 @@ import { generatePackageContents } from "../../../src/packaging/contents.ts";
 import { buildDebianPackage } from "../../../src/packaging/make-debian.ts";
 import type { PackageInputs } from "../../../src/packaging/package-tree.ts";
 import { testedRelease, writeAnotherBuild } from "../releases/installed-binary.ts";
+import { releasedBinary } from "../releases/released-binary.ts";
+import { nameOf, type Release } from "../releases/releases.ts";
 import { testedBinary } from "../tested-binary.ts";
 
 export interface DebianPackage {
@@ -31,6 +33,11 @@ export async function makeTestedPackage(
   pack: Pack = buildDebianPackage,
 ): Promise<DebianPackage> {
   return { file: make(pack, output, "0~2", testedBinary()), release: await testedRelease() };
+}
+
+/** It has the release's program with this build's units and scripts. @param output a directory for it. */
+export function makeReleasedPackage(output: string, release: Release): DebianPackage {
+  return { file: make(buildDebianPackage, output, "0~1", releasedBinary(release)), release: nameOf(release) };
 }
 
 /** @param output a directory for them. */
