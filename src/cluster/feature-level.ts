@@ -166,6 +166,7 @@ const LOG_FORMAT_ADDITIONS: readonly LogFormatAddition[] = [
   { kind: "mirror-site", field: ["fromFiles"], level: 8 },
   { kind: "appoint", field: ["isOldPrimaryEnd"], level: 9 },
   { kind: "keep-data", level: 9 },
+  { kind: "change-spec", field: ["spec", "pooler", "keepPrepared"], level: 9 },
 ];
 
 /**

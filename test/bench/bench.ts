@@ -50,7 +50,7 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
   idle                   CPU, memory and disk writes of an idle host, compared with Patroni with etcd (as root): 3.5 min
   load                   pgbench (as root)
     throughput           compared with the same servers without a manager: 2 min; --full: 5 min
-    pooler               through the connection pooler, compared with a plain PgBouncer: 2 min; --full: 4 min
+    pooler               through the connection pooler, compared with a plain PgBouncer: 3 min; --full: 8 min
     recovery             throughput after a crash and a switchover, compared with Patroni: 4 min; --full: 9 min
     cache                the same with skewed reads of more data than a host has memory: 7 min; --full: 12 min
   major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 2 min; --full: 6 min

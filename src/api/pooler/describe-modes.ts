@@ -3,7 +3,11 @@
  * has chosen a mode.
  */
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
-import { describeModeChange, TRANSACTION_POOLING_CAVEATS } from "../../cluster/pooler/mode-notices.ts";
+import {
+  describeModeChange,
+  KEEP_PREPARED_PRICE,
+  TRANSACTION_POOLING_CAVEATS,
+} from "../../cluster/pooler/mode-notices.ts";
 import { poolerOf, poolerSpecByLogin, roleModeOverridesOf } from "../../cluster/pooler/pooler-spec.ts";
 import { RESET_OFF_NOTICE, resetsConnections } from "../../cluster/pooler/reset-default.ts";
 import { lacksChosenMode } from "../../cluster/pooler/unchosen-mode.ts";
@@ -13,14 +17,17 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cl
 import type { SpecCall } from "../spec/section.ts";
 import type { Warning } from "../status/warning.ts";
 
+/** Returns the notices for a change of the section `pooler`. */
+export async function poolerNoticesOf(target: ClusterSpec, call: SpecCall): Promise<string[]> {
+  const choosesKeeping = poolerOf(target).keepPrepared && !poolerOf(call.state.spec).keepPrepared;
+  return [...(await modeNoticesOf(target, call)), ...(choosesKeeping ? [KEEP_PREPARED_PRICE] : [])];
+}
+
 /**
  * Returns the notices for a change of pool modes. The hosts are asked for their clients only if the change
  * has a notice.
  */
-export async function modeNoticesOf(
-  target: ClusterSpec,
-  { snapshot, state, ports }: SpecCall,
-): Promise<string[]> {
+async function modeNoticesOf(target: ClusterSpec, { snapshot, state, ports }: SpecCall): Promise<string[]> {
   const [before, after] = [poolerSpecByLogin(state.spec), poolerSpecByLogin(target)];
   const notices = describeModeChange(before, after, []);
   if (notices.length === 0) return notices;

@@ -3,6 +3,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
+import { describeUnkeptStatements } from "../../cluster/pooler/mode-notices.ts";
 import { isReaderPool, type PoolerReport, type PoolerStatus } from "../../cluster/pooler/pooler.ts";
 import {
   MODE_CHOICE_FEATURE_LEVEL,
@@ -89,6 +90,7 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
     notices: [
       ...describeExcessDemand(budget, poolerOf(spec), primaryPools),
       ...describeIgnoredRoleModes(snapshot),
+      ...describeUnkeptStatements(poolerOf(spec)),
     ],
   };
 }

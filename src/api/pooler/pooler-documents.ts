@@ -72,6 +72,12 @@ export const PoolerSpecSchema = t.Object(
           "Transaction pooling resets a server connection after each transaction. False is faster, but a client's settings, role, temporary tables and locks leak to the next client, and migrations need `pooler reconnect`. Default: true, which responses omit; but false in a cluster that has had poolers with release 0.4.0",
       }),
     ),
+    keepPrepared: t.Optional(
+      t.Boolean({
+        description:
+          "The reset keeps prepared statements, unless a role has session pooling. Migrations then need `pooler reconnect`, and SQL's `PREPARE` reaches the next client. Default, which responses omit: false",
+      }),
+    ),
     readFallback: t.Optional(
       t.Union([t.Literal("primary"), t.Literal("none")], {
         description:
@@ -140,6 +146,7 @@ const {
   isModeChosen,
   roles,
   reset,
+  keepPrepared,
   readFallback,
   reserve: optionalReserve,
   ...alwaysShown
@@ -152,6 +159,7 @@ export const PoolerSchema = t.Object(
       isModeChosen,
       roles,
       reset,
+      keepPrepared,
       readFallback,
       reserve: optionalReserve,
     }),

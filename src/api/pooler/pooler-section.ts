@@ -22,7 +22,7 @@ import { includesScope, scopesText } from "../http/access.ts";
 import { lacksScope } from "../http/problem.ts";
 import { orNull } from "../http/schema.ts";
 import { conflictingValueProblem, type SpecCall, section } from "../spec/section.ts";
-import { modeNoticesOf } from "./describe-modes.ts";
+import { poolerNoticesOf } from "./describe-modes.ts";
 import {
   POOLED_ROLES_MAX,
   type PoolerChange,
@@ -44,7 +44,7 @@ export const pooler = section("pooler", {
   },
   check: requireAdminToAdmit,
   read: (sent, { state }) => sentPoolerSpec(sent, state),
-  checkOnServers: async (target, call) => ({ notices: await modeNoticesOf(target, call) }),
+  checkOnServers: async (target, call) => ({ notices: await poolerNoticesOf(target, call) }),
 });
 
 export function describePoolerSpec(
@@ -122,7 +122,15 @@ function choosesPoolMode(
  * `MODE_CHOICE_FEATURE_LEVEL`, `transaction` is stored without `isChosen`, as release 0.4.0 stores it.
  */
 function poolerSpecFrom(sent: PoolerSpecBody, isChosen: boolean, state: PooledCluster): PoolerSpec | null {
-  const { pauseTimeout, isModeChosen: _, roles: sentRoles = {}, reset, readFallback, ...rest } = sent;
+  const {
+    pauseTimeout,
+    isModeChosen: _,
+    roles: sentRoles = {},
+    reset,
+    keepPrepared,
+    readFallback,
+    ...rest
+  } = sent;
   const parsed = parseDuration(pauseTimeout ?? formatDuration(DEFAULT_POOLER.pauseTimeoutMs));
   if (!parsed.ok) throw conflictingValueProblem("pooler.pauseTimeout", parsed.error);
   if (parsed.value < PAUSE_TIMEOUT_MS_MIN || parsed.value > PAUSE_TIMEOUT_MS_MAX)
@@ -135,6 +143,7 @@ function poolerSpecFrom(sent: PoolerSpecBody, isChosen: boolean, state: PooledCl
     ...rest,
     pauseTimeoutMs: parsed.value,
     ...(reset === undefined || reset === resetsByDefault(state) ? {} : { reset }),
+    ...(keepPrepared === true ? { keepPrepared } : {}),
     ...(readFallback === "none" ? { readFallback } : {}),
     ...(shouldStoreChoice ? { isChosen: true } : {}),
     ...(roles.length === 0 ? {} : { roles: Object.fromEntries(roles) }),

@@ -3,6 +3,7 @@ import type { PoolerDocument } from "../../api/pooler/pooler-documents.ts";
 import {
   describeModeChange,
   isModeNotice,
+  KEEP_PREPARED_PRICE,
   TRANSACTION_POOLING_CAVEATS,
 } from "../../cluster/pooler/mode-notices.ts";
 import {
@@ -30,6 +31,7 @@ import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { admitCommand } from "./admit-command.ts";
 import { reconnectCommand } from "./connection-commands.ts";
 import {
+  keepPreparedOption,
   lacksConnectionReset,
   readFallbackOption,
   renderSafeguards,
@@ -119,6 +121,7 @@ function setCommand(ports: CliPorts) {
       "how long a planned change waits for running transactions: 100ms to 30s (initially 2s)",
     )
     .addOption(resetOption())
+    .addOption(keepPreparedOption())
     .addOption(readFallbackOption());
   return withWaitOptions(command, "every running pooler has applied it", CHANGE_IS_COMMITTED)
     .option(...YES_OPTION)
@@ -151,7 +154,7 @@ Examples:
       const isApplied = ({ hosts }: PoolerDocument) => !hosts.some(hasUnappliedSettings);
       const latest = options.wait ? await waitUntil(ports, APPLY_WAIT_MS_MAX, read, isApplied) : committed;
       const notices = [...new Set([...committed.notices, ...latest.notices])];
-      const unprintedNotices = notices.filter((each) => !isModeNotice(each));
+      const unprintedNotices = notices.filter((each) => !isModeNotice(each) && each !== KEEP_PREPARED_PRICE);
       printResult(ports, options.output, { ...latest, notices }, () =>
         renderPoolers({ ...latest, notices: unprintedNotices }),
       );

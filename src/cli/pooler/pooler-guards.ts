@@ -1,10 +1,11 @@
 /**
- * The options of `pooler set` that trade a safeguard for speed or availability: `--reset` and
- * `--read-fallback`.
+ * The options of `pooler set` that trade a safeguard for speed or availability: `--reset`,
+ * `--keep-prepared` and `--read-fallback`.
  */
 import { Option } from "@commander-js/extra-typings";
 import type { PoolerChange, PoolerDocument } from "../../api/pooler/pooler-documents.ts";
-import { UNNAMED_STATEMENT_WORKAROUNDS } from "../../cluster/pooler/mode-notices.ts";
+import { KEEP_PREPARED_PRICE, UNNAMED_STATEMENT_WORKAROUNDS } from "../../cluster/pooler/mode-notices.ts";
+import { keepsPreparedStatements } from "../../cluster/pooler/pooler-spec.ts";
 import { yesOrNoOption } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { warnWithCountdown } from "../client/warn-first.ts";
@@ -13,6 +14,12 @@ export const resetOption = () =>
   yesOrNoOption(
     "--reset <yes|no>",
     "whether transaction pooling resets a server connection between two clients (initially yes; after an upgrade from 0.4.0: no)",
+  ).conflicts("role");
+
+export const keepPreparedOption = () =>
+  yesOrNoOption(
+    "--keep-prepared <yes|no>",
+    "whether the reset keeps prepared statements; migrations then need 'pooler reconnect' (initially no)",
   ).conflicts("role");
 
 export const readFallbackOption = () =>
@@ -25,6 +32,7 @@ export const readFallbackOption = () =>
 
 interface SafeguardOptions {
   readonly reset?: "yes" | "no" | undefined;
+  readonly keepPrepared?: "yes" | "no" | undefined;
   readonly readFallback?: "primary" | "none" | undefined;
   readonly yes?: true | undefined;
 }
@@ -37,10 +45,12 @@ const RESET_ON_WARNING = ` With the reset, a SET ends with its transaction, with
 /** Returns the fields of the request that these options set. */
 export function safeguardChangesOf({
   reset,
+  keepPrepared,
   readFallback,
-}: SafeguardOptions): Pick<PoolerChange, "reset" | "readFallback"> {
+}: SafeguardOptions): Pick<PoolerChange, "reset" | "keepPrepared" | "readFallback"> {
   return {
     ...(reset === undefined ? {} : { reset: reset === "yes" }),
+    ...(keepPrepared === undefined ? {} : { keepPrepared: keepPrepared === "yes" }),
     ...(readFallback === undefined ? {} : { readFallback }),
   };
 }
@@ -53,7 +63,8 @@ export async function warnOfDisabledSafeguards(
   options: SafeguardOptions,
   read: () => Promise<PoolerDocument>,
 ): Promise<void> {
-  if (options.reset === undefined && options.readFallback !== "none") return;
+  if (options.reset === undefined && options.keepPrepared !== "yes" && options.readFallback !== "none")
+    return;
   const { settings, hosts } = await read();
   const hostsWithoutStandby = hosts.filter(
     ({ state, primary, standby }) => state !== "read-only" && primary !== null && standby === primary,
@@ -61,6 +72,7 @@ export async function warnOfDisabledSafeguards(
   const warnings = [
     options.reset === "no" && settings.reset !== false ? RESET_OFF_WARNING : "",
     options.reset === "yes" && settings.reset === false ? RESET_ON_WARNING : "",
+    options.keepPrepared === "yes" && settings.keepPrepared !== true ? ` ${KEEP_PREPARED_PRICE}` : "",
     options.readFallback === "none" && settings.readFallback !== "none" && hostsWithoutStandby.length > 0
       ? ` No standby serves readers on ${hostsWithoutStandby.map(({ member }) => member).join(", ")} now, so the clients of NAME_ro are disconnected and refused there.`
       : "",
@@ -78,5 +90,9 @@ export function lacksConnectionReset({ reset, mode, roles = {} }: PoolerDocument
 
 /** Renders the safeguards whose values are not the default, for the line of settings in `pooler show`. */
 export function renderSafeguards(settings: PoolerDocument["settings"]): string {
-  return `${lacksConnectionReset(settings) ? " · no reset between clients" : ""}${settings.readFallback === "none" ? " · no readers on the primary" : ""}`;
+  return [
+    lacksConnectionReset(settings) ? " · no reset between clients" : "",
+    keepsPreparedStatements(settings) ? " · prepared statements kept" : "",
+    settings.readFallback === "none" ? " · no readers on the primary" : "",
+  ].join("");
 }

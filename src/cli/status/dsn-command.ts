@@ -1,9 +1,10 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { keepsPreparedStatements } from "../../cluster/pooler/pooler-spec.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { poolerAddresses, poolModeOf } from "../pooler/pooler-addresses.ts";
 import { connectionString, driverOptions, FORMATS, TARGET_ROLES } from "./connection-string.ts";
-import { noticesFor } from "./dsn-notices.ts";
+import { keptStatementNoticesFor, noticesFor } from "./dsn-notices.ts";
 
 const NO_TIMEOUTS_NOTICE =
   "This string has no time limits, so a dead host can block a client for minutes. To add timeouts, name your driver with --format: see docs/reference/drivers.md.\n";
@@ -51,10 +52,10 @@ export function dsnCommand(ports: CliPorts) {
       const { members } = options.role === "primary" ? { members: [] } : await client.get("/v1/topology");
       const delayed = members.filter(({ delay }) => delay).map(({ name }) => name);
       const { poolers, notes } = options.pooler === true ? poolerAddresses(cluster, options) : { notes: [] };
-      const poolerOptions = poolers && {
-        poolers,
-        mode: poolModeOf(await client.get("/v1/pooler"), options.user),
-      };
+      const pooler = poolers && (await client.get("/v1/pooler"));
+      const poolerOptions = poolers && pooler && { poolers, mode: poolModeOf(pooler, options.user) };
+      const keptNotices =
+        pooler && keepsPreparedStatements(pooler.settings) ? keptStatementNoticesFor(options.format) : [];
       const request = { ...options, delayed, ...poolerOptions };
       const [dsn, neededOptions] = [connectionString(cluster, request), driverOptions(request)];
       printResult(
@@ -69,7 +70,7 @@ export function dsnCommand(ports: CliPorts) {
         );
       const isGenericFormat = options.format === "uri" || options.format === "keywords";
       if (isGenericFormat && ports.terminal.isInteractive) ports.terminal.err(NO_TIMEOUTS_NOTICE);
-      for (const note of [...noticesFor(request), ...notes]) ports.terminal.err(`${note}\n`);
+      for (const note of [...noticesFor(request), ...keptNotices, ...notes]) ports.terminal.err(`${note}\n`);
       if (ports.terminal.isInteractive) ports.terminal.err(NO_PASSWORD_NOTICE);
       const bypassesPoolers =
         poolers === undefined && cluster.members.some(({ pooler }) => pooler !== undefined);

@@ -16,6 +16,29 @@ const AT_DEAD_HOST: Partial<Record<ConnectionRequest["format"], string>> = {
     "If a host dies, the open connections of node-postgres hang for up to 15 minutes. query_timeout ends them, but also every query that takes longer.",
 };
 
+const CACHED_TYPES_RISK =
+  "a migration that changes a column's type can then cause errors or wrong values until it reconnects";
+
+/**
+ * What a driver needs to gain from kept prepared statements. The printed settings stay the safe ones, because
+ * keeping statements on the server removes none of the reasons for them.
+ */
+const TO_PREPARE: Partial<Record<ConnectionRequest["format"], string>> = {
+  jdbc: "leave out prepareThreshold=0; a failed COPY then breaks its connection",
+  asyncpg: `leave out statement_cache_size=0; ${CACHED_TYPES_RISK}`,
+  pgx: `leave out the options; ${CACHED_TYPES_RISK}`,
+  "postgres.js": `leave out prepare=false; ${CACHED_TYPES_RISK}`,
+};
+const FREES_WITH_SQL: readonly ConnectionRequest["format"][] = ["pdo", "dbd-pg", "psycopg", "rails"];
+
+/** Returns what poolers that keep prepared statements mean for a driver whose printed settings prepare none. */
+export function keptStatementNoticesFor(format: ConnectionRequest["format"]): readonly string[] {
+  const opening = "The poolers keep prepared statements, but with these settings the driver prepares none.";
+  if (FREES_WITH_SQL.includes(format))
+    return [`${opening} Keep the settings: its DEALLOCATE would still roll transactions back.`];
+  return TO_PREPARE[format] === undefined ? [] : [`${opening} For the speed, ${TO_PREPARE[format]}.`];
+}
+
 /** Checks whether a host is the client's own, under a name that every member's certificate has. */
 export function isLocalHost(host: string): boolean {
   return host === "127.0.0.1" || host === "localhost";

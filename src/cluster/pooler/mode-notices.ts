@@ -5,6 +5,8 @@
 import type { Pool } from "./pooler.ts";
 import {
   isModeChosen,
+  type KeepPreparedSettings,
+  keepsPreparedStatements,
   modeOf,
   POOL_MODES,
   type PoolerSpec,
@@ -29,8 +31,20 @@ export const TRANSACTION_POOLING_CAVEATS = [
   "pgJDBC loses its connection after a failed COPY, unless it has prepareThreshold=0.",
   "With every driver, nothing of a session lasts beyond a transaction: SET, LISTEN, advisory locks, temporary tables and SQL's PREPARE.",
   "After a migration that changes a type, a driver that keeps prepared statements can read wrong values: asyncpg needs statement_cache_size=0, and postgres.js needs prepare=false.",
-  "The reset after each transaction can double the CPU time of a short read. 'guacamole pooler set --reset no' is safe if no client leaves anything in its session, and you run 'guacamole pooler reconnect' after migrations.",
+  "The reset after each transaction can double the CPU time of a short read, and costs a prepared query its plan unless you set --keep-prepared yes. 'guacamole pooler set --reset no' is safe if no client leaves anything in its session, and you run 'guacamole pooler reconnect' after migrations.",
 ].join(" ");
+
+export const KEEP_PREPARED_PRICE =
+  "With kept prepared statements, run 'guacamole pooler reconnect' after each migration, or statements can fail with \"cached plan must not change result type\". A statement of SQL's PREPARE reaches the next client of its pool.";
+
+/** Returns a notice if `keepPrepared` is set, but has no effect. */
+export function describeUnkeptStatements(settings: KeepPreparedSettings): string[] {
+  return settings.keepPrepared !== true || keepsPreparedStatements(settings)
+    ? []
+    : [
+        "Prepared statements are not kept while the cluster or any role has session pooling, because PgBouncer has one reset for all roles. Set --mode transaction for all, and connect the others directly.",
+      ];
+}
 
 /** What a move to each mode means for connected clients. The supervisor's `ModeChange` disconnects them. */
 const MODE_CHANGE_CONSEQUENCES: Readonly<Record<PoolMode, string>> = {

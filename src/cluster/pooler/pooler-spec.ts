@@ -49,6 +49,8 @@ export interface PoolerSpec {
    * `resetsByDefault` decides.
    */
   readonly reset?: boolean;
+  /** If set, the reset leaves prepared statements in place, where `keepsPreparedStatements` allows it. */
+  readonly keepPrepared?: true;
   /**
    * If set, the database name `NAME_ro` is refused while no standby can serve it. If absent, that name then
    * leads to the primary.
@@ -108,6 +110,24 @@ export function roleModeOverridesOf({
   return Object.keys(roles)
     .sort()
     .flatMap((role) => (roles[role]?.mode === undefined ? [] : [[role, roles[role].mode] as const]));
+}
+
+/** The settings that decide on prepared statements, as both the spec and the API's responses have them. */
+export interface KeepPreparedSettings {
+  readonly mode: PoolMode;
+  readonly roles?: Readonly<Record<string, { readonly mode?: PoolMode }>>;
+  readonly keepPrepared?: boolean;
+}
+
+/**
+ * Checks whether the reset leaves prepared statements in place. PgBouncer has one reset query for all pools,
+ * and does not rename the statements of a session. So while any role has session pooling, the reset must drop
+ * them, or the next session would find its statements' names taken.
+ */
+export function keepsPreparedStatements({ keepPrepared, mode, roles = {} }: KeepPreparedSettings): boolean {
+  return (
+    keepPrepared === true && [{ mode }, ...Object.values(roles)].every((each) => each.mode !== "session")
+  );
 }
 
 type PooledSpec = { readonly pooler?: PoolerSpec; readonly declared?: DeclaredSpec };

@@ -16,6 +16,7 @@ import {
   READ_SUFFIX,
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { keepsPreparedStatements } from "../../cluster/pooler/pooler-spec.ts";
 import { hostFields } from "../conninfo.ts";
 import { authQuery } from "./login-function.ts";
 import {
@@ -35,24 +36,26 @@ import { userLines } from "./render-pooler-users.ts";
 const READER_PARAMETER = "guacamole.pooled_reader";
 
 /**
- * The query that resets a server connection between two clients. It lists the parts of `DISCARD ALL`, because
- * that statement cannot share a message with the statement that makes a reader read-only again. Cached plans
- * are not discarded, as no client can see them. PgBouncer ignores an error in this query, so the `COMMIT`
- * keeps a refused function call from undoing the rest.
+ * Returns the query that resets a server connection between two clients. It lists the parts of `DISCARD ALL`,
+ * because that statement cannot share a message with the statement that makes a reader read-only again.
+ * Cached plans are not discarded, as no client can see them. PgBouncer ignores an error in this query, so the
+ * `COMMIT` keeps a refused function call from undoing the rest. PgBouncer sends at most 506 bytes of query.
  *
  * `application_name` and `TimeZone` survive the reset: the `SET LOCAL` puts each at its default, so `RESET
  * ALL` skips it, and the `COMMIT` then undoes the `SET LOCAL`. Drivers send both settings, and PgBouncer sets
  * them for each client whose values differ from the connection's. Clearing them would add that round trip to
  * every transaction.
  */
-const RESET_QUERY = [
-  // A standby refuses most statements in a session that a client has made serializable.
-  "SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
-  ...["SET LOCAL application_name TO DEFAULT", "SET LOCAL TimeZone TO DEFAULT"],
-  ...["RESET ALL", "SET SESSION AUTHORIZATION DEFAULT", "CLOSE ALL", "UNLISTEN *", "DISCARD TEMP"],
-  ...["DISCARD SEQUENCES", "DEALLOCATE ALL", "BEGIN", "COMMIT"],
-  `SELECT pg_catalog.pg_advisory_unlock_all(), CASE WHEN pg_catalog.current_setting('${READER_PARAMETER}', true) IS NOT NULL THEN pg_catalog.set_config('default_transaction_read_only', 'on', false) END`,
-].join("; ");
+function resetQuery(keepsPrepared: boolean): string {
+  return [
+    // A standby refuses most statements in a session that a client has made serializable.
+    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
+    ...["SET LOCAL application_name TO DEFAULT", "SET LOCAL TimeZone TO DEFAULT"],
+    ...["RESET ALL", "SET SESSION AUTHORIZATION DEFAULT", "CLOSE ALL", "UNLISTEN *", "DISCARD TEMP"],
+    ...["DISCARD SEQUENCES", ...(keepsPrepared ? [] : ["DEALLOCATE ALL"]), "BEGIN", "COMMIT"],
+    `SELECT pg_catalog.pg_advisory_unlock_all(), CASE WHEN pg_catalog.current_setting('${READER_PARAMETER}', true) IS NOT NULL THEN pg_catalog.set_config('default_transaction_read_only', 'on', false) END`,
+  ].join("; ");
+}
 
 export const INI_FILE = "pgbouncer.ini";
 /**
@@ -320,7 +323,7 @@ function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
     ...normalTimeouts(resets === true),
     // The supervisor has up to six sessions of its own.
     max_client_conn: spec.maxClients + 6,
-    server_reset_query: RESET_QUERY,
+    server_reset_query: resetQuery(keepsPreparedStatements(spec)),
     // With session pooling, PgBouncer runs the reset query regardless of this setting.
     server_reset_query_always: resets === true ? 1 : 0,
     max_prepared_statements: 200,

@@ -66,6 +66,7 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
     maxClients: wholeNumber,
     pauseTimeoutMs: wholeNumber,
     reset: (value) => (typeof value === "boolean" ? value : undefined),
+    keepPrepared: flag,
     readFallback: optional(oneOf(["none"])),
   }),
   primary: pooledServer,

@@ -5,9 +5,8 @@ import { table } from "../publish.ts";
 import type { Recovery } from "./judge-recovery.ts";
 import { ROWS_PER_READ, SKEW, TABLE_MB, THINK_MS, WRITE_PERCENT } from "./skewed-load.ts";
 
-/** pgbench's names. */
-export const WORKLOADS = ["tpcb-like", "select-only"] as const;
-export type Workload = (typeof WORKLOADS)[number];
+/** The first two are pgbench's own scripts. */
+export type Workload = "tpcb-like" | "select-only" | "prepared-join";
 
 export const FAILURES = ["crash", "switchover"] as const;
 export type Failure = (typeof FAILURES)[number];
@@ -29,7 +28,7 @@ export interface Run {
   readonly managersPercent: number;
 }
 
-export type Turn = Readonly<Record<Workload, Run>>;
+export type Turn = Readonly<Partial<Record<Workload, Run>>>;
 
 export interface Throughputs extends Measured {
   /** Ratios are to the last. */
@@ -116,9 +115,10 @@ export function throughputTable({
     ["CPU time per transaction", "microseconds", (value) => `${count(value)} µs`],
     ["CPU of all managers, of one core", "managersPercent", (value) => `${value.toFixed(1)} %`],
   ];
-  const rows = WORKLOADS.flatMap((workload) =>
+  const rows = (Object.keys(peer?.rounds[0] ?? {}) as Workload[]).flatMap((workload) =>
     measures.map(([title, key, text]) => {
-      const of = (column: typeof peer) => column?.rounds.map((round) => round[workload][key]) ?? [];
+      const of = (column: typeof peer) =>
+        column?.rounds.map((round) => round[workload]?.[key] ?? Number.NaN) ?? [];
       const ratio = (column: typeof peer) =>
         withError(of(column).map((value, index) => value / (of(peer)[index] ?? Number.NaN)));
       return [

@@ -14,15 +14,7 @@ import { PlainServers } from "../failover/rivals/plain.ts";
 import { BENCH_USER, connect, superuser } from "../failover/writers.ts";
 import { say } from "../program.ts";
 import type { Stage } from "../stage.ts";
-import {
-  differences,
-  type Run,
-  type Throughputs,
-  type Turn,
-  turnsOf,
-  WORKLOADS,
-  type Workload,
-} from "./load-report.ts";
+import { differences, type Run, type Throughputs, type Turn, turnsOf, type Workload } from "./load-report.ts";
 import { CLIENT_OPTIONS, CLIENTS, type LoadEffort, Loaded } from "./loaded.ts";
 import { secured } from "./secured.ts";
 
@@ -35,6 +27,12 @@ interface SetUp {
 
 /** The user's, on both sides: the tables fit into the buffers, and their WAL causes no checkpoint. */
 const PARAMETERS = { shared_buffers: "512MB", max_wal_size: "8GB" };
+const BUILT_IN: readonly Workload[] = ["tpcb-like", "select-only"];
+const WORKLOAD_OPTIONS: Readonly<Record<Workload, readonly string[]>> = {
+  "tpcb-like": ["--builtin=tpcb-like"],
+  "select-only": ["--builtin=select-only"],
+  "prepared-join": ["--protocol=prepared", `--file=${join(import.meta.dir, "prepared-join.sql")}`],
+};
 const POOLER_PORT = 6432;
 /** After their pause the members elect a leader and move it, and look often for 5 s more (`agent/status/idle-watch.ts`). That is not load's doing. */
 const STIRRED_MS = 7_000;
@@ -49,7 +47,7 @@ export async function measureThroughput(stage: Stage, effort: LoadEffort): Promi
     { title: "guacamole", cluster: ours, entrance },
     { title: "no manager", cluster: plain, entrance },
   ];
-  return { ...(await takeTurns(setUps, stage, effort)), differing, versions: [ours.rival.version] };
+  return { ...(await takeTurns(setUps, BUILT_IN, stage, effort)), differing, versions: [ours.rival.version] };
 }
 
 /** Clients connect to the PgBouncer on the primary's host. @throws if there is no PgBouncer. */
@@ -72,16 +70,17 @@ export async function measurePooler(stage: Stage, effort: LoadEffort): Promise<T
     );
     return pooler;
   };
-  const own = (title: string, reset: boolean): SetUp => ({
+  const own = (title: string, reset: boolean, keepPrepared = false): SetUp => ({
     title,
     cluster: ours,
     async entrance(primary) {
-      await rival.setPoolerReset(reset);
+      await rival.setPoolerReset(reset, keepPrepared);
       return ready(rival.poolers.find(({ name }) => name === primary.name) ?? primary, ours, reset);
     },
   });
   const setUps = [
     own("guacamole's pooler", true),
+    own("with `--keep-prepared yes`", true, true),
     own("with `--reset no`", false),
     {
       title: "plain PgBouncer, no manager",
@@ -90,7 +89,7 @@ export async function measurePooler(stage: Stage, effort: LoadEffort): Promise<T
     },
   ];
   return {
-    ...(await takeTurns(setUps, stage, effort)),
+    ...(await takeTurns(setUps, [...BUILT_IN, "prepared-join"], stage, effort)),
     differing: [],
     versions: [rival.version, `PgBouncer ${version}`],
   };
@@ -107,7 +106,12 @@ async function fillBeside(ours: Loaded, stage: Stage, { scale }: LoadEffort) {
 }
 
 /** Every process of the other cluster is stopped during a turn, so that neither takes the processor from the other. */
-async function takeTurns(setUps: readonly SetUp[], { common: { clock } }: Stage, effort: LoadEffort) {
+async function takeTurns(
+  setUps: readonly SetUp[],
+  workloads: readonly Workload[],
+  { common: { clock } }: Stage,
+  effort: LoadEffort,
+) {
   const frozen = new Map<Loaded, readonly number[]>();
   const columns = setUps.map(({ title }) => ({ title, rounds: [] as Turn[] }));
   let last: { readonly setUp: SetUp; readonly server: RivalServer } | undefined;
@@ -129,10 +133,9 @@ async function takeTurns(setUps: readonly SetUp[], { common: { clock } }: Stage,
       last = { setUp, server: await setUp.entrance(await cluster.settle()) };
       if (cluster.rival.system === "guacamole") await clock.sleep(STIRRED_MS);
     }
-    const measured = await turn(cluster, last.server, effort.seconds);
+    const measured = await turn(cluster, last.server, workloads, effort);
     columns[setUps.indexOf(setUp)]?.rounds.push(measured);
-    const told = WORKLOADS.map((each) => {
-      const { perSecond, microseconds, managersPercent } = measured[each];
+    const told = Object.entries(measured).map(([each, { perSecond, microseconds, managersPercent }]) => {
       return `${each} ${Math.round(perSecond)}/s, ${Math.round(microseconds)} µs each, managers ${managersPercent.toFixed(1)} %`;
     });
     say(`bench: ${title}: ${told.join("; ")}`);
@@ -140,7 +143,12 @@ async function takeTurns(setUps: readonly SetUp[], { common: { clock } }: Stage,
   return { ...effort, clients: CLIENTS, columns };
 }
 
-async function turn(cluster: Loaded, server: RivalServer, seconds: number): Promise<Turn> {
+async function turn(
+  cluster: Loaded,
+  server: RivalServer,
+  workloads: readonly Workload[],
+  { seconds, scale }: LoadEffort,
+): Promise<Turn> {
   // It vacuums the small tables, and opens a pooler's connections.
   await cluster.run(server, [...CLIENT_OPTIONS, "--time=1"]);
   const measure = async (workload: Workload): Promise<Run> => {
@@ -148,7 +156,8 @@ async function turn(cluster: Loaded, server: RivalServer, seconds: number): Prom
     const printed = await cluster.run(server, [
       ...CLIENT_OPTIONS,
       "--no-vacuum",
-      `--builtin=${workload}`,
+      ...WORKLOAD_OPTIONS[workload],
+      `--define=scale=${scale}`,
       `--time=${seconds}`,
     ]);
     const after = await cluster.spent();
@@ -158,7 +167,9 @@ async function turn(cluster: Loaded, server: RivalServer, seconds: number): Prom
       managersPercent: (1e5 * (after.managing - before.managing)) / (performance.now() - beganMs),
     };
   };
-  return { "tpcb-like": await measure("tpcb-like"), "select-only": await measure("select-only") };
+  const runs: Partial<Record<Workload, Run>> = {};
+  for (const workload of workloads) runs[workload] = await measure(workload);
+  return runs;
 }
 
 function figure(printed: string, pattern: RegExp): number {

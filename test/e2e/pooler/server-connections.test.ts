@@ -114,6 +114,36 @@ describeLife(
     );
 
     part(
+      "kept prepared statements are all that reaches the next client, and no session gets them",
+      async (life) => {
+        const set = (...options: readonly string[]) => life.command("pooler", "set", ...options, "--yes");
+        await set("--keep-prepared", "yes");
+        await withClient(life, APP.database, async (client) => {
+          expect(await leftBehind(life, client)).toBe("f|f|f|f|t|f|app");
+          await life.until("a statement from before a migration fails", async () => {
+            await preparedColumns(life);
+            await run(life, `ALTER TABLE migrated ADD "${crypto.randomUUID()}" int`);
+            return (await preparedColumns(life).catch(String)).toString().includes("cached plan");
+          });
+          await life.command("pooler", "reconnect");
+          expect(await preparedColumns(life)).toBeGreaterThan(2);
+        });
+        await ask(life, "SET default_transaction_read_only = off", READERS);
+        expect(await ask(life, "SHOW transaction_read_only", READERS)).toBe("on");
+
+        expect(await set("--role", "app", "--mode", "session")).toContain("are not kept");
+        await life.until("two sessions prepare the same name on one connection", async () => {
+          const prepare = () => ask(life, "PREPARE mine AS SELECT pg_backend_pid(); EXECUTE mine");
+          const pids = [await prepare(), await prepare()];
+          expect(pids.join()).toMatch(/^\d+,\d+$/);
+          return pids[0] === pids[1];
+        });
+        await set("--role", "app", "--mode", "default");
+        await set("--keep-prepared", "no");
+      },
+    );
+
+    part(
       "each client has its own name and time zone, which are not set before each transaction",
       async (life) => {
         const primary = await life.primary();

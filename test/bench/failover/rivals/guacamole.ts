@@ -165,8 +165,8 @@ export class GuacamoleServers implements Rival {
   }
 
   /** Whether the poolers are to reset a server connection after each transaction. */
-  async setPoolerReset(reset: boolean): Promise<void> {
-    await this.#member(0).api.patch("/v1/pooler", { reset });
+  async setPoolerReset(reset: boolean, keepPrepared: boolean): Promise<void> {
+    await this.#member(0).api.patch("/v1/pooler", { reset, keepPrepared });
   }
 
   async setWarmStandbys(warmStandbys: boolean): Promise<void> {

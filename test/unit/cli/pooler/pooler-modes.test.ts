@@ -112,6 +112,29 @@ test("an upgrade turns on no reset, and neither does a choice or a file that doe
   expect(resetsConnections(state())).toBe(true);
 });
 
+test("keeping prepared statements names its price once, and waits for the feature level", async () => {
+  const price = "'guacamole pooler reconnect' after each migration";
+  begin(STORED, 8);
+  expect((await set("--keep-prepared yes")).code).not.toBe(0);
+  begin(STORED, 9);
+  expect((await run("spec export")).out).not.toContain("keepPrepared");
+  const { out, err } = await set("--keep-prepared yes");
+  expect((out + err).replace(/\s+/g, " ").split(price)).toHaveLength(2);
+  expect(out).toContain("prepared statements kept");
+  expect((await run("spec export")).out).toContain("keepPrepared: true");
+  const jdbc = await run("dsn --pooler --format jdbc");
+  expect([jdbc.out, jdbc.err]).toEqual([
+    expect.stringContaining("prepareThreshold=0"),
+    expect.stringContaining("leave out prepareThreshold=0"),
+  ]);
+  expect((await run("dsn --pooler --format pdo")).err).toContain("Keep the settings");
+  expect((await set("--mode session")).out).toContain("are not kept");
+  expect((await run("dsn --pooler --format jdbc")).err).not.toContain("keep prepared");
+  await set("--keep-prepared no");
+  expect(stored()).toEqual({ ...STORED, mode: "session" });
+  expect((await apply("pooler: { keepPrepared: true }")).out.replace(/\s+/g, " ")).toContain(price);
+});
+
 test("sizes, exports and answers that are sent back choose nothing", async () => {
   const exported = (await run("spec export")).out;
   for (const text of [exported, EXPORTED]) expect((await apply(text, "--dry-run")).code).toBe(0);
