@@ -11,7 +11,7 @@
  */
 
 import { unreachable } from "../base/assert.ts";
-import { formatLsn } from "../base/lsn.ts";
+import { formatLsn, type Lsn } from "../base/lsn.ts";
 import { timelinesToSkip } from "../cluster/backup/histories.ts";
 import { failureTimeoutsOf } from "../cluster/failover/timeouts.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
@@ -394,7 +394,9 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
     // present epoch's (see `disconnectFromFormerPrimary`).
     if (walEpoch !== reign.epoch && pledgedEpoch < walEpoch)
       return act("pledging", { kind: "pledge", epoch: walEpoch });
-    const divergence = whyDivergedBeyondGap(view, reign, recovery.consistentAt);
+    // A server that waits for WAL stands somewhere before the position at which it would be consistent.
+    const standsAt = { ...recovery.consistentAt, lsn: Math.max(0, recovery.consistentAt.lsn - 1) as Lsn };
+    const divergence = whyDivergedBeyondGap(view, reign, standsAt);
     if (divergence !== null)
       return isWaitingForWal === true ? decideDamagedWal(view, reign, divergence) : keepWaiting;
     if (mayRefetchDamage(view, reign, recovery.consistentAt.lsn)) {

@@ -519,9 +519,14 @@ export class Supervisor {
     // pledge usually does that, but a former primary did not pledge while it ran as a standby.
     if (receivesWal(request.settings) && request.epoch > this.#fencing.current.walEpoch) {
       await this.#spareWal.putAside();
-      if (request.fork !== undefined && this.#isDisconnectedStandby) {
-        await this.#standbyFiles.refuseDivergedBeyondGap(request.fork);
-        await this.#standbyFiles.endTornRecord(request.fork);
+      if (request.fork !== undefined && !this.#isConfiguredToReceiveWal) {
+        // The WAL is examined only beside a running server, and a standby must not follow without that.
+        if (this.#postmaster.running === null || this.#task.work !== null)
+          throw unavailable("PostgreSQL has not finished starting");
+        if (this.#isDisconnectedStandby) {
+          await this.#standbyFiles.refuseDivergedBeyondGap(request.fork);
+          await this.#standbyFiles.endTornRecord(request.fork);
+        }
       }
     }
     if (this.#restarter.isUnderWay) throw unavailable("PostgreSQL is being restarted in place right now");

@@ -2,7 +2,7 @@
  * Decides what a standby does about an obstacle to its WAL replay (`cluster/replication/replay-obstacle.ts`):
  * restart, wait, or get a new clone. A standby whose WAL receiver cannot start may be restarted too.
  */
-import { formatLsn, type Lsn, mayBeInsideRecord, type Position } from "../../base/lsn.ts";
+import { comparePositions, formatLsn, type Lsn, mayBeInsideRecord, type Position } from "../../base/lsn.ts";
 import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { Member } from "../../cluster/member.ts";
 import type {
@@ -114,11 +114,15 @@ export function whyDamageNeedsClone(
 export function whyDivergedBeyondGap(
   { state, confirmedWal }: MemberView,
   reign: EpochState,
-  { timeline, lsn }: Position,
+  damagedAt: Position,
 ): string | null {
-  const switchLsn = switchPointOf(reign, timeline)?.lsn ?? 0;
-  const hasDiverged = confirmedWal?.timeline === timeline && lsn < switchLsn && switchLsn < confirmedWal.lsn;
-  return hasDiverged && state.following == null ? `${CLONE_REASONS.walDamaged} ${formatLsn(lsn)}` : null;
+  if (confirmedWal == null || state.following != null) return null;
+  const switchPoint = switchPointOf(reign, confirmedWal.timeline);
+  const hasDiverged =
+    switchPoint !== null &&
+    comparePositions(damagedAt, switchPoint) < 0 &&
+    switchPoint.lsn < confirmedWal.lsn;
+  return hasDiverged ? `${CLONE_REASONS.walDamaged} ${formatLsn(damagedAt.lsn)}` : null;
 }
 
 /**

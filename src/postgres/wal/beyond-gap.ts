@@ -84,7 +84,8 @@ async function endOfLastChain(pages: RecoveryPages, gapLsn: Lsn, pagesEndLsn: Ls
     let [recordCount, hasOwnLink] = [0, false];
     const endLsn = await readRecordChain(pages, firstLsn, ({ header, start }) => {
       recordCount += 1;
-      hasOwnLink = previousLsnOf(header) >= Math.min(gapLsn, start - pages.form.segmentBytes);
+      const previousLsn = previousLsnOf(header);
+      hasOwnLink = previousLsn < start && previousLsn >= Math.min(gapLsn, start - pages.form.segmentBytes);
       return true;
     });
     if (endLsn !== null && (hasOwnLink || recordCount > 1)) return Math.max(endLsn, gapLsn) as Lsn;

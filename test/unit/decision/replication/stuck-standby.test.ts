@@ -2,14 +2,21 @@
 import { describe, expect, test } from "bun:test";
 import { ReplayStallWatch } from "../../../../src/agent/replication/replay-stall-watch.ts";
 import { describeVanishedWal } from "../../../../src/api/failover/describe-vanished-wal.ts";
+import type { Position } from "../../../../src/base/lsn.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { withUnreplayedLossRecorded } from "../../../../src/cluster/failover/failover-history.ts";
 import { dataRecordOf } from "../../../../src/cluster/failover/known-data.ts";
+import type { Ancestor } from "../../../../src/cluster/failover/timelines.ts";
 import type { ManagedSettings } from "../../../../src/cluster/managed-settings.ts";
 import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { ReplayObstacle } from "../../../../src/cluster/replication/replay-obstacle.ts";
-import type { ClusterState, EpochState, FailoverRecord } from "../../../../src/cluster/state.ts";
+import type {
+  ClusterState,
+  EpochState,
+  FailoverRecord,
+  TimelineLineage,
+} from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { chooseSuccessor, LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
@@ -292,6 +299,27 @@ describe("a failover with such a standby", () => {
     };
     // Timeline 1 ends at 50.
     expect([reasonWith(20, 60), reasonWith(20, 50), reasonWith(50, 60)]).toEqual([true, false, false]);
+  });
+
+  test("is followed by a clone of such a standby that cannot open, wherever it would be consistent", () => {
+    const planOf = (consistentAt: Position, ancestors: readonly Ancestor[]) => {
+      const last = ancestors.at(-1) as Ancestor;
+      const recovery = { consistentAt, newestTimeline: last.timeline };
+      const postgres = { kind: "starting", detail: "", recovery, isWaitingForWal: true } as const;
+      const lineage = {
+        ...(reign().lineage as TimelineLineage),
+        timeline: timeline(last.timeline + 1),
+        ancestors,
+      };
+      const confirmedWal = { timeline: last.timeline, lsn: lsn(last.endLsn + 10) };
+      const state = clusterState({ reign: reign({ lineage }) });
+      const m1 = { ...SERVING, postgres: { ...SERVING.postgres, timeline: lineage.timeline } } as Seen;
+      return say(viewOf("m2", { state, postgres, confirmedWal }, { m1 }));
+    };
+    const first = { timeline: timeline(1), endLsn: lsn(50) };
+    const second = { timeline: timeline(2), endLsn: lsn(90) };
+    expect(planOf({ timeline: timeline(1), lsn: lsn(50) }, [first])).toBe("clone");
+    expect(planOf({ timeline: timeline(1), lsn: lsn(40) }, [first, second])).toBe("clone");
   });
 
   test("ends a pause only on the standby whose proof the leader waits for", () => {
