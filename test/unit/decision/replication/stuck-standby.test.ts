@@ -313,7 +313,7 @@ describe("a failover with such a standby", () => {
       };
       const confirmedWal = { timeline: last.timeline, lsn: lsn(last.endLsn + 10) };
       const state = clusterState({ reign: reign({ lineage }) });
-      const m1 = { ...SERVING, postgres: { ...SERVING.postgres, timeline: lineage.timeline } } as Seen;
+      const m1 = { ...SERVING, postgres: { ...SERVING.postgres, checkpointTimeline: lineage.timeline } } as Seen;
       return say(viewOf("m2", { state, postgres, confirmedWal }, { m1 }));
     };
     const first = { timeline: timeline(1), endLsn: lsn(50) };
