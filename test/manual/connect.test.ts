@@ -1,6 +1,6 @@
 /** docs/guide/connecting.md: an application on a host of its own finds the primary in three ways, through changes of the primary. */
 import { expect } from "bun:test";
-import { appendFileSync, copyFileSync } from "node:fs";
+import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { LOGIN } from "../support/cluster-story.ts";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
@@ -29,7 +29,7 @@ async function reached(story: ManualHosts, connection: string): Promise<string> 
     .host("app")
     .run(
       ...["env", `PGPASSWORD=${LOGIN.password}`, "PGCONNECT_TIMEOUT=5", "psql", "-XAtq", connection],
-      ...["-c", "SELECT current_setting('test.host'), pg_is_in_recovery()"],
+      ...["-c", "SELECT right(current_setting('cluster_name'), 2), pg_is_in_recovery()"],
     );
   return `${stdout}${stderr}`.trim();
 }
@@ -75,11 +75,6 @@ describeManual(import.meta.path, {}, (part) => {
     await Promise.all([story.startCluster({ form: ["--require-tls"] }), story.addHost()]);
     await succeed(m1, `guacamole role set app --login && guacamole database set orders --owner app`);
     await succeed(m1, `echo ${LOGIN.password} | guacamole role password app`);
-    // Behind a load balancer or a virtual address, a server has nothing else that tells which one it is.
-    for (const host of story.hosts) {
-      appendFileSync(join(host.root, story.dataDirectory, "postgresql.conf"), `test.host = '${host.name}'\n`);
-      await story.sql(host, "SELECT pg_reload_conf()");
-    }
     await m1.succeed("guacamole", "switchover", "m3");
     await story.untilWhole();
     const all = page.code("postgresql://");
