@@ -77,17 +77,19 @@ export async function findWalBeyondGap(
  *
  * A recycled segment can have an old record exactly where the WAL ends. Its checksum is right, because that does
  * not cover its position, but its link leads over a segment back, to a place before the gap. No second record
- * is linked to it.
+ * is linked to it. A timeline's first segment can have a copy of a recent record there, because a promotion fills
+ * that segment with copies of one page. Its link leads to a record that ends before the gap.
  */
 async function endOfLastChain(pages: RecoveryPages, gapLsn: Lsn, pagesEndLsn: Lsn): Promise<Lsn> {
   for await (const firstLsn of recordStartsBefore(pages, gapLsn, pagesEndLsn)) {
-    let [recordCount, hasOwnLink] = [0, false];
+    let [recordCount, hasOwnLink, linkLsn] = [0, false, 0];
     const endLsn = await readRecordChain(pages, firstLsn, ({ header, start }) => {
       recordCount += 1;
-      const previousLsn = previousLsnOf(header);
-      hasOwnLink = previousLsn < start && previousLsn >= Math.min(gapLsn, start - pages.form.segmentBytes);
+      linkLsn = previousLsnOf(header);
+      hasOwnLink = linkLsn < start && linkLsn >= Math.min(gapLsn, start - pages.form.segmentBytes);
       return true;
     });
+    if (hasOwnLink) hasOwnLink = ((await readRecordChain(pages, linkLsn, () => false)) ?? gapLsn) >= gapLsn;
     if (endLsn !== null && (hasOwnLink || recordCount > 1)) return Math.max(endLsn, gapLsn) as Lsn;
   }
   return gapLsn;

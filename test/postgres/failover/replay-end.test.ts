@@ -63,9 +63,13 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       server.sql("SELECT pg_switch_wal()");
       const switched = flushed(server);
       const long = write(server, 1, String(SEGMENT + 100_000));
-      const last = write(server, 500, "100");
+      const lastButOne = write(server, 250, "100");
+      const last = write(server, 250, "100");
       await server.ask({ kind: "stop", mode: "immediate", deadlineMs: WAIT_MS_MAX });
 
+      // A promotion fills the rest of the timeline's first segment with copies of a page, and `pg_rewind` passes them on.
+      const hasCopiedRecord: Damage = (segment, at) =>
+        void segment.copy(segment, at, lastButOne % SEGMENT, (lastButOne % SEGMENT) + 256);
       const cases: readonly (readonly [string, number, Damage])[] = [
         ["whole", last, NONE],
         ["ends with a page", small - (small % PAGE) - PAGE, ENDS],
@@ -77,6 +81,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
         ["a record lacks its second segment", long - (long % SEGMENT), ENDS],
         ["old pages follow a page", small - (small % PAGE), HAS_OLD_PAGES],
         ["old records follow a record", last, HAS_OLD_PAGES],
+        ["a copy of a recent record begins at the end", last, hasCopiedRecord],
         ["an old record begins at the end", last, HAS_AN_OLD_RECORD],
         ["the last segment loses its first block", last - (last % SEGMENT), LOSES_A_BLOCK],
         ["a page that a bisection tries is lost", last - (last % SEGMENT) + 16 * PAGE, LOSES_A_BLOCK],
