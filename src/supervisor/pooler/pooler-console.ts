@@ -98,6 +98,11 @@ export class PoolerConsole {
     await this.#send(`PAUSE ${name}`);
   }
 
+  /** Closes all connections of one database name. `KILL` also pauses the name, so that is undone. */
+  async closeName(name: string): Promise<void> {
+    await Promise.all([this.#send(`KILL ${name}`), this.#send(`RESUME ${name}`)]);
+  }
+
   /** Reloads the configuration files, and then sets the requested limits again. */
   async reload(): Promise<void> {
     await this.#send("RELOAD");

@@ -518,6 +518,12 @@ export class PoolerController {
       (address, name) => !readers.has(name) && !isPrimary(address),
       "their server is not the primary",
     );
+    // A login whose `auth_query` went to a dead primary would wait for a minute, and `KILL_CLIENT` cannot find it.
+    const hangingLogins = await this.#console.assignedServers(
+      (address, name) => name === INTERNAL_NAMES.primary && !isPrimary(address),
+    );
+    if (hangingLogins.some(({ clientId }) => clientId === ""))
+      await this.#console.closeName(INTERNAL_NAMES.primary);
     const onFormerStandbys = await this.#console.assignedServers(
       (address, name) => readers.has(name) && !isStandby(address),
     );

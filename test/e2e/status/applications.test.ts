@@ -34,6 +34,9 @@ for (const path of ["haproxy", "haproxy-pooled"] as const) {
           recoveries.map(({ stack, outcome, lost }) => ({ stack, outcome, lost })),
           `${JSON.stringify(recoveries, null, 2)}\n${setUp.haproxy?.said}`,
         ).toEqual(STACKS.map(({ name }) => ({ stack: name, outcome: "recovers", lost: 0 })));
+        // A pooler holds its clients or disconnects them, so none waits for its driver's timeout.
+        if (path === "haproxy-pooled")
+          expect(recoveries.flatMap(({ messages }) => messages).join("\n")).not.toMatch(/timeout|timed out/i);
       },
     );
   });
