@@ -98,9 +98,15 @@ export class PoolerConsole {
     await this.#send(`PAUSE ${name}`);
   }
 
-  /** Closes all connections of one database name. `KILL` also pauses the name, so that is undone. */
+  /** Closes all connections of one database name, and pauses that name until `resumeName`. */
   async closeName(name: string): Promise<void> {
-    await Promise.all([this.#send(`KILL ${name}`), this.#send(`RESUME ${name}`)]);
+    await this.#send(`KILL ${name}`);
+  }
+
+  /** Ends the pause of one database name, if it has one. */
+  async resumeName(name: string): Promise<void> {
+    const rows = await this.#send("SHOW DATABASES");
+    if (rows.some((row) => row["name"] === name && row["paused"] === "1")) await this.#send(`RESUME ${name}`);
   }
 
   /** Reloads the configuration files, and then sets the requested limits again. */

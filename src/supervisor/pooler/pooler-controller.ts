@@ -524,6 +524,8 @@ export class PoolerController {
     );
     if (hangingLogins.some(({ clientId }) => clientId === ""))
       await this.#console.closeName(INTERNAL_NAMES.primary);
+    // This also ends a pause that an interrupted attempt, or an earlier supervisor, has left.
+    await this.#console.resumeName(INTERNAL_NAMES.primary);
     const onFormerStandbys = await this.#console.assignedServers(
       (address, name) => readers.has(name) && !isStandby(address),
     );
