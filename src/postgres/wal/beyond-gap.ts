@@ -75,22 +75,22 @@ export async function findWalBeyondGap(
 /**
  * Returns the end of the last chain of records between the two positions, or `gapLsn` if there is none.
  *
- * A recycled segment can have an old record exactly where the WAL ends. Its checksum is right, because that does
- * not cover its position, but its link leads over a segment back, to a place before the gap. No second record
- * is linked to it. A timeline's first segment can have a copy of a recent record there, because a promotion fills
- * that segment with copies of one page. Its link leads to a record that ends before the gap.
+ * A stale record can begin exactly where the WAL ends: in a recycled segment, or in a timeline's first segment,
+ * which a promotion fills with copies of one page. Its checksum is right, because that does not cover its
+ * position. So a record counts only if the next one is linked to it, or if its own link proves its position.
  */
 async function endOfLastChain(pages: RecoveryPages, gapLsn: Lsn, pagesEndLsn: Lsn): Promise<Lsn> {
+  const reachesGap = async (lsn: number) =>
+    lsn >= gapLsn || ((await readRecordChain(pages, lsn, () => false)) ?? 0) >= gapLsn;
   for await (const firstLsn of recordStartsBefore(pages, gapLsn, pagesEndLsn)) {
-    let [recordCount, hasOwnLink, linkLsn] = [0, false, 0];
-    const endLsn = await readRecordChain(pages, firstLsn, ({ header, start }) => {
+    let [recordCount, linkLsn] = [0, 0];
+    const endLsn = await readRecordChain(pages, firstLsn, ({ header }) => {
       recordCount += 1;
       linkLsn = previousLsnOf(header);
-      hasOwnLink = linkLsn < start && linkLsn >= Math.min(gapLsn, start - pages.form.segmentBytes);
       return true;
     });
-    if (hasOwnLink) hasOwnLink = ((await readRecordChain(pages, linkLsn, () => false)) ?? gapLsn) >= gapLsn;
-    if (endLsn !== null && (hasOwnLink || recordCount > 1)) return Math.max(endLsn, gapLsn) as Lsn;
+    if (endLsn !== null && (recordCount > 1 || (linkLsn < firstLsn && (await reachesGap(linkLsn)))))
+      return Math.max(endLsn, gapLsn) as Lsn;
   }
   return gapLsn;
 }

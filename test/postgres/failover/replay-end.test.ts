@@ -40,15 +40,17 @@ const LOSES_A_SECTOR: Damage = (segment, at) => void segment.fill(0, at - (at % 
 const FLIPS_A_BIT: Damage = (segment, at) => void segment.writeUInt8((segment[at] ?? 0) ^ 4, at);
 /** As in a recycled segment: older pages follow, with sound records. */
 const HAS_OLD_PAGES: Damage = (segment, at) => void segment.copy(segment, at, at - 4 * PAGE, at);
-/** As in a recycled segment, a sound record begins exactly there, with a link into an earlier segment. */
-const HAS_AN_OLD_RECORD: Damage = (segment, at) => {
-  const record = Buffer.alloc(32);
-  record.writeUInt32LE(record.length, 0);
-  record.writeBigUInt64LE(BigInt(SEGMENT + at - 64), 8);
-  const view = new DataView(record.buffer, record.byteOffset, record.length);
-  record.writeUInt32LE(crc32c(view, 0, 20, crc32c(view, 24, record.length, 0)), 20);
-  record.copy(segment, at);
-};
+/** A sound record of another place begins exactly there. */
+const hasStaleRecord =
+  (linkLsn: number): Damage =>
+  (segment, at) => {
+    const record = Buffer.alloc(32);
+    record.writeUInt32LE(record.length, 0);
+    record.writeBigUInt64LE(BigInt(linkLsn), 8);
+    const view = new DataView(record.buffer, record.byteOffset, record.length);
+    record.writeUInt32LE(crc32c(view, 0, 20, crc32c(view, 24, record.length, 0)), 20);
+    record.copy(segment, at);
+  };
 const LOSES_A_BLOCK: Damage = (segment, at) => void segment.fill(0, at, at + 4_096);
 
 test.each(postgresMajors().map((installation) => [installation.major, installation] as const))(
@@ -82,7 +84,12 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
         ["old pages follow a page", small - (small % PAGE), HAS_OLD_PAGES],
         ["old records follow a record", last, HAS_OLD_PAGES],
         ["a copy of a recent record begins at the end", last, hasCopiedRecord],
-        ["an old record begins at the end", last, HAS_AN_OLD_RECORD],
+        ["a record of a recycled segment begins at the end", last, hasStaleRecord(last - 2 * SEGMENT)],
+        [
+          "a record with a near link that cannot be read begins at the end",
+          last,
+          hasStaleRecord(lastButOne + 8),
+        ],
         ["the last segment loses its first block", last - (last % SEGMENT), LOSES_A_BLOCK],
         ["a page that a bisection tries is lost", last - (last % SEGMENT) + 16 * PAGE, LOSES_A_BLOCK],
       ];
