@@ -112,11 +112,11 @@ export function whyDamageNeedsClone(
  * nor be seen to have diverged. Null for every other standby.
  */
 export function whyDivergedBeyondGap(
-  { state, confirmedWal }: MemberView,
+  { confirmedWal }: MemberView,
   reign: EpochState,
   damagedAt: Position,
 ): string | null {
-  if (confirmedWal == null || state.following != null) return null;
+  if (confirmedWal == null) return null;
   const switchPoint = switchPointOf(reign, confirmedWal.timeline);
   const hasDiverged =
     switchPoint !== null &&

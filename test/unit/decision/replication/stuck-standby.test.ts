@@ -291,14 +291,16 @@ describe("a failover with such a standby", () => {
   });
 
   test("is followed by a clone of a standby that has a gap before the switch point, and WAL beyond it", () => {
-    const reasonWith = (damagedAt: number, confirmed: number) => {
+    const reasonWith = (damagedAt: number, confirmed: number, state = clusterState()) => {
       const position = { timeline: timeline(1), receivedLsn: lsn(confirmed), replayedLsn: lsn(10) };
       const postgres = standby({ ...position, walReceiver: null, damagedAtLsn: lsn(damagedAt) });
       const confirmedWal = { timeline: timeline(1), lsn: lsn(confirmed) };
-      return whyDamageNeedsClone(viewOf("m2", { postgres, confirmedWal }), reign(), postgres) !== null;
+      return whyDamageNeedsClone(viewOf("m2", { state, postgres, confirmedWal }), reign(), postgres) !== null;
     };
     // Timeline 1 ends at 50.
     expect([reasonWith(20, 60), reasonWith(20, 50), reasonWith(50, 60)]).toEqual([true, false, false]);
+    const ofStandbyCluster = { ...clusterState(), following: {} } as MemberView["state"];
+    expect(reasonWith(20, 60, ofStandbyCluster)).toBe(true);
   });
 
   test("is followed by a clone of such a standby that cannot open, wherever it would be consistent", () => {
@@ -313,7 +315,10 @@ describe("a failover with such a standby", () => {
       };
       const confirmedWal = { timeline: last.timeline, lsn: lsn(last.endLsn + 10) };
       const state = clusterState({ reign: reign({ lineage }) });
-      const m1 = { ...SERVING, postgres: { ...SERVING.postgres, checkpointTimeline: lineage.timeline } } as Seen;
+      const m1 = {
+        ...SERVING,
+        postgres: { ...SERVING.postgres, checkpointTimeline: lineage.timeline },
+      } as Seen;
       return say(viewOf("m2", { state, postgres, confirmedWal }, { m1 }));
     };
     const first = { timeline: timeline(1), endLsn: lsn(50) };
