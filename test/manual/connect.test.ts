@@ -102,8 +102,7 @@ describeManual(import.meta.path, {}, (part) => {
     const [dsn = ""] = /postgresql:\S+/.exec(await page.run("print", m1, { only: "dsn" })) ?? [];
     await untilReached(story, `${dsn}&${VERIFIED.replace(" ", "&")}`, /^m3\|f$/);
     await untilReached(story, `host=127.0.0.1 port=5000 ${AS_APP}`, /^m3\|f$/);
-    for (const standby of ["m1", "m2"])
-      await untilReached(story, `host=127.0.0.1 port=5001 ${AS_APP}`, new RegExp(`^${standby}\\|t$`));
+    await untilReached(story, `host=127.0.0.1 port=5001 ${AS_APP}`, /^m[12]\|t$/);
   });
 
   part("the virtual address is on the primary's host, and in its certificate", async (story) => {

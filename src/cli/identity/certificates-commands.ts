@@ -12,6 +12,8 @@ import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 const FINGERPRINT_CHARACTERS = 16;
 
 const PATH = "/v1/certificates/authority";
+const WITHOUT_HOLD_WARNING =
+  "Within seconds, HAProxy ends its sessions, and clients that verify certificates are refused, until they have the new CA. With --hold you can give it to them first. ";
 
 /**
  * Builds the command group `guacamole certificates`, which shows and replaces the cluster's certificate
@@ -27,7 +29,7 @@ export function certificatesCommand(ports: CliPorts) {
   signing    members get certificates of the new CA, within seconds
   succeeded  no certificate of the old CA is in use: it is no longer trusted
 
-Connections, replication and sessions stay open. 'guacamole certificates show' says which member a step waits for. A step waits for members that are down until they are back or removed.`,
+Connections, replication and sessions stay open, except behind a load balancer whose checks trust only the old CA. 'guacamole certificates show' says which member a step waits for. A step waits for members that are down until they are back or removed.`,
     )
     .addCommand(showCommand(ports))
     .addCommand(caCommand(ports))
@@ -66,10 +68,11 @@ function rotateCommand(ports: CliPorts) {
     .description(
       `Creates a new certificate authority (CA) and replaces the old one, step by step on every member.
 
-Clients that trust the old CA (--ca, sslrootcert) need the new certificate before members use it:
+Clients that trust the old CA (--ca, sslrootcert, HAProxy) need the new certificate before members use it:
 
   guacamole certificates rotate-authority --hold   members trust both CAs
   guacamole certificates ca > ca.crt               copy both to every client
+  guacamole haproxy > haproxy.cfg                  install it wherever HAProxy runs
   guacamole role certificate issue app             for each role that has one
   guacamole certificates resume                    members use the new CA
 
@@ -84,7 +87,8 @@ Unused join tokens expire when the new CA starts to sign. If the key of the old 
     )
     .action(async (options) => {
       const client = await openClient(ports, options);
-      if (options.hold !== true) await warnOfRoleCertificates(ports, options, await client.get(PATH));
+      if (options.hold !== true)
+        await warnWithCountdown(ports, options, WITHOUT_HOLD_WARNING, roleWarningOf(await client.get(PATH)));
       const startedOperation = await client.post(PATH, { body: { hold: options.hold } });
       // The command does not wait for a replacement that is on hold, because that replacement does not finish
       // until somebody resumes it.
@@ -107,21 +111,17 @@ function resumeCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const authority = await client.get(PATH);
-      if (authority.change !== null) await warnOfRoleCertificates(ports, options, authority);
+      const warning = authority.change === null ? "" : roleWarningOf(authority);
+      if (warning !== "") await warnWithCountdown(ports, options, "", warning);
       printResult(ports, options.output, await client.post(`${PATH}/resume`), renderAuthority);
     });
 }
 
 /** Warns the user before a step that makes the client certificates of roles stop working. */
-async function warnOfRoleCertificates(
-  ports: CliPorts,
-  options: { readonly yes?: true | undefined },
-  { rolesToRenew = [] }: AuthorityDocument,
-): Promise<void> {
-  if (rolesToRenew.length === 0) return;
+function roleWarningOf({ rolesToRenew = [] }: AuthorityDocument): string {
+  if (rolesToRenew.length === 0) return "";
   const roles = withoutControls(rolesToRenew.join(", "));
-  const warning = `The client certificates of these roles STOP WORKING when the old CA is removed: ${roles}. They keep working if you issue them again while the replacement is paused (--hold).`;
-  await warnWithCountdown(ports, options, "", warning);
+  return `The client certificates of these roles STOP WORKING when the old CA is removed: ${roles}. They keep working if you issue them again while the replacement is paused (--hold).`;
 }
 
 function holdCommand(ports: CliPorts) {

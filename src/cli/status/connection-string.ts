@@ -400,7 +400,7 @@ function nodePostgres([address]: readonly string[], request: ConnectionRequest):
     throw new CliError(
       EXIT.usage,
       "node-postgres takes one host, and cannot find the primary.",
-      "Run HAProxy on the application's host ('guacamole haproxy'), and add --address 127.0.0.1:5000.",
+      "Run HAProxy on the application's host ('guacamole haproxy'), and add --address 127.0.0.1:5000, or 5001 for standbys.",
     );
   // node-postgres decodes the path with `decodeURI`, which leaves `?` and `#` encoded.
   if (/[?#]/.test(database))

@@ -1,15 +1,24 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { keepsPreparedStatements } from "../../cluster/pooler/pooler-spec.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { poolerAddresses, poolModeOf } from "../pooler/pooler-addresses.ts";
-import { connectionString, driverOptions, FORMATS, TARGET_ROLES } from "./connection-string.ts";
-import { keptStatementNoticesFor, noticesFor } from "./dsn-notices.ts";
+import {
+  connectionString,
+  driverOptions,
+  FORMATS,
+  splitHostPort,
+  TARGET_ROLES,
+} from "./connection-string.ts";
+import { HAPROXY_PORTS, keptStatementNoticesFor, noticesFor } from "./dsn-notices.ts";
 
 const NO_TIMEOUTS_NOTICE =
   "This string has no time limits, so a dead host can block a client for minutes. To add timeouts, name your driver with --format: see docs/reference/drivers.md.\n";
 
 const NO_PASSWORD_NOTICE = "Give the application its password separately, for example as PGPASSWORD.\n";
+
+const IMPLIED_POOLER_NOTICE = "That address has the port of the poolers, so --pooler is implied.\n";
 
 const BYPASSED_POOLERS_NOTICE =
   "This string bypasses the connection poolers, so a switchover ends its sessions. Add --pooler to connect through them.\n";
@@ -51,7 +60,10 @@ export function dsnCommand(ports: CliPorts) {
       const cluster = await client.get("/v1/cluster");
       const { members } = options.role === "primary" ? { members: [] } : await client.get("/v1/topology");
       const delayed = members.filter(({ delay }) => delay).map(({ name }) => name);
-      const { poolers, notes } = options.pooler === true ? poolerAddresses(cluster, options) : { notes: [] };
+      const isImplied = options.pooler !== true && hasPoolerPort(cluster, options.address);
+      if (isImplied) ports.terminal.err(IMPLIED_POOLER_NOTICE);
+      const { poolers, notes } =
+        options.pooler === true || isImplied ? poolerAddresses(cluster, options) : { notes: [] };
       const pooler = poolers && (await client.get("/v1/pooler"));
       const poolerOptions = poolers && pooler && { poolers, mode: poolModeOf(pooler, options.user) };
       const keptNotices =
@@ -76,6 +88,17 @@ export function dsnCommand(ports: CliPorts) {
         poolers === undefined && cluster.members.some(({ pooler }) => pooler !== undefined);
       if (bypassesPoolers && ports.terminal.isInteractive) ports.terminal.err(BYPASSED_POOLERS_NOTICE);
     });
+}
+
+/**
+ * Checks whether an address seems to lead to a pooler. A string that is not made for transaction pooling can lose
+ * commits there, whereas one that is does no harm on a server.
+ */
+function hasPoolerPort({ members }: ClusterDocument, address: string | undefined): boolean {
+  const poolerPorts = members.flatMap(({ pooler }) =>
+    pooler === undefined ? [] : [splitHostPort(pooler.address).port, String(HAPROXY_PORTS.pooler)],
+  );
+  return address !== undefined && poolerPorts.includes(splitHostPort(address).port);
 }
 
 /** Validates the value of `--address`. @throws {InvalidArgumentError} if it is not `host:port`. */

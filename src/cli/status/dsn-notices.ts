@@ -2,15 +2,23 @@
 
 import { type ConnectionRequest, splitHostPort } from "./connection-string.ts";
 
-/** What goes wrong at a dead host whatever the connection string says, for the drivers where something does. */
-const AT_DEAD_HOST: Partial<Record<ConnectionRequest["format"], string>> = {
+/** The ports of `guacamole haproxy` unless others are chosen. */
+export const HAPROXY_PORTS = { write: 5000, read: 5001, pooler: 6432 };
+
+/** How new connections suffer from a dead first host, whatever the connection string says. */
+const NEW_CONNECTION_PROBLEMS: Partial<Record<ConnectionRequest["format"], string>> = {
   asyncpg: "asyncpg does not try the next host if one is dead.",
   psycopg: "psycopg before 3.1.13 does not try the next host if one is dead.",
   django:
     "While the first host is dead, each new connection of Django waits 5 s, and with psycopg before 3.1.13 it fails.",
+  pgx: "pgx before 5.4.3 does not try the next host if one is dead.",
   rails: "While the first host is dead, each new connection of Rails waits 10 s.",
+};
+
+/** How open connections suffer from a dead host, unless a load balancer ends them. */
+const OPEN_CONNECTION_PROBLEMS: Partial<Record<ConnectionRequest["format"], string>> = {
   jdbc: "If a host dies, pgJDBC's open connections hang for up to two hours. socketTimeout=SECONDS ends them, but also every query that takes longer.",
-  pgx: "If a host dies, pgx's open connections hang for up to 15 minutes. A context's deadline ends them, but also every query that takes longer. pgx before 5.4.3 does not try the next host.",
+  pgx: "If a host dies, pgx's open connections hang for up to 15 minutes. A context's deadline ends them, but also every query that takes longer.",
   "postgres.js": "If a host dies, the open connections of postgres.js hang for up to 15 minutes.",
   "node-postgres":
     "If a host dies, the open connections of node-postgres hang for up to 15 minutes. query_timeout ends them, but also every query that takes longer.",
@@ -46,7 +54,9 @@ export function isLocalHost(host: string): boolean {
 
 /** Returns the notices that a script's author needs as much as a person at a terminal. */
 export function noticesFor(request: ConnectionRequest): readonly string[] {
-  return [usageNoticeFor(request), routeNoticeFor(request)].filter((notice) => notice !== null);
+  return [usageNoticeFor, deadHostNoticeFor, certificateNoticeFor]
+    .map((noticeFor) => noticeFor(request))
+    .filter((notice) => notice !== null);
 }
 
 function usageNoticeFor({ format, mode }: ConnectionRequest): string | null {
@@ -59,14 +69,21 @@ function usageNoticeFor({ format, mode }: ConnectionRequest): string | null {
   return null;
 }
 
-function routeNoticeFor({ format, address, poolers }: ConnectionRequest): string | null {
-  if (address === undefined) {
-    const problem = AT_DEAD_HOST[format];
-    const option = poolers === undefined ? "--address 127.0.0.1:5000" : "--address 127.0.0.1:6432";
-    return problem === undefined
+function deadHostNoticeFor({ format, address, poolers, role }: ConnectionRequest): string | null {
+  const hanging = OPEN_CONNECTION_PROBLEMS[format];
+  if (address !== undefined)
+    return hanging === undefined || isLocalHost(splitHostPort(address).host)
       ? null
-      : `${problem} To avoid that, run HAProxy on the application's host ('guacamole haproxy'), and add ${option}.`;
-  }
+      : `${hanging} That applies to a virtual IP, and to the death of a shared load balancer.`;
+  const problems = [hanging, NEW_CONNECTION_PROBLEMS[format]].filter((problem) => problem !== undefined);
+  if (problems.length === 0) return null;
+  const serverPort = role === "standby" ? HAPROXY_PORTS.read : HAPROXY_PORTS.write;
+  const port = poolers === undefined ? serverPort : HAPROXY_PORTS.pooler;
+  return `${problems.join(" ")} To avoid that, run HAProxy on the application's host ('guacamole haproxy'), and add --address 127.0.0.1:${port}.`;
+}
+
+function certificateNoticeFor({ format, address }: ConnectionRequest): string | null {
+  if (address === undefined) return null;
   const { host } = splitHostPort(address);
   if (isLocalHost(host)) return null;
   const why =

@@ -6,7 +6,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readCertificates } from "../client/read-text.ts";
 import { renderLines } from "../client/render-table.ts";
-import { isLocalHost } from "./dsn-notices.ts";
+import { HAPROXY_PORTS, isLocalHost } from "./dsn-notices.ts";
 import { renderHaproxyConfig } from "./haproxy-config.ts";
 
 const SHARED_BALANCER_NOTICE =
@@ -20,9 +20,14 @@ export function haproxyCommand(ports: CliPorts) {
       "Prints a haproxy.cfg for HAProxy 2.4 or later, with the members, their poolers, the CA certificates, and check times that follow the heartbeat timeout. It contains no secret. Run HAProxy on each application host, and print the connection string with 'guacamole dsn --address'.",
     )
     .option("--bind <ip>", "the address at which HAProxy accepts clients", parseIp, "127.0.0.1")
-    .option("--write-port <port>", "the port that leads to the primary", parsePort, 5000)
-    .option("--read-port <port>", "the port that leads to the standbys", parsePort, 5001)
-    .option("--pooler-port <port>", "the port that leads to the poolers, if there are any", parsePort, 6432)
+    .option("--write-port <port>", "the port that leads to the primary", parsePort, HAPROXY_PORTS.write)
+    .option("--read-port <port>", "the port that leads to the standbys", parsePort, HAPROXY_PORTS.read)
+    .option(
+      "--pooler-port <port>",
+      "the port that leads to the poolers, if there are any",
+      parsePort,
+      HAPROXY_PORTS.pooler,
+    )
     .option("--api-ca <file>", "the CA certificate of members that have [api] certificate-file")
     .addHelpText(
       "after",

@@ -9,6 +9,7 @@
 
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { splitHostPort } from "./connection-string.ts";
+import { isLocalHost } from "./dsn-notices.ts";
 
 export interface BalancedMember {
   readonly name: string;
@@ -47,7 +48,7 @@ export function renderHaproxyConfig(request: HaproxyRequest): string {
   const { clusterName, heartbeatTimeoutMs, caPem } = request;
   const prefix = clusterName.replaceAll(/[^\w.-]/g, "_");
   return `# HAProxy for the PostgreSQL cluster ${prefix}, with a heartbeat timeout of ${heartbeatTimeoutMs} ms.
-# Run 'guacamole haproxy' again after a change of members, poolers, CA or that timeout.
+# Run 'guacamole haproxy' again when members, poolers or that timeout change, and before a new CA signs.
 global
   user haproxy
   group haproxy
@@ -65,7 +66,7 @@ defaults
   timeout server-fin 1s
   timeout connect ${patientMsOf(heartbeatTimeoutMs / 2)}ms
   timeout check ${patientMsOf(heartbeatTimeoutMs / 3)}ms
-  default-server init-addr libc,none rise 1
+  default-server rise 1
 
 ${[writeSections, readSection, poolerSections].map((render) => render(prefix, request)).join("")}\
 # The checks trust these CA certificates, which they read from this file.
@@ -77,10 +78,7 @@ ${caPem.trim()}
 
 function writeSections(prefix: string, request: HaproxyRequest): string {
   const { members, heartbeatTimeoutMs } = request;
-  const backendOf = ({ name }: BalancedMember) => `${prefix}_write_${name}`;
-  const isLeader = (member: BalancedMember) => `{ srv_is_up(${backendOf(member)}/${member.name}) }`;
-  const isPrimary = ({ name }: BalancedMember) => `{ srv_is_up(${prefix}_primary/${name}) }`;
-  const backend = (member: BalancedMember) => `backend ${backendOf(member)}
+  const backend = (member: BalancedMember) => `backend ${prefix}_write_${member.name}
   option httpchk OPTIONS /leader
   use-server ${member.name} if TRUE
   default-server on-marked-down shutdown-sessions
@@ -99,17 +97,36 @@ ${lines(members, ({ name, apiAddress }) => server(name, apiAddress))}
 # Writers go to the primary, also while its commits wait or its host is too busy for the checks above.
 frontend ${prefix}_write
   bind ${bindAddress(request, request.writePort)}
-${lines(members, (member) => `use_backend ${backendOf(member)} if ${isPrimary(member)}`)}\
-${lines(members, (member) => `use_backend ${backendOf(member)} if ${isLeader(member)}`)}
+${routesToPrimary(prefix, members, "")}
 # A member's writers are disconnected as soon as another member is the primary.
 ${members.map(backend).join("")}`;
+}
+
+/** Returns the rules that lead a new session to the primary, if `condition` holds too. */
+function routesToPrimary(prefix: string, members: readonly BalancedMember[], condition: string): string {
+  const route = (name: string, checks: string) =>
+    `use_backend ${prefix}_write_${name} if ${condition}{ srv_is_up(${checks}/${name}) }`;
+  return (
+    lines(members, ({ name }) => route(name, `${prefix}_primary`)) +
+    lines(members, ({ name }) => route(name, `${prefix}_write_${name}`))
+  );
+}
+
+/** Returns the rules that lead all sessions of one host to the same server, and other hosts to others. */
+function balanceByHost({ bind }: HaproxyRequest): string {
+  const ownHost = isLocalHost(bind) ? "  tcp-request connection set-src hostname,crc32\n" : "";
+  return `  # A request to cancel a query is a new connection, so each application host keeps to one server.
+${ownHost}  balance source
+  hash-type consistent`;
 }
 
 function readSection(prefix: string, request: HaproxyRequest): string {
   const intervalMs = patientMsOf(request.heartbeatTimeoutMs / FAILURES_MAX);
   return `listen ${prefix}_read
   bind ${bindAddress(request, request.readPort)}
-  balance leastconn
+  acl no_standby nbsrv(${prefix}_read) eq 0
+${routesToPrimary(prefix, request.members, "no_standby ")}\
+${balanceByHost(request)}
   option redispatch 1
   option httpchk OPTIONS /replica
   default-server ${WITH_TLS} inter ${intervalMs}ms fastinter 100ms downinter 1s fall ${FAILURES_MAX} on-marked-down shutdown-sessions
@@ -144,8 +161,7 @@ listen ${prefix}_pooled
   bind ${bindAddress(request, request.poolerPort)}
   timeout connect 2s
   option redispatch 1
-  # A request to cancel a query is a new connection, which must reach the pooler of that query.
-  balance random
+${balanceByHost(request)}
   stick-table type ipv6 size 100k
   stick on src
   acl all_serve nbsrv(${prefix}_poolers) eq ${poolers.length}
@@ -180,6 +196,7 @@ function server(name: string, address: string): string {
 /** Returns a server's line whose checks go to the member's API, which may be on another network. */
 function checkedServer({ name, apiAddress, postgresAddress }: BalancedMember): string {
   const api = splitHostPort(apiAddress);
-  const otherHost = api.host === splitHostPort(postgresAddress).host ? "" : ` addr ${api.host}`;
+  const apiHost = apiAddress.slice(0, apiAddress.lastIndexOf(":"));
+  const otherHost = api.host === splitHostPort(postgresAddress).host ? "" : ` addr ${apiHost}`;
   return `${server(name, postgresAddress)}${otherHost} port ${api.port}`;
 }

@@ -35,7 +35,7 @@ export const TRANSACTION_POOLING_CAVEATS = [
 ].join(" ");
 
 export const KEEP_PREPARED_PRICE =
-  "With kept prepared statements, run 'guacamole pooler reconnect' after each migration, or statements can fail with \"cached plan must not change result type\". A statement of SQL's PREPARE reaches the next client of its pool.";
+  "With kept prepared statements, run 'guacamole pooler reconnect' after each migration, or statements can fail with \"cached plan must not change result type\". A statement of SQL's PREPARE reaches the next client of its pool. A date or time in a statement's text is read with the TimeZone and DateStyle of the client that prepared it first, so give a role's clients the same ones.";
 
 /** Returns a notice if `keepPrepared` is set, but has no effect. */
 export function describeUnkeptStatements(settings: KeepPreparedSettings): string[] {

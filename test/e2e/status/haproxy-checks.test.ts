@@ -75,7 +75,13 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
     m2 = await startHost("m2", authority, PRIMARY);
     m3 = await startHost("m3", authority, STANDBY);
     const directory = mkdtempSync(join(tmpdir(), "guacamole-haproxy-"));
-    haproxy = new Haproxy({ directory, servers: [m1, m2, m3], authority: authority.pem, hasPoolers: true });
+    haproxy = new Haproxy({
+      directory,
+      servers: [m1, m2, m3],
+      authority: authority.pem,
+      hasPoolers: true,
+      isOneHost: true,
+    });
     endings.push(
       () => haproxy.remove(),
       () => rmSync(directory, { recursive: true }),
@@ -84,6 +90,21 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
     await untilSaid("orders_read/m2 is DOWN", 0);
   });
   afterAll(() => Promise.all(endings.map((end) => end())));
+
+  test("a host's readers keep to one standby, so that a cancel request finds its query", async () => {
+    const sessions = await Promise.all(Array.from({ length: 8 }, () => open(haproxy.readPort)));
+    expect([...new Set(sessions.map(({ host }) => host))]).toEqual([expect.stringMatching(/^m[13]$/)]);
+  });
+
+  test("readers go to the primary while there is no standby", async () => {
+    const reached = async () => (await open(haproxy.readPort)).host;
+    for (const host of [m1, m3]) host.passes = ["/pooler"];
+    await untilSaid("'orders_read' has no server");
+    expect(await reached()).toBe("m2");
+    for (const host of [m1, m3]) host.passes = STANDBY;
+    await Promise.all([untilSaid("orders_read/m1 is UP"), untilSaid("orders_read/m3 is UP")]);
+    expect(await reached()).toMatch(/^m[13]$/);
+  });
 
   test("busy hosts keep their sessions, and get new ones", async () => {
     const ports = [haproxy.writePort, haproxy.readPort, haproxy.pooledPort];

@@ -32,6 +32,8 @@ export interface HaproxyOptions {
   /** Sections that follow the printed ones. */
   readonly more?: string;
   readonly hasPoolers?: true;
+  /** Absent: readers go to each standby in turn, as those of several application hosts would. */
+  readonly isOneHost?: true;
 }
 
 export class Haproxy {
@@ -41,8 +43,8 @@ export class Haproxy {
   readonly #log: string;
   readonly #process: Bun.Subprocess;
 
-  constructor({ directory, servers, authority, more = "", hasPoolers }: HaproxyOptions) {
-    const config = renderHaproxyConfig({
+  constructor({ directory, servers, authority, more = "", hasPoolers, isOneHost }: HaproxyOptions) {
+    const printed = renderHaproxyConfig({
       clusterName: "orders",
       members: servers.map(({ name, address, apiPort, postgresPort, poolerPort }) => ({
         name,
@@ -57,6 +59,7 @@ export class Haproxy {
       readPort: this.readPort,
       poolerPort: this.pooledPort,
     });
+    const config = isOneHost ? printed : printed.replace("balance source", "balance leastconn");
     const file = join(directory, "haproxy.cfg");
     // Only root can become another user.
     const usable = process.getuid?.() === 0 ? config : config.replaceAll(/^ {2}(user|group) haproxy\n/gm, "");

@@ -169,6 +169,12 @@ test("plain dsn names the servers, and with --pooler says what it does not know"
   expect((await run("dsn --pooler")).err).toContain(wording("has-not-answered", "m3"));
 });
 
+test("an address with the poolers' port gets the workarounds, even without --pooler", async () => {
+  const { err } = await run("dsn --format pdo --address 127.0.0.1:6432");
+  expect(err).toMatch(/--pooler is implied.*DISABLE_PREPARES/s);
+  expect((await run("dsn --format pdo --address 127.0.0.1:5000")).err).not.toContain("DISABLE_PREPARES");
+});
+
 test.each([
   ["--pooler --role standby", wording("needs-database")],
   ["--pooler --role standby --database a/b", wording("needs-database")],

@@ -118,6 +118,13 @@ test.each(["jdbc", "pgx", "postgres.js", "rails", "django"])(
   },
 );
 
+test("readers are told HAProxy's port for standbys, and a virtual IP cures no hanging", async () => {
+  const noticeOf = async (...words: string[]) =>
+    (await member.guacamole(["dsn", "--format", "jdbc", ...words])).err;
+  expect(await noticeOf("--role", "standby")).toContain("--address 127.0.0.1:5001.");
+  expect(await noticeOf("--address", "10.0.0.100:5432")).toMatch(/hang.*virtual IP/);
+});
+
 test("a client at a balancer's address is told how to get that name into the certificate", async () => {
   const dsn = ["dsn", "--format", "node-postgres", "--address"];
   expect((await member.guacamole([...dsn, "db.example:5000"])).err).toContain(

@@ -79,7 +79,7 @@ const request = (apiAddress: string, postgresAddress: string) => ({
 
 test("checks go to the API's own network", () => {
   expect(renderHaproxyConfig(request("[fd00::1]:8008", "10.0.0.1:5432"))).toContain(
-    "server m1 10.0.0.1:5432 addr fd00::1 port 8008",
+    "server m1 10.0.0.1:5432 addr [fd00::1] port 8008",
   );
 });
 
