@@ -117,7 +117,7 @@ function resumeCommand(ports: CliPorts) {
     });
 }
 
-/** Warns the user before a step that makes the client certificates of roles stop working. */
+/** Returns the warning for a step that makes the client certificates of roles stop working, or an empty text. */
 function roleWarningOf({ rolesToRenew = [] }: AuthorityDocument): string {
   if (rolesToRenew.length === 0) return "";
   const roles = withoutControls(rolesToRenew.join(", "));

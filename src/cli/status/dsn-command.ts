@@ -16,8 +16,6 @@ import { HAPROXY_PORTS, keptStatementNoticesFor, noticesFor } from "./dsn-notice
 const NO_TIMEOUTS_NOTICE =
   "This string has no time limits, so a dead host can block a client for minutes. To add timeouts, name your driver with --format: see docs/reference/drivers.md.\n";
 
-const NO_PASSWORD_NOTICE = "Give the application its password separately, for example as PGPASSWORD.\n";
-
 const IMPLIED_POOLER_NOTICE = "That address has the port of the poolers, so --pooler is implied.\n";
 
 const BYPASSED_POOLERS_NOTICE =
@@ -83,7 +81,6 @@ export function dsnCommand(ports: CliPorts) {
       const isGenericFormat = options.format === "uri" || options.format === "keywords";
       if (isGenericFormat && ports.terminal.isInteractive) ports.terminal.err(NO_TIMEOUTS_NOTICE);
       for (const note of [...noticesFor(request), ...keptNotices, ...notes]) ports.terminal.err(`${note}\n`);
-      if (ports.terminal.isInteractive) ports.terminal.err(NO_PASSWORD_NOTICE);
       const bypassesPoolers =
         poolers === undefined && cluster.members.some(({ pooler }) => pooler !== undefined);
       if (bypassesPoolers && ports.terminal.isInteractive) ports.terminal.err(BYPASSED_POOLERS_NOTICE);

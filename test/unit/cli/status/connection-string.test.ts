@@ -213,7 +213,7 @@ test("a person is told that a plain string has no time limits, and a script is n
   };
   expect((await member.guacamole(["dsn"])).err).toBe("");
   await member.guacamole(["dsn", "--format", "libpq"], { terminal });
-  expect(err).toMatch(/^[^\n]*PGPASSWORD.\n$/);
+  expect(err).toBe("");
   await member.guacamole(["dsn"], { terminal });
   expect(err).toContain(wording("no-time-limits"));
 });
