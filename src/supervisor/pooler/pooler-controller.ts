@@ -525,9 +525,9 @@ export class PoolerController {
     if (hangingLogins.some(({ clientId }) => clientId === ""))
       await this.#console.closeName(INTERNAL_NAMES.primary);
     // This also ends a pause that an interrupted attempt, or an earlier supervisor, has left.
-    await this.#console.resumeName(INTERNAL_NAMES.primary);
+    for (const name of [INTERNAL_NAMES.primary, INTERNAL_NAMES.standby]) await this.#console.resumeName(name);
     const onFormerStandbys = await this.#console.assignedServers(
-      (address, name) => readers.has(name) && !isStandby(address),
+      (address, name) => (readers.has(name) || name === INTERNAL_NAMES.standby) && !isStandby(address),
     );
     const disconnectIfDead = async (server: string): Promise<void> => {
       if (await acceptsConnections(server, clock)) return;
@@ -535,6 +535,12 @@ export class PoolerController {
         (address, name) => readers.has(name) && address === server,
         "their server is unreachable",
       );
+      if (!onFormerStandbys.some((each) => each.server === server && each.clientId === "")) return;
+      try {
+        await this.#console.closeName(INTERNAL_NAMES.standby);
+      } finally {
+        await this.#console.resumeName(INTERNAL_NAMES.standby);
+      }
     };
     for (const server of new Set(onFormerStandbys.map((assigned) => assigned.server)))
       this.#inBackground(disconnectIfDead(server));
