@@ -7,7 +7,7 @@
  */
 
 import type { TimelineId } from "../../base/ids.ts";
-import { LSN_ZERO, type Position } from "../../base/lsn.ts";
+import { comparePositions, LSN_ZERO, type Position } from "../../base/lsn.ts";
 import { type UnknownDataReason, whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import { isTimelineShort, lostWalIn, missingWalOn } from "../../cluster/failover/lost-commits.ts";
 import { positionOf } from "../../cluster/observation.ts";
@@ -108,7 +108,11 @@ export function keptTimelineOf(view: MemberView): TimelineId | null {
  * member may have acknowledged commits that the primary lacks. Returns null if there is no such WAL to save.
  */
 export function divergedWalToSave(view: MemberView, reign: EpochState): Position | null {
-  const walEnd = positionOf(view.postgres) ?? view.reach;
+  // Only `confirmedWal` knows of WAL beyond a gap that a restart made PostgreSQL forget.
+  const walEnd = [positionOf(view.postgres) ?? view.reach, view.confirmedWal]
+    .filter((end) => end != null)
+    .toSorted(comparePositions)
+    .at(-1);
   const mayLoseCommits = hasOtherSite(view) || isAsyncDurability(view.state.spec) || mayLackCommits(reign);
   if (
     !mayLoseCommits ||

@@ -42,11 +42,17 @@ export async function endOfPagesAcrossGaps(
     pageLsn < endLsn + GAP_BYTES_MAX;
     pageLsn += pageBytes
   ) {
-    // A segment of the parent timeline can be recycled under this timeline's name for the same LSN.
-    const pageTimeline = (await pages.at(pageLsn))?.getUint32(PAGE_TIMELINE_OFFSET, IS_LITTLE_ENDIAN);
-    if (pageTimeline === timeline) endLsn = pageLsn + pageBytes;
+    if ((await timelineOfPage(pages, pageLsn)) === timeline) endLsn = pageLsn + pageBytes;
   }
   return endLsn as Lsn;
+}
+
+/**
+ * Returns the timeline on which a page was written. A segment of the parent timeline can be recycled under a
+ * later timeline's name for the same LSN, so the file's name does not tell.
+ */
+async function timelineOfPage(pages: RecoveryPages, pageLsn: number): Promise<number | undefined> {
+  return (await pages.at(pageLsn))?.getUint32(PAGE_TIMELINE_OFFSET, IS_LITTLE_ENDIAN);
 }
 
 /**
@@ -65,6 +71,10 @@ export async function findWalBeyondGap(
   if (pagesEndLsn <= replayEnd.lsn) return null;
   // The ancestors are left out, because their files may continue with abandoned WAL.
   await using pages = new RecoveryPages(walDirectory, { timeline: replayEnd.timeline, ancestors: [] }, sizes);
+  // If the parent timeline's pages follow, the rest of the last page is the parent's abandoned WAL too.
+  const nextPageLsn = replayEnd.lsn - (replayEnd.lsn % sizes.pageBytes) + sizes.pageBytes;
+  const nextTimeline = (await timelineOfPage(pages, nextPageLsn)) ?? replayEnd.timeline;
+  if (pagesEndLsn <= nextPageLsn && nextTimeline < replayEnd.timeline) return null;
   const endLsn = await endOfRecordsOnPage(pages, await endOfLastChain(pages, replayEnd.lsn, pagesEndLsn));
   if (endLsn <= replayEnd.lsn) return null;
   const gapLsn = (await missingContinuationPageLsn(pages, replayEnd.lsn)) ?? replayEnd.lsn;

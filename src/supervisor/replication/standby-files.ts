@@ -66,7 +66,7 @@ export class StandbyFiles {
     null;
   #isScanning = false;
   #beyondSearch: { readonly key: string; readonly result: Promise<WalBeyondGap | null> } | null = null;
-  #pagesSearch: { readonly key: string; readonly result: Promise<Lsn> } | null = null;
+  #pagesSearch: { readonly key: string; readonly result: Promise<Lsn | null> } | null = null;
 
   constructor(parts: SupervisorComponents) {
     this.#parts = parts;
@@ -95,7 +95,11 @@ export class StandbyFiles {
       const found = await this.#findWalBeyond(server, control, end);
       return found === null ? {} : { walBeyondGap: found };
     };
-    if (beyond !== undefined) return walBeyond(beyond);
+    // A server that has received more than its files held at its start has forgotten nothing.
+    if (beyond !== undefined)
+      return beyond.lsn >= ((await this.#searchPages(server)) ?? Number.POSITIVE_INFINITY)
+        ? {}
+        : walBeyond(beyond);
     if (standsAt !== undefined) {
       const standby = { ...standsAt, dataDirectory: paths.dataDirectory, startedAtMs: server.startedAtMs };
       // If the standby has changed its timeline since the member queried it, the positions in the request
@@ -278,7 +282,9 @@ export class StandbyFiles {
     if (this.#beyondSearch?.key === key) return this.#beyondSearch.result;
     const walDirectory = join(paths.dataDirectory, "pg_wal");
     const result = this.#searchPages(server)
-      .then((pagesEndLsn) => findWalBeyondGap(walDirectory, end, walSizesOf(control), pagesEndLsn))
+      .then((pagesEndLsn) =>
+        findWalBeyondGap(walDirectory, end, walSizesOf(control), pagesEndLsn ?? LSN_ZERO),
+      )
       .catch((error: unknown) => {
         this.#beyondSearch = null;
         throw error;
@@ -290,9 +296,10 @@ export class StandbyFiles {
 
   /**
    * Finds the last written page, once for each run of the server. That is enough, because PostgreSQL forgets what
-   * it has received only in a restart. A search that has failed is repeated.
+   * it has received only in a restart. A search that has failed is repeated. The result is null
+   * if a history file is missing.
    */
-  #searchPages({ pid, startTicks }: RunningPostmaster): Promise<Lsn> {
+  #searchPages({ pid, startTicks }: RunningPostmaster): Promise<Lsn | null> {
     const key = `${pid} ${startTicks}`;
     if (this.#pagesSearch?.key === key) return this.#pagesSearch.result;
     const { data, paths } = this.#parts;
@@ -302,7 +309,7 @@ export class StandbyFiles {
       const fromLsn = endOfWalPages(walDirectory, walSizesOf(control), control.redoLsn) ?? control.redoLsn;
       const search = (pages: RecoveryPages, timeline: TimelineId) =>
         endOfPagesAcrossGaps(pages, timeline, fromLsn);
-      return (await this.#withWalPages(control, search)) ?? LSN_ZERO;
+      return this.#withWalPages(control, search);
     });
     this.#pagesSearch = { key, result };
     result.catch(() => {

@@ -1,11 +1,12 @@
 /** The end of the WAL is read from damaged files, and a real recovery of the same files says whether that is right. */
 import { expect, test } from "bun:test";
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { crc32c } from "../../../src/base/crc32c.ts";
 import type { TimelineId } from "../../../src/base/ids.ts";
-import { LSN_ZERO, type Lsn, parseLsn } from "../../../src/base/lsn.ts";
+import { formatLsn, LSN_ZERO, type Lsn, parseLsn } from "../../../src/base/lsn.ts";
 import { segmentName } from "../../../src/base/wal-names.ts";
+import { historyFileName } from "../../../src/cluster/backup/archive.ts";
 import { readControlData, walSizesOf } from "../../../src/postgres/control-data.ts";
 import { endOfPagesAcrossGaps, findWalBeyondGap } from "../../../src/postgres/wal/beyond-gap.ts";
 import { RecoveryPages } from "../../../src/postgres/wal/recovery-pages.ts";
@@ -148,6 +149,24 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
         ends.add(reached);
       }
       expect(ends.size).toBeGreaterThan(5);
+
+      // A timeline switch can recycle the parent's abandoned segment under the new timeline's name, for the same LSN.
+      const wal = join(server.paths.dataDirectory, "pg_wal");
+      const next = (timeline + 1) as TimelineId;
+      const recycled = readFileSync(join(wal, segmentName(timeline, small, SEGMENT)));
+      const pageLsn = small - (small % PAGE) - 2 * PAGE;
+      for (let at = 0; at <= pageLsn % SEGMENT; at += PAGE) recycled.writeUInt32LE(next, at + 4);
+      const abandoned = join(copy, "abandoned");
+      mkdirSync(abandoned);
+      writeFileSync(join(abandoned, segmentName(next, small, SEGMENT)), recycled);
+      writeFileSync(
+        join(abandoned, historyFileName(next)),
+        `${timeline}\t${formatLsn((pageLsn - PAGE) as Lsn)}\t\n`,
+      );
+      const end = { timeline: next, lsn: (pageLsn + 64) as Lsn };
+      expect(
+        await findWalBeyondGap(abandoned, end, { segmentBytes: SEGMENT, pageBytes: PAGE }, LSN_ZERO),
+      ).toBeNull();
     } finally {
       await farm.remove();
     }

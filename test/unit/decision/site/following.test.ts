@@ -346,3 +346,20 @@ describe("a member", () => {
     ]);
   });
 });
+
+test("diverged WAL that a restart made PostgreSQL forget is compared with the source before a clone", () => {
+  const source = { epoch: epoch(1), address: "s1:5432", history: history([50, 90], "three") };
+  const own = {
+    state: changed(followingState(), { kind: "record-source", ...source }),
+    selfId: id("m1"),
+    postgres: pledgedStandby(70),
+    promises: promises({ timelines: [], pledgedEpoch: epoch(1) }),
+    settingsHash: "same",
+    hashSettings: () => "same",
+    confirmedWal: { timeline: timeline(2), lsn: lsn(120) },
+  };
+  expect(plan(own, epoch(1), null)).toMatchObject({
+    actions: [],
+    detail: expect.stringContaining("compared"),
+  });
+});
