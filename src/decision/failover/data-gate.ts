@@ -7,7 +7,7 @@
  */
 
 import type { TimelineId } from "../../base/ids.ts";
-import { comparePositions, LSN_ZERO, type Position } from "../../base/lsn.ts";
+import { LSN_ZERO, type Position } from "../../base/lsn.ts";
 import { type UnknownDataReason, whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import { isTimelineShort, lostWalIn, missingWalOn } from "../../cluster/failover/lost-commits.ts";
 import { positionOf } from "../../cluster/observation.ts";
@@ -108,11 +108,8 @@ export function keptTimelineOf(view: MemberView): TimelineId | null {
  * member may have acknowledged commits that the primary lacks. Returns null if there is no such WAL to save.
  */
 export function divergedWalToSave(view: MemberView, reign: EpochState): Position | null {
-  // Only `confirmedWal` knows of WAL beyond a gap that a restart made PostgreSQL forget.
-  const walEnd = [positionOf(view.postgres) ?? view.reach, view.confirmedWal]
-    .filter((end) => end != null)
-    .toSorted(comparePositions)
-    .at(-1);
+  const { postgres, confirmedWal } = view;
+  const walEnd = positionOf(postgres) ?? view.reach;
   const mayLoseCommits = hasOtherSite(view) || isAsyncDurability(view.state.spec) || mayLackCommits(reign);
   if (
     !mayLoseCommits ||
@@ -121,6 +118,14 @@ export function divergedWalToSave(view: MemberView, reign: EpochState): Position
     isDataReplacementRequested(view, reign)
   )
     return null;
+  // Only `confirmedWal` knows of WAL beyond a gap. It is outdated once replay has left its timeline.
+  const replayed = postgres.kind === "starting" ? postgres.recovery?.consistentAt : undefined;
+  const isCurrent = confirmedWal != null && confirmedWal.timeline >= (replayed ?? walEnd).timeline;
+  return divergenceOf(view, reign, walEnd) ?? (isCurrent ? divergenceOf(view, reign, confirmedWal) : null);
+}
+
+/** Returns the position at which WAL that ends at `walEnd` leaves the epoch's history, or null if it does not. */
+function divergenceOf(view: MemberView, reign: EpochState, walEnd: Position): Position | null {
   const relation = relateToHistory(
     { timeline: walEnd.timeline, replayedLsn: walEnd.lsn, promises: view.promises },
     reign,

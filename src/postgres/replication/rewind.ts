@@ -1,5 +1,5 @@
 /** Runs `pg_rewind`, and saves the diverged WAL that a rewind would discard. */
-import { closeSync, existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { copyFile, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
@@ -17,14 +17,8 @@ import {
 import { type ReplicationConnection, renderCopyConninfo } from "../conninfo.ts";
 import type { ControlData } from "../control-data.ts";
 import { newestTimelineWithHistory } from "../wal/timeline-history.ts";
-import { countWrittenPages } from "../wal/wal-pages.ts";
-import {
-  openIfExists,
-  parseWalSegment,
-  segmentsFrom,
-  type WalSegment,
-  type WalSizes,
-} from "../wal/wal-segments.ts";
+import { isUnwritten } from "../wal/wal-pages.ts";
+import { parseWalSegment, segmentsFrom, type WalSizes } from "../wal/wal-segments.ts";
 import { type CopyProgress, parseCopyProgress } from "./clone.ts";
 
 export interface RewindRun {
@@ -129,12 +123,14 @@ const PERMANENT_MARKER_FILE = "lasting";
 export async function archiveDivergedWal(archive: DivergedWalArchive): Promise<string> {
   const walDirectory = join(archive.dataDirectory, "pg_wal");
   const name = `${archive.timeline}-${formatLsn(archive.forkLsn).replace("/", "_")}`;
+  // The files that only stand ready for later WAL are not saved. The others are saved in full, because
+  // `pg_waldump` needs complete segments.
   const segments = segmentsFrom(
     readdirSync(walDirectory),
     archive.timeline,
     archive.forkLsn,
     archive.segmentBytes,
-  ).filter((segment) => segmentHasWal(walDirectory, segment, archive));
+  ).filter((segment) => !isUnwritten(walDirectory, segment, archive));
   const files = segments.map((segment) => segment.name);
   let target = join(archive.forkedDirectory, name);
   for (let count = 2; await holdsOtherPermanentWal(target, walDirectory, files); count += 1)
@@ -150,21 +146,6 @@ export async function archiveDivergedWal(archive: DivergedWalArchive): Promise<s
   syncDirectory(archive.forkedDirectory);
   pruneDivergedWal(archive.forkedDirectory, archive.keep);
   return target;
-}
-
-/**
- * Checks whether a segment file holds any WAL. A server has up to `max_wal_size` of files ready for later
- * WAL, and those are not saved. The other files are saved in full, because `pg_waldump` needs complete
- * segments.
- */
-function segmentHasWal(walDirectory: string, segment: WalSegment, form: WalSizes): boolean {
-  const file = openIfExists(join(walDirectory, segment.name));
-  if (file === null) return false;
-  try {
-    return countWrittenPages(walDirectory, file, segment, form) > 0;
-  } finally {
-    closeSync(file);
-  }
 }
 
 /**

@@ -20,6 +20,7 @@ import type {
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { chooseSuccessor, LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
+import { divergedWalToSave } from "../../../../src/decision/failover/data-gate.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { whyDamageNeedsClone } from "../../../../src/decision/replication/stuck-standby.ts";
 import { realClock } from "../../../support/postgres/postgres-clock.ts";
@@ -325,6 +326,23 @@ describe("a failover with such a standby", () => {
     const second = { timeline: timeline(2), endLsn: lsn(90) };
     expect(planOf({ timeline: timeline(1), lsn: lsn(50) }, [first])).toBe("clone");
     expect(planOf({ timeline: timeline(1), lsn: lsn(40) }, [first, second])).toBe("clone");
+  });
+
+  test("has the WAL beyond its gap saved by that clone, unless the data is gone", () => {
+    const state = clusterState({ reign: reign({ cohort: LEASED_SYNC_STANDBYS }) });
+    const forkOf = (own: Partial<MemberView>) =>
+      divergedWalToSave(
+        viewOf("m2", { state, confirmedWal: { timeline: timeline(1), lsn: lsn(120) }, ...own }),
+        state.reign as EpochState,
+      );
+    const recovery = { consistentAt: { timeline: timeline(1), lsn: lsn(40) }, newestTimeline: timeline(2) };
+    const reach = { timeline: timeline(2), lsn: lsn(120) } as NonNullable<MemberView["reach"]>;
+    expect(forkOf({ postgres: { kind: "starting", detail: "", recovery }, reach })).toEqual({
+      timeline: timeline(1),
+      lsn: lsn(50),
+    });
+    expect(forkOf({ postgres: standby() })).toBeNull();
+    expect(forkOf({ postgres: { kind: "absent" }, needsClone: "a clone was interrupted" })).toBeNull();
   });
 
   test("ends a pause only on the standby whose proof the leader waits for", () => {
