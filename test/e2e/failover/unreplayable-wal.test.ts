@@ -3,6 +3,7 @@
 import { expect } from "bun:test";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { leaveOpen } from "../../support/open-transaction.ts";
@@ -147,9 +148,14 @@ for (const place of ["after its redo point", "at its redo point"])
         await life.cluster.start(primary);
         expect(await life.successorOf(primary)).toBe(sound);
         await life.cluster.start(damaged);
-        await life.seen("it streams", ({ members }) =>
-          members.some(({ name, state }) => name === damaged.name && state === "streaming"),
-        );
+        const streams = ({ members }: ClusterDocument) =>
+          members.some(({ name, state }) => name === damaged.name && state === "streaming");
+        const isUnknown = ({ members }: ClusterDocument) =>
+          members.some(({ name, reason }) => name === damaged.name && reason === "restored");
+        // If the cluster has happened to note a position beyond the gap, the data is unknown, and waits for an operator.
+        if (isUnknown(await life.seen("it streams or waits", (seen) => streams(seen) || isUnknown(seen))))
+          await life.command("member", "reinit", damaged.name, "--yes");
+        await life.seen("it streams", streams);
         await life.sql(sound, "INSERT INTO reported VALUES (2)");
         const rows = () => life.sql(damaged, "TABLE reported");
         await life.until("it has the new commit", async () => (await rows()).includes("2"));
