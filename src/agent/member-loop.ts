@@ -253,6 +253,10 @@ export class MemberLoop {
     return this.#iteratedAtMs;
   }
 
+  get statusAgeMs(): number {
+    return this.#iteratedAtMs === null ? 0 : this.#options.clock.nowMs() - this.#iteratedAtMs;
+  }
+
   get isIsolated(): boolean {
     return this.#isIsolated;
   }

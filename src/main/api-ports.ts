@@ -26,6 +26,7 @@ export interface MemberForApi
     | "stalledReason"
     | "isStranded"
     | "isIsolated"
+    | "statusAgeMs"
     | "ownRemoval"
     | "form"
     | "join"

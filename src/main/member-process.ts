@@ -237,6 +237,7 @@ export class MemberProcess {
       stalledReason: () => this.stalledReason(),
       isStranded: () => this.#strandedWatch?.isStranded === true,
       isIsolated: () => this.#controlPlane?.memberLoop.isIsolated === true,
+      statusAgeMs: () => this.#controlPlane?.memberLoop.statusAgeMs ?? 0,
       ownRemoval: () => this.#removal,
       form: (request) => this.#form(request),
       join: (request) => this.#join(request),

@@ -35,6 +35,7 @@ import {
   poolersLaterInDsn,
 } from "../../decision/pooler/other-poolers.ts";
 import { peersOf } from "../../decision/pooler/peers.ts";
+import { isMemberUnresponsive } from "../../decision/replication/serves-readers.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import { deadlineMsOf } from "../../supervisor/socket/messages.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
@@ -163,6 +164,14 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     return this.options.status()?.reason === "cut-off";
   }
 
+  get #isCutOff(): boolean {
+    const { consensus, selfId, clock } = this.options;
+    const { state, observations, raft } = consensus;
+    if (raft.leaderId !== null || state.reign === null) return false;
+    const view = { state, selfId, observations, nowMs: clock.nowMs() };
+    return this.#isFenced || isMemberUnresponsive(view, state.reign.primaryId);
+  }
+
   /**
    * Returns the state of the other poolers. It may start probes of their ports, but does not wait for them:
    * the next iteration uses the results.
@@ -241,6 +250,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     const observedFields = {
       others: this.#otherPoolersState(),
       ...(this.#isFenced ? ({ isFenced: true } as const) : {}),
+      ...(this.#isCutOff ? ({ isCutOff: true } as const) : {}),
     };
     const request = { kind: "keep-pooler", settingsId, pause: decision.pause, ...observedFields } as const;
     if (this.#report?.settingsId === settingsId) await this.#requestReport(request);

@@ -54,6 +54,8 @@ export interface ApiPorts {
   isStranded?(): boolean;
   /** Checks whether this member is a primary that reaches no other member. An absent method means false. */
   isIsolated?(): boolean;
+  /** Returns how long ago this member last checked its PostgreSQL. An absent method means just now. */
+  statusAgeMs?(): number;
   /** Returns the reason why `form` or `join` stopped halfway, or null if neither did. */
   startFailure(): Refusal | null;
   /**

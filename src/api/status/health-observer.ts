@@ -1,6 +1,7 @@
 import type { Lsn } from "../../base/lsn.ts";
 import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
+import { respondedAtMs } from "../../cluster/monitoring/current-status.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { withLatestKnownPositions } from "../../cluster/replication/standby-progress.ts";
 import { memberById } from "../../cluster/state.ts";
@@ -22,6 +23,9 @@ import {
 import { isUnreadyForPooler } from "../../decision/kubernetes/pooler-readiness.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
+
+/** However short the heartbeat timeout is, a status stays valid for longer than a slow check takes. */
+const STATUS_VALID_MS_MIN = 5_000;
 
 /**
  * Gathers the input of all health checks. It remembers the last primary's WAL position, because the standbys'
@@ -82,6 +86,26 @@ export class HealthObserver {
       ),
     };
   }
+
+  /** Returns `view` with the facts that hold only at this moment, which the supervisor is not sent. */
+  currentView(snapshot: ClusterSnapshot | null): HealthView | null {
+    const view = this.view();
+    if (view === null || snapshot === null) return null;
+    const isOutdated = (this.#ports.statusAgeMs?.() ?? 0) > Math.max(STATUS_VALID_MS_MIN, view.hostMs ?? 0);
+    return { ...view, isOutdated, isPoolerCutOff: isPoolerCutOff(snapshot) };
+  }
+}
+
+/**
+ * Checks whether the pooler fails because this host is cut off. That is known a second before the pooler
+ * disconnects its writers, so that a load balancer sends their next connections elsewhere.
+ */
+function isPoolerCutOff({ selfId, selfStatus, state, raft, observations, nowMs }: ClusterSnapshot): boolean {
+  const { reign, spec } = state;
+  if (selfStatus?.reason === "cut-off") return true;
+  if (selfStatus?.pooler?.hasFailed !== true || raft.leaderId !== null || reign === null) return false;
+  const primary = reign.primaryId === selfId ? undefined : observations.get(reign.primaryId);
+  return primary !== undefined && nowMs - respondedAtMs(primary) > failureTimeoutsOf(spec).hostMs;
 }
 
 /**

@@ -91,7 +91,11 @@ export function probeRoutes(observer: HealthObserver) {
   const checks = Object.entries(HEALTH_CHECKS).flatMap(([path, check]) => {
     const handle = ({ ports, request }: Call) => {
       const snapshot = tryReadSnapshot(ports);
-      const verdict = check(observer.view(), new URL(request.url).searchParams, ports.stalledReason());
+      const verdict = check(
+        observer.currentView(snapshot),
+        new URL(request.url).searchParams,
+        ports.stalledReason(),
+      );
       const status = statusCodeOf(verdict);
       if (request.method !== "GET") return new Response(null, { status });
       if (path === "/" && acceptsHtml(request))

@@ -58,6 +58,10 @@ export interface ListeningView {
    * cluster has had a reader.
    */
   readonly servedReadersAtMs: number | null;
+  /** True if a pooler of the cluster may have had a reader. */
+  readonly mayHaveReaders?: boolean;
+  /** True if the member has had no contact with a majority and its primary for the heartbeat timeout. */
+  readonly isCutOff?: boolean;
   /** True if the pooler is paused, and holds its clients for the next primary. */
   readonly isPaused: boolean;
   /**
@@ -127,7 +131,10 @@ export function decideListening(view: ListeningView): ListeningDecision {
   if (check === "none-yet") return unchanged;
   if (others === "wait") return isClosed ? closed(closedFor) : open("none-better");
   const graceSinceMs = Math.max(check.crowdedUntilMs ?? check.sinceMs, view.othersFailedAtMs);
-  if (!isClosed && !hasGraceExpired(graceSinceMs, check.borneMs)) return unchanged;
+  const isBorne = !isClosed && !hasGraceExpired(graceSinceMs, check.borneMs);
+  // A member that is cut off has already waited for the heartbeat timeout, so its pooler does not wait again.
+  const hasWaited = check.kind === "read-only" || hasGraceExpired(check.sinceMs, 0);
+  if (isBorne && !(view.isCutOff === true && others !== "serve" && hasWaited)) return unchanged;
   // Another pooler would hit the same connection limit, and this pooler still serves with the connections
   // that it has.
   if (!isClosed && check.kind === "crowded") return open("none-better");
@@ -138,6 +145,7 @@ export function decideListening(view: ListeningView): ListeningDecision {
   if (others === "unheard-before") return open("last");
   // A network partition looks like the failure of all other hosts, after which readers have only this pooler.
   // So it stays open for readers while it can serve them.
+  if (isBorne && view.mayHaveReaders === true) return open("readers");
   const { servedReadersAtMs: servedAtMs } = view;
   return servedAtMs === null || hasGraceExpired(servedAtMs, check.borneMs)
     ? closed("cut-off")

@@ -88,6 +88,10 @@ export interface HealthView {
    * release.
    */
   readonly poolerClosedFor?: PortClosedReason;
+  /** True if the pooler reaches no writable primary, because this host is cut off from the other members. */
+  readonly isPoolerCutOff?: boolean;
+  /** True if the member's status is so old, as after a pause of its host, that it may have a successor. */
+  readonly isOutdated?: boolean;
   /** Set if this member is a pod that should get no pooled clients (`pooler-readiness.ts`). */
   readonly isPoolerOut?: true;
   readonly balancing: LoadBalancerTags;
@@ -155,6 +159,14 @@ function checkPrimary(view: HealthView | null): Verdict {
   return isWritable(view.state, view.selfId, postgres)
     ? yes("PostgreSQL accepts writes")
     : no("PostgreSQL is primary, but too few standbys stream: a commit would wait");
+}
+
+/** The check for `/primary`, which a load balancer takes for proof that no other member is the primary. */
+function checkCurrentPrimary(view: HealthView | null): Verdict {
+  const asPrimary = checkPrimary(view);
+  return asPrimary.isOk && view?.isOutdated === true
+    ? no("this member has not checked its PostgreSQL for the heartbeat timeout")
+    : asPrimary;
 }
 
 /**
@@ -368,6 +380,8 @@ function checkPooler(view: HealthView | null, query: URLSearchParams): Verdict {
     return no(`the pooler has closed its port: ${WHY_CLOSED[view.poolerClosedFor]}`);
   if (pooler !== "serving" && pooler !== "paused")
     return no(`the pooler's state is ${pooler}: 'guacamole pooler show' says why`);
+  if (pooler === "serving" && view.isPoolerCutOff === true)
+    return no("this host is cut off from the other members");
   if (memberOf(view)?.stopped?.isHostAway !== true) return yes(`the pooler is ${pooler}`);
   return { ...no("this host is under maintenance"), ...draining };
 }
@@ -408,10 +422,10 @@ export function normalizeHealthPath(path: string): string {
 }
 
 export const HEALTH_CHECKS: Readonly<Record<string, HealthCheck>> = {
-  "/": checkPrimary,
-  "/primary": checkPrimary,
-  "/read-write": checkPrimary,
-  "/master": checkPrimary,
+  "/": checkCurrentPrimary,
+  "/primary": checkCurrentPrimary,
+  "/read-write": checkCurrentPrimary,
+  "/master": checkCurrentPrimary,
   "/leader": checkLeader,
   "/standby-leader": checkStandbyLeader,
   "/standby_leader": checkStandbyLeader,

@@ -70,6 +70,7 @@ export class PoolerManager {
   /** The state of the other poolers, as the member last reported it. */
   #otherPoolers: OtherPoolers = "fail";
   #isFenced = false;
+  #isCutOff = false;
   /** Null while PgBouncer does not run or the loop is suspended. */
   #controller: PoolerController | null = null;
   /** Why the last iteration has failed, or null if it has not. */
@@ -185,6 +186,7 @@ export class PoolerManager {
     pause,
     others = "fail",
     isFenced,
+    isCutOff,
   }: SupervisorRequest<"keep-pooler">): void {
     if (settings === undefined && settingsId !== this.#settingsId) return;
     const previousPause = this.#pause.activePause;
@@ -194,6 +196,8 @@ export class PoolerManager {
     if (isFenced === true && !this.#isFenced)
       this.#controller?.check.readOnly.record([ALL_LOGINS], this.#memberContactAtMs);
     [this.#otherPoolers, this.#isFenced] = [others, isFenced === true];
+    if (isCutOff === true && !this.#isCutOff) this.#wake();
+    this.#isCutOff = isCutOff === true;
     this.#pause.request(pause);
     const { activePause } = this.#pause;
     if (previousPause === null && activePause !== null && activePause.isPlanned !== true)
@@ -347,24 +351,25 @@ export class PoolerManager {
     if (check.hasFailed) void check.diagnoseFailure(this.#login(settings, settings.primary));
     const isPaused = controller.isPaused || this.#pause.activePause !== null;
     const others = this.#isMemberGone(settings) ? null : this.#otherPoolers;
+    const isCutOff = others !== null && this.#isCutOff;
     const wasClosed = this.#port.closedFor !== null;
     const decision = this.#port.decide({
       settings,
       check,
       isPaused,
+      isCutOff,
       others,
       hasReaders: controller.hasHadReaders,
     });
     if (this.#files.recordWriterHold(this.#port.holdsWriters) || decision?.listens === wasClosed)
       this.#wake();
-    // Writers are disconnected, because an error from a read-only server closes no connection, whereas a new
-    // connection tries the other poolers first.
-    if (
-      decision?.reason === "last" &&
-      typeof check.outcome === "object" &&
-      check.outcome.kind === "read-only"
-    )
-      await controller.disconnectWriters("their server is read-only, and another pooler may serve");
+    // Writers are disconnected, because neither a read-only server nor an unreachable one closes a connection,
+    // whereas a new connection tries the other poolers first.
+    const isReadOnly = typeof check.outcome === "object" && check.outcome.kind === "read-only";
+    if (this.#port.isNewlyLast && (isCutOff || isReadOnly))
+      await controller.disconnectWriters(
+        "their server is read-only or unreachable, and another pooler may serve",
+      );
   }
 
   #isMemberGone({ spec }: PoolerSettings): boolean {
@@ -445,6 +450,8 @@ export class PoolerManager {
     // A pooler that serves only readers lost the primary long ago. A pause would stop the writers' logins
     // from being held, and writers would get errors again.
     if (this.#port.holdsWriters) return;
+    // A paused pooler passes its health check, so one that is cut off would attract writers again.
+    if (this.#port.isLast && this.#isCutOff) return;
     this.#pause.startOwnPause();
     this.#controller?.pauseAtOnce();
     this.#wake();

@@ -25,14 +25,19 @@ export interface PortFacts {
   /** Whether this PgBouncer process has had a reader (a client of `NAME_ro`). */
   readonly hasReaders: boolean;
   readonly isPaused: boolean;
+  readonly isCutOff: boolean;
   /** The state of the other poolers as the member reports it, or null if the member is unresponsive. */
   readonly others: OtherPoolers | null;
 }
+
+/** How long a load balancer may still send new clients to a pooler that has begun to fail its health check. */
+const BALANCER_DELAY_MS = 3_000;
 
 export class PoolerPort {
   readonly #clock: Clock;
   readonly #log: Log;
   #decision: ListeningDecision;
+  #decidedAtMs = 0;
   /**
    * The revision of the `pg_hba.conf` rules that the primary has last shown. It is retained across restarts
    * of PgBouncer, because the next process may reach no primary.
@@ -64,6 +69,16 @@ export class PoolerPort {
     return this.#decision.reason === "readers";
   }
 
+  /** Whether the pooler cannot serve, and listens only because it is the last of the connection string. */
+  get isLast(): boolean {
+    return this.#decision.reason === "last";
+  }
+
+  /** Whether `isLast` began so recently that writers may still come who have another pooler to go to. */
+  get isNewlyLast(): boolean {
+    return this.isLast && this.#clock.nowMs() - this.#decidedAtMs < BALANCER_DELAY_MS;
+  }
+
   get hasNoReaders(): boolean {
     return this.#hasHadReaders === false;
   }
@@ -72,7 +87,7 @@ export class PoolerPort {
    * Decides anew whether the pooler listens.
    * @returns the decision if it differs from the previous one, or else null.
    */
-  decide({ settings, check, isPaused, others, hasReaders }: PortFacts): ListeningDecision | null {
+  decide({ settings, check, isPaused, isCutOff, others, hasReaders }: PortFacts): ListeningDecision | null {
     const nowMs = this.#clock.nowMs();
     this.#publishedRules = check.shownRules ?? this.#publishedRules;
     this.#rulesStaleSinceMs = areRulesStale(this.#publishedRules, settings, others === null)
@@ -92,6 +107,8 @@ export class PoolerPort {
       closedFor: this.closedFor,
       holdsWriters: this.holdsWriters,
       servedReadersAtMs: mayHaveReaders ? this.#servedReadersAtMs : null,
+      mayHaveReaders,
+      isCutOff,
       isPaused,
       check: check.outcome,
       others: others ?? (settings.hasLaterPooler === true ? "unheard" : "unheard-before"),
@@ -102,6 +119,7 @@ export class PoolerPort {
     });
     this.#decision = decision;
     if (decision.reason === previous.reason) return null;
+    this.#decidedAtMs = nowMs;
     if (!decision.listens)
       this.#log.warn("supervisor.pooler.port-closed", {
         why: WHY_CLOSED[decision.reason],

@@ -804,6 +804,8 @@ export const MESSAGES = {
       others: optional(oneOf(OTHER_POOLERS_STATES)),
       /** Set if this host's primary accepts no writes because it is cut off from the cluster. */
       isFenced: flag,
+      /** Set if this host has reached neither a Raft leader nor another host's primary for the heartbeat timeout. */
+      isCutOff: flag,
     },
     answer: poolerAnswer,
     deadlineMs: 1_000,

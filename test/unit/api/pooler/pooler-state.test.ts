@@ -33,6 +33,13 @@ test("a cluster without a pooler shows none", async () => {
   expect((await request(fake, "GET", "/pooler")).status).toBe(503);
 });
 
+test("/pooler fails as soon as the host's primary is cut off", async () => {
+  const fake = pooled();
+  setPooler(fake, M1, { state: "serving" });
+  fake.local = fake.local && { ...fake.local, reason: "cut-off" };
+  expect((await request(fake, "GET", "/pooler")).status).toBe(503);
+});
+
 test("status has each pooler, and no old state of a member that is not heard", async () => {
   const fake = pooled();
   setPooler(fake, M2, { state: "paused", clients: 1, waiting: 0 });

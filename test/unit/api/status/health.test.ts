@@ -53,6 +53,18 @@ function standby(): Fake {
 }
 
 describe("health checks on the primary", () => {
+  test("an old status, as after a pause of the host, proves no primary, and ends no session", async () => {
+    const fake = createFake();
+    const codesAt = (ageMs: number) =>
+      codes({ ...fake, ports: { ...fake.ports, statusAgeMs: () => ageMs } }, [
+        "/primary",
+        "/leader",
+        "/readiness",
+      ]);
+    expect(await codesAt(4_000)).toEqual({ "/primary": 200, "/leader": 200, "/readiness": 200 });
+    expect(await codesAt(13_000)).toEqual({ "/primary": 503, "/leader": 200, "/readiness": 200 });
+  });
+
   test("accept writes", async () => {
     const paths = [
       ...AS_PRIMARY,

@@ -21,6 +21,8 @@ const FAILED: ListeningView = {
 };
 const CLOSED = { closedFor: "cut-off" } as const;
 const READ = { others: "unheard", servedReadersAtMs: 6_000 } as const;
+const HANGS = { others: "unheard", isCutOff: true, check: { ...FAILURE, borneMs: 10_500 } } as const;
+const FENCED = { ...HANGS, check: { ...FAILURE, kind: "read-only" }, nowMs: 1 } as const;
 
 test.each<[string, Partial<ListeningView>, boolean, string]>([
   ["it has failed for the patience", {}, false, "another-serves"],
@@ -39,6 +41,14 @@ test.each<[string, Partial<ListeningView>, boolean, string]>([
     "another-serves",
   ],
   ["it is cut off", { others: "unheard" }, false, "cut-off"],
+  ["its member is cut off, and has waited already", HANGS, false, "cut-off"],
+  ["its member is not cut off for long yet", { ...HANGS, isCutOff: false }, true, "borne"],
+  ["its queries passed long after the member's cut", { ...HANGS, nowMs: 6_499 }, true, "borne"],
+  ["its member is cut off, and readers may be there", { ...HANGS, mayHaveReaders: true }, true, "readers"],
+  ["no reader was served in the end", { ...HANGS, mayHaveReaders: true, nowMs: 10_500 }, false, "cut-off"],
+  ["the last one's member is cut off", { ...HANGS, others: "unheard-before" }, true, "last"],
+  ["its own primary is fenced", FENCED, false, "cut-off"],
+  ["the fence is about to end", { ...FENCED, others: "serve" }, true, "borne"],
   ["it is cut off, and serves readers", READ, true, "readers"],
   ["their server has failed too", { ...READ, servedReadersAtMs: 0 }, false, "cut-off"],
   ["readers have another pooler", { ...READ, others: "serve" }, false, "another-serves"],
