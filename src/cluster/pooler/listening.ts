@@ -103,6 +103,8 @@ export type ListeningDecision =
  * within this time.
  */
 const STALE_RULES_GRACE_MS_MIN = 5_000;
+/** The time that a load balancer gets to notice a fence, so that it does not send the same writers back. */
+const FENCE_GRACE_MS = 1_000;
 
 /**
  * Decides whether the port is open, and why. Closing the port disconnects the connected clients, so each
@@ -133,7 +135,8 @@ export function decideListening(view: ListeningView): ListeningDecision {
   const graceSinceMs = Math.max(check.crowdedUntilMs ?? check.sinceMs, view.othersFailedAtMs);
   const isBorne = !isClosed && !hasGraceExpired(graceSinceMs, check.borneMs);
   // A member that is cut off has already waited for the heartbeat timeout, so its pooler does not wait again.
-  const hasWaited = check.kind === "read-only" || hasGraceExpired(check.sinceMs, 0);
+  const hasWaited =
+    nowMs - check.sinceMs >= (check.kind === "read-only" ? FENCE_GRACE_MS : heartbeatTimeoutMs);
   if (isBorne && !(view.isCutOff === true && others !== "serve" && hasWaited)) return unchanged;
   // Another pooler would hit the same connection limit, and this pooler still serves with the connections
   // that it has.

@@ -22,7 +22,7 @@ const FAILED: ListeningView = {
 const CLOSED = { closedFor: "cut-off" } as const;
 const READ = { others: "unheard", servedReadersAtMs: 6_000 } as const;
 const HANGS = { others: "unheard", isCutOff: true, check: { ...FAILURE, borneMs: 10_500 } } as const;
-const FENCED = { ...HANGS, check: { ...FAILURE, kind: "read-only" }, nowMs: 1 } as const;
+const FENCED = { ...HANGS, check: { ...FAILURE, kind: "read-only" }, nowMs: 1_000 } as const;
 
 test.each<[string, Partial<ListeningView>, boolean, string]>([
   ["it has failed for the patience", {}, false, "another-serves"],
@@ -48,6 +48,7 @@ test.each<[string, Partial<ListeningView>, boolean, string]>([
   ["no reader was served in the end", { ...HANGS, mayHaveReaders: true, nowMs: 10_500 }, false, "cut-off"],
   ["the last one's member is cut off", { ...HANGS, others: "unheard-before" }, true, "last"],
   ["its own primary is fenced", FENCED, false, "cut-off"],
+  ["no load balancer knows of the fence yet", { ...FENCED, nowMs: 999 }, true, "borne"],
   ["the fence is about to end", { ...FENCED, others: "serve" }, true, "borne"],
   ["it is cut off, and serves readers", READ, true, "readers"],
   ["their server has failed too", { ...READ, servedReadersAtMs: 0 }, false, "cut-off"],
