@@ -185,6 +185,7 @@ export class ModelPooler {
       settings,
       check,
       hasReaders: false,
+      isCutOff: false,
       isPaused,
       others: isAlone ? null : this.#others,
     });
