@@ -81,6 +81,7 @@ function writeSections(prefix: string, request: HaproxyRequest): string {
   const backend = (member: BalancedMember) => `backend ${prefix}_write_${member.name}
   option httpchk OPTIONS /leader
   use-server ${member.name} if TRUE
+  retries 0
   default-server on-marked-down shutdown-sessions
   ${checkedServer(member)} backup ${WITH_TLS} inter ${patientMsOf(heartbeatTimeoutMs / 2)}ms fastinter 250ms downinter 250ms fall ${FAILURES_MAX}
 ${lines(
@@ -98,7 +99,8 @@ ${lines(members, ({ name, apiAddress }) => server(name, apiAddress))}
 frontend ${prefix}_write
   bind ${bindAddress(request, request.writePort)}
 ${routesToPrimary(prefix, members, "")}
-# A member's writers are disconnected as soon as another member is the primary.
+# A member's writers are disconnected as soon as another member is the primary. A refused connection is
+# not tried again, because it would then reach the former primary as a standby.
 ${members.map(backend).join("")}`;
 }
 

@@ -17,11 +17,11 @@ const CHECKS = 40;
 const endings: (() => unknown)[] = [];
 const ignore = () => undefined;
 
-async function listen(serve: (socket: Socket) => void): Promise<number> {
+async function listen(serve: (socket: Socket) => void) {
   const server = createServer((socket) => serve(socket.on("error", ignore))).listen(0, "127.0.0.1");
   await once(server, "listening");
   endings.push(() => server.close());
-  return (server.address() as AddressInfo).port;
+  return { server, port: (server.address() as AddressInfo).port };
 }
 
 /** Its server and its pooler say the host's name. Its API begins each handshake after `delayMs`. */
@@ -36,13 +36,20 @@ async function startHost(name: string, authority: ClientAuthority, passes: reado
       new Response(null, { status: state.passes.some((path) => url.endsWith(path)) ? 200 : 503 }),
   });
   endings.push(() => api.stop(true));
-  const apiPort = await listen((socket) => {
+  const { port: apiPort } = await listen((socket) => {
     state.checks += 1;
     const forward = () => socket.pipe(connect(api.port ?? 0, "127.0.0.1").on("error", ignore)).pipe(socket);
     setTimeout(forward, state.delayMs);
   });
-  const port = await listen((socket) => socket.write(name));
-  return Object.assign(state, { name, address: "127.0.0.1", apiPort, postgresPort: port, poolerPort: port });
+  const { server, port } = await listen((socket) => socket.write(name));
+  return Object.assign(state, {
+    name,
+    server,
+    address: "127.0.0.1",
+    apiPort,
+    postgresPort: port,
+    poolerPort: port,
+  });
 }
 
 /** @returns the session, and the host that it has reached; "" if it was refused. */
@@ -117,6 +124,14 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
     for (const host of [m1, m2, m3]) host.delayMs = 0;
     await Promise.all([untilSaid("orders_primary/m2 is UP"), untilChecked(m2)]);
     expect(sessions.map(({ socket }) => socket.destroyed)).toEqual([false, false, false]);
+  });
+
+  test("a writer that a stopped server refuses does not reach that server when it is back", async () => {
+    m2.server.close();
+    const refused = open(haproxy.writePort);
+    await untilChecked(m2, m2.checks + 6);
+    await once(m2.server.listen(m2.postgresPort, "127.0.0.1"), "listening");
+    expect((await refused).host).toBe("");
   });
 
   test("writers stay while commits wait for a standby, and leave when another member is the primary", async () => {
