@@ -18,6 +18,9 @@ const NO_TIMEOUTS_NOTICE =
 
 const IMPLIED_POOLER_NOTICE = "That address has the port of the poolers, so --pooler is implied.\n";
 
+const MAYBE_POOLER_NOTICE =
+  "This string is for a server. If that address leads to the poolers, add --pooler, or some drivers lose commits.\n";
+
 const BYPASSED_POOLERS_NOTICE =
   "This string bypasses the connection poolers, so a switchover ends its sessions. Add --pooler to connect through them.\n";
 
@@ -58,7 +61,9 @@ export function dsnCommand(ports: CliPorts) {
       const cluster = await client.get("/v1/cluster");
       const { members } = options.role === "primary" ? { members: [] } : await client.get("/v1/topology");
       const delayed = members.filter(({ delay }) => delay).map(({ name }) => name);
-      const isImplied = options.pooler !== true && hasPoolerPort(cluster, options.address);
+      // Readers lose no commit, and `--pooler` would change their database's name.
+      const isImplied =
+        options.pooler !== true && options.role !== "standby" && hasPoolerPort(cluster, options.address);
       if (isImplied) ports.terminal.err(IMPLIED_POOLER_NOTICE);
       const { poolers, notes } =
         options.pooler === true || isImplied ? poolerAddresses(cluster, options) : { notes: [] };
@@ -83,7 +88,8 @@ export function dsnCommand(ports: CliPorts) {
       for (const note of [...noticesFor(request), ...keptNotices, ...notes]) ports.terminal.err(`${note}\n`);
       const bypassesPoolers =
         poolers === undefined && cluster.members.some(({ pooler }) => pooler !== undefined);
-      if (bypassesPoolers && ports.terminal.isInteractive) ports.terminal.err(BYPASSED_POOLERS_NOTICE);
+      if (bypassesPoolers && options.address !== undefined) ports.terminal.err(MAYBE_POOLER_NOTICE);
+      else if (bypassesPoolers && ports.terminal.isInteractive) ports.terminal.err(BYPASSED_POOLERS_NOTICE);
     });
 }
 

@@ -172,7 +172,10 @@ test("plain dsn names the servers, and with --pooler says what it does not know"
 test("an address with the poolers' port gets the workarounds, even without --pooler", async () => {
   const { err } = await run("dsn --format pdo --address 127.0.0.1:6432");
   expect(err).toMatch(/--pooler is implied.*DISABLE_PREPARES/s);
-  expect((await run("dsn --format pdo --address 127.0.0.1:5000")).err).not.toContain("DISABLE_PREPARES");
+  const other = await run("dsn --format pdo --address 127.0.0.1:7000");
+  expect(other.err).toMatch(/^(?!.*DISABLE_PREPARES).*add --pooler/s);
+  const readers = await run("dsn --role standby --database orders_ro --address lb:6432");
+  expect(readers.out).toContain("/orders_ro?");
 });
 
 test.each([
