@@ -109,7 +109,9 @@ export function keptTimelineOf(view: MemberView): TimelineId | null {
  */
 export function divergedWalToSave(view: MemberView, reign: EpochState): Position | null {
   const { postgres, confirmedWal } = view;
-  const walEnd = positionOf(postgres) ?? view.reach;
+  // `reach` has the timeline of the newest history file, to which a starting server may not have got.
+  const replayed = postgres.kind === "starting" ? postgres.recovery?.consistentAt : undefined;
+  const walEnd = positionOf(postgres) ?? view.reach ?? replayed;
   const mayLoseCommits = hasOtherSite(view) || isAsyncDurability(view.state.spec) || mayLackCommits(reign);
   if (
     !mayLoseCommits ||
@@ -119,9 +121,9 @@ export function divergedWalToSave(view: MemberView, reign: EpochState): Position
   )
     return null;
   // Only `confirmedWal` knows of WAL beyond a gap. It is outdated once replay has left its timeline.
-  const replayed = postgres.kind === "starting" ? postgres.recovery?.consistentAt : undefined;
   const isCurrent = confirmedWal != null && confirmedWal.timeline >= (replayed ?? walEnd).timeline;
-  return divergenceOf(view, reign, walEnd) ?? (isCurrent ? divergenceOf(view, reign, confirmedWal) : null);
+  const ends = [walEnd, replayed, isCurrent ? confirmedWal : undefined].filter((end) => end !== undefined);
+  return ends.map((end) => divergenceOf(view, reign, end)).find((fork) => fork !== null) ?? null;
 }
 
 /** Returns the position at which WAL that ends at `walEnd` leaves the epoch's history, or null if it does not. */

@@ -341,6 +341,10 @@ describe("a failover with such a standby", () => {
       timeline: timeline(1),
       lsn: lsn(50),
     });
+    expect(forkOf({ postgres: { kind: "starting", detail: "", recovery } })).toMatchObject({ lsn: lsn(50) });
+    const pastSwitch = { ...recovery, consistentAt: { timeline: timeline(1), lsn: lsn(100) } };
+    const starting = { kind: "starting", detail: "", recovery: pastSwitch } as const;
+    expect(forkOf({ postgres: starting, reach, confirmedWal: null })).toMatchObject({ lsn: lsn(50) });
     expect(forkOf({ postgres: standby() })).toBeNull();
     expect(forkOf({ postgres: { kind: "absent" }, needsClone: "a clone was interrupted" })).toBeNull();
   });
