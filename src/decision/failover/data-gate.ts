@@ -109,9 +109,8 @@ export function keptTimelineOf(view: MemberView): TimelineId | null {
  */
 export function divergedWalToSave(view: MemberView, reign: EpochState): Position | null {
   const { postgres, confirmedWal } = view;
-  // `reach` has the timeline of the newest history file, to which a starting server may not have got.
-  const replayed = postgres.kind === "starting" ? postgres.recovery?.consistentAt : undefined;
-  const walEnd = positionOf(postgres) ?? view.reach ?? replayed;
+  const controlEnd = walEndOnControlTimeline(view);
+  const walEnd = positionOf(postgres) ?? view.reach ?? controlEnd;
   const mayLoseCommits = hasOtherSite(view) || isAsyncDurability(view.state.spec) || mayLackCommits(reign);
   if (
     !mayLoseCommits ||
@@ -121,9 +120,20 @@ export function divergedWalToSave(view: MemberView, reign: EpochState): Position
   )
     return null;
   // Only `confirmedWal` knows of WAL beyond a gap. It is outdated once replay has left its timeline.
-  const isCurrent = confirmedWal != null && confirmedWal.timeline >= (replayed ?? walEnd).timeline;
-  const ends = [walEnd, replayed, isCurrent ? confirmedWal : undefined].filter((end) => end !== undefined);
+  const isCurrent = confirmedWal != null && confirmedWal.timeline >= (controlEnd ?? walEnd).timeline;
+  const ends = [walEnd, controlEnd, isCurrent ? confirmedWal : undefined].filter((end) => end !== undefined);
   return ends.map((end) => divergenceOf(view, reign, end)).find((fork) => fork !== null) ?? null;
+}
+
+/**
+ * Returns where the WAL of a stopped or starting server ends at most, if all of it is on the timeline of its
+ * control file. `reach` has the timeline of the newest history file, to which replay may never have got.
+ */
+function walEndOnControlTimeline({ postgres, reach }: MemberView): Position | undefined {
+  if (postgres.kind === "stopped") return reach && { timeline: postgres.timeline, lsn: reach.lsn };
+  const consistentAt = postgres.kind === "starting" ? postgres.recovery?.consistentAt : undefined;
+  if (consistentAt === undefined || reach === undefined || reach.lsn < consistentAt.lsn) return consistentAt;
+  return { timeline: consistentAt.timeline, lsn: reach.lsn };
 }
 
 /** Returns the position at which WAL that ends at `walEnd` leaves the epoch's history, or null if it does not. */

@@ -345,6 +345,20 @@ describe("a failover with such a standby", () => {
     const pastSwitch = { ...recovery, consistentAt: { timeline: timeline(1), lsn: lsn(100) } };
     const starting = { kind: "starting", detail: "", recovery: pastSwitch } as const;
     expect(forkOf({ postgres: starting, reach, confirmedWal: null })).toMatchObject({ lsn: lsn(50) });
+    const beforeSwitch = { kind: "starting", detail: "", recovery } as const;
+    expect(forkOf({ postgres: beforeSwitch, reach, confirmedWal: null })).toMatchObject({ lsn: lsn(50) });
+    const stopped = {
+      kind: "stopped",
+      systemIdentifier: SYSTEM,
+      timeline: timeline(1),
+      checkpointLsn: lsn(30),
+      isClean: false,
+    } as const;
+    expect(forkOf({ postgres: stopped, reach })).toMatchObject({ lsn: lsn(50) });
+    expect(forkOf({ postgres: stopped, reach, confirmedWal: null })).toMatchObject({ lsn: lsn(50) });
+    expect(forkOf({ postgres: stopped, reach: { ...reach, lsn: lsn(50) }, confirmedWal: null })).toBeNull();
+    expect(forkOf({ postgres: { ...stopped, timeline: timeline(2) }, reach })).toBeNull();
+    expect(forkOf({ postgres: stopped, needsClone: "a rewind was interrupted" })).toBeNull();
     expect(forkOf({ postgres: standby() })).toBeNull();
     expect(forkOf({ postgres: { kind: "absent" }, needsClone: "a clone was interrupted" })).toBeNull();
   });
