@@ -7,7 +7,7 @@
  */
 
 import type { TimelineId } from "../../base/ids.ts";
-import { LSN_ZERO, type Position } from "../../base/lsn.ts";
+import { comparePositions, LSN_ZERO, type Position } from "../../base/lsn.ts";
 import { type UnknownDataReason, whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import { isTimelineShort, lostWalIn, missingWalOn } from "../../cluster/failover/lost-commits.ts";
 import { positionOf } from "../../cluster/observation.ts";
@@ -122,7 +122,8 @@ export function divergedWalToSave(view: MemberView, reign: EpochState): Position
   // Only `confirmedWal` knows of WAL beyond a gap. It is outdated once replay has left its timeline.
   const isCurrent = confirmedWal != null && confirmedWal.timeline >= (controlEnd ?? walEnd).timeline;
   const ends = [walEnd, controlEnd, isCurrent ? confirmedWal : undefined].filter((end) => end !== undefined);
-  return ends.map((end) => divergenceOf(view, reign, end)).find((fork) => fork !== null) ?? null;
+  // The WAL of later timelines is saved too, so the earliest divergence covers the others.
+  return ends.flatMap((end) => divergenceOf(view, reign, end) ?? []).sort(comparePositions)[0] ?? null;
 }
 
 /**

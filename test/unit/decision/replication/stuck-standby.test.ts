@@ -363,6 +363,22 @@ describe("a failover with such a standby", () => {
     expect(forkOf({ postgres: { kind: "absent" }, needsClone: "a clone was interrupted" })).toBeNull();
   });
 
+  test("has its WAL saved from the first of two switches that it missed", () => {
+    const ancestors = [
+      { timeline: timeline(1), endLsn: lsn(50) },
+      { timeline: timeline(2), endLsn: lsn(90) },
+    ];
+    const lineage = { ...(reign().lineage as TimelineLineage), timeline: timeline(3), ancestors };
+    const state = clusterState({ reign: reign({ cohort: LEASED_SYNC_STANDBYS, lineage }) });
+    const recovery = { consistentAt: { timeline: timeline(1), lsn: lsn(60) }, newestTimeline: timeline(2) };
+    const reach = { timeline: timeline(2), lsn: lsn(120) };
+    const view = viewOf("m2", { state, postgres: { kind: "starting", detail: "", recovery }, reach });
+    expect(divergedWalToSave(view, state.reign as EpochState)).toEqual({
+      timeline: timeline(1),
+      lsn: lsn(50),
+    });
+  });
+
   test("ends a pause only on the standby whose proof the leader waits for", () => {
     const state = clusterState({ reign: reign({ fence }) });
     const postgres = pledgedStandby(180, { replayedLsn: lsn(100), isPaused: true, isReplayUnproven: true });
