@@ -7,13 +7,13 @@
 
 import { RELEASE } from "../base/version.ts";
 import type { CliPorts } from "../cli/client/ports.ts";
-import { isDaemonCommand, runDaemonCommandLine } from "../cli/program/process-program.ts";
+import { isDaemonCommand } from "../cli/program/daemon-command.ts";
+import { runDaemonCommandLine } from "../cli/program/process-program.ts";
 import { waitForPendingOutput } from "../cli/program/terminal.ts";
 import { RESTORE_TEST_JOB, selfCommand, shutdownSignal, terminal } from "../host/this-process.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { newId } from "../system/system-random.ts";
 import { stdoutClosedSignal } from "./process/reader-gone.ts";
-import { applyRuntimeSettings } from "./process/runtime-settings.ts";
 
 const ports: CliPorts = {
   version: RELEASE,
@@ -88,10 +88,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     await waitForPendingOutput();
     return exitCode;
   }
-  if (isDaemonCommand(argv)) {
-    applyRuntimeSettings();
-    return runDaemonCommandLine(ports, argv);
-  }
+  if (isDaemonCommand(argv)) return runDaemonCommandLine(ports, argv);
   const { runProgram } = await import("../cli/program/program.ts");
   const exitCode = await runProgram(ports, argv);
   await waitForPendingOutput();

@@ -8,6 +8,7 @@ import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { isGoneOrHidden, killGroup, startedProcessOf } from "./own-processes.ts";
 import { exceededDeadline, type Limit, type ReachedLimit, watchLimit } from "./program-limit.ts";
+import { RUNTIME_SIZES_ENV } from "./runtime-sizes.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -257,11 +258,13 @@ export function filterEnvironment(
 
 /**
  * Returns the environment for PostgreSQL's programs. It omits libpq's variables (such as PGPASSWORD and
- * PGOPTIONS), and selects English messages, because some of the messages are parsed.
+ * PGOPTIONS), and selects English messages, because some of the messages are parsed. The runtime's sizes are
+ * for `guacamole wal`, which some of these programs run.
  */
 export function programEnvironment(environment: Environment): Record<string, string> {
   return {
     ...filterEnvironment(environment, (name) => /^(PATH|HOME|TZ|LD_LIBRARY_PATH|LOCPATH|TMPDIR)$/.test(name)),
+    ...RUNTIME_SIZES_ENV,
     LC_ALL: "C",
   };
 }
@@ -277,7 +280,8 @@ export function isLibpqVariable(name: string): boolean {
 /**
  * Returns the environment for the PostgreSQL server. The server inherits this process's variables, because
  * its commands (`archive_command`) and libraries (Kerberos, OpenSSL) find their files through them. Only the
- * variables of libpq, guacamole and its runtime are removed.
+ * variables of libpq, guacamole and its runtime are removed. The runtime's sizes are added for
+ * `guacamole wal`, which would lose time if it had to set them itself.
  */
 export function serverEnvironment(environment: Environment, dataDirectory: string): Record<string, string> {
   const inherited = filterEnvironment(
@@ -285,7 +289,7 @@ export function serverEnvironment(environment: Environment, dataDirectory: strin
     (name) => !isLibpqVariable(name) && !/^(GUACAMOLE_|UV_)/.test(name),
   );
   // `PGDATA` is set as `pg_ctl` sets it.
-  return { ...inherited, LC_ALL: "C", PGDATA: dataDirectory };
+  return { ...RUNTIME_SIZES_ENV, ...inherited, LC_ALL: "C", PGDATA: dataDirectory };
 }
 
 /**

@@ -7,13 +7,6 @@ import type { CliPorts } from "../client/ports.ts";
 import { runCommand, superviseCommand } from "./process-commands.ts";
 import { configureExitAndOutput, runCommandLine } from "./run-command-line.ts";
 
-/**
- * Checks whether the command line is `run` or `supervise`, and should therefore go to `runDaemonCommandLine`.
- */
-export function isDaemonCommand([command]: readonly string[]): boolean {
-  return command === "run" || command === "supervise";
-}
-
 /** Does the same as `runProgram`, but knows only the commands `run` and `supervise`. */
 export function runDaemonCommandLine(ports: CliPorts, argv: readonly string[]): Promise<number> {
   return runCommandLine(ports, argv, (commandPorts, finish) =>

@@ -1,5 +1,3 @@
-import { hasNoReader } from "../../supervisor/process/libc.ts";
-
 const POLL_INTERVAL_MS = 200;
 const STANDARD_OUTPUT = 1;
 
@@ -9,7 +7,9 @@ const STANDARD_OUTPUT = 1;
  */
 export function stdoutClosedSignal(): AbortSignal {
   const controller = new AbortController();
-  const pollTimer = setInterval(() => {
+  const pollTimer = setInterval(async () => {
+    // The C library is loaded late, so that other commands also work where the runtime has no compiler.
+    const { hasNoReader } = await import("../../supervisor/process/libc.ts");
     if (!hasNoReader(STANDARD_OUTPUT)) return;
     clearInterval(pollTimer);
     controller.abort();

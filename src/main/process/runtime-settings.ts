@@ -1,10 +1,10 @@
 /**
- * Settings of the Bun runtime for processes that run as long as their host, and are mostly idle. The runtime
- * reads these settings from the environment, and only when it starts. So the process executes itself again
- * once with the variables set (`execve`), which keeps its process id.
+ * Settings of the Bun runtime. The runtime reads these settings from the environment, and only when it starts.
+ * So the process executes itself again once with the variables set (`execve`), which keeps its process id.
  */
-import { accessSync, constants } from "node:fs";
+import { accessSync, constants, readFileSync } from "node:fs";
 import { IO_THREAD_POOL_ENV } from "../../disk/io-threads.ts";
+import { RUNTIME_SIZES_ENV } from "../../system/runtime-sizes.ts";
 
 /**
  * The factor by which JIT compilation is deferred: code is compiled after 3,000 calls instead of 30. A
@@ -12,6 +12,7 @@ import { IO_THREAD_POOL_ENV } from "../../disk/io-threads.ts";
  */
 const JIT_DEFERRAL_FACTOR = 100;
 
+/** The settings for processes that run as long as their host, and are mostly idle. */
 const SETTINGS: Readonly<Record<string, string>> = {
   // By default the allocator searches an idle thread's pages for holes ten times a second, which takes a
   // third of the processor time.
@@ -38,19 +39,50 @@ const SETTINGS: Readonly<Record<string, string>> = {
   // pod comes back with a new address within seconds.
   BUN_CONFIG_DNS_TIME_TO_LIVE_SECONDS: "1",
   ...IO_THREAD_POOL_ENV,
+  ...RUNTIME_SIZES_ENV,
 };
 
+/** Matches the path of an inherited file descriptor, as a shell passes it for `<(command)`. */
+const DESCRIPTOR_PATH = /\/(dev|proc\/self)\/fd\//;
+
 /**
- * Applies the settings, by executing this process again if needed. It must be called before anything is
- * opened. A variable that is already set keeps its value. Programs that are started later do not inherit the
- * variables that this function adds.
+ * Applies the settings of a member or a supervisor. It must be called before anything is opened. Programs that
+ * are started later do not inherit the variables that this function adds.
  */
 export function applyRuntimeSettings(): void {
-  const { env, execPath, argv0, argv } = process;
-  if (!Bun.isStandaloneExecutable) return;
-  if (Object.keys(SETTINGS).some((name) => env[name] === undefined) && canExecute(execPath))
-    process.execve?.(execPath, [argv0, ...argv.slice(2)], { ...SETTINGS, ...env });
+  executeAgainWith(SETTINGS);
   hideRuntimeSettings();
+}
+
+/**
+ * Limits the runtime's sizes for a command, but only where they count, because a second start takes time. A
+ * command that is given a file descriptor keeps the default sizes, because the runtime's `execve` closes it.
+ */
+export function limitRuntimeSizes(): void {
+  const words = [...process.argv, ...Object.values(process.env)];
+  if (isMappedMemoryLimited() && !words.some((word = "") => DESCRIPTOR_PATH.test(word)))
+    executeAgainWith(RUNTIME_SIZES_ENV);
+}
+
+/** Checks whether memory that is mapped but unused counts against a limit: the host's, or one of `ulimit`. */
+function isMappedMemoryLimited(): boolean {
+  try {
+    return (
+      readFileSync("/proc/sys/vm/overcommit_memory", "utf8").trim() === "2" ||
+      /^Max (data size|address space) +\d/m.test(readFileSync("/proc/self/limits", "utf8"))
+    );
+  } catch {
+    // A sandbox can hide these files (`ProcSubset=pid`). The smaller sizes are right on every host.
+    return true;
+  }
+}
+
+/** Executes this process again, unless all variables are set. A variable that is set keeps its value. */
+function executeAgainWith(settings: Readonly<Record<string, string>>): void {
+  const { env, execPath, argv0, argv } = process;
+  const isComplete = Object.keys(settings).every((name) => env[name] !== undefined);
+  if (Bun.isStandaloneExecutable && !isComplete && canExecute(execPath))
+    process.execve?.(execPath, [argv0, ...argv.slice(2)], { ...settings, ...env });
 }
 
 /**

@@ -17,6 +17,7 @@ import {
   SHORT_PROGRAM_MS_MAX,
   startDaemon,
 } from "../../system/program.ts";
+import { RUNTIME_SIZES_ENV } from "../../system/runtime-sizes.ts";
 import { type SystemUser, systemUser, withSetpriv } from "../../system/system-user.ts";
 import { connectSupervisor } from "../socket/client.ts";
 import { statePaths } from "../state-directory.ts";
@@ -212,6 +213,7 @@ function spawn(options: StartSupervisorOptions, identity: SystemUser | null, out
       ...environmentIdVariable,
       ...userVariablesOf(identity),
       ...IO_THREAD_POOL_ENV,
+      ...RUNTIME_SIZES_ENV,
     },
     ...(identity !== null && setpriv === null ? { user: identity } : {}),
   });
