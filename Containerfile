@@ -34,7 +34,7 @@ RUN install -d -m 0750 -o ${USER_ID} -g ${USER_ID} \
     /var/lib/guacamole /run/guacamole /run/postgresql /var/lib/postgresql/guacamole
 COPY guacamole /usr/local/bin/guacamole
 # With vm.overcommit_memory = 2, the runtime would otherwise be charged up to 5 GB while it starts.
-ENV BUN_JSC_structureHeapSizeInKB=131072 BUN_JSC_jitMemoryReservationSize=33554432
+ENV BUN_JSC_structureHeapSizeInKB=131072 BUN_JSC_jitMemoryReservationSize=16777216
 ENV GUACAMOLE_DATA_DIR=/var/lib/guacamole \
     GUACAMOLE_POSTGRES_DATA_DIR=/var/lib/postgresql/guacamole/data \
     GUACAMOLE_SUPERVISOR_SOCKET=/run/guacamole/supervisor.sock
@@ -83,7 +83,7 @@ LABEL org.opencontainers.image.title="guacamole-postgres" \
 COPY --from=empty --chown=postgres:postgres /empty /var/lib/postgresql/guacamole
 COPY guacamole /usr/local/bin/guacamole
 # With vm.overcommit_memory = 2, the runtime would otherwise be charged up to 5 GB while it starts.
-ENV BUN_JSC_structureHeapSizeInKB=131072 BUN_JSC_jitMemoryReservationSize=33554432
+ENV BUN_JSC_structureHeapSizeInKB=65536 BUN_JSC_jitMemoryReservationSize=16777216
 ENV PGDATA=/var/lib/postgresql/guacamole/data
 EXPOSE 5432
 VOLUME /var/lib/postgresql/guacamole

@@ -24,6 +24,7 @@ import { examineDisk } from "./disk.ts";
 import { examineFiles } from "./files.ts";
 import { examineFormerStartMethods } from "./former-service.ts";
 import { examineAddresses, examinePorts, examineSupervisor } from "./network.ts";
+import { examineOvercommit } from "./overcommit.ts";
 import { examinePooler } from "./pooler.ts";
 import { examineData, examinePrograms, examineWatchdog } from "./postgres.ts";
 import { examineRemoveIpc } from "./remove-ipc.ts";
@@ -71,6 +72,7 @@ export async function examineHost(
       : await examinePooler(pooler, postgres, environment["PATH"] ?? "")),
     ...(await examineAddresses(config)),
     examineClock(),
+    ...examineOvercommit(),
     ...(postgres === null ? [] : examineRemoveIpc(postgres)),
     ...(postgres === null ? [] : examineWatchdog(watchdog, postgres.user)),
   ];

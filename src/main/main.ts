@@ -12,7 +12,7 @@ if (isWalCommand(argv)) process.exit(runWal(argv));
 // The settings come before all other code. With its default sizes, the runtime can lack the memory for its
 // compiler, without which the C library cannot be loaded.
 const { applyRuntimeSettings, limitRuntimeSizes } = await import("./process/runtime-settings.ts");
-if (isDaemonCommand(argv)) applyRuntimeSettings();
+if (isDaemonCommand(argv)) applyRuntimeSettings(argv[0] === "run");
 else limitRuntimeSizes();
 
 process.exit(await (await import("./command-line.ts")).main(argv));

@@ -289,7 +289,7 @@ export function serverEnvironment(environment: Environment, dataDirectory: strin
     (name) => !isLibpqVariable(name) && !/^(GUACAMOLE_|UV_)/.test(name),
   );
   // `PGDATA` is set as `pg_ctl` sets it.
-  return { ...RUNTIME_SIZES_ENV, ...inherited, LC_ALL: "C", PGDATA: dataDirectory };
+  return { ...inherited, ...RUNTIME_SIZES_ENV, LC_ALL: "C", PGDATA: dataDirectory };
 }
 
 /**

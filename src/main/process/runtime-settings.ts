@@ -4,7 +4,7 @@
  */
 import { accessSync, constants, readFileSync } from "node:fs";
 import { IO_THREAD_POOL_ENV } from "../../disk/io-threads.ts";
-import { RUNTIME_SIZES_ENV } from "../../system/runtime-sizes.ts";
+import { MEMBER_RUNTIME_SIZES_ENV, RUNTIME_SIZES_ENV } from "../../system/runtime-sizes.ts";
 
 /**
  * The factor by which JIT compilation is deferred: code is compiled after 3,000 calls instead of 30. A
@@ -39,7 +39,6 @@ const SETTINGS: Readonly<Record<string, string>> = {
   // pod comes back with a new address within seconds.
   BUN_CONFIG_DNS_TIME_TO_LIVE_SECONDS: "1",
   ...IO_THREAD_POOL_ENV,
-  ...RUNTIME_SIZES_ENV,
 };
 
 /** Matches the path of an inherited file descriptor, as a shell passes it for `<(command)`. */
@@ -49,8 +48,8 @@ const DESCRIPTOR_PATH = /\/(dev|proc\/self)\/fd\//;
  * Applies the settings of a member or a supervisor. It must be called before anything is opened. Programs that
  * are started later do not inherit the variables that this function adds.
  */
-export function applyRuntimeSettings(): void {
-  executeAgainWith(SETTINGS);
+export function applyRuntimeSettings(isMember: boolean): void {
+  executeAgainWith({ ...SETTINGS, ...(isMember ? MEMBER_RUNTIME_SIZES_ENV : RUNTIME_SIZES_ENV) });
   hideRuntimeSettings();
 }
 
@@ -92,6 +91,8 @@ function executeAgainWith(settings: Readonly<Record<string, string>>): void {
 export function hideRuntimeSettings(): void {
   for (const [name, value] of Object.entries(SETTINGS))
     if (process.env[name] === value) delete process.env[name];
+  // The programs that need the sizes get their own, which are smaller than a member's.
+  for (const name of Object.keys(RUNTIME_SIZES_ENV)) delete process.env[name];
 }
 
 /**
