@@ -47,7 +47,7 @@ export function renderApplied({ generation, isDryRun, changes, notices }: SpecAp
 export function renderBlame({ values, untold }: SpecBlameDocument): string {
   const rows = values.map(({ path, value, generation, at, by, reason }) => [
     path,
-    formatValue(value),
+    truncate(formatValue(value)),
     generation === null ? "-" : String(generation),
     at ?? "-",
     by ?? "-",
@@ -57,10 +57,14 @@ export function renderBlame({ values, untold }: SpecBlameDocument): string {
   return `${renderTable(["path", "value", "version", "since", "by", "reason"], rows)}${more}`;
 }
 
-const VALUE_LENGTH_MAX = 80;
-
 function formatValue(value: unknown): string {
   if (value === null || value === undefined) return "-";
-  const text = typeof value === "string" ? value : JSON.stringify(value);
+  return typeof value === "string" ? value : JSON.stringify(value);
+}
+
+/** The limit for a value in a table, where a single long value would widen every row. */
+const VALUE_LENGTH_MAX = 80;
+
+function truncate(text: string): string {
   return text.length <= VALUE_LENGTH_MAX ? text : `${text.slice(0, VALUE_LENGTH_MAX)}…`;
 }
