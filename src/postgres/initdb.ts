@@ -6,6 +6,7 @@ import type { InitdbOptions } from "../cluster/state.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { type JobProgramOptions, type ProgramFailure, runProgram } from "../system/program.ts";
 import { ensureStandbySignal, markDataDirectory } from "./data-directory.ts";
+import { markAccessFilesAsUnread } from "./hba/unread-files.ts";
 import { withoutOwnedSettings } from "./parameters/auto-conf.ts";
 import { quoteSetting } from "./parameters/render-config.ts";
 
@@ -51,6 +52,7 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
     return err(result.error);
   }
   adjustPostgresqlConf(workDirectory, run.options);
+  markAccessFilesAsUnread(workDirectory);
   markDataDirectory(workDirectory, run.clusterId);
   ensureStandbySignal(workDirectory);
   renameDurably(workDirectory, run.dataDirectory);

@@ -14,6 +14,7 @@ import {
   serverEnvironment,
 } from "../../system/program.ts";
 import type { ControlData } from "../control-data.ts";
+import { markAccessFilesAsUnread } from "../hba/unread-files.ts";
 import { failureMessagesOf } from "../parameters/validate-config.ts";
 import { runScratch, type ScratchSettings, scratchArguments } from "../scratch-server.ts";
 import { programSessionSettings, renderPgOptions } from "../session-settings.ts";
@@ -125,6 +126,7 @@ export async function initdbLike(
   ];
   const initdbResult = await runUpgradeProgram(run, command);
   if (!initdbResult.ok) throw new Error(initdbResult.error.message);
+  markAccessFilesAsUnread(dataDirectory);
   linkCarriedOverEntries(run.old.dataDirectory, dataDirectory);
   writeDurably(join(run.workDirectory, SUPERUSER_FILE), superuser);
 }
