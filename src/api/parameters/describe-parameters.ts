@@ -83,6 +83,7 @@ export function describeParameters(view: ParametersView): ParametersDocument {
         ownProperty(answeredMembers[0]?.said.overrides, name.toLowerCase()),
         hides,
       ),
+      ...(differsBetweenMembers(view, name) ? { differsBetweenMembers: true } : {}),
       members: stayingDataMembers(state).map((member) => {
         const answer = answers.get(member.id);
         const setting = answer?.ok === true ? settingNamed(answer.value, name) : null;
@@ -122,6 +123,38 @@ export function describeParameters(view: ParametersView): ParametersDocument {
     ...(unapplied.length === 0 ? {} : { unapplied }),
     notices: [...notices],
   };
+}
+
+/**
+ * Returns the parameters that some servers have reported, and others have not. The result is empty if a member
+ * has not answered, so that nobody waits for it a second time.
+ */
+export function namesMissingOnSomeMembers(answers: SettingsAnswers): readonly string[] {
+  const reports = [...answers.values()].flatMap((answer) => (answer.ok ? [answer.value] : []));
+  if (reports.length < answers.size) return [];
+  const names = new Set(reports.flatMap(({ settings }) => settings.map(({ name }) => name.toLowerCase())));
+  return [...names].filter((name) => reports.some((report) => settingNamed(report, name) === null));
+}
+
+/** The sources of a value that an operator can change on one host alone. */
+const HOST_SOURCES: readonly string[] = ["base-file", "alter-system", "command-line", "unknown"];
+
+/**
+ * Checks whether a parameter's active value differs between members by accident. Values that guacamole sets,
+ * that are configured for a role or a member, or that PostgreSQL derives from the host, differ by design.
+ */
+function differsBetweenMembers({ state, answers }: ParametersView, name: string): boolean {
+  if (whyManagedByGuacamole(name) !== null) return false;
+  const layers = state.spec.postgres?.parameters ?? {};
+  const values = [...answers].flatMap(([id, answer]) => {
+    const setting = answer.ok ? settingNamed(answer.value, name) : null;
+    const desired = desiredParameters(layers, id, roleIn(state, id)).get(name) ?? null;
+    if (setting === null || (desired !== null && desired.from !== "cluster")) return [];
+    const source = sourceOf(setting, desired);
+    return source === "guacamole" ? [] : [{ source, value: showValue(setting) }];
+  });
+  const isSetOnHost = values.some(({ source }) => HOST_SOURCES.includes(source));
+  return isSetOnHost && new Set(values.map(({ value }) => value)).size > 1;
 }
 
 /**

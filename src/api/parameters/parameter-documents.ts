@@ -115,6 +115,12 @@ export const ParametersSchema = t.Object(
           description: "The scope that can change it; `nobody`: guacamole manages it",
         }),
         members: t.Array(MemberParameterSchema),
+        differsBetweenMembers: t.Optional(
+          t.Boolean({
+            description:
+              "True if members have different active values, although none was configured for a role or a member, as after an edit of one postgresql.conf. Absent otherwise",
+          }),
+        ),
         overrides: t.Object(
           {
             count: t.Number(),

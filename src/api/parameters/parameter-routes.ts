@@ -19,7 +19,11 @@ import { readSnapshot } from "../http/read-snapshot.ts";
 import { queryFlag } from "../http/schema.ts";
 import { describeRestartWindow } from "../members/describe-window.ts";
 import { withSections } from "../spec/section.ts";
-import { describeMembersBehindSpec, describeParameters } from "./describe-parameters.ts";
+import {
+  describeMembersBehindSpec,
+  describeParameters,
+  namesMissingOnSomeMembers,
+} from "./describe-parameters.ts";
 import { ParametersChangeSchema, type ParametersDocument, ParametersSchema } from "./parameter-documents.ts";
 import { parseChange, parseNames } from "./requested-parameters.ts";
 import { readSettingsOfAllMembers, validateParameters } from "./validate-parameters.ts";
@@ -112,7 +116,13 @@ async function showParameters(
   { ports, caller, snapshot, state }: ClusterCall,
   { names, asked: namesToQuery, notices }: ShowOptions,
 ): Promise<ParametersDocument> {
-  const answers = await readSettingsOfAllMembers(ports, snapshot, namesToQuery);
+  const firstAnswers = await readSettingsOfAllMembers(ports, snapshot, namesToQuery);
+  // A server reports a default value only on request, and it is needed if another server has changed it.
+  const missing = names === null && namesToQuery !== null ? namesMissingOnSomeMembers(firstAnswers) : [];
+  const answers =
+    missing.length === 0
+      ? firstAnswers
+      : await readSettingsOfAllMembers(ports, snapshot, [...(namesToQuery ?? []), ...missing]);
   const unapplied = describeMembersBehindSpec(readSnapshot(ports));
   return {
     ...describeParameters({

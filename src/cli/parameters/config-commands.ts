@@ -231,20 +231,25 @@ function resetCommand(ports: CliPorts) {
 
 function diffCommand(ports: CliPorts) {
   return clientCommand("diff")
-    .summary("show pending restarts, and values that differ from the configuration")
+    .summary("show pending restarts, and values that differ between members or from the configuration")
     .description(
-      "Shows parameters that need a restart, values that differ from the configuration, every value that ALTER SYSTEM has set on a member, those that were reverted, repaired files, and lines of configuration files that PostgreSQL rejects.",
+      "Shows parameters that need a restart, values that differ between members or from the configuration, every value that ALTER SYSTEM has set on a member, those that were reverted, repaired files, and lines of configuration files that PostgreSQL rejects.",
     )
     .addHelpText("after", "\nExample:\n  guacamole config diff --output json")
     .action(async (options) => {
       const client = await openClient(ports, options);
-      const current = await readParameters(client);
+      // Only `all` has the parameters that a member's own session overrides, such as `statement_timeout`.
+      const current = await readParameters(client, { all: true });
       const isPendingOrDrifting = ({
         pendingRestart,
         isDrifting,
       }: ParametersDocument["parameters"][number]["members"][number]) => pendingRestart || isDrifting;
       const differingParameters = current.parameters
-        .map((parameter) => ({ ...parameter, members: parameter.members.filter(isPendingOrDrifting) }))
+        .map((parameter) =>
+          parameter.differsBetweenMembers === true
+            ? parameter
+            : { ...parameter, members: parameter.members.filter(isPendingOrDrifting) },
+        )
         .filter(({ members }) => members.length > 0);
       printResult(ports, options.output, { ...current, parameters: differingParameters }, (shown) =>
         renderParameters(shown, {

@@ -83,7 +83,7 @@ function truncate(value: string, max: number): string {
 }
 
 function rowsOf(
-  { name, members, overrides }: Parameter,
+  { name, members, overrides, differsBetweenMembers }: Parameter,
   valueLengthMax: number,
 ): readonly (readonly string[])[] {
   const groups = Map.groupBy(members, (each) => JSON.stringify({ ...each, member: "", role: "" }));
@@ -102,7 +102,12 @@ function rowsOf(
         first.desiredFrom ?? "",
         truncate(formatActiveValue(name, first), valueLengthMax),
         first.source?.replace("base-file", "postgresql.conf") ?? "",
-        [formatState(first), formatOverrideCount(overrides)].filter((part) => part !== "").join("; "),
+        [
+          formatState(first) || (differsBetweenMembers === true ? "differs" : ""),
+          formatOverrideCount(overrides),
+        ]
+          .filter((part) => part !== "")
+          .join("; "),
       ],
     ];
   });
@@ -149,6 +154,7 @@ function renderDetails({ name, description, allowed, takesEffect, needs, overrid
 }
 
 function renderNotices({
+  parameters,
   notices,
   takenOut,
   rewritten = [],
@@ -159,6 +165,9 @@ function renderNotices({
 }: ParametersDocument): string {
   const notes = [
     ...notices,
+    ...(parameters.some(({ differsBetweenMembers }) => differsBetweenMembers === true)
+      ? ["Values differ between members. 'guacamole config set NAME=VALUE' gives all members one value."]
+      : []),
     ...pendingRestart.map(({ member, names }) => `${member}: pending restart for ${names.join(", ")}`),
     ...(restartWindow === undefined || pendingRestart.length === 0 ? [] : [restartWindow.text]),
     ...takenOut.map(
