@@ -150,8 +150,6 @@ export interface LocalStatusOptions {
    * it inspects many files.
    */
   readonly wantsWal?: boolean;
-  /** Whether to also read `neededLimits`. This is optional because it runs a program. */
-  readonly wantsLimits?: boolean;
   /**
    * Lists the standbys that report streaming from this member. The list is used if the member cannot log in
    * to any database of its primary server. If absent, such a primary is reported as unresponsive.
@@ -209,7 +207,7 @@ export async function readLocalStatus(
   watch: WatchPrimary,
   options: LocalStatusOptions = {},
 ): Promise<LocalStatus> {
-  const { wantsWal = false, wantsLimits = false, watches = null } = options;
+  const { wantsWal = false, watches = null } = options;
   const firstReport = await askSupervisor(local, { kind: "look", ...(watches === null ? {} : { watches }) });
   if (typeof firstReport === "string") return unknownStatus(firstReport, local, watch);
   const observed = await readPostgres(local, firstReport, watch, options);
@@ -235,7 +233,7 @@ export async function readLocalStatus(
   return {
     ...(fatal === undefined ? {} : { fatal }),
     walUntilLsn: wantsWal && isStandby ? await readWalUntilLsn(local) : null,
-    ...(wantsLimits && postgres.kind === "standby" && postgres.isPaused === true
+    ...(postgres.kind === "standby" && postgres.isPaused === true
       ? { neededLimits: await neededLimits(local) }
       : {}),
     postgres,

@@ -408,7 +408,6 @@ export class MemberLoop {
     const readOptions = {
       wantsWal,
       isAtRest: this.#idleWatch.isAtRest(startedAtMs),
-      wantsLimits: consensus.state.following != null,
       witnesses: () => reportedSendersOf(consensus.state, consensus.observations, selfId),
       unopened: this.#closedStandby,
       standstill: this.#stuckReplayWatch,

@@ -71,6 +71,7 @@ import type { Reason } from "./reasons.ts";
 import { decideBlockedReplay, isReplayBlocked } from "./replication/blocked-replay.ts";
 import { decideAbortBackupClone } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
+import { decideLowLimits } from "./replication/low-limits.ts";
 import { missingWalOf } from "./replication/missing-wal.ts";
 import {
   mayRefetchDamage,
@@ -496,12 +497,13 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   }
   const cloneReason = whyDataNeedsClone(view);
   if (cloneReason !== null) return decideClone(view, cloneReason);
-  if (isDueForRestart(view, "standby") || view.hasLimitsBelowPrimary === true)
-    return restartStandby(view, reign);
+  const isBelowSource = view.state.following != null && view.hasLimitsBelowPrimary === true;
+  if (isDueForRestart(view, "standby") || isBelowSource) return restartStandby(view, reign);
   const plan = decideFollow(view, reign, postgres);
   if (view.state.following != null) return withFastPollingDuringOffer(view, withWhyNoWalArrives(view, plan));
   const isSetUp = plan.actions.length === 0 && FOLLOWING_REASONS.includes(plan.reason);
-  return (isSetUp ? decideBlockedReplay(view, reign, postgres) : null) ?? plan;
+  if (!isSetUp) return plan;
+  return decideBlockedReplay(view, reign, postgres) ?? decideLowLimits(view, reign, postgres) ?? plan;
 }
 
 /** After this time the promotion is requested again, because the signal may have been lost. */

@@ -194,7 +194,7 @@ export interface MemberView extends Omit<ReportedData, "memberId"> {
    */
   readonly takesPassword?: boolean;
   /**
-   * True if this standby's replay has stopped because the remote primary has raised a limit that standbys
+   * True if this standby's replay has stopped because the primary has raised a limit that standbys
    * must match, such as `max_connections`.
    */
   readonly hasLimitsBelowPrimary?: boolean;

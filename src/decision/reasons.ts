@@ -225,6 +225,10 @@ export const REASONS = {
     "PostgreSQL is replaying its local WAL. The failover waits until that shows how much WAL this member has.",
   "restarting-stuck":
     "The standby waits for WAL that it will not get without a restart, so PostgreSQL is restarted.",
+  "limit-too-low":
+    "PostgreSQL has paused replay, because a limit such as max_connections is lower than on the primary. The restart that raises it has to wait.",
+  "raising-limit":
+    "PostgreSQL is being restarted with the primary's value of a limit such as max_connections.",
   "wal-damaged": "This standby cannot replay WAL that it has received, so it is cloned again.",
   "wal-vanished":
     "WAL files have disappeared from the primary's pg_wal. It stays primary, and guacamole is making it crash-safe again.",

@@ -2,8 +2,8 @@
 import { formatLsn } from "../../base/lsn.ts";
 import { describeForecast, forecastReplay } from "../../cluster/failover/replay-forecast.ts";
 import type { Member } from "../../cluster/member.ts";
-import type { MemberStatus, StandbyStatus } from "../../cluster/observation.ts";
-import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
+import type { StandbyStatus } from "../../cluster/observation.ts";
+import { limitLowerThanOnPrimary } from "../../cluster/parameters/low-limit.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { isNeededByEpoch } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -23,7 +23,7 @@ export function describeReplayProblems(snapshot: ClusterSnapshot): Warning[] {
     // A delayed standby with a target time gets no warning, because an operator has asked for that pause.
     if (status === null || postgres?.kind !== "standby" || postgres.late?.untilMs != null) return [];
     if (postgres.isPaused === true)
-      return [describePause(name, postgres, parameterLowerThanOnPrimary(status, primary))];
+      return [describePause(name, postgres, limitLowerThanOnPrimary(status, primary))];
     if (postgres.damagedAtLsn !== undefined)
       return [
         {
@@ -81,19 +81,6 @@ const INTERVENTION_NOTICE = "guacamole intervenes only if commits have to wait f
 
 function isReceiving({ walReceiver }: StandbyStatus): boolean {
   return walReceiver?.status === "streaming";
-}
-
-/**
- * Returns a parameter of `STANDBY_LIMITS`, such as `max_connections`, that is lower on the standby than on
- * the primary. PostgreSQL pauses replay by itself when it reaches WAL from a primary with a higher value.
- */
-function parameterLowerThanOnPrimary(
-  { limits }: MemberStatus,
-  primary: MemberStatus | null,
-): string | undefined {
-  const primaryLimits = primary?.limits;
-  if (limits === undefined || primaryLimits === undefined) return undefined;
-  return STANDBY_LIMITS.find((limit) => limits[limit].running < primaryLimits[limit].running);
 }
 
 function describePause(name: string, postgres: StandbyStatus, limit: string | undefined): Warning {

@@ -5,6 +5,7 @@ import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/status/cluster-documents.ts";
 import { type WorstProblem, worstWarning } from "../../api/status/worst-warning.ts";
 import { renderBytes } from "../../base/byte-size.ts";
+import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import { renderJob } from "../backup/render-jobs.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 
@@ -100,9 +101,30 @@ export function renderMembers(members: readonly MemberDocument[]): string {
       member.postgresAddress ?? "-",
       member.timeline === null ? "-" : String(member.timeline),
       member.lagBytes === null ? "-" : renderBytes(member.lagBytes),
-      renderReason(member, members.find(({ role }) => role === "primary")?.name),
+      renderReason(member, members.find(({ role }) => role === "primary")?.name) + renderReplayLag(member),
     ]),
   );
+}
+
+/** Advises on a limit that is pending on only some servers, which restarts alone may not settle. */
+function renderUnevenLimit(members: readonly MemberDocument[]): string | null {
+  const servers = members.filter(({ postgresVersion }) => postgresVersion != null);
+  const limit = STANDBY_LIMITS.find(
+    (name) => new Set(servers.map(({ pendingRestart }) => pendingRestart.includes(name))).size > 1,
+  );
+  return limit === undefined
+    ? null
+    : `if the members' own files differ in ${limit}, choose one value: 'guacamole config set ${limit}=VALUE --restart'`;
+}
+
+/** A shorter replay lag is normal on a standby of a busy primary. */
+const REPLAY_LAG_SHOWN_MS_MIN = 1_000;
+
+/** Renders the replay lag, which the column `lag` does not show, because it counts the WAL not yet received. */
+function renderReplayLag({ lagBytes, replayLagBytes, replayLagMs }: MemberDocument): string {
+  if (replayLagBytes == null || replayLagBytes <= (lagBytes ?? 0)) return "";
+  if (replayLagMs == null || replayLagMs < REPLAY_LAG_SHOWN_MS_MIN) return "";
+  return `; replay lag ${renderBytes(replayLagBytes)}, ${Math.floor(replayLagMs / 1_000)} s`;
 }
 
 function renderReason(member: MemberDocument, primary: string | undefined): string {
@@ -157,6 +179,7 @@ function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
         ({ name, pendingRestart }) =>
           `${name}: pending restart for ${pendingRestart.join(", ")} ('guacamole restart --pending-only')`,
       ),
+    renderUnevenLimit(cluster.members),
     cluster.members.some(({ pendingRestart }) => pendingRestart.length > 0)
       ? (cluster.restartWindow?.text ?? null)
       : null,

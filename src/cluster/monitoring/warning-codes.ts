@@ -273,7 +273,7 @@ export const WARNINGS = {
   ),
   "replay-paused": warning(
     "WAL replay is paused on a standby, so it serves stale data.",
-    "Run `SELECT pg_wal_replay_resume()` there, or `guacamole member restart NAME`.",
+    "Run `SELECT pg_wal_replay_resume()` there, or `guacamole member restart NAME`. If a limit such as `max_connections` is too low, only the restart helps. guacamole does it, one standby at a time, except on a delayed standby, in maintenance, while failover is paused, or if commits would wait.",
   ),
   "replay-held-up": warning(
     "A query is blocking WAL replay on a standby, which receives no WAL in the meantime.",

@@ -21,6 +21,7 @@ import { isUnreachable } from "../cluster-snapshot.ts";
 import { type ClusterView, dataMembers, stayingDataMembers } from "../cluster-view.ts";
 import { chooseTarget, objectionTo, whyExcluded } from "./choose-target.ts";
 import { explainLoss, REPLAY_SHOWN_MS_MIN, replaysBeforeFirstCommit, usualFailoverMs } from "./explain.ts";
+import { limitRisksOf } from "./limit-risks.ts";
 
 export interface PlannedChange {
   readonly kind: ChangeKind;
@@ -123,9 +124,10 @@ function riskSentencesOf(view: ClusterView, change: PlannedChange): string[] {
   const next = nextId === undefined ? undefined : memberById(view.state, nextId);
   if (next === undefined) return [];
   const subject = `${next.name}, ${nextId === reign.primaryId ? "the primary" : "which would take over"},`;
-  return risksOf(view, next, kind === "standbys" ? standbyIds : undefined).map(
-    ({ why }) => `Risk: ${subject} ${why}.`,
-  );
+  const risks = risksOf(view, next, kind === "standbys" ? standbyIds : undefined).map(({ why }) => why);
+  const startsPrimary = kind === "switchover" || kind === "in-place";
+  const limitRisks = startsPrimary ? limitRisksOf(view, reign, next, standbyIds ?? []) : [];
+  return [...risks, ...limitRisks].map((why) => `Risk: ${subject} ${why}.`);
 }
 
 function targetOf(view: ClusterView, reign: EpochState, { toId }: PlannedChange): MemberId | undefined {

@@ -21,6 +21,7 @@ import type { Member } from "../../cluster/member.ts";
 import { restartStepRequest } from "../../cluster/members/apply-restart.ts";
 import type { PlannedRestart, RestartStep, RestartTarget } from "../../cluster/members/restart.ts";
 import type { MemberStatus, PrimaryStatus, SharedLimitValues } from "../../cluster/observation.ts";
+import { adviseOneValue } from "../../cluster/parameters/low-limit.ts";
 import { isStandbyLimit, STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import { whyPreparedLimitCannotApply, whyRestartIsUseless } from "../../cluster/parameters/prepared-limit.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
@@ -93,6 +94,7 @@ const STANDBY_STUCK_AFTER_MS = 400;
  * `max_connections`, which a standby can lower only after the primary has.
  */
 const RESTARTS_PER_MEMBER_MAX = 2;
+const ONE_VALUE_ADVICE = "See 'guacamole config diff', and choose one value with 'guacamole config set'";
 
 /**
  * Decides the next step of the planned restart.
@@ -644,8 +646,12 @@ function whyStandbyLimitTooLow(view: ClusterView, reign: EpochState): string | n
     const limits = limitsOf(view, id);
     if (id === reign.primaryId || limits === null || primaryLimits === null) continue;
     const lowerLimit = STANDBY_LIMITS.find((limit) => limits[limit].running < primaryLimits[limit].wanted);
-    if (lowerLimit !== undefined)
-      return `${name} runs with ${lowerLimit} = ${limits[lowerLimit].running}, and ${memberName(view.state, reign.primaryId)} would start with ${primaryLimits[lowerLimit].wanted}: ${name} would stop replaying WAL. Restart ${name} first`;
+    if (lowerLimit === undefined) continue;
+    const { wanted } = primaryLimits[lowerLimit];
+    const wouldRestartRaise =
+      Math.max(limits[lowerLimit].wanted, primaryLimits[lowerLimit].running) >= wanted;
+    const advice = wouldRestartRaise ? `Restart ${name} first` : adviseOneValue(lowerLimit, wanted);
+    return `${name} runs with ${lowerLimit} = ${limits[lowerLimit].running}, and ${memberName(view.state, reign.primaryId)} would start with ${wanted}: ${name} would stop replaying WAL. ${advice}`;
   }
   return null;
 }
@@ -810,8 +816,18 @@ function describeRestartedMembers(view: ClusterView, { targets }: PlannedRestart
 }
 
 /**
+ * Checks whether a parameter is pending on a standby only because the standby runs with the primary's higher
+ * value of it, as it must.
+ */
+function isHeldByPrimary(view: ClusterView, reign: EpochState, id: MemberId, name: string): boolean {
+  if (id === reign.primaryId || !isStandbyLimit(name)) return false;
+  const [own, primary] = [limitsOf(view, id)?.[name], limitsOf(view, reign.primaryId)?.[name]];
+  return own !== undefined && own.wanted < own.running && own.running === primary?.running;
+}
+
+/**
  * Finishes the operation when no member is left to restart. It succeeds only if no parameter is still
- * pending.
+ * pending, apart from limits that a standby keeps for the primary, unless those were the aim of the restart.
  */
 function concludeRestart(view: ClusterView, reign: EpochState, restart: PlannedRestart): ClusterDecision {
   const stillPending = restart.targets.flatMap(({ memberId }) => {
@@ -820,12 +836,23 @@ function concludeRestart(view: ClusterView, reign: EpochState, restart: PlannedR
   });
   if (stillPending.length === 0)
     return finishRestart(restart, "succeeded", describeRestartedMembers(view, restart));
+  const isOnlyHeld = restart.targets.every(({ memberId }) =>
+    (view.observations.get(memberId)?.status.pendingRestart ?? []).every((name) =>
+      isHeldByPrimary(view, reign, memberId, name),
+    ),
+  );
+  if (isOnlyHeld && !restart.isPendingOnly)
+    return finishRestart(
+      restart,
+      "succeeded",
+      `${describeRestartedMembers(view, restart)}. The primary's higher value stays in effect on ${stillPending.join("; ")}. ${ONE_VALUE_ADVICE}`,
+    );
   const why =
     whyPreparedLimitCannotApply(view.observations.get(reign.primaryId)?.status) ??
     "A server keeps a higher value while the primary has one, or while slots, subscriptions or prepared transactions need it";
   return finishRestart(
     restart,
     "failed",
-    `the restarts are done, but these values are not in effect: ${stillPending.join("; ")}. ${why}. See 'guacamole config diff'`,
+    `the restarts are done, but these values are not in effect: ${stillPending.join("; ")}. ${why}. ${isOnlyHeld ? ONE_VALUE_ADVICE : "See 'guacamole config diff'"}`,
   );
 }

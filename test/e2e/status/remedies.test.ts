@@ -145,6 +145,8 @@ describeLife(
       await life.command("member", "restart", other.name);
       await life.command("member", "set", low.name, "--failover", "no");
       await failOver(life, primary, other);
+      // Otherwise it would be restarted as soon as the old primary can acknowledge commits.
+      await life.command("pause", "--reason", "it stays paused until commits need it");
       await life.untilWhole();
       // It may have connected before it met the new limit.
       await life.until(

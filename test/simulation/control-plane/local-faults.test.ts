@@ -110,3 +110,67 @@ test.each(SEEDS)("a starved member blames PostgreSQL late, but not never (seed %
   pass(simulation, 4 * serverMs);
   expect(reasons()).toEqual(["not-taking-connections"]);
 });
+
+/** The primary runs with a higher limit from now on, as after the promotion of a server with an edited file. */
+function withRaisedLimit(seed: number, prepare: (cluster: ReturnType<typeof settled>) => void = () => {}) {
+  const cluster = settled(seed);
+  const { simulation, world, primary, standbys } = cluster;
+  prepare(cluster);
+  // A real server keeps its limits while it runs, so they are reported before they reach the WAL.
+  Object.assign(primary.postgres.maxConnections, { wanted: 300, running: 300 });
+  pass(simulation, 15_000);
+  const servers = standbys.map(({ postgres }) => postgres.server);
+  for (const { postgres } of world.hosts) postgres.pausesAtLimit = true;
+  primary.postgres.maxConnections.inWal = 300;
+  const restarts = () => standbys.map(({ postgres }, at) => postgres.server - (servers[at] ?? 0));
+  /** Lets time pass, in which at most one standby is down, and the others are enough for commits. */
+  const passInTurns = (durationMs: number) => {
+    const untilMs = world.nowMs + durationMs;
+    runUntil(simulation, () => {
+      const downCount = standbys.filter(({ postgres }) => !postgres.isOpen).length;
+      const streamCount = standbys.filter(({ postgres }) => postgres.isReceiving).length;
+      if (downCount > 1 || streamCount < (world.latest.reign?.cohort.k ?? 0))
+        throw new Error(`${downCount} standbys are down, and ${streamCount} stream`);
+      return world.nowMs >= untilMs;
+    });
+  };
+  return { ...cluster, restarts, passInTurns };
+}
+
+test.each(SEEDS)("F27: standbys with too low a limit restart once, in turns (seed %d)", (seed) => {
+  const { standbys, restarts, passInTurns, reasons, commitsAgain } = withRaisedLimit(seed);
+  passInTurns(30_000);
+  expect(restarts()).toEqual(standbys.map(() => 1));
+  expect(standbys.filter(({ postgres }) => postgres.isPaused)).toEqual([]);
+  expect([reasons(), commitsAgain()]).toEqual([[], true]);
+});
+
+test.each(SEEDS)("F27: they wait while failover is paused, and take turns afterwards (seed %d)", (seed) => {
+  const { simulation, standbys, restarts, passInTurns } = withRaisedLimit(seed, ({ simulation }) =>
+    simulation.togglePause(),
+  );
+  passInTurns(15_000);
+  expect(restarts()).toEqual(standbys.map(() => 0));
+  simulation.togglePause();
+  passInTurns(30_000);
+  expect(restarts()).toEqual(standbys.map(() => 1));
+});
+
+test("F27: the only standby that acknowledges commits is not restarted for a limit", () => {
+  const { restarts, passInTurns, commitsAgain } = withRaisedLimit(2, ({ standbys }) => {
+    const { postgres, process } = standbys[0] ?? expect.unreachable();
+    process?.freeze();
+    postgres.crash();
+  });
+  passInTurns(15_000);
+  expect([restarts()[1], commitsAgain()]).toEqual([0, true]);
+});
+
+test("F27: an operator's pause restarts nothing, and holds up no other standby", () => {
+  const { standbys, restarts, passInTurns } = withRaisedLimit(2);
+  const { postgres } = standbys[0] ?? expect.unreachable();
+  // Its replay does not reach the record with the new limit, so its control file keeps the old one.
+  [postgres.pausesAtLimit, postgres.pausedServer] = [false, postgres.server];
+  passInTurns(20_000);
+  expect(restarts()).toEqual([0, 1]);
+});

@@ -507,7 +507,7 @@ export class ModelProbePort implements ProbePort {
       const late = isDelayed
         ? ({ late: { untilMs: null, replayedAtMs: null, isWaiting: true } } as const)
         : {};
-      const paused = postgres.pausedServer === postgres.server ? ({ isPaused: true } as const) : {};
+      const paused = postgres.isPaused ? ({ isPaused: true } as const) : {};
       const standby = {
         kind: "standby",
         ...system,

@@ -126,6 +126,8 @@ export class ModelPostgres {
   effective: ManagedSettings | null = null;
   /** What its configuration asks for, what the running server has, and what the primary had that wrote its newest WAL. */
   readonly maxConnections = { wanted: 100, running: 100, inWal: 100 };
+  /** Whether it pauses replay, as PostgreSQL does, while its WAL needs more connections than it has. */
+  pausesAtLimit = false;
   checkpointTimeline = 1;
   hasRoles = false;
   readonly slots = new Map<string, ModelSlot>();
@@ -581,9 +583,14 @@ export class ModelPostgres {
     this.receive(0);
   }
 
+  get isPaused(): boolean {
+    const { running, inWal } = this.maxConnections;
+    return this.pausedServer === this.server || (this.pausesAtLimit && running < inWal);
+  }
+
   /** The startup process has a turn: a standby replays what is there. */
   replayFurther(): void {
-    if (this.kind !== "standby" || this.isFrozen || this.pausedServer === this.server) return;
+    if (this.kind !== "standby" || this.isFrozen || this.isPaused) return;
     // While it streams it waits for the sync. Otherwise it reads its files, and in these is all that was written.
     this.replay.run(Math.min(this.readable, this.isReceiving ? this.flushed : this.wal.length));
     this.#becomeConsistent();

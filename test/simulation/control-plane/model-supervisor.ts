@@ -19,6 +19,7 @@ import type {
   WorkProgress,
 } from "../../../src/cluster/observation.ts";
 import type { WatchedWork } from "../../../src/cluster/status/progress-report.ts";
+import { neededLimits } from "../../../src/postgres/parameters/standby-limits.ts";
 import {
   INITIAL_FENCING_STATE,
   mayUseSettingsBeforeFsync,
@@ -429,6 +430,9 @@ export class ModelSupervisor {
       // The control file of a standby that could open names a position that it has replayed.
       ...(isStarting
         ? { consistentAt: at ?? (this.#isConsistent() ? positionOf({ timeline, lsn: 0 }) : null) }
+        : {}),
+      ...(isStarting && this.#postgres.pausesAtLimit
+        ? { limits: { ...neededLimits(), max_connections: this.#postgres.maxConnections.inWal } }
         : {}),
       kind: "present",
       clusterId: this.#world.clusterId(),

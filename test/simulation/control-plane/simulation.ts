@@ -178,6 +178,10 @@ export class Simulation {
     this.#people.restart(1);
   }
 
+  togglePause(): void {
+    this.#people.pauseOrResume();
+  }
+
   /** A restart becomes pending, and a maintenance window is set. */
   leaveToWindow(): void {
     this.#people.leaveToWindow();

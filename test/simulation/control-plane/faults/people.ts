@@ -40,7 +40,7 @@ export class People {
     const dice = theme === "backups" && chance.is(0.7) ? 1 : chance.share();
     if (dice < 0.08) this.restart(0.8);
     else if (dice < (theme === "cohorts" ? 0.8 : 0.4) && theme !== "leased") this.#changeDurability();
-    else if (dice < 0.5) this.#pauseOrResume();
+    else if (dice < 0.5) this.pauseOrResume();
     else if (dice < 0.85) this.#changePrimary(reign);
     else if (dice < 0.93) this.#acceptLoss(reign);
     else {
@@ -101,7 +101,7 @@ export class People {
     this.#group.agree({ kind: "change-spec", generation, spec: { ...spec, durability } }, ASKED);
   }
 
-  #pauseOrResume(): void {
+  pauseOrResume(): void {
     const isPaused = (this.#world.latest.pauses ?? []).length > 0;
     this.#group.agree(isPaused ? { kind: "resume", reason: null } : { kind: "pause", reason: "work" }, ASKED);
   }

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { describeCluster } from "../../../../src/api/status/describe-cluster.ts";
-import { renderStatus } from "../../../../src/cli/status/render-status.ts";
+import { renderMembers, renderStatus } from "../../../../src/cli/status/render-status.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "../../api/fixture.ts";
 
@@ -84,4 +84,13 @@ test("a member that is cut off from a majority says that it cannot tell; one in 
   expect(shown).toContain(wording("not-writable-as-far", "m2"));
   expect(shown).toContain(wording("they-may-have-another-primary"));
   expect(withoutLeader([M1]).isCutOff).toBe(false);
+});
+
+test("a standby that has received all WAL shows a replay lag that lasts", () => {
+  const { ports } = createFake();
+  const [member] = describeCluster(readSnapshot(ports), ports, "local").members;
+  const shown = (replayLagMs: number) =>
+    renderMembers([{ ...(member ?? expect.unreachable()), lagBytes: 0, replayLagBytes: 512, replayLagMs }]);
+  expect(shown(22_500)).toContain("; replay lag 512 B, 22 s");
+  expect(shown(200)).not.toContain("replay lag");
 });

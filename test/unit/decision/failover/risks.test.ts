@@ -1,7 +1,9 @@
 /** Damaged pages, unresolved names and collation versions, in the choice of a primary and in the impact of a change. */
+
 import { describe, expect, test } from "bun:test";
 import { NO_IMPACT_FACTS } from "../../../../src/cluster/failover/impact-facts.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { STANDBY_LIMITS } from "../../../../src/cluster/parameters/parameter-rules.ts";
 import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
@@ -160,4 +162,42 @@ test("a failover passes over a damaged member, unless it has more WAL", () => {
     return found.kind === "chosen" ? memberName(state, found.memberId) : found.kind;
   });
   expect(successors).toEqual(["m3", "m2"]);
+});
+
+describe("a limit that standbys must match", () => {
+  /** Takes the running and the wanted `max_connections` of m1, m2 and m3. */
+  const limited = (...values: readonly (readonly [number, number])[]): Troubles => ({
+    more: Object.fromEntries(
+      values.map(([running, wanted], at) => {
+        const others = Object.fromEntries(STANDBY_LIMITS.map((name) => [name, { running: 9, wanted: 9 }]));
+        return [NAMES[at], { limits: { ...others, max_connections: { running, wanted } } }];
+      }),
+    ),
+  });
+  const [LOW, HIGH, RAISED] = [
+    [100, 100],
+    [300, 300],
+    [100, 300],
+  ] as const;
+  const toM2 = { kind: "switchover", toId: id("m2") } as const;
+
+  test("is named with the standbys that it would pause", () => {
+    expect(risksIn(limited(LOW, HIGH, LOW), toM2)).toEqual([expect.stringMatching(/= 300, .* on m1, m3 /)]);
+    expect(risksIn(limited(RAISED, LOW, HIGH), { kind: "in-place" })).toEqual([
+      expect.stringMatching(/= 300, .* on m2 until/),
+    ]);
+    expect(risksIn(limited(LOW, LOW, HIGH), toM2)).toEqual([]);
+  });
+
+  test("is named if the change would lower it", () => {
+    expect(risksIn(limited(HIGH, LOW, LOW), toM2)).toEqual([expect.stringContaining("from 300 to 100")]);
+    expect(risksIn(limited([300, 100], HIGH, HIGH), { kind: "in-place" })).toEqual([
+      expect.stringContaining("from 300 to 100"),
+    ]);
+  });
+
+  test("is no risk of a rolling restart that raises it everywhere", () => {
+    const standbyIds = [id("m2"), id("m3")];
+    expect(risksIn(limited(RAISED, RAISED, RAISED), { ...toM2, standbyIds })).toEqual([]);
+  });
 });

@@ -191,7 +191,11 @@ describe("a planned restart", () => {
     // Without the primary it is raised again at each start: it is done once, and no second time.
     const targets = [{ memberId: id("m2"), instance: "old-m2", restarts: 1 }];
     const again: Server = { ...shrinks, instance: "new" };
-    expect(say({ restart: { targets }, servers: { m1: { running: 200 }, m2: again } })).toContain(
+    const servers = { m1: { running: 200 }, m2: again };
+    expect(say({ restart: { targets }, servers })).toMatch(
+      /^succeeded: .* m2 \(max_connections\).*config set/,
+    );
+    expect(say({ restart: { targets, isPendingOnly: true }, servers })).toContain(
       `failed: ${wording("restarts-are-done-but-these", "m2 (max_connections)")}`,
     );
   });
