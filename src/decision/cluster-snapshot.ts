@@ -15,6 +15,7 @@ import { withLatestKnownPositions } from "../cluster/replication/standby-progres
 import { isPausedForUpgrade } from "../cluster/site/exchange.ts";
 import { type ClusterState, type EpochState, longestLeaseMs, memberName } from "../cluster/state.ts";
 import { whyUnfitForSomeClients } from "../cluster/status/fitness.ts";
+import { isAllDataMissing } from "../cluster/status/missing-data.ts";
 import { wraparoundStopsWrites } from "../cluster/status/obstacles.ts";
 import { refusesAllClients } from "../cluster/status/refusal.ts";
 import {
@@ -175,6 +176,8 @@ export function writability(snapshot: ClusterSnapshot): {
   if (state.link?.own.offer != null)
     return notWritable(`this site has stopped for a site switchover to ${otherSiteName}`);
   if (reign === null) return notWritable("being initialized: no primary has been chosen yet");
+  if (isAllDataMissing(snapshot))
+    return notWritable("the data directory of every member is missing or empty");
   const name = memberName(state, reign.primaryId);
   if (reign.fence !== null && isPausedForUpgrade(state))
     return notWritable(`${name} has stopped for a change of the major version`);

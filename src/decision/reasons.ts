@@ -131,7 +131,7 @@ export const REASONS = {
   "restored-data-missing":
     "No reachable member has the restored data, and the cluster has already switched away from the data from before the restore.",
   "waiting-for-pledges":
-    "Too few standbys have confirmed that they stopped receiving WAL from the old primary, so the promotion waits.",
+    "Too few members have confirmed that they stopped writing or receiving the old primary's WAL, so the promotion waits.",
   "successor-checking-wal":
     "A standby is replaying the WAL that it has received. It is promoted once that shows the WAL to be intact.",
   "confirmed-wal-damaged":

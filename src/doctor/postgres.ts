@@ -65,7 +65,12 @@ export function examineData(
       };
     const detail = `${contents.detail}; its server runs (process ${runningServer.pid})`;
     const hint =
-      "To make it the first primary of a new cluster, use 'guacamole adopt'. Otherwise set postgres.data-dir to another directory.";
+      "To make it the first primary of a new cluster, use 'guacamole adopt'. If this host is to get a clone, stop that server and move the directory away (mv), or set postgres.data-dir to another directory.";
+    return { subject, state: "doubtful", detail, hint };
+  }
+  if (contents.kind === "absent" && existsSync(statePaths(dataDir).promisesFile)) {
+    const detail = `${dataDir} is missing or empty, although guacamole has used it before`;
+    const hint = "If its volume is not mounted, mount it. Otherwise 'guacamole status' says what to do.";
     return { subject, state: "doubtful", detail, hint };
   }
   const [mountPoint] = contents.kind === "ours" ? mountPointsUnder(dataDirectory) : [];

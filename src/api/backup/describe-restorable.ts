@@ -97,7 +97,7 @@ export function describeUnreadableWal(snapshot: ClusterSnapshot): ClusterDocumen
 
 function remedyForMissingWal({ wal, member, refused }: NonNullable<ArchiveCheckVerdict["missing"]>): string {
   if (refused === undefined)
-    return `Try restore_command with that file on ${member}, as PostgreSQL's system user. If the file was removed on purpose or never archived, remove the backups that are older than it. If it is lost, run 'guacamole backup create'.`;
+    return `Check that the archive is mounted and readable: try restore_command with that file on ${member}, as PostgreSQL's system user. If the file itself is gone, run 'guacamole backup create'.`;
   const moveAdvice = `move ${wal} out of the archive. It is then archived again, as long as a member has it.`;
   switch (refused.result) {
     case "cut-short":

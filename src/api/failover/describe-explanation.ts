@@ -8,6 +8,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { describeForecast } from "../../cluster/failover/replay-forecast.ts";
 import { commitRulesOf, type EpochState, memberName } from "../../cluster/state.ts";
+import { isAllDataMissing } from "../../cluster/status/missing-data.ts";
 import {
   adviceWithoutPrimary,
   type ClusterSnapshot,
@@ -27,6 +28,7 @@ import { describeConsumersLostByFailover } from "../replication/describe-consume
 import { describeSyncStandbys, remedyForHold } from "../status/describe-cluster.ts";
 import { remedyForObstacles } from "../status/describe-obstacles.ts";
 import { describeRecentFailover } from "../status/describe-recent-failover.ts";
+import { DEGRADE_HINT } from "../status/describe-service.ts";
 import { describeWarnings } from "../status/warnings.ts";
 import type { ExplanationDocument } from "./failover-documents.ts";
 import { formatLossOffer } from "./loss-offer.ts";
@@ -45,14 +47,16 @@ export function describeExplanation(
   // Without a Raft majority no setting can be changed, so the only remedy for waiting commits is to restore
   // the majority.
   const cause = outcome === "commits-wait" && !isMajorityLeft ? "majority-lost" : reason;
-  const usualRemedy = cause === null ? null : holdRemedyOf(cause, explained.offer !== null);
+  const remedyIfBlocked = outcome === "failover" && writableAfterMs === null ? DEGRADE_HINT : null;
+  const usualRemedy = cause === null ? remedyIfBlocked : holdRemedyOf(cause, explained.offer !== null);
   const isAboutPresentState = lostIds.length === 0;
   const wayOut =
     isAboutPresentState && cause !== null ? remedyForObstacles(snapshot, cause, usualRemedy) : usualRemedy;
   const writabilityNow = writability(snapshot);
   const isHeldNow =
     outcome === "held" && isAboutPresentState && reign?.fence === null && !writabilityNow.isWritable;
-  const notWritablePrefix = isHeldNow ? `Not writable now: ${writabilityNow.reason}. ` : "";
+  const notWritablePrefix =
+    isHeldNow && !isAllDataMissing(snapshot) ? `Not writable now: ${writabilityNow.reason}. ` : "";
   return {
     lost: lostIds.map(nameOf),
     outcome,
@@ -132,6 +136,7 @@ const LASTING_HOLD_REASONS: ReadonlySet<string | null> = new Set(["paused", "cra
 
 function explanationSentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
   const { outcome, reason, detail, successorId, detectionMs, writableAfterMs, loss } = explained;
+  if (isAllDataMissing(snapshot)) return `Not writable now: ${writability(snapshot).reason}.`;
   const detailSuffix = detail === null ? "" : ` (${detail})`;
   const why = reason === null ? "" : `${REASONS[reason]}${detailSuffix}`;
   switch (outcome) {

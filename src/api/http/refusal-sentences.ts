@@ -1,7 +1,9 @@
 /** The message and the hint for each code with which `apply()` can refuse a command. */
+
 import type { BlockingOperation, Outcome, RefusalCode } from "../../cluster/command.ts";
 import { describeBlockingOperation } from "../../cluster/history/admit.ts";
 import { OPERATION_RULES } from "../../cluster/history/operation-table.ts";
+import { START_AGAIN_RECIPE } from "../../cluster/status/missing-data.ts";
 
 interface MessageAndHint {
   readonly message: string;
@@ -37,7 +39,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, MessageAndHint>> = 
   },
   "already-initialized": {
     message: "PostgreSQL is initialized already; nothing was changed.",
-    hint: "See 'guacamole status'. 'guacamole member reinit NAME' rebuilds one standby.",
+    hint: `See 'guacamole status'. 'guacamole member reinit NAME' rebuilds one standby. If all data was deleted on purpose, follow ${START_AGAIN_RECIPE}.`,
   },
   "not-initialized": {
     message: "PostgreSQL is not initialized yet.",

@@ -3,7 +3,14 @@ import { formatLsn } from "../../base/lsn.ts";
 import { LIST_DIVERGED_WAL } from "../../cluster/failover/calls.ts";
 import type { DivergedWal } from "../../cluster/failover/diverged-wal.ts";
 import type { Member } from "../../cluster/member.ts";
+import { currentStatusOf } from "../../cluster/monitoring/current-status.ts";
 import { memberById } from "../../cluster/state.ts";
+import {
+  foreignDataRemedyOf,
+  isAllDataMissing,
+  isSeenEmpty,
+  NO_DATA_REMEDY,
+} from "../../cluster/status/missing-data.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { announceUnattendedChanges } from "../failover/look-up-impact.ts";
 import { certificateFingerprint, formatJoinToken, hashSecret } from "../http/credential.ts";
@@ -165,18 +172,14 @@ export const memberRoutes = [
     scope: "operator",
     group: "members",
     summary: "Rebuild a standby as a new clone",
-    description: "The contents of its data directory are replaced. Refused for the primary.",
+    description:
+      "The contents of its data directory are replaced. Refused for the primary, for foreign data, and if no other member has data.",
     params: MEMBER_PARAM,
     body: ReinitializeRequestSchema,
     repeatAs: ({ params }) => `reinitialize ${params.name}`,
     change({ snapshot, state, params, body }, operationId) {
       const member = requireMemberNamed(state, params.name);
-      if (state.reign?.primaryId === member.id)
-        throw conflict(
-          "member-unsuitable",
-          `${member.name} is the primary, which the others are cloned from. Nothing was changed.`,
-          "Run 'guacamole switchover' first, then reinitialize it as a standby.",
-        );
+      requireCloneable(snapshot, member);
       return {
         kind: "reinitialize-member",
         memberId: member.id,
@@ -187,6 +190,28 @@ export const memberRoutes = [
     },
   }),
 ];
+
+/** @throws {ApiProblem} 409 if a new clone of this member could never start. */
+function requireCloneable(snapshot: ClusterSnapshot, { id, name }: Member): void {
+  const { reign, members } = snapshot.state;
+  const refusal = (why: string, hint: string) =>
+    conflict("member-unsuitable", `${why}. Nothing was changed.`, hint);
+  if (isAllDataMissing(snapshot)) throw refusal("No member has data to clone", NO_DATA_REMEDY);
+  if (reign?.primaryId === id)
+    throw refusal(
+      `${name} is the primary, which the others are cloned from`,
+      "Run 'guacamole switchover' first, then reinitialize it as a standby.",
+    );
+  const status = currentStatusOf(snapshot, id);
+  if (status?.postgres.kind === "foreign" && status.reason === "data-directory-foreign")
+    throw refusal(
+      `${name} does not replace foreign data: ${status.postgres.detail}`,
+      foreignDataRemedyOf(name),
+    );
+  const others = members.filter((each) => each.id !== id && each.kind === "data");
+  if (reign !== null && others.every((each) => isSeenEmpty(snapshot, each.id)))
+    throw refusal(`No member other than ${name} has data`, "'guacamole explain' says what to do.");
+}
 
 /**
  * Returns the id of the data directory that a reinitialization discards. The id is left out unless the member

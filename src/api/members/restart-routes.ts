@@ -301,7 +301,7 @@ function requireEnoughStandbys(snapshot: ClusterSnapshot, member: Member, target
   throw conflict(
     "restart-would-stall",
     `${why}. Nothing was restarted.`,
-    "Add a standby first, require fewer ('guacamole topology set --synchronous-standbys'), or accept the wait ('guacamole restart --allow-stall').",
+    "Add a standby first, let commits continue with fewer copies ('guacamole topology set --on-quorum-loss degrade'), or accept the wait ('guacamole restart --allow-stall').",
   );
 }
 

@@ -1,6 +1,6 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
-import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
+import { wouldCommitsWait } from "../../cluster/spec/spec.ts";
 import {
   type ClusterSnapshot,
   reachablePrimaryOf,
@@ -99,10 +99,11 @@ async function requireStoppable(ports: ApiPorts, member: Member): Promise<void> 
 function standbyShortageWithout(snapshot: ClusterSnapshot, id: MemberId): { readonly k: number } | null {
   const { state } = snapshot;
   const [reign, primary] = [state.reign, reachablePrimaryOf(snapshot)];
-  if (reign === null || primary === null || mayDegradeQuorum(state.spec)) return null;
+  if (reign === null || primary === null) return null;
   const { primaryId, cohort } = reign;
   if (primaryId !== id && !cohort.standbyIds.includes(id)) return null;
   const remainingIds = standbysAbleToAcknowledge(snapshot, reign, primary).filter((each) => each !== id);
   // If the primary is stopped, one of the remaining standbys becomes primary, and is then no standby.
-  return remainingIds.length - (primaryId === id ? 1 : 0) >= cohort.k ? null : { k: cohort.k };
+  const remainingCount = remainingIds.length - (primaryId === id ? 1 : 0);
+  return wouldCommitsWait(state.spec, cohort.k, remainingCount) ? { k: cohort.k } : null;
 }

@@ -3,10 +3,12 @@
  * resolve, standbys that cannot stream, and an approaching wraparound
  * (`cluster/status/obstacles.ts`).
  */
+
 import type { MemberId } from "../../base/ids.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName } from "../../cluster/state.ts";
+import { isAllDataMissing, NO_DATA_REMEDY } from "../../cluster/status/missing-data.ts";
 import type { Obstacles, UnresolvedName } from "../../cluster/status/obstacles.ts";
 import {
   type ClusterSnapshot,
@@ -130,6 +132,7 @@ export function remedyForObstacles(
   reason: string,
   generalRemedy: string | null,
 ): string | null {
+  if (isAllDataMissing(snapshot)) return NO_DATA_REMEDY;
   const isWaitingForStandbys = STANDBY_WAIT_REASONS.includes(reason);
   if (!isWaitingForStandbys && reason !== "waiting-for-pledges") return generalRemedy;
   const connectionRemedy = isWaitingForStandbys ? remedyForUnreachablePrimary(snapshot) : null;

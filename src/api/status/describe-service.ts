@@ -2,11 +2,16 @@
  * Warnings about the service as a whole: the cluster accepts no writes, could not fail over, or has members
  * that do not respond.
  */
+
+import type { MemberId } from "../../base/ids.ts";
 import { currentStatusOf } from "../../cluster/monitoring/current-status.ts";
 import { isPausedForUpgrade } from "../../cluster/site/exchange.ts";
+import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, writability } from "../../decision/cluster-snapshot.ts";
-import { failoverReadiness } from "../../decision/failover/failover-readiness.ts";
+import { explain } from "../../decision/failover/explain.ts";
+import { type FailoverReadiness, failoverReadiness } from "../../decision/failover/failover-readiness.ts";
+import { voterOfPair } from "../../decision/members/pair.ts";
 import type { Warning } from "./warning.ts";
 
 /**
@@ -33,16 +38,48 @@ export function describeAvailabilityProblems(snapshot: ClusterSnapshot, isQuorum
     });
   // While a major upgrade pauses writes, the standbys are stopped on purpose, and the warning `not-writable`
   // already explains that.
-  if (failover?.isPossible === false && (writes.isWritable || !isPausedForUpgrade(state))) {
+  if (failover === null || (!writes.isWritable && isPausedForUpgrade(state))) return warnings;
+  const voterId = voterOfPair(state, snapshot.raft.voterIds);
+  if (voterId !== null) return [...warnings, describePair(snapshot, reign.primaryId, voterId, failover)];
+  if (!failover.isPossible) {
     const unreachableList = unreachableNames(snapshot).join(", ");
     warnings.push({
       code: "no-failover",
       reporters: [],
       text: `The cluster would not recover by itself from a failure of its current primary${unreachableList === "" ? "" : `, while ${unreachableList} cannot be reached`}. ${failover.reason}`,
-      hint: `${unreachableList === "" ? "" : `Bring ${unreachableList} back. `}'guacamole explain --lost ${memberName(state, reign.primaryId)}' shows what would happen if the primary failed now.`,
+      hint: `${unreachableList === "" ? "" : `Bring ${unreachableList} back. `}${failover.lacksStandbys ? `${DEGRADE_HINT} ` : ""}'guacamole explain --lost ${memberName(state, reign.primaryId)}' shows what would happen if the primary failed now.`,
     });
   }
   return warnings;
+}
+
+export const DEGRADE_HINT =
+  "'guacamole topology set --on-quorum-loss degrade' lets commits continue with fewer copies.";
+
+/**
+ * Names the hosts of a pair whose loss would stop writes. There always is one, because nothing can be decided
+ * without the only voter, even if that is the standby.
+ */
+function describePair(
+  snapshot: ClusterSnapshot,
+  primaryId: MemberId,
+  voterId: MemberId,
+  failover: FailoverReadiness,
+): Warning {
+  const { state } = snapshot;
+  const stopsWrites = (id: MemberId) =>
+    id === primaryId ? !failover.isPossible : explain(snapshot, [id]).outcome === "commits-wait";
+  const names = state.members.filter(({ id }) => stopsWrites(id)).map(({ name }) => name);
+  const isPrimaryVoter = voterId === primaryId;
+  const voter = `the ${isPrimaryVoter ? "primary" : "standby"} ${memberName(state, voterId)}`;
+  const nonVoter = state.members.find(({ id }) => id !== voterId)?.name;
+  const obstacle = isPrimaryVoter || failover.isPossible ? "" : ` ${failover.reason}`;
+  return {
+    code: "no-failover",
+    reporters: [],
+    text: `Writes stop if the host of ${names.join(" or ")} is lost. Of two members only one votes, and that is ${voter}.${obstacle}`,
+    hint: `Add a witness on a third host. 'guacamole member promote-voter ${nonVoter}' moves the vote${isPrimaryVoter ? "" : " to the primary"}.${mayDegradeQuorum(state.spec) ? "" : ` ${DEGRADE_HINT}`}`,
+  };
 }
 
 export function describeUnreachableMembers(snapshot: ClusterSnapshot): Warning[] {

@@ -1,4 +1,5 @@
 /** The commands `guacamole history`, `guacamole explain` and `guacamole failover`. */
+
 import { Command } from "@commander-js/extra-typings";
 import type { ExplanationDocument, LossOfferDocument } from "../../api/failover/failover-documents.ts";
 import { describeKnownLosses, describeUnknownLosses } from "../../cluster/failover/impact.ts";
@@ -9,6 +10,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { shouldAskUser, warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
+import { warningsInOutage } from "../status/outage-warnings.ts";
 import { renderFailover, renderFailovers } from "./render-history.ts";
 import { readImpact } from "./show-impact.ts";
 import { targetNameOf } from "./switchover-commands.ts";
@@ -233,25 +235,26 @@ export function renderExplanation(explanation: ExplanationDocument): string {
   const { lost, sentence, wayOut, passedOver, cohort, successor, leader, lossOffer } = explanation;
   const isHypothetical = lost.length > 0;
   const areWritesStopped = ["commits-wait", "held", "failover"].includes(explanation.outcome);
-  const warnings = (explanation.warnings ?? [])
-    .filter(({ code }) => !(areWritesStopped && code === "not-writable"))
-    .flatMap(({ text, hint }) => [`Warning: ${text}`, `  ${hint}`]);
+  const { warnings: allWarnings = [] } = explanation;
+  const warnings = (areWritesStopped ? warningsInOutage(allWarnings) : allWarnings).flatMap(
+    ({ text, hint }) => [`Warning: ${text}`, `  ${hint}`],
+  );
   const lines = [
     ...(areWritesStopped ? [] : warnings),
     ...(isHypothetical ? [`If ${lost.join(" and ")} ${lost.length === 1 ? "was" : "were"} lost now:`] : []),
     sentence,
     ...(wayOut === null ? [] : [`What to do: ${wayOut}`]),
-    ...(successor === null || cohort === null
+    ...(successor === null || cohort === null || cohort.k === 0 || cohort.standbys.length < cohort.k
       ? []
-      : [`Commits would then wait for any ${cohort.k} of ${cohort.standbys.join(", ") || "nobody"}.`]),
+      : [`Commits would then wait for any ${cohort.k} of ${cohort.standbys.join(", ")}.`]),
     ...passedOver
       .filter(({ member }) => !lost.includes(member))
       .map(({ member, reason }) => `${member} is not chosen: ${reason}.`),
-    ...(explanation.isMajorityLeft
+    ...(explanation.isMajorityLeft || allWarnings.some(({ code }) => code === "majority-lost")
       ? []
       : [isHypothetical ? "Too few voters would be left for a Raft majority." : NO_MAJORITY_NOTICE]),
     ...(areWritesStopped ? warnings : []),
-    ...(isHypothetical || leader === null || leader.reason === "steady"
+    ...(isHypothetical || leader === null || ["steady", explanation.reason].includes(leader.reason)
       ? []
       : ["", `The Raft leader ${leader.by} reports: ${leader.text}`]),
     ...(isHypothetical || leader?.wayOut == null || leader.wayOut === wayOut
@@ -263,7 +266,8 @@ export function renderExplanation(explanation: ExplanationDocument): string {
     ...(lossOffer === null ? [] : ["", ...renderLossOffer(lossOffer)]),
   ];
   const text = `${lines.map(withoutControls).join("\n")}\n`;
-  if (explanation.ifLost.length === 0) return text;
+  // In an outage, each further loss would only repeat its cause.
+  if (explanation.ifLost.length === 0 || areWritesStopped) return text;
   const rows = explanation.ifLost.map((each) => [each.member, each.sentence]);
   return `${text}\n${renderTable(["if lost", "then"], rows)}`;
 }

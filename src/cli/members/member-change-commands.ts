@@ -45,9 +45,21 @@ function voterCommand(ports: CliPorts, command: string, desiredVote: "voter" | "
         params: { name },
         body: { voting: desiredVote },
       });
+      if (desiredVote === "voter") await releaseVoteOfPair(client, answer.name);
       const member = options.wait ? await awaitVote(ports, client, name, desiredVote) : answer;
       printResult(ports, options.output, member, (shown) => renderMemberList([shown]));
     });
+}
+
+/**
+ * Withdraws an earlier promotion of the other member of a pair. A pair has one vote, which stays where it is
+ * while both members are set to `voter`.
+ */
+async function releaseVoteOfPair(client: Client, promotedName: string): Promise<void> {
+  const { members } = await client.get("/v1/cluster");
+  const other = members.find(({ name }) => name !== promotedName);
+  if (members.length !== 2 || other?.voting !== "voter") return;
+  await client.post("/v1/members/:name/voter", { params: { name: other.name }, body: { voting: "auto" } });
 }
 
 /**

@@ -6,14 +6,17 @@ import type { ClusterDocument, ScheduledSwitchoverDocument } from "../../api/sta
 import { type WorstProblem, worstWarning } from "../../api/status/worst-warning.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
+import { foreignDataRemedyOf } from "../../cluster/status/missing-data.ts";
 import { renderJob } from "../backup/render-jobs.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
+import { warningsInOutage } from "./outage-warnings.ts";
 
 /**
  * Renders `guacamole status`: the most severe problem, a recent failover, a line about the cluster, a row for
  * each member, and then everything that needs attention.
  *
- * @param isVerbose adds the lines about poolers and backups even if they only show that all is well.
+ * @param isVerbose adds the lines about poolers and backups even if they only show that all is well,
+ * and the advice that is held back in an outage.
  */
 export function renderStatus(cluster: ClusterDocument, isVerbose = false): string {
   const worst = worstProblemOf(cluster);
@@ -87,6 +90,7 @@ function renderDurability({ reign, durability }: ClusterDocument): string {
   if (durability.mode === "async") return "asynchronous";
   if (reign === null) return `synchronous: ${durability.synchronousStandbys}`;
   if (reign.cohort.k === 0) return "commits wait for no standby";
+  if (reign.cohort.standbys.length === 0) return "synchronous, but no standby is left";
   return `synchronous: any ${reign.cohort.k} of ${reign.cohort.standbys.join(", ")}`;
 }
 
@@ -141,6 +145,10 @@ function renderReason(member: MemberDocument, primary: string | undefined): stri
 
 function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
   const { decision, archive, backup, rehearsal } = cluster;
+  const isOutage = !cluster.isWritable && cluster.reign !== null && cluster.site?.role !== "standby";
+  const warnings = isOutage ? warningsInOutage(cluster.warnings) : cluster.warnings;
+  // Members of release 0.2.0 do not send `advice`.
+  const advice = isOutage && !isVerbose ? [] : (cluster.advice ?? []);
   const notes = [
     cluster.pauses.length === 0 ? null : "'guacamole resume' turns automatic failover on again",
     cluster.site === undefined || cluster.warnings.some(({ text }) => text === cluster.site?.text)
@@ -151,14 +159,17 @@ function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
     cluster.isCutOff === true
       ? `${cluster.freshness.answeredBy} cannot reach a majority of the members. If those are running, they may have another primary: run 'guacamole status' on their hosts`
       : null,
-    decision === null || decision.reason === "steady" ? null : `Raft leader ${decision.by}: ${decision.text}`,
+    renderDecision(cluster, isOutage),
     decision?.wayOut == null ? null : `what to do: ${decision.wayOut}`,
+    isOutage && decision?.wayOut == null ? "'guacamole explain' shows what the cluster is waiting for" : null,
+    ...cluster.members
+      .filter(({ state, reason }) => state === "foreign-data" && reason === "data-directory-foreign")
+      .map(({ name }) => (cluster.reign === null ? null : `foreign data: ${foreignDataRemedyOf(name)}`)),
     cluster.switchover === null
       ? null
       : `switchover to ${cluster.switchover.to}: ${cluster.switchover.phase === "stop" ? "stopping the primary" : "promoting"}`,
-    ...cluster.warnings.map(({ text, hint }) => `warning: ${text}${hint === null ? "" : `\n  ${hint}`}`),
-    // Members of release 0.2.0 do not send `advice`.
-    ...(cluster.advice ?? []).map(({ text, hint }) => `advice: ${text}\n  ${hint}`),
+    ...warnings.map(({ text, hint }) => `warning: ${text}${hint === null ? "" : `\n  ${hint}`}`),
+    ...advice.map(({ text, hint }) => `advice: ${text}\n  ${hint}`),
     cluster.scheduledSwitchover == null ? null : renderScheduledSwitchover(cluster.scheduledSwitchover),
     isVerbose ||
     cluster.members.some(({ pooler }) => pooler && (pooler.state !== "serving" || pooler.waiting))
@@ -187,6 +198,14 @@ function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
   return notes.length === 0
     ? ""
     : `\n${notes.map((note) => `${note.split("\n").map(withoutControls).join("\n")}\n`).join("")}`;
+}
+
+/** Renders what the Raft leader is doing, unless the first line of the status has already said why. */
+function renderDecision({ decision, members }: ClusterDocument, isOutage: boolean): string | null {
+  if (decision === null || decision.reason === "steady") return null;
+  const hasNoData = members.every(({ role, state }) => role === "witness" || state === "empty");
+  if (isOutage && (hasNoData || decision.reason === "quorum-lost")) return null;
+  return `Raft leader ${decision.by}: ${decision.text}`;
 }
 
 /**

@@ -11,7 +11,7 @@ import { line } from "../history/operation-lines.ts";
 import { type Member, shouldRun } from "../member.ts";
 import { followedEpochStateOf } from "../site/source-epoch.ts";
 import { isOnlyPossibleStandbyLeader } from "../site/standby-leader.ts";
-import { mayDegradeQuorum } from "../spec/spec.ts";
+import { wouldCommitsWait } from "../spec/spec.ts";
 import { type ClusterState, type EpochState, memberById } from "../state.ts";
 
 /** Records that the member is to be stopped, unless commits would block without it. */
@@ -63,7 +63,7 @@ export function stopMember(
 function wouldBlockCommits({ members, spec }: ClusterState, reign: EpochState, id: Member["id"]): boolean {
   const remaining = members.filter((each) => each.id !== id && each.kind === "data" && shouldRun(each));
   const { k } = reign.pendingCohort ?? reign.cohort;
-  return remaining.length === 0 || (remaining.length - 1 < k && !mayDegradeQuorum(spec));
+  return remaining.length === 0 || wouldCommitsWait(spec, k, remaining.length - 1);
 }
 
 /**

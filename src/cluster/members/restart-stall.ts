@@ -1,8 +1,10 @@
 /** Determines whether commits would stall while a standby restarts. */
+
 import type { MemberId } from "../../base/ids.ts";
 import { isNeverSynchronous } from "../failover/non-synchronous-standbys.ts";
 import { type Member, shouldRun } from "../member.ts";
 import { preferredUpstreams } from "../replication/upstreams.ts";
+import { wouldCommitsWait } from "../spec/spec.ts";
 import type { ClusterState, EpochState } from "../state.ts";
 
 interface StandbyAvailability {
@@ -38,6 +40,6 @@ export function whyCommitsWouldStall(
     return (isCascading || isRestartedFirst) && canAcknowledge && !acknowledging.includes(each.id);
   });
   const remaining = acknowledging.length - 1 + substitutes.length;
-  if (remaining >= cohort.k) return null;
+  if (!wouldCommitsWait(state.spec, cohort.k, remaining)) return null;
   return `A commit needs ${cohort.k} ${cohort.k === 1 ? "standby" : "standbys"}, and without ${name} ${remaining === 0 ? "none is" : `only ${remaining} ${remaining === 1 ? "is" : "are"}`} left: commits would wait until it is back`;
 }

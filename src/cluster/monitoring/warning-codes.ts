@@ -40,7 +40,7 @@ export const WARNINGS = {
     "Start its host, or see `journalctl -u guacamole` there. If the host is permanently lost, run `guacamole member replace NAME`.",
   ),
   "no-failover": warning(
-    "If the primary failed now, writes would not resume automatically.",
+    "If the primary, or the only voter of a pair, failed now, writes would not resume automatically.",
     "`guacamole explain --lost PRIMARY` says why: a member that is down, a standby that may not take over, or a pause (`guacamole resume`).",
   ),
   "majority-lost": critical(

@@ -274,6 +274,14 @@ export function mayDegradeQuorum({ durability }: ClusterSpec): boolean {
   return durability.mode === "async" || durability.onQuorumLoss === "degrade";
 }
 
+/**
+ * Checks whether commits that need `k` standbys would wait if only `remainingCount` were left. Stops and
+ * restarts of a standby are both judged by this check.
+ */
+export function wouldCommitsWait(spec: ClusterSpec, k: number, remainingCount: number): boolean {
+  return remainingCount < k && !mayDegradeQuorum(spec);
+}
+
 /** Checks whether a primary must stop answering reads before its successor is chosen. */
 export function refusesStaleReads({ durability }: Pick<ClusterSpec, "durability">): boolean {
   return durability.mode === "quorum" && durability.staleReads === "refuse";

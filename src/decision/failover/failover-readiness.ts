@@ -14,6 +14,8 @@ export interface FailoverReadiness {
   readonly isPossible: boolean;
   /** A sentence on why that is not possible. Null if it is possible. */
   readonly reason: string | null;
+  /** Set if a standby would take over, and only its commits would lack standbys. */
+  readonly lacksStandbys?: true;
 }
 
 /**
@@ -30,6 +32,11 @@ export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness 
       isPossible: false,
       reason: `If the primary ${memberName(state, reign.primaryId)} fails, too few voting members are left for a quorum.`,
     };
+  if (reason === "waiting-for-pledges" && reign.cohort.k === 0 && reign.cohort.isLeased !== true)
+    return {
+      isPossible: false,
+      reason: `Commits wait for no standby, so only the primary ${memberName(state, reign.primaryId)} is sure to have them all.`,
+    };
   if (outcome !== "failover" || successorId === null) {
     const why = reason === null ? "No member could take over." : REASONS[reason];
     const sentence = `If the primary ${memberName(state, reign.primaryId)} is lost, no standby is promoted. ${why}`;
@@ -44,6 +51,7 @@ export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness 
   return {
     isPossible: false,
     reason: `${memberName(state, successorId)} would take over, but its commits would be blocked: too few standbys would be left.`,
+    lacksStandbys: true,
   };
 }
 

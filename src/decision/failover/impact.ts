@@ -19,6 +19,7 @@ import { type EpochState, memberById, memberName } from "../../cluster/state.ts"
 import { streamingStandbysOf } from "../../cluster/status/writable.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
 import { type ClusterView, dataMembers, stayingDataMembers } from "../cluster-view.ts";
+import { voterOfPair } from "../members/pair.ts";
 import { chooseTarget, objectionTo, whyExcluded } from "./choose-target.ts";
 import { explainLoss, REPLAY_SHOWN_MS_MIN, replaysBeforeFirstCommit, usualFailoverMs } from "./explain.ts";
 import { limitRisksOf } from "./limit-risks.ts";
@@ -54,7 +55,7 @@ export function impactOf(view: ClusterView, change: PlannedChange, facts: Impact
   const site = view.state.reign === null ? null : view.state.link?.other;
   const slots =
     emptiesUnlogged(change) && primaryId !== undefined ? slotsLostBy(view, change, primaryId, facts) : [];
-  const risks = riskSentencesOf(view, change);
+  const risks = [...riskSentencesOf(view, change), ...voteRiskOf(view, change)];
   return {
     kind: change.kind,
     isLoss: (emptied?.count ?? 0) > 0 || slots.length > 0,
@@ -128,6 +129,18 @@ function riskSentencesOf(view: ClusterView, change: PlannedChange): string[] {
   const startsPrimary = kind === "switchover" || kind === "in-place";
   const limitRisks = startsPrimary ? limitRisksOf(view, reign, next, standbyIds ?? []) : [];
   return [...risks, ...limitRisks].map((why) => `Risk: ${subject} ${why}.`);
+}
+
+/** Returns a sentence if the change leaves a pair with its only vote on the standby. */
+function voteRiskOf({ state, voterIds }: ClusterView, { kind, isRemoval }: PlannedChange): string[] {
+  const voterId = voterOfPair(state, voterIds);
+  if (voterId === null || state.reign === null || isRemoval) return [];
+  const isPrimaryVoter = voterId === state.reign.primaryId;
+  if (kind !== (isPrimaryVoter ? "switchover" : "standbys")) return [];
+  const other = state.members.find(({ id }) => id !== voterId)?.name;
+  return [
+    `Risk: ${memberName(state, voterId)} keeps the only vote as a standby, so writes can stop if its host goes down. 'guacamole member promote-voter ${other}' moves the vote.`,
+  ];
 }
 
 function targetOf(view: ClusterView, reign: EpochState, { toId }: PlannedChange): MemberId | undefined {

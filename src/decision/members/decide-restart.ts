@@ -28,6 +28,7 @@ import { delayOf } from "../../cluster/replication/delays.ts";
 import { withLatestKnownPositions } from "../../cluster/replication/standby-progress.ts";
 import { unansweredOfferOf } from "../../cluster/site/link.ts";
 import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
+import { wouldCommitsWait } from "../../cluster/spec/spec.ts";
 import {
   type EpochState,
   inPlaceRestartStep,
@@ -685,7 +686,8 @@ function restartStandby(
 ): ClusterDecision | null {
   const name = memberName(view.state, memberId);
   const remaining = acknowledgingStandbyIds(view, reign).filter((id) => id !== memberId).length;
-  if (wouldCommitsStallWithout(view, reign, memberId) && !restart.mayStall)
+  const isNeeded = wouldCommitsStallWithout(view, reign, memberId);
+  if (isNeeded && wouldCommitsWait(view.state.spec, reign.cohort.k, remaining) && !restart.mayStall)
     return finishRestart(
       restart,
       "failed",
