@@ -1,3 +1,4 @@
+import { PLACEHOLDER, PLACEHOLDER_SECRET_PROBLEM } from "./placeholder.ts";
 import { existsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
@@ -44,11 +45,15 @@ export function loadMemberConfig(
 const READABLE_BY_ALL = 0o004;
 
 /**
- * Adds a warning if every user of this host can read the cluster's secret in the file. Anyone who knows the
- * secret can become a member, and then has all data.
+ * Adds a warning if the cluster's secret is public, or every user of this host can read it in the file. Anyone
+ * who knows the secret can become a member, and then has all data.
  */
 function withWarnings(config: MemberConfig, path: string, text: string): MemberConfig {
   const { founding, warnings } = config;
+  if (founding?.secret === PLACEHOLDER) {
+    const warning = `${PLACEHOLDER_SECRET_PROBLEM}. PostgreSQL keeps running. If the cluster exists, look for strangers in 'guacamole member list'`;
+    return { ...config, warnings: [...warnings, warning] };
+  }
   const isSecretInFile = founding !== null && text.includes(founding.secret);
   if (!isSecretInFile || (statSync(path).mode & READABLE_BY_ALL) === 0) return config;
   const warning = `every user of this host can read the cluster's secret in ${path}: run 'chmod o-r ${path}'`;

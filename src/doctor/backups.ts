@@ -1,3 +1,4 @@
+import { fileWithPlaceholderPassphrase } from "../config/placeholder.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
@@ -10,6 +11,7 @@ import {
   pgbackrestCommand,
   repositoryHostCommand,
   StanzaMissing,
+  shellCommand,
   whyHostCannotBackUp,
 } from "../postgres/backup/pgbackrest.ts";
 import { runBlocking, serverEnvironment } from "../system/program.ts";
@@ -42,7 +44,18 @@ export function examineBackups(postgres: PostgresConfig): readonly HostFinding[]
       ? { subject, state: "good", detail: describeTool(tool), hint: null }
       : { subject, state: "doubtful", detail: messageOf(problem), hint },
     ...(tool.kind === "pgbackrest" && problem === null ? examineOptions(tool, postgres) : []),
+    ...(tool.kind === "pgbackrest" ? examinePassphrase(tool, postgres) : []),
   ];
+}
+
+function examinePassphrase(tool: PgBackRest, { dataDir, user }: PostgresConfig): readonly HostFinding[] {
+  const file = fileWithPlaceholderPassphrase(tool);
+  if (file === null) return [];
+  const options = [`--pg1-path=${dataDir}`, "--no-online", "stanza-create"];
+  const create = shellCommand(pgbackrestCommand({ ...tool, repository: null }, ...options));
+  const detail = `the passphrase in ${file} is the manual's placeholder, so it protects no backup`;
+  const hint = `On every host, set it to the same output of 'openssl rand -hex 32'. A repository that is in use cannot change its passphrase: also set its path to a new directory, run '${create}' once as ${user}, and then 'guacamole backup create'. Earlier backups need the former two settings; delete them when you can do without them.`;
+  return [{ subject: "backups", state: "doubtful", detail, hint }];
 }
 
 function describeTool(tool: BackupTool): string {

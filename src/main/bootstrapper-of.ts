@@ -3,13 +3,14 @@
  * only through the member's own API, so it can do what a person on this host can do, and no more.
  */
 
+import { fileWithPlaceholderPassphrase, PLACEHOLDER, PLACEHOLDER_SECRET_PROBLEM } from "../config/placeholder.ts";
 import type { ProblemDocument } from "../api/http/problem.ts";
 import type { Api } from "../api/server/create-api.ts";
 import { parseJson } from "../base/nesting.ts";
 import { err, ok } from "../base/result.ts";
 import { Bootstrapper } from "../bootstrap/bootstrapper.ts";
-import type { BootstrapperOptions } from "../bootstrap/bootstrapper-options.ts";
-import { holdIfStorageWasUsed, storageLocationsOf } from "../bootstrap/former-cluster.ts";
+import type { BootstrapHold, BootstrapperOptions } from "../bootstrap/bootstrapper-options.ts";
+import { holdIfStorageWasUsed, type StorageLocations, storageLocationsOf } from "../bootstrap/former-cluster.ts";
 import { recordBootstrapVerdict } from "../host/kubernetes/bootstrap-verdict.ts";
 import { holdIfServiceWasUsed } from "../host/kubernetes/former-cluster.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
@@ -44,11 +45,10 @@ export function bootstrapperOf(
     log,
     member,
     async formerCluster(plan) {
-      const findings = storage.findingsIn(
-        storageLocationsOf(postgres?.backupTool ?? null, plan, bootstrapConfig.clusterName),
-      );
+      const locations = storageLocationsOf(postgres?.backupTool ?? null, plan, bootstrapConfig.clusterName);
       return (
-        holdIfStorageWasUsed(bootstrapConfig, findings) ??
+        holdIfStorageWasUsed(bootstrapConfig, storage.findingsIn(locations)) ??
+ holdIfPlaceholder(bootstrapConfig.secret, locations) ??
         (kubernetes === null ? null : holdIfServiceWasUsed(kubernetes))
       );
     },
@@ -58,6 +58,14 @@ export function bootstrapperOf(
       (await import("../host/members/read-plan.ts")).readBootstrapPlan(config, clusterName(), part),
     siteRoute: config.siteRoute,
   });
+}
+
+/** Keeps a new cluster from forming with a public secret. Joining a cluster that has one is not prevented. */
+function holdIfPlaceholder(secret: string, { stanzas, isGuess }: StorageLocations): BootstrapHold | null {
+  if (secret === PLACEHOLDER) return { kind: "ask", why: PLACEHOLDER_SECRET_PROBLEM };
+  const [file] = isGuess === true ? [] : stanzas.flatMap((each) => fileWithPlaceholderPassphrase(each) ?? []);
+  const why = `the passphrase in ${file} is the manual's placeholder: run 'openssl rand -hex 32' once, and put its output there on every host`;
+  return file === undefined ? null : { kind: "ask", why };
 }
 
 /**

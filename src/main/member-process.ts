@@ -5,6 +5,7 @@
  * - Otherwise it starts when a request to form or join a cluster, over the Unix socket, has succeeded.
  */
 
+import { PLACEHOLDER, PLACEHOLDER_SECRET_PROBLEM } from "../config/placeholder.ts";
 import { closeSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
@@ -310,7 +311,10 @@ export class MemberProcess {
 
   #form(request: FormRequest): Promise<Result<FormedCluster, Refusal>> {
     const command = `guacamole form --name ${request.clusterName}${request.requiresTls ? " --require-tls" : ""}`;
-    const createMembership = () => formCluster(this.#options, request);
+    const createMembership = async () =>
+      this.#options.config.founding?.secret === PLACEHOLDER
+        ? err(refusal(409, "secret-is-placeholder", `${PLACEHOLDER_SECRET_PROBLEM}.`))
+        : formCluster(this.#options, request);
     const afterRestart =
       "the cluster exists afterwards, create its admin token with 'guacamole token create NAME --scope admin'";
     return this.#enrolment.enrol({

@@ -113,7 +113,7 @@ describeManual(import.meta.path, { debian: 13, image: "bare" }, (part) => {
       };
       await page.write("host-file", host, { fill });
       await page.write("spec", host);
-      await page.write("repository", host, { fill: { [RANDOM]: passphrase } });
+      await page.write("repository", host, { fill: { "cipher-pass=": `cipher-pass=${passphrase}` } });
     }
     await page.run("start", story.hosts);
     await story.seen("three members", ({ members }) => members.length === 3);

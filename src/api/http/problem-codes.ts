@@ -17,6 +17,7 @@ export const PROBLEM_MEANINGS = {
   "backup-refused": "The member cannot take a backup now.",
   "backup-unknown": "No backup matches the request.",
   "loss-not-accepted": "A promotion could lose commits, and the request does not accept that.",
+  "secret-is-placeholder": "`[cluster] secret` is the manual's placeholder.",
   "source-unfit": "The source of the standby cluster is unreachable, or cannot be followed.",
   "bad-json": "The body is not valid JSON.",
   "body-too-deep": "The body is nested too deeply.",
