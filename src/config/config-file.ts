@@ -1,6 +1,5 @@
-import { PLACEHOLDER, PLACEHOLDER_SECRET_PROBLEM } from "./placeholder.ts";
 import { existsSync, statSync } from "node:fs";
-import { dirname } from "node:path";
+import { dirname, resolve } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
 import { readTextFile } from "../cli/client/read-text.ts";
 import { readRecordedName } from "../store/member-name.ts";
@@ -12,9 +11,19 @@ import {
   readDataDir,
 } from "./config.ts";
 import { hostFacts } from "./host-facts.ts";
+import { PLACEHOLDER, PLACEHOLDER_SECRET_PROBLEM } from "./placeholder.ts";
 
 /** The member's configuration file if none is specified. */
 export const DEFAULT_CONFIG_PATH = "/etc/guacamole/guacamole.toml";
+/** Each `NAME.toml` in this directory configures the unit `guacamole@NAME`. */
+export const CLUSTERS_DIRECTORY = "/etc/guacamole/clusters";
+
+/** Returns the NAME of the unit `guacamole@NAME` that reads this file, or null if none does. */
+export function instanceOf(configPath: string | null): string | null {
+  return (
+    new RegExp(`^${CLUSTERS_DIRECTORY}/(\\w[\\w.-]*)\\.toml$`).exec(resolve(configPath ?? "/"))?.[1] ?? null
+  );
+}
 
 /**
  * Loads a member's configuration from its file and the environment. If `configPath` is null, the default file
@@ -29,7 +38,8 @@ export function loadMemberConfig(
   const path = configPath ?? DEFAULT_CONFIG_PATH;
   const text = configPath !== null || existsSync(path) ? readTextFile(path) : ok("");
   if (!text.ok) return err([text.error]);
-  const config = parseMemberConfig(text.value, environment, { ...hostFacts(), readRecordedName });
+  const facts = { ...hostFacts(), readRecordedName, instance: instanceOf(path) };
+  const config = parseMemberConfig(text.value, environment, facts);
   if (config.ok) return ok(withWarnings(config.value, path, text.value));
   // The file seems to be missing if its directory is closed, as that of an Apache Guacamole may be.
   const directory = dirname(path);
@@ -49,15 +59,18 @@ const READABLE_BY_ALL = 0o004;
  * who knows the secret can become a member, and then has all data.
  */
 function withWarnings(config: MemberConfig, path: string, text: string): MemberConfig {
-  const { founding, warnings } = config;
-  if (founding?.secret === PLACEHOLDER) {
-    const warning = `${PLACEHOLDER_SECRET_PROBLEM}. PostgreSQL keeps running. If the cluster exists, look for strangers in 'guacamole member list'`;
-    return { ...config, warnings: [...warnings, warning] };
-  }
+  const { founding } = config;
+  const warnings = [...config.warnings];
+  if (founding?.secret === PLACEHOLDER)
+    warnings.push(
+      `${PLACEHOLDER_SECRET_PROBLEM}. PostgreSQL keeps running. If the cluster exists, look for strangers in 'guacamole member list'`,
+    );
   const isSecretInFile = founding !== null && text.includes(founding.secret);
-  if (!isSecretInFile || (statSync(path).mode & READABLE_BY_ALL) === 0) return config;
-  const warning = `every user of this host can read the cluster's secret in ${path}: run 'chmod o-r ${path}'`;
-  return { ...config, warnings: [...warnings, warning] };
+  if (isSecretInFile && (statSync(path).mode & READABLE_BY_ALL) !== 0)
+    warnings.push(
+      `every user of this host can read the cluster's secret in ${path}: run 'chmod o-r ${path}'`,
+    );
+  return { ...config, warnings };
 }
 
 /**
@@ -73,7 +86,7 @@ export function dataDirIn(configPath: string | null, environment: Environment): 
   }
   const text = readTextFile(configPath);
   if (!text.ok) return text;
-  const directory = readDataDir(text.value, environment);
+  const directory = readDataDir(text.value, environment, instanceOf(configPath));
   return directory.ok ? directory : err(`${configPath}: ${directory.error}`);
 }
 

@@ -183,13 +183,17 @@ export interface HostFacts {
    * the function is absent, no name is looked up.
    */
   readonly readRecordedName?: (dataDir: string) => string | null;
+  /** The NAME of the unit `guacamole@NAME` that reads this file, if there is one. */
+  readonly instance?: string | null;
 }
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 type Value = string | number | boolean | readonly string[];
 
-const DEFAULT_DATA_DIR = "/var/lib/guacamole";
+/** The default `data-dir` is the one that the unit creates. */
+const defaultDataDir = (instance?: string | null) =>
+  `/var/lib/guacamole${instance == null ? "" : `-${instance}`}`;
 
 /** The `GUACAMOLE_*` variables that are no configuration keys, such as those that the command line reads. */
 const NON_CONFIG_VARIABLES = [
@@ -233,10 +237,14 @@ export function parseMemberConfig(
 }
 
 /** Reads only the member's `data-dir`, for commands that need the directory or the API's socket in it. */
-export function readDataDir(text: string, env: Environment): Result<string, string> {
+export function readDataDir(
+  text: string,
+  env: Environment,
+  instance?: string | null,
+): Result<string, string> {
   const tree = parseToml(text);
   if (!tree.ok) return tree;
-  const value = env[environmentName("data-dir")] ?? tree.value["data-dir"] ?? DEFAULT_DATA_DIR;
+  const value = env[environmentName("data-dir")] ?? tree.value["data-dir"] ?? defaultDataDir(instance);
   if (typeof value !== "string") return err("data-dir must be a string");
   return value === trimPastedValue(value) ? ok(value) : err(`data-dir ${SURROUNDING_SPACE_PROBLEM}`);
 }
@@ -517,7 +525,7 @@ function buildMemberConfig(
   env: Environment,
   warnings: readonly string[],
 ): MemberConfig {
-  const dataDir = reader.path("data-dir", DEFAULT_DATA_DIR);
+  const dataDir = reader.path("data-dir", defaultDataDir(facts.instance));
   const api = reader.endpoint("api", 8008, facts.firstAddress);
   const peer = reader.endpoint("peer", 8009, facts.firstAddress);
   const isWitness = reader.flag("tags.witness", false);
@@ -708,17 +716,20 @@ function buildCertificateNames(reader: ConfigReader): readonly string[] {
 function refuseSharedPorts(reader: ConfigReader, listens: Readonly<Record<string, HostPort>>): void {
   const earlierListeners: { readonly key: string; readonly listen: HostPort }[] = [];
   for (const [key, listen] of Object.entries(listens)) {
-    const other = earlierListeners.find(
-      (each) =>
-        each.listen.port === listen.port &&
-        (each.listen.host === listen.host || isWildcard(each.listen.host) || isWildcard(listen.host)),
-    );
+    const other = earlierListeners.find((each) => isSameListener(each.listen, listen));
     // Port 1 is the placeholder for an invalid `listen` value, which has been reported already.
     if (other !== undefined && listen.port !== 1) {
       reader.fail(key, `uses port ${listen.port}, which '${other.key}' already uses`);
     }
     earlierListeners.push({ key, listen });
   }
+}
+
+/** Checks whether only one of the two addresses can be listened on at a time. */
+export function isSameListener(one: HostPort, other: HostPort): boolean {
+  return (
+    one.port === other.port && (one.host === other.host || isWildcard(one.host) || isWildcard(other.host))
+  );
 }
 
 function isWildcard(host: string): boolean {

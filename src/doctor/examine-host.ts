@@ -9,6 +9,7 @@ import { WARNINGS } from "../cluster/monitoring/warning-codes.ts";
 import type { Environment, MemberConfig } from "../config/config.ts";
 import { DEFAULT_CONFIG_PATH, loadMemberConfig } from "../config/config-file.ts";
 import { formatHostPort } from "../config/host-port.ts";
+import { conflictsWithNeighbours } from "../config/neighbours.ts";
 import { keysWithPathsInPgdata } from "../config/paths-in-data.ts";
 import { mayBeSidecar } from "../config/sidecar.ts";
 import { whyServerWouldBeLost } from "../host/members/former-supervisor.ts";
@@ -20,6 +21,7 @@ import { systemClock } from "../system/system-clock.ts";
 import { examineArchive } from "./archive.ts";
 import { examineBackups } from "./backups.ts";
 import { examineClock } from "./clock.ts";
+import { examineDebianClusters } from "./debian-clusters.ts";
 import { examineDisk } from "./disk.ts";
 import { examineFiles } from "./files.ts";
 import { examineFormerStartMethods } from "./former-service.ts";
@@ -67,6 +69,10 @@ export async function examineHost(
     ...examineFiles(config, systemClock.wallMs()),
     ...(await examineSpecFile(config)),
     ...(await examinePorts(config)),
+    ...(postgres === null ? [] : examineDebianClusters(postgres)),
+    ...conflictsWithNeighbours(config, configPath).map(
+      (detail): HostFinding => ({ subject: "other clusters", state: "wrong", detail, hint: null }),
+    ),
     ...(postgres === null || pooler === null
       ? []
       : await examinePooler(pooler, postgres, environment["PATH"] ?? "")),

@@ -1,14 +1,17 @@
 /** `guacamole run` runs one member until it is asked to stop. */
 // `reflect-metadata` must be imported before any module that loads the library for certificates, which needs
 // it while loading.
+
 import { messageOf } from "../base/message-of.ts";
+import { conflictsWithNeighbours } from "../config/neighbours.ts";
+import { readRecordedName } from "../store/member-name.ts";
 import "reflect-metadata";
 import { RELEASE, VERSION } from "../base/version.ts";
 import type { RunOptions } from "../cli/client/ports.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
 import { ConsensusStartError } from "../consensus/consensus-client.ts";
 import { CannotStart } from "../host/member-options.ts";
-import { configForRunningServer } from "../host/members/former-supervisor.ts";
+import { changedSettingsOf, configForRunningServer } from "../host/members/former-supervisor.ts";
 import {
   EXIT_FAILED,
   EXIT_OK,
@@ -32,9 +35,16 @@ export async function run({ configPath }: RunOptions): Promise<number> {
   const configInFile = load();
   const config = configInFile.ok ? configForRunningServer(configInFile.value, load) : configInFile;
   if (!config.ok) return fail(`the configuration is not valid:\n  ${config.error.join("\n  ")}`, EXIT_USAGE);
+  const conflicts = conflictsWithNeighbours(config.value, configPath);
+  // A member that has run with these directories is only warned, so that a mistake in a neighbour's file
+  // cannot keep it from restarting.
+  const isNew = () =>
+    readRecordedName(config.value.dataDir) === null || changedSettingsOf(config.value) !== null;
+  if (conflicts.length > 0 && isNew())
+    return fail(`each cluster needs its own ports and directories:\n  ${conflicts.join("\n  ")}`, EXIT_USAGE);
   const recordingLog = rememberingLog(openLog({ member: config.value.name }), systemClock);
   const log = readableLog(recordingLog);
-  for (const warning of config.value.warnings) log.warn("config.warning", { warning });
+  for (const warning of [...config.value.warnings, ...conflicts]) log.warn("config.warning", { warning });
   const { env: environment, pid: processId } = process;
   const serviceManager = new ServiceManager({ environment, processId, clock: systemClock, log });
   const member = new MemberProcess({

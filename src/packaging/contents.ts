@@ -2,6 +2,7 @@
  * Collects the files that both the Debian package and the RPM contain in addition to the executable. They are
  * the same for every architecture.
  */
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -10,6 +11,17 @@ import { commandsPage, configurationPage } from "./man-pages.ts";
 import { type Files, filesIn, type PackageContents } from "./package-tree.ts";
 
 const ROOT = join(import.meta.dir, "../..");
+
+/** Turns a unit for the host's one cluster into the template for each further cluster. */
+function templateOf(unit: string): string {
+  const file = "/etc/guacamole/clusters/%i.toml";
+  return unit
+    .replace(/^Description=.*/m, "$& (%i)")
+    .replace(/^ConditionPathExists=.*/m, `AssertPathExists=${file}\nWants=guacamole-handover@%i.service`)
+    .replaceAll("guacamole.service", "guacamole@%i.service")
+    .replace(/(?:\/var\/lib\/|StateDirectory=)guacamole/g, "$&-%i")
+    .replace(/\/usr\/bin\/guacamole \w+/, `$& --config ${file}`);
+}
 
 /**
  * Generates the contents that all packages share.
@@ -21,8 +33,12 @@ export function generatePackageContents(
   const readSystemdFile = (name: string) => readFileSync(join(import.meta.dir, "systemd", name), "utf8");
   const gzip = (text: string) => gzipSync(text, { level: 9 });
   const files: Files = [
-    ["usr/lib/systemd/system/guacamole.service", readSystemdFile("guacamole.service")],
-    ["usr/lib/systemd/system/guacamole-handover.service", readSystemdFile("guacamole-handover.service")],
+    ...["guacamole", "guacamole-handover"].flatMap(
+      (name): Files => [
+        [`usr/lib/systemd/system/${name}.service`, readSystemdFile(`${name}.service`)],
+        [`usr/lib/systemd/system/${name}@.service`, templateOf(readSystemdFile(`${name}.service`))],
+      ],
+    ),
     ["usr/lib/systemd/system/mount.d/guacamole.conf", readSystemdFile("mounts.conf")],
     ["usr/share/bash-completion/completions/guacamole", runGuacamole("completion", "bash")],
     ["usr/share/fish/vendor_completions.d/guacamole.fish", runGuacamole("completion", "fish")],

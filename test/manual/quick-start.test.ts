@@ -15,7 +15,10 @@ describeManual(import.meta.path, {}, (part) => {
     const { file } = await story.package;
     for (const host of story.hosts) {
       await page.run("install", host, {
-        fill: { "guacamole_VERSION_amd64.deb": basename(host.receive(file)) },
+        fill: {
+          "guacamole_VERSION_amd64.deb": basename(host.receive(file)),
+          "postgresql-17": "postgresql-15",
+        },
       });
       await page.write("host-file", host, { fill: { m1: host.name, "10.0.0.1": host.address } });
       await page.run("start", host);

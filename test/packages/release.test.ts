@@ -79,7 +79,12 @@ async function updateApt(host: DebianHost, exitCode = 0): Promise<string> {
 
 const addSource = (host: DebianHost) => page.run("apt", host, { only: "curl", environment });
 const installByApt = (host: DebianHost, exitCode = 0) =>
-  page.run("apt", host, { only: "apt install", answers: { "[Y/n]": "" }, exitCode });
+  page.run("apt", host, {
+    only: "apt install",
+    fill: { "postgresql-17": "postgresql-15" },
+    answers: { "[Y/n]": "" },
+    exitCode,
+  });
 
 /** The hosts have no package of it, so they get this machine's, with its library. */
 function giveMinisign(host: DebianHost): void {

@@ -65,7 +65,9 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
     expect(files.filter((line) => !line.includes("/guacamole/docs"))).toEqual([
       "-rwxr-xr-x root:root /usr/bin/guacamole",
       "-rw-r--r-- root:root /usr/lib/systemd/system/guacamole-handover.service",
+      "-rw-r--r-- root:root /usr/lib/systemd/system/guacamole-handover@.service",
       "-rw-r--r-- root:root /usr/lib/systemd/system/guacamole.service",
+      "-rw-r--r-- root:root /usr/lib/systemd/system/guacamole@.service",
       "drwxr-xr-x root:root /usr/lib/systemd/system/mount.d",
       "-rw-r--r-- root:root /usr/lib/systemd/system/mount.d/guacamole.conf",
       "-rw-r--r-- root:root /usr/share/bash-completion/completions/guacamole",

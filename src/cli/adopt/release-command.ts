@@ -42,6 +42,7 @@ function renderReleased({
   startCommand,
   debianCluster,
   notes,
+  ends,
   keptIn,
 }: ReleaseResult): string {
   const role = isStandby
@@ -53,6 +54,13 @@ function renderReleased({
       : `PostgreSQL is Debian's cluster ${debianCluster} again. ${role} Start it as root:`,
     `  ${startCommand}`,
     ...notes,
+    ...(debianCluster === undefined
+      ? [
+          "It needs a unit to start at boot, and its package may be removed with guacamole's: see 'Uninstall' in docs/guide/migrating.md.",
+        ]
+      : []),
+    "Without guacamole:",
+    ...ends.map((each) => `  - ${each}`),
     `guacamole's files for it are in ${keptIn}. Remove them when you do not need them.`,
   ]);
 }

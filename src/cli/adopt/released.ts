@@ -12,6 +12,8 @@ export interface ReleaseResult {
   readonly debianCluster?: string;
   /** What else the operator has to know or do, one sentence each. */
   readonly notes: readonly string[];
+  /** What guacamole has done for this server, and nothing does any more, one sentence each. */
+  readonly ends: readonly string[];
   /** The directory in which guacamole's own files for this PostgreSQL remain. */
   readonly keptIn: string;
 }

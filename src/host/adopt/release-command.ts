@@ -36,6 +36,7 @@ import { systemClock } from "../../system/system-clock.ts";
 import { withDataLock } from "../data-lock.ts";
 import { stopPoolerUnderLock } from "../pooler/stop-pooler.ts";
 import { connectOrStartSupervisor } from "../reach-supervisor.ts";
+import { whatEnds } from "./release-endings.ts";
 import {
   debianPathsOf,
   formerConfigurationsOf,
@@ -81,7 +82,7 @@ export async function release(
     const stopped = await stopPostgresAndSupervisor(config.value, postgres, { binDirectory, paths, lock });
     if (!stopped.ok) return stopped;
     try {
-      return releaseFiles(paths, binDirectory);
+      return releaseFiles(config.value, paths, binDirectory);
     } finally {
       lock.release();
     }
@@ -135,7 +136,11 @@ async function stopPostgresAndSupervisor(
  * Writes the plain configuration, and moves guacamole's state directory aside. The data directory's marker
  * file is removed only after the configuration is complete, so that an interrupted command can be repeated.
  */
-function releaseFiles(paths: StatePaths, binDirectory: string): Result<ReleaseResult, string> {
+function releaseFiles(
+  config: MemberConfig,
+  paths: StatePaths,
+  binDirectory: string,
+): Result<ReleaseResult, string> {
   const { dataDirectory, stateDirectory } = paths;
   const storedSettings = readJson(paths.settingsFile);
   if (!storedSettings.ok) return err(storedSettings.error);
@@ -169,6 +174,13 @@ function releaseFiles(paths: StatePaths, binDirectory: string): Result<ReleaseRe
     baseSettingsOf(paths, defaultPaths.configFile),
     configPaths,
   );
+  const { database } = storePaths(config.dataDir);
+  const ends = whatEnds(
+    config,
+    wasRemoved(database) ? null : inspectStore(database).state,
+    settings,
+    configPaths,
+  );
   saveOriginal(defaultPaths.configFile);
   if (former.debian === null) writeDataFile(defaultPaths.configFile, text, defaultPaths.configFile);
   const debian = former.debian === null ? null : giveToDebian(paths, former.debian, text);
@@ -188,6 +200,7 @@ function releaseFiles(paths: StatePaths, binDirectory: string): Result<ReleaseRe
     startCommand: debian?.startCommand ?? [...pgCtlCommand, "start"].map(shellQuotePath).join(" "),
     ...(debian === null ? {} : { debianCluster: debian.cluster }),
     notes,
+    ends,
     keptIn,
   });
 }

@@ -39,7 +39,7 @@ const recordPathOf = ({ dataDir }: MemberConfig) => join(dataDir, "supervisor.js
  * Returns the recorded values if the configuration differs from them. `setBack` is the former setting, as it
  * would be written in the file. Null if nothing has changed, or nothing was recorded.
  */
-function changedSettingsOf(
+export function changedSettingsOf(
   config: MemberConfig,
 ): (Omit<SupervisorRecord, "of"> & { readonly setBack: string }) | null {
   const read = readJson(recordPathOf(config));

@@ -19,7 +19,7 @@ import {
   type PostgresConfig,
   parseToml,
 } from "../../config/config.ts";
-import { DEFAULT_CONFIG_PATH, loadMemberConfig } from "../../config/config-file.ts";
+import { DEFAULT_CONFIG_PATH, instanceOf, loadMemberConfig } from "../../config/config-file.ts";
 import { KEYS } from "../../config/config-keys.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import {
@@ -93,7 +93,7 @@ export function hostBundleSources({ configPath, config, environment, clock }: Bu
       if (!fileText.ok) throw new Error(fileText.error);
       return { text: masked.text };
     },
-    "journal.log": readJournal,
+    "journal.log": (signal) => readJournal(instanceOf(configPath), signal),
     "supervisor.log": postgresSource(async ({ dataDir }) => {
       const { text, isCut } = await readRotatedLog(statePaths(dataDir).supervisorLogFile, FILE_BYTES_MAX);
       return { log: text, note: truncationNoteOf(isCut) };
@@ -174,9 +174,10 @@ async function readRotatedLog(path: string, bytesMax: number): Promise<LogFileTa
  * Reads systemd's journal of guacamole's service, which also has the member's log of earlier runs, and
  * systemd's own messages about it.
  */
-async function readJournal(signal: AbortSignal): Promise<FileContent> {
+async function readJournal(instance: string | null, signal: AbortSignal): Promise<FileContent> {
   if (!existsSync("/run/systemd/system")) return { none: "this host does not run systemd" };
-  const command = ["journalctl", "--unit=guacamole", `--lines=${JOURNAL_LINES}`, "--output=json", "--all"];
+  const unit = instance === null ? "guacamole" : `guacamole@${instance}`;
+  const command = ["journalctl", `--unit=${unit}`, `--lines=${JOURNAL_LINES}`, "--output=json", "--all"];
   const output: string[] = [];
   const onOutputLine = (line: string) => output.push(line);
   const result = await runProgram({ command: [...command, "--output-fields=MESSAGE"], onOutputLine, signal });
@@ -194,7 +195,7 @@ async function readJournal(signal: AbortSignal): Promise<FileContent> {
   });
   if (lines.length > 0)
     return { log: `${lines.join("\n")}\n`, note: truncationNoteOf(lines.length >= JOURNAL_LINES) };
-  if (errorOutput === "") return { none: "the journal has nothing of guacamole.service" };
+  if (errorOutput === "") return { none: `the journal has nothing of ${unit}.service` };
   throw new Error(
     /permission|not seeing/i.test(errorOutput)
       ? "this user may not read the journal: run 'sudo guacamole support-bundle' on that host"

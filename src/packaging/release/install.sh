@@ -119,6 +119,7 @@ END
 Next, run 'guacamole demo' to watch two failovers on this machine. It needs PostgreSQL 15 or later:
   Debian, Ubuntu:  sudo apt-get install postgresql
   Red Hat, Fedora: sudo dnf install postgresql-server postgresql-contrib
+Debian's package also starts a cluster of its own on port 5432: 'guacamole doctor' says how to disable it.
 For a cluster, see the manual: $ADDRESS/manual/
 END
   }

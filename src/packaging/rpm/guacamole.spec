@@ -53,19 +53,20 @@ if [ -e $file ]; then
   # It may hold the cluster's secret.
   chgrp postgres $file
   chmod o-rwx $file
-else
+elif [ ! -d /etc/guacamole/clusters ]; then
   echo "guacamole: write $file, then run 'systemctl start guacamole'"
 fi
 # Not left to a preset, which would disable them: without its file guacamole does not start anyway.
 if [ "$1" -eq 1 ]; then systemctl --quiet --no-reload enable guacamole.service guacamole-handover.service; fi
 # A wrong file stops guacamole, not the installation: systemd keeps trying, and the log says what is wrong.
 invoke() {
-  systemctl "$1" guacamole.service || echo "guacamole does not start: see 'journalctl -u guacamole'" >&2
+  systemctl "$1" "guacamole$2.service" || echo "guacamole does not start: see 'journalctl -u guacamole$2'" >&2
 }
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
   if [ "$1" -gt 1 ]; then
     invoke try-restart
+    invoke try-restart '@*'
   elif [ -e $file ]; then
     invoke start
   fi
@@ -74,7 +75,7 @@ fi
 %preun
 # Stops the member and the pooler. At an upgrade, where $1 is not 0, both run on.
 [ "$1" -eq 0 ] || exit 0
-systemctl --quiet --no-reload disable guacamole.service guacamole-handover.service
+systemctl --quiet --no-reload disable guacamole.service guacamole-handover.service guacamole@.service
 if [ -d /run/systemd/system ]; then sh /usr/share/guacamole/before-removal.sh systemctl || :; fi
 
 %postun
@@ -90,6 +91,8 @@ sh /usr/share/guacamole/prepare-directory.sh
 %attr(0755,root,root) /usr/bin/guacamole
 /usr/lib/systemd/system/guacamole.service
 /usr/lib/systemd/system/guacamole-handover.service
+/usr/lib/systemd/system/guacamole@.service
+/usr/lib/systemd/system/guacamole-handover@.service
 %dir /usr/lib/systemd/system/mount.d
 /usr/lib/systemd/system/mount.d/guacamole.conf
 /usr/share/bash-completion/completions/guacamole

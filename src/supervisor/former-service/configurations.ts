@@ -123,7 +123,7 @@ export function hasLine(file: string, line: string): boolean {
   return readTextIfAccessible(file)?.split("\n").includes(line) === true;
 }
 
-function startConfIn(directory: string): StartConf {
+export function startConfIn(directory: string): StartConf {
   const file = join(directory, "start.conf");
   const configuredMode = /^\s*(auto|manual|disabled)\b/m.exec(readTextIfAccessible(file) ?? "")?.[1];
   return {
