@@ -94,6 +94,7 @@ export interface LocalStatus {
     | "debiansReach"
     | "altered"
     | "mayStartAlone"
+    | "installedVersion"
     | "awaitsClone"
     | "besideClone"
   >;
@@ -270,6 +271,7 @@ export async function readLocalStatus(
       ...(supervisor.altered === undefined ? {} : { altered: supervisor.altered }),
       ...(supervisor.debiansReach === undefined ? {} : { debiansReach: supervisor.debiansReach }),
       ...(isSynchronousFromStart(supervisor.postgresVersion) ? {} : { mayStartAlone: true }),
+      ...(supervisor.installedVersion === undefined ? {} : { installedVersion: supervisor.installedVersion }),
       ...(supervisor.needsClone === null ? {} : { awaitsClone: true }),
       ...(supervisor.work?.kind === "clone" && supervisor.dataDirectory.kind === "present"
         ? { besideClone: statusWithoutPostmaster(supervisor.dataDirectory) }

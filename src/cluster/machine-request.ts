@@ -61,6 +61,9 @@ const timelines = listOf(object({ timeline: timelineId, epoch }));
 
 const PROMOTION_FIELDS = { needsLease: isTrue, takenTimeline: optional(timelineId) };
 
+/** The setting `[postgres] wal-disk`, which the link to the supervisor adds to each request for new data. */
+export const WAL_DISK_FIELD = { walDisk: optional(text) };
+
 const initdbOptions: Reader<InitdbOptions> = object({
   encoding: text,
   locale: text,
@@ -104,7 +107,11 @@ export const MACHINE_MESSAGES = {
    * Runs `initdb`, with data checksums enabled. The request is refused (`not-empty`) unless the data
    * directory is absent or empty.
    */
-  initdb: message({ request: { clusterId, options: initdbOptions }, deadlineMs: HOUR_MS, lane: "queue" }),
+  initdb: message({
+    request: { clusterId, options: initdbOptions, ...WAL_DISK_FIELD },
+    deadlineMs: HOUR_MS,
+    lane: "queue",
+  }),
   /**
    * Adopts the data of a PostgreSQL that already ran on this host, and stops that server. The request is
    * refused if the data cannot become the cluster's.
@@ -139,6 +146,7 @@ export const MACHINE_MESSAGES = {
       timelines,
       source: upstream,
       replace: nullable(text),
+      ...WAL_DISK_FIELD,
       /**
        * If true, the old data may be removed before the copy is made when the disk has no space for both.
        * That is safe because the member is in none of the epoch's sets of synchronous standbys, so no

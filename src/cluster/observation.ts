@@ -234,6 +234,8 @@ export interface MemberStatus
   readonly hooks?: HooksStatus;
   /** The major version of PostgreSQL. Absent if unknown. */
   readonly postgresMajor?: number;
+  /** The version of PostgreSQL that a restart would start, such as `17.6`. Absent if unknown. */
+  readonly installedVersion?: string;
   /**
    * True if this minor version of PostgreSQL may acknowledge commits without waiting for standbys just after
    * a start. A primary with synchronous standbys is then not restarted in place.

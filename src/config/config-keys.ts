@@ -26,6 +26,7 @@ export const KEYS: Readonly<Record<string, ValueType>> = {
   "peer.advertise": "string",
   "postgres.bin-dir": "string",
   "postgres.data-dir": "string",
+  "postgres.wal-disk": "string",
   "postgres.backup-dir": "string",
   "postgres.listen": "string",
   "postgres.advertise": "string",

@@ -6,6 +6,7 @@
  * `MemberConfig`. An invalid value is recorded as a problem and parsing continues, so that the user gets all
  * errors in one run.
  */
+import { join } from "node:path";
 import { parse, TomlError } from "smol-toml";
 import { parseMemberName } from "../base/ids.ts";
 import { parseIpAddress } from "../base/ip-network.ts";
@@ -116,6 +117,8 @@ export interface PostgresConfig extends Endpoint {
   /** The directory of PostgreSQL's programs. If null, the directory is detected automatically. */
   readonly binDir: string | null;
   readonly dataDir: string;
+  /** The directory in which new data gets a WAL directory. Absent if the file names none. */
+  readonly walDisk?: string;
   /** Null if the file configures no backup tool for this host. */
   readonly backupTool: ConfiguredBackupTool | null;
   /** The directory for restore tests. If null, they run beside the data directory. */
@@ -686,6 +689,9 @@ function buildPostgres(reader: ConfigReader, facts: HostFacts, memberDataDir: st
       "must not contain guacamole's own data-dir, because a clone replaces PostgreSQL's whole directory",
     );
   }
+  const walDisk = reader.path("postgres.wal-disk", "");
+  if (walDisk !== "" && dataDir !== "" && join(walDisk, "/").startsWith(join(dataDir, "/")))
+    reader.fail("postgres.wal-disk", "must be outside PostgreSQL's data directory, which a clone replaces");
   const user = reader.text("postgres.user") ?? "postgres";
   if (!/^[a-z_][a-z0-9_.-]{0,31}$/.test(user))
     reader.fail("postgres.user", "is not the name of a system user");
@@ -694,6 +700,7 @@ function buildPostgres(reader: ConfigReader, facts: HostFacts, memberDataDir: st
     ...reader.endpoint("postgres", 5432, facts.firstAddress),
     binDir: reader.text("postgres.bin-dir") === null ? null : reader.path("postgres.bin-dir", ""),
     dataDir,
+    ...(walDisk === "" ? {} : { walDisk }),
     backupTool: buildBackupTool(reader),
     restoreTestDir:
       reader.text("backup.rehearsal-dir") === null ? null : reader.path("backup.rehearsal-dir", ""),

@@ -31,6 +31,7 @@ import { examinePooler } from "./pooler.ts";
 import { examineData, examinePrograms, examineWatchdog } from "./postgres.ts";
 import { examineRemoveIpc } from "./remove-ipc.ts";
 import { examineSpecFile } from "./spec-file.ts";
+import { examineWalDisk } from "./wal-disk.ts";
 
 /**
  * Runs all checks, and returns their findings.
@@ -64,6 +65,7 @@ export async function examineHost(
       ? []
       : [examineData(postgres, installation), await examineDisk("PostgreSQL's disk", postgres.dataDir)]),
     ...(postgres === null ? [] : await examineFormerStartMethods(postgres)),
+    ...(postgres === null ? [] : examineWalDisk(postgres)),
     await examineDisk("member's disk", dataDir),
     ...(postgres === null ? [] : [...examineBackups(postgres), ...examineArchive(postgres)]),
     ...examineFiles(config, systemClock.wallMs()),

@@ -95,6 +95,7 @@ export function linkSupervisor(
   return new SupervisorLink({
     socketPath: config.supervisorSocket,
     dataDirectory: postgres.dataDir,
+    walDisk: postgres.walDisk,
     user: postgres.user,
     start,
     desiredSettings: {

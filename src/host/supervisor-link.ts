@@ -40,6 +40,8 @@ import { SupervisorReplacer } from "./members/supervisor-release.ts";
 export interface SupervisorLinkOptions {
   readonly socketPath: string;
   readonly dataDirectory: string;
+  /** The setting `[postgres] wal-disk`. */
+  readonly walDisk?: string | undefined;
   readonly user: string;
   /** The command that starts a missing supervisor. Null if something else starts the supervisor. */
   readonly start: { readonly command: readonly string[]; readonly binDirectory: string } | null;
@@ -72,6 +74,9 @@ const START_DEADLINE_MS = 10_000;
 const REPLACE_DEADLINE_MS = 30_000;
 const EXTERNAL_SOURCE_UNSUPPORTED =
   "its supervisor runs an older release, which cannot replicate from a server outside the cluster: 'guacamole status' shows how to replace the supervisor";
+const WAL_DISK_UNSUPPORTED =
+  "its supervisor runs an older release, which would ignore [postgres] wal-disk. Remove that key, or replace the supervisor, as 'guacamole status' shows";
+const REQUESTS_FOR_NEW_DATA: readonly MessageKind[] = ["initdb", "clone", "begin-restore"];
 
 function involvesExternalServer(request: SupervisorRequest): boolean {
   if (request.kind === "configure") return request.settings.upstream?.outside !== undefined;
@@ -103,6 +108,7 @@ export class SupervisorLink implements SupervisorPort {
   #offeredCustomTls: CustomTls = {};
   #installedCustomTlsJson = "{}";
   #supportsExternalSource = false;
+  #supportsWalDisk = false;
   #stalledDisks: readonly DiskStatus[] = [];
   #customTlsInUse: CustomTlsInUse | null | undefined = null;
   /**
@@ -139,10 +145,13 @@ export class SupervisorLink implements SupervisorPort {
     // An older supervisor would treat a server outside the cluster as a member.
     if (!this.#supportsExternalSource && involvesExternalServer(request))
       return { ok: false, code: "unsupported", message: EXTERNAL_SOURCE_UNSUPPORTED };
+    const walDisk = REQUESTS_FOR_NEW_DATA.includes(request.kind) ? this.#options.walDisk : undefined;
+    if (walDisk !== undefined && !this.#supportsWalDisk)
+      return { ok: false, code: "unsupported", message: WAL_DISK_UNSUPPORTED };
     const isPlainStatusRequest = request.kind === "look" && Object.keys(request).length === 1;
     const pendingResponse = isPlainStatusRequest
       ? client.look()
-      : client.request<Kind>(withSourceIpAddresses(request));
+      : client.request<Kind>({ ...withSourceIpAddresses(request), ...(walDisk && { walDisk }) });
     if (isPlainStatusRequest) this.onStatusRequest();
     const response = (await pendingResponse) as SupervisorResponse<Kind>;
     if (!response.ok && response.disks !== undefined) this.#stalledDisks = response.disks;
@@ -273,6 +282,10 @@ export class SupervisorLink implements SupervisorPort {
    */
   async connectWithoutCluster(): Promise<void> {
     this.#client = await this.#findOrStart();
+    if (this.#options.walDisk === undefined) return;
+    const status = await this.#client.request({ kind: "look", isPatient: true });
+    if (!status.ok) throw new Error(status.message);
+    this.#supportsWalDisk = status.look.knowsWalDisk === true;
   }
 
   /** Closes the connection. The supervisor keeps running. */
@@ -317,6 +330,7 @@ export class SupervisorLink implements SupervisorPort {
     }
     const installed = await this.#installCertificates(client);
     this.#supportsExternalSource = installed.look.knowsSites === true;
+    this.#supportsWalDisk = installed.look.knowsWalDisk === true;
     await this.#sendHello(client);
     // Custom TLS files are installed before any request can start PostgreSQL. A failure is only logged,
     // because the member must reach its supervisor on a full disk, too. The files are offered again later.

@@ -14,6 +14,8 @@ export interface InitdbRun {
   readonly binDirectory: string;
   /** The data directory to create. The caller has checked that it is missing or empty. */
   readonly dataDirectory: string;
+  /** The separate WAL directory to create, which must not exist. Null for WAL inside the data directory. */
+  readonly walDirectory: string | null;
   readonly clusterId: ClusterId;
   readonly options: InitdbOptions;
   readonly program: JobProgramOptions;
@@ -35,6 +37,7 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
     command: [
       join(run.binDirectory, "initdb"),
       `--pgdata=${workDirectory}`,
+      ...(run.walDirectory === null ? [] : [`--waldir=${run.walDirectory}`]),
       "--data-checksums",
       "--username=postgres",
       "--auth-local=peer",
@@ -48,6 +51,7 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
   });
   const result = initdbResult.ok ? await lowerControlFileLimits(run, workDirectory) : initdbResult;
   if (!result.ok) {
+    if (run.walDirectory !== null) rmSync(run.walDirectory, { recursive: true, force: true });
     rmSync(workDirectory, { recursive: true, force: true });
     return err(result.error);
   }

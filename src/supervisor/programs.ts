@@ -1,7 +1,13 @@
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
+import { statFingerprintOf } from "../disk/file-stamp.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { containerInstallAdvice } from "../postgres/stock-image.ts";
-import { type Installation, installationOf } from "../postgres/versions.ts";
+import { type Installation, inspectInstallation, installationOf } from "../postgres/versions.ts";
+
+/** How long programs that could not be run, as in the middle of an update, are not tried again. */
+const INSPECTION_RETRY_MS = 10_000;
 
 /**
  * The installation of PostgreSQL whose major version matches the data. If several versions are installed, the
@@ -14,6 +20,12 @@ export class SelectedInstallation implements Installation {
    * every check of the data.
    */
   #missingMajor: number | null = null;
+  /** The last inspection of the chosen directory, and the state of its `postgres` program at that time. */
+  #inspection: {
+    readonly stamp: string;
+    readonly atMs: number;
+    readonly installed: Result<Installation, string>;
+  } | null = null;
 
   constructor(chosen: Installation) {
     this.#chosen = chosen;
@@ -29,6 +41,26 @@ export class SelectedInstallation implements Installation {
 
   get major(): number {
     return this.#chosen.major;
+  }
+
+  /**
+   * Notices programs that were replaced, as by a package update. They become the chosen ones once no server
+   * runs. A program is run only if the file has changed.
+   * @returns their version, or null if they could not start the data that the chosen ones can.
+   */
+  refresh(isServerRunning: boolean, nowMs: number): string | null {
+    const stamp = statFingerprintOf([join(this.binDirectory, "postgres")].filter(existsSync));
+    let last = this.#inspection;
+    if (last?.stamp !== stamp || (!last.installed.ok && nowMs - last.atMs >= INSPECTION_RETRY_MS))
+      last = { stamp, atMs: nowMs, installed: inspectInstallation(this.binDirectory) };
+    this.#inspection = last;
+    if (!last.installed.ok) return null;
+    const installed = last.installed.value;
+    if (!isServerRunning && installed.version !== this.version) {
+      this.#chosen = installed;
+      this.#missingMajor = null;
+    }
+    return installed.major === this.major ? installed.version : null;
   }
 
   /**

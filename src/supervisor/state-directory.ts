@@ -90,6 +90,8 @@ export interface StatePaths {
   readonly confirmedWalFile: string;
   /** The file that identifies the postmaster that was asked to promote. */
   readonly promotionFile: string;
+  /** The file with the directory in which the separate WAL directory was last seen. */
+  readonly walDiskFile: string;
   readonly socketFile: string;
   readonly lockFile: string;
   readonly postgresLogFile: string;
@@ -198,6 +200,7 @@ export function statePaths(configuredDirectory: string): StatePaths {
     presenceFile: inside("presence.json"),
     confirmedWalFile: inside("confirmed-wal.json"),
     promotionFile: inside("promotion.json"),
+    walDiskFile: inside("wal-disk.json"),
     socketFile: inside("supervisor.sock"),
     keptLogsDirectory: inside("kept-logs"),
     lockFile: inside("supervisor.lock"),

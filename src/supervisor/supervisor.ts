@@ -10,6 +10,7 @@
  * Another request, such as a pledge, can run at every `await`. So no `await` may stand between the last check
  * of the fencing state and the action that relies on that check.
  */
+
 import { join } from "node:path";
 import type { Epoch } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
@@ -55,6 +56,7 @@ import { Cloning } from "./replication/cloning.ts";
 import { ReplayStopFinder } from "./replication/replay-stop.ts";
 import { Rewinding } from "./replication/rewinding.ts";
 import { StandbyFiles } from "./replication/standby-files.ts";
+import { recordWalDisk } from "./replication/wal-disk.ts";
 import { type ObservationRequest, WalExtent } from "./replication/wal-extent.ts";
 import { InPlaceRestarter } from "./restarting.ts";
 import { BreakGlassEnforcer } from "./roles/break-glass-access.ts";
@@ -587,12 +589,14 @@ export class Supervisor {
   }
 
   async #beforeStart(): Promise<void> {
+    this.#installation.refresh(this.#data.isRunning, this.#options.hostTime.nowMs());
     await this.#existingData.completeAdoptionBeforeStart();
     await this.#dataWatch.checkFully();
     this.#hostUpgrade.requireDataUnlocked();
     this.#data.requireManagedData("start");
     this.#data.requireTrusted("PostgreSQL is not started");
     this.#configuration.requireCertificates();
+    recordWalDisk(this.#paths, this.#options.log);
   }
 
   async #start(request: SupervisorRequest<"start">, stopCountAtRequest: number) {
@@ -693,6 +697,7 @@ export class Supervisor {
     const { lent, report: upgrade } = this.#hostUpgrade;
     const parts = { path: this.#paths.dataDirectory, data: this.#data, walReach: this.#walExtent, lent };
     const isRunning = () => this.#postmaster.running !== null;
+    const installedVersion = this.#installation.refresh(isRunning(), stampMs);
     const data = await reportData({ ...parts, isRunning, disks: this.#options.mainThread.disks() }, request);
     const isRecovering = lent === null && isStandby(this.#paths.dataDirectory);
     const roleReport = isRecovering
@@ -721,10 +726,12 @@ export class Supervisor {
       supervisor: { pid: process.pid, release, binDirectory, ...(startedWith && { startedWith }) },
       clonesFromBackups: true,
       knowsSites: true,
+      knowsWalDisk: true,
       tellsHeadway: true,
       ...(headway === null ? {} : { headway }),
       ...(this.#configuration.effective?.synchronousStandbyNames == null ? {} : { hasRule: true }),
       postgresVersion: this.#installation.version,
+      ...(installedVersion === null ? {} : { installedVersion }),
       postmaster: reportPostmaster(
         this.#postmaster,
         this.#promotionRecord,

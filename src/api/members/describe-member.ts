@@ -72,6 +72,7 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     syslog: status?.syslog === undefined ? null : { ...status.syslog },
     ...(isReachable && status?.cache !== undefined ? { cache: status.cache } : {}),
     postgresVersion: isReachable && postgres !== undefined && "version" in postgres ? postgres.version : null,
+    installedPostgresVersion: isReachable ? (status?.installedVersion ?? null) : null,
     version: status?.version ?? null,
     release: status?.release ?? null,
     supervisor:

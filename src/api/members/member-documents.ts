@@ -204,6 +204,9 @@ export const MemberSchema = t.Object(
         description: "The running server's version, such as `17.5`. Null: not running, or unknown",
       }),
     ),
+    installedPostgresVersion: orNull(
+      t.String({ description: "The version that a restart would start. Null: unknown" }),
+    ),
     version: orNull(t.String({ description: "guacamole's version" })),
     release: orNull(
       t.String({

@@ -58,6 +58,7 @@ import { describeResourceContention } from "./describe-contention.ts";
 import { describeDisks, lacksSpaceToStart, unreachableMembersWithFullDisk } from "./describe-disks.ts";
 import { type SlotWarning, withHorizonWarning } from "./describe-horizon.ts";
 import { describeUntestedMajors } from "./describe-majors.ts";
+import { describeUpdatedPackages } from "./describe-minor-versions.ts";
 import { describeObstacles, dnsHintForLostMajority } from "./describe-obstacles.ts";
 import { adviceOnReadOnly, describeReadOnly } from "./describe-read-only.ts";
 import {
@@ -149,6 +150,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeFailingLoops(snapshot),
     ...describeFailingReceivers(snapshot),
     ...describeUntestedMajors(snapshot),
+    ...describeUpdatedPackages(snapshot),
     ...describeReleases(snapshot),
     ...describeAuthorityChange(snapshot),
   ];

@@ -55,9 +55,11 @@ export function renderServers(
 ): string {
   const rows = members
     .filter(({ kind }) => kind === "data")
-    .map(({ name, role, postgresVersion, replayLagMs, usage }) => [
+    .map(({ name, role, postgresVersion, installedPostgresVersion: installed, replayLagMs, usage }) => [
       name,
-      postgresVersion ?? "unknown",
+      postgresVersion != null && installed != null && installed !== postgresVersion
+        ? `${postgresVersion} (${installed} after 'guacamole restart')`
+        : (postgresVersion ?? "unknown"),
       role !== "standby" ? "-" : replayLagMs == null ? "unknown" : `${Math.floor(replayLagMs / 1_000)} s`,
       usage === null ? "unknown" : `${usage.connections} of ${usage.maxConnections}`,
       usage?.sizeBytes == null ? "unknown" : renderBytes(usage.sizeBytes),

@@ -59,6 +59,6 @@ function separateWalWarnings(primary: AdoptionHost, others: readonly AdoptionHos
   return walDirectory === undefined || clones.length === 0
     ? []
     : [
-        `${primary.member.name} has its WAL in ${walDirectory}, but on ${clones.join(", ")} it will be inside the data directory, whose disk needs room for it. To move it later: 'guacamole maintenance on NAME', move pg_wal, and leave a symbolic link.`,
+        `${primary.member.name} has its WAL in ${walDirectory}, but on ${clones.join(", ")} it will be inside the data directory, whose disk needs room for it, unless their files have [postgres] wal-disk.`,
       ];
 }

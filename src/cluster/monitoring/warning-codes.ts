@@ -411,6 +411,10 @@ export const WARNINGS = {
     "A member runs a major version of PostgreSQL that this release was not tested with.",
     "Upgrade guacamole, or test a failover before you rely on it: `guacamole switchover`.",
   ),
+  "postgres-updated": info(
+    "A server runs another minor version of PostgreSQL than its host has installed.",
+    "Once every host has the package, run `guacamole restart`.",
+  ),
   "releases-differ": info(
     "Members or their supervisors run different releases of guacamole.",
     "Finish the upgrade on all hosts: `guacamole upgrade show` lists each.",

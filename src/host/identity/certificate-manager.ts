@@ -288,7 +288,9 @@ export class CertificateManager extends LoopBase<CertificateManagerOptions> impl
           : [`its certificate was not renewed: ${this.#renewalProblem}`]),
         ...(customFiles?.problem == null
           ? []
-          : [`the API keeps the old certificate: ${customFiles.problem}`]),
+          : [
+              `the API keeps the old certificate, but the next start of guacamole will fail: ${customFiles.problem}`,
+            ]),
         ...[...this.#pendingConsumers].map(({ name }) => `${name} has not loaded the new certificate yet`),
         ...certificateProblems({ member, customEndsMs: ownEndsMs, authorityEndsMs }, clock.wallMs()).map(
           describeProblem,

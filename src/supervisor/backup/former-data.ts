@@ -2,14 +2,13 @@
  * Checks the backup and archive storage of a new, empty cluster for data that an earlier cluster has left
  * there. The check writes nothing.
  */
-import { existsSync } from "node:fs";
-import { lstat, readdir, readFile, realpath } from "node:fs/promises";
+import { lstat, readdir, realpath } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { describeStanzaLocation, type PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
 import { unlessMissing } from "../../disk/missing.ts";
-import { isMountPoint } from "../../disk/mount-point.ts";
+import { isMountPoint, whyNotMounted } from "../../disk/mount-point.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { describeStanza } from "./pgbackrest-driver.ts";
 
@@ -50,13 +49,8 @@ async function formerDataInDirectory(directory: string, fstabFile: string): Prom
   const found = names?.filter((name) => CLUSTER_FILE_NAME.test(name)).toSorted()[0];
   if (found !== undefined) return found;
   const realPath = await resolveLinks(resolve(directory));
-  for (const mountPoint of mountPointsInFstab((await unlessMissing(readFile(fstabFile, "utf8"))) ?? "")) {
-    // Mount points that are unrelated to the directory are skipped, because they may hang or be inaccessible
-    // to this user.
-    if (!liesIn(directory, mountPoint) && !liesIn(realPath, mountPoint)) continue;
-    if (!existsSync(mountPoint) || !isMountPoint(mountPoint))
-      throw new Error(`${mountPoint} is in ${fstabFile}, and is not mounted`);
-  }
+  const problem = whyNotMounted([directory, realPath], fstabFile);
+  if (problem !== null) throw new Error(problem);
   if (names === null) await requireMountedParent(directory);
   return null;
 }
@@ -84,17 +78,6 @@ async function requireMountedParent(directory: string): Promise<void> {
   if (names.length === 0 && !isMountPoint(parent))
     throw new Error(`${parent} is empty: mount its disk, or make ${directory}`);
 }
-
-/** Returns the mount points in the second field of each line (`fstab(5)`), except for the root. */
-function mountPointsInFstab(fstab: string): readonly string[] {
-  return fstab
-    .split("\n")
-    .filter((line) => !line.trimStart().startsWith("#"))
-    .map((line) => (line.trim().split(/\s+/)[1] ?? "").replaceAll("\\040", " ").replace(/\/+$/, ""))
-    .filter((mountPoint) => mountPoint.startsWith("/"));
-}
-
-const liesIn = (path: string, directory: string) => `${path}/`.startsWith(`${directory}/`);
 
 /**
  * Describes the system for which a repository already has the stanza, or returns null if no repository has

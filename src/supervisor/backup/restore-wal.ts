@@ -13,6 +13,7 @@ import { runProgram, runShortProgram } from "../../system/program.ts";
 import type { SupervisorComponents } from "../components.ts";
 import { jobProgramOptions } from "../process/leftover-program.ts";
 import { separateWalOf } from "../replication/separate-wal.ts";
+import { chooseWalDirectory } from "../replication/wal-disk.ts";
 
 const MEGABYTE = 2 ** 20;
 
@@ -23,10 +24,11 @@ const MEGABYTE = 2 ** 20;
  */
 export async function moveWalToWalDisk(
   parts: SupervisorComponents,
+  walDisk: string | undefined,
   signal: AbortSignal,
 ): Promise<Result<string | null, string>> {
-  const { dataDirectory, restoreDirectory, restoreProgramFile } = parts.paths;
-  const separateWal = separateWalOf(dataDirectory);
+  const { restoreDirectory, restoreProgramFile } = parts.paths;
+  const separateWal = chooseWalDirectory(parts.paths, walDisk);
   if (!separateWal.ok || separateWal.value === null) return separateWal;
   const walDirectory = separateWal.value;
   const [walInCopy, walOnWalDisk] = [
@@ -63,6 +65,8 @@ export async function moveWalToWalDisk(
  * whichever is larger.
  */
 async function usualWalBytes({ paths, installation, configuration }: SupervisorComponents): Promise<number> {
+  // A host without data has no WAL, and no settings for PostgreSQL to read.
+  if (!existsSync(join(paths.dataDirectory, "pg_wal"))) return 0;
   let megabytes = 0;
   // `wal_keep_size` is ignored while it is raised for other members, because that value does not apply to the
   // restored data.

@@ -13,7 +13,7 @@
 
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { dirname, extname, join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
@@ -44,6 +44,7 @@ import type { UnexpectedData } from "../local-data.ts";
 import { killServersIn } from "../process/leftover-program.ts";
 import { removeData } from "../replication/clone-space.ts";
 import { isWritable } from "../replication/separate-wal.ts";
+import { unfinishedWalOf } from "../replication/wal-disk.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { swapData } from "../swap-data.ts";
@@ -103,6 +104,8 @@ export class RestoreManager {
   readonly #job: HostJob<RestoreRecord>;
   #progress: RestoreProgress | null = null;
   #standalone: StandaloneRestore | null = null;
+  /** The setting `[postgres] wal-disk`, as it came with the last request for a restore. */
+  #walDisk: string | undefined;
   /**
    * True while `begin`, `adopt` or `forget` is running. They take time, and each needs exclusive access to
    * the copy.
@@ -281,9 +284,10 @@ export class RestoreManager {
     return this.#standalone;
   }
 
-  async begin(request: RestoreRequest): Promise<RestoreReport | null> {
+  async begin(request: RestoreRequest, walDisk?: string): Promise<RestoreReport | null> {
     const { operationId } = request;
     if (!this.#job.admit(operationId, this.#record?.operationId === operationId)) return this.describe();
+    this.#walDisk = walDisk;
     await this.#dependencies.jobs.preemptFor("restore");
     await this.#exclusively(() => this.#startRestore(request));
     return this.describe();
@@ -428,8 +432,10 @@ export class RestoreManager {
   }
 
   async #removeCopy(): Promise<void> {
+    const { dataDirectory, restoreDirectory } = this.#paths;
+    const linkedWal = unfinishedWalOf(restoreDirectory, extname(restoreDirectory));
     await removeCopy(this.#dependencies);
-    const wal = siblingWalDirectoryOf(this.#paths.dataDirectory, this.#paths.restoreDirectory);
+    const wal = linkedWal ?? siblingWalDirectoryOf(dataDirectory, restoreDirectory);
     if (wal !== null) await rm(wal, { recursive: true, force: true });
   }
 
@@ -579,7 +585,9 @@ export class RestoreManager {
     const { timeline, checkpointLsn: lsn } = control;
     // Found data cannot be copied again, so the only copy of its WAL is not moved.
     const moved =
-      record.foundBy === undefined ? await moveWalToWalDisk(this.#dependencies, signal) : ok(null);
+      record.foundBy === undefined
+        ? await moveWalToWalDisk(this.#dependencies, this.#walDisk, signal)
+        : ok(null);
     const walFields = moved.ok
       ? { ...(moved.value === null ? {} : { walDirectory: moved.value }) }
       : { reached: `${record.reached}; its WAL stays in the data directory (${moved.error})` };

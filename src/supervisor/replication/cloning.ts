@@ -8,6 +8,7 @@
 import { randomUUID } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
+import { extname } from "node:path";
 import type { Epoch } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
@@ -47,7 +48,8 @@ import {
 } from "./backup-copy.ts";
 import { isReachable, removeData, whyNoSpaceForCopy } from "./clone-space.ts";
 import { dropCopiedLogs, logDirectoryOf, putLogsBack } from "./preserve-logs.ts";
-import { separateWalOf, usableSeparateWalOf, walWorkDirectory } from "./separate-wal.ts";
+import { separateWalOf, walWorkDirectory } from "./separate-wal.ts";
+import { chooseWalDirectory, recordWalDisk, unfinishedWalOf } from "./wal-disk.ts";
 
 /**
  * How often the primary is queried before a clone from a backup fails. A primary that is unreachable for a
@@ -81,15 +83,38 @@ export class Cloning {
     const { stored, damage } = this.#job;
     if (stored !== null) this.#installClone(stored);
     if (damage !== null) this.#handleDamagedRecord(damage);
+    this.#removeUnfinishedWal();
     rmSync(initdbWorkDirectory(this.#paths.dataDirectory), { recursive: true, force: true });
     rmSync(this.#paths.cloneWorkDirectory, { recursive: true, force: true });
     const wal = separateWalOf(this.#paths.dataDirectory);
     if (wal.ok && wal.value !== null) rmSync(walWorkDirectory(wal.value), { recursive: true, force: true });
     this.#removeUnfinishedCopies();
     const { task, log } = this.#parts;
+    if (managedDirectoryId(this.#paths.dataDirectory) !== null) recordWalDisk(this.#paths, log);
     task
       .enqueue(() => this.#backupCopies.recover())
       .catch((error: unknown) => log.warn("supervisor.clone.not-removed", { problem: messageOf(error) }));
+  }
+
+  #removeUnfinishedWal(): void {
+    const { dataDirectory, cloneWorkDirectory } = this.#paths;
+    const ofInitdb = unfinishedWalOf(initdbWorkDirectory(dataDirectory), "");
+    for (const wal of [ofInitdb, unfinishedWalOf(cloneWorkDirectory, extname(cloneWorkDirectory))])
+      if (wal !== null) rmSync(wal, { recursive: true, force: true });
+  }
+
+  /**
+   * Returns the separate WAL directory of the new data. If a disk that only a link has named is missing, the
+   * WAL goes into the data directory.
+   * @throws {RequestRefused} if the configured WAL disk cannot be used.
+   */
+  #prepareWalDirectory(walDisk: string | undefined): string | null {
+    this.#removeUnfinishedWal();
+    const wal = chooseWalDirectory(this.#paths, walDisk);
+    if (wal.ok) return wal.value;
+    if (walDisk !== undefined) throw unavailable(`${wal.error}. Mount it, or correct [postgres] wal-disk`);
+    this.#parts.log.warn("supervisor.wal-directory.not-kept", { message: wal.error });
+    return null;
   }
 
   get #dataDirectoriesInUse(): readonly string[] {
@@ -139,11 +164,13 @@ export class Cloning {
     const contents = data.contents();
     if (contents.kind !== "absent")
       throw data.refuseNotEmpty(contents.kind === "foreign" ? contents.detail : null);
+    const walDirectory = this.#prepareWalDirectory(request.walDisk);
     task.begin("initdb", "running initdb");
     await task.run(null, async (program) => {
       const result = await runInitdb({
         binDirectory: installation.binDirectory,
         dataDirectory: this.#paths.dataDirectory,
+        walDirectory,
         clusterId: request.clusterId,
         options: request.options,
         program,
@@ -168,7 +195,7 @@ export class Cloning {
   async #clone(request: CloneRequest, program: JobProgramOptions): Promise<void> {
     const { signal } = program;
     const { data, task, log, stopStandby: endStandby } = this.#parts;
-    const walDirectory = usableSeparateWalOf(this.#paths.dataDirectory, log);
+    const walDirectory = this.#prepareWalDirectory(request.walDisk);
     const walWorkPath = walDirectory === null ? null : walWorkDirectory(walDirectory);
     // While the standby still runs, the clone is not reported as work in progress, so that the server is
     // reported as a standby.

@@ -5,7 +5,6 @@
 import { accessSync, constants, existsSync, lstatSync, readdirSync, realpathSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { isMountPoint } from "../../disk/mount-point.ts";
@@ -25,22 +24,14 @@ export function separateWalOf(dataDirectory: string): Result<string | null, stri
   if (!hasWalLink(dataDirectory)) return ok(null);
   try {
     const directory = realpathSync(link);
-    const mayBeRenamed = !isMountPoint(directory) && isWritable(dirname(directory));
-    return ok(mayBeRenamed ? directory : join(directory, "wal"));
+    return ok(mayBeRenamed(directory) ? directory : join(directory, "wal"));
   } catch (error) {
     return err(messageOf(error));
   }
 }
 
-/**
- * Returns the same as `separateWalOf`, but logs a failure and returns null, as when the WAL disk is missing.
- * The new data then has its WAL inside the data directory.
- */
-export function usableSeparateWalOf(dataDirectory: string, log: Log): string | null {
-  const wal = separateWalOf(dataDirectory);
-  if (wal.ok) return wal.value;
-  log.warn("supervisor.wal-directory.not-kept", { message: wal.error });
-  return null;
+export function mayBeRenamed(directory: string): boolean {
+  return !isMountPoint(directory) && isWritable(dirname(directory));
 }
 
 /** Checks whether entries can be created and renamed in a directory. */

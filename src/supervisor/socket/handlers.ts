@@ -264,7 +264,9 @@ export const HANDLERS = {
   "describe-storage": async ({ expiring }, request) => ({ storage: await expiring.describe(request) }),
   "remove-old": async ({ expiring }, request) => ({ removal: await expiring.runStep(request) }),
 
-  "begin-restore": async ({ restoring }, { restore }) => ({ restore: await restoring.begin(restore) }),
+  "begin-restore": async ({ restoring }, { restore, walDisk }) => ({
+    restore: await restoring.begin(restore, walDisk),
+  }),
   "read-sealed-state": async ({ restoring }) => ({ sealedState: await restoring.lone.readEncryptedState() }),
   "recover-lone": ({ restoring }, { plan }) => restoring.lone.continueWith(plan),
   "describe-restore": async ({ restoring }, { withOutput }) => ({

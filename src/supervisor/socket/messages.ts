@@ -25,7 +25,7 @@ import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
 import type { DivergedWal } from "../../cluster/failover/diverged-wal.ts";
 import type { AccessTestResult } from "../../cluster/hba/access-test-result.ts";
 import { parseUnchecked } from "../../cluster/host-call.ts";
-import { MACHINE_MESSAGES, PROGRESSING_STOP_MS_MAX } from "../../cluster/machine-request.ts";
+import { MACHINE_MESSAGES, PROGRESSING_STOP_MS_MAX, WAL_DISK_FIELD } from "../../cluster/machine-request.ts";
 import type { PiecePosition } from "../../cluster/major-upgrade/calls.ts";
 import { UPGRADE_STEPS } from "../../cluster/major-upgrade/major-upgrade.ts";
 import type { HostShutdownProgress } from "../../cluster/members/host-shutdown.ts";
@@ -681,7 +681,7 @@ export const MESSAGES = {
   // Starts a restore next to the data directory. `RestoreQuestion` documents this message,
   // `describe-restore`, `adopt-restored` and `forget-restore`.
   "begin-restore": message({
-    request: { restore: restoreRequest },
+    request: { restore: restoreRequest, ...WAL_DISK_FIELD },
     answer: restoreAnswer,
     deadlineMs: RESTORE_DEADLINE_MS,
   }),

@@ -102,6 +102,8 @@ export interface SupervisorReport {
    * and ignore those fields.
    */
   readonly knowsSites?: true;
+  /** Set if the supervisor supports `walDisk`. Older releases omit this flag, and ignore that field. */
+  readonly knowsWalDisk?: true;
   /**
    * Set if the supervisor supports `watches` in a `look` request, and `whileAdvancing` in a stop. Older
    * releases omit this flag, and ignore those fields.
@@ -115,6 +117,11 @@ export interface SupervisorReport {
   /** Set if the settings in effect have `synchronous_standby_names`. Older releases never set this flag. */
   readonly hasRule?: true;
   readonly postgresVersion: string;
+  /**
+   * The minor version that a restart would start. Absent if the programs are incomplete or of another major
+   * version, and in releases before 0.7.0.
+   */
+  readonly installedVersion?: string;
   readonly dataDirectory: DataDirectory;
   readonly postmaster: {
     readonly pid: number;

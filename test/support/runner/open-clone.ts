@@ -16,6 +16,7 @@ import { STOCK_IMAGES } from "../hosts/stock-images.ts";
 import { pgBouncerDirectory, SUITES } from "../pooler/pgbouncer.ts";
 import { fetchPostgres } from "../postgres/fetch-postgres.ts";
 import { fetchNewestPostgres, NEWEST_BIN } from "../postgres/newest-postgres.ts";
+import { fetchOlderMinor, OLDER_MINOR } from "../postgres/older-minor.ts";
 import { binWithPgvector, fetchPgvector, PGVECTOR } from "../postgres/pgvector.ts";
 import { PATRONI_DIRECTORY } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
@@ -81,6 +82,7 @@ export function openClone(): Clone {
     // Out of the same cache, since an installation cannot be copied.
     for (const major of fetchedMajors()) fetchPostgres(major, join(directory, ".tools"));
     if (existsSync(NEWEST_BIN)) fetchNewestPostgres(directory);
+    if (existsSync(OLDER_MINOR.binDirectory)) fetchOlderMinor(join(directory, ".tools"));
     if (existsSync(binWithPgvector(PGVECTOR.to))) fetchPgvector(join(directory, ".tools"));
     for (const path of [
       ...SUITES.map(pgBouncerDirectory),

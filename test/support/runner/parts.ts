@@ -448,6 +448,11 @@ export function needsPgvector({ path }: TestRun): boolean {
   return "test/e2e/parameters/extensions.test.ts".startsWith(path.replace(/^\.\//, ""));
 }
 
+/** Whether a run includes the test that updates PostgreSQL's minor version. */
+export function needsOlderMinor({ path }: TestRun): boolean {
+  return "test/e2e/members/updated-package.test.ts".startsWith(path.replace(/^\.\//, ""));
+}
+
 /** Whether a run includes a test that starts SeaweedFS. */
 export function needsSeaweedFs({ path }: TestRun): boolean {
   const own = path.replace(/^\.\//, "");

@@ -23,6 +23,7 @@ import { fetchKubernetes } from "../kubernetes/programs.ts";
 import { fetchPgBouncers } from "../pooler/pgbouncer.ts";
 import { whyNotAllMajors } from "../postgres/find-postgres.ts";
 import { fetchNewestPostgres, newestBuild, wantsNewestPostgres } from "../postgres/newest-postgres.ts";
+import { fetchOlderMinor } from "../postgres/older-minor.ts";
 import { fetchPgvector } from "../postgres/pgvector.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
 import { parseShare } from "../share.ts";
@@ -45,6 +46,7 @@ import {
   needsKubernetes,
   needsNeighbours,
   needsNewestPostgres,
+  needsOlderMinor,
   needsPatroni,
   needsPgvector,
   needsRelease,
@@ -207,6 +209,7 @@ async function main(args: string[]): Promise<number> {
   if (all.some(needsNeighbours)) prepare(fetchNeighbours);
   if (!isForChanges && all.some(needsKubernetes)) prepare(fetchKubernetes);
   if (all.some(needsGuest)) for (const each of [fetchKubernetes, makeGuestBase]) prepare(each);
+  if (all.some(needsOlderMinor)) prepare(fetchOlderMinor);
   if (all.some(needsPgvector)) prepare(fetchPgvector);
   if (all.some(needsSeaweedFs)) prepare(fetchSeaweedFs);
   if (all.some(needsImages)) prepare(makeStockImages);

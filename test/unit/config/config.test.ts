@@ -526,3 +526,9 @@ test.each([
     isSo ? ["::", "::", "*", "*"] : Array(4).fill("0.0.0.0"),
   );
 });
+
+test("the WAL disk is an absolute path outside the data directory", () => {
+  expect(accept(`${MINIMAL}wal-disk = "/database/"`).postgres?.walDisk).toBe("/database");
+  for (const path of ["wal", "", "/data", "/data/wal", "/mnt/../data/wal"])
+    expect(() => accept(`${MINIMAL}wal-disk = "${path}"`)).toThrow("postgres.wal-disk");
+});

@@ -14,8 +14,9 @@ const DISKS = [
 ] as const;
 const ignore = () => undefined;
 
-function linkTo(socketPath: string, clock: Clock): SupervisorLink {
+function linkTo(socketPath: string, clock: Clock, walDisk?: string): SupervisorLink {
   return new SupervisorLink({
+    walDisk,
     socketPath,
     dataDirectory: dirname(socketPath),
     user: "postgres",
@@ -96,6 +97,38 @@ test("a member whose offer of the ports gets no answer in time offers them again
     });
     await told.promise;
     expect(offers).toBe(2);
+  } finally {
+    link.close();
+    listener.stop(true);
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test.each([
+  ["gets the WAL disk with a request for new data", { knowsWalDisk: true }, ["/wal"]],
+  ["of an older release is not asked for new data, because it would ignore the WAL disk", {}, []],
+])("a supervisor %s", async (_, look, expected) => {
+  const directory = mkdtempSync(join(tmpdir(), "link-"));
+  const socketPath = join(directory, "socket");
+  const framing = new LineFraming();
+  const disks: string[] = [];
+  const listener = Bun.listen({
+    unix: socketPath,
+    socket: {
+      data: (socket, chunk) => {
+        for (const line of framing.push(chunk)) {
+          const { id, request } = JSON.parse(line);
+          if (request.kind === "initdb") disks.push(request.walDisk);
+          socket.write(`${JSON.stringify({ id, response: { ok: true, look } })}\n`);
+        }
+      },
+    },
+  });
+  const link = linkTo(socketPath, patientClock, "/wal");
+  try {
+    await link.connectWithoutCluster();
+    const answer = await link.request({ kind: "initdb" } as SupervisorRequest<"initdb">);
+    expect([answer.ok, disks]).toEqual([expected.length > 0, expected]);
   } finally {
     link.close();
     listener.stop(true);

@@ -40,6 +40,13 @@
 - name: Copy what guacamole.toml refers to
   ansible.builtin.import_tasks: files.yml
 
+# The directory is not created, because its disk may not be mounted.
+- name: Give the WAL disk to PostgreSQL's user
+  ansible.builtin.file:
+    path: "{{ guacamole_config.postgres['wal-disk'] }}"
+    owner: postgres
+  when: guacamole_config.postgres['wal-disk'] is defined and not ansible_check_mode
+
 - name: Write guacamole.toml
   ansible.builtin.template:
     src: guacamole.toml.j2
