@@ -12,7 +12,7 @@ export const NO_DATA_REMEDY = `If the volumes are not mounted, mount them: the c
 
 /** Returns the remedy for a data directory with contents that its member cannot use. */
 export function foreignDataRemedyOf(name: string): string {
-  return `If the data on ${name} is its own, or its volume is not mounted, repair that. Otherwise stop any server that runs on it, and move the directory away (mv). If no clone starts then, run 'guacamole member reinit ${name}'.`;
+  return `If the volume of ${name} is not mounted, or that is its own data, keep the directory and fix the cause. Otherwise stop any server that runs on it, and move the directory away (mv). If no clone starts then, run 'guacamole member reinit ${name}'.`;
 }
 
 /** Checks whether the member reports an empty data directory now, and is not about to fill it. */

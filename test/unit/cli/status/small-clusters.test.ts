@@ -80,6 +80,14 @@ test("beside a witness, the warning, the prediction and a refused restart name d
   expect(member.fake.commands).toHaveLength(1);
 });
 
+test("while commits wait for no standby, the warning says so, and does not call the primary missing", async () => {
+  twoServers("degrade", [M1, M2, M3]);
+  Object.assign(member.fake.state ?? {}, { reign: reignOf({ cohort: { standbyIds: [], k: 0 } }) });
+  const status = await read("status");
+  expect(status).toContain("only the primary m1 is sure to have them all");
+  expect(status).not.toContain("missing: m1");
+});
+
 test("an outage has its cause once and no advice, while programs get every warning", async () => {
   member.fake.local = statusOf(M1, { ...PRIMARY, standbys: [] });
   const status = await read("status");
