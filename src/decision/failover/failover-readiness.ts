@@ -14,8 +14,8 @@ export interface FailoverReadiness {
   readonly isPossible: boolean;
   /** A sentence on why that is not possible. Null if it is possible. */
   readonly reason: string | null;
-  /** Set if a standby would take over, and only its commits would lack standbys. */
-  readonly lacksStandbys?: true;
+  /** Set if a standby would take over, and the cluster has no third server to acknowledge its commits. */
+  readonly lacksStandbys?: boolean;
 }
 
 /**
@@ -25,7 +25,8 @@ export interface FailoverReadiness {
 export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness | null {
   const { state } = snapshot;
   const { reign } = state;
-  if (reign === null || state.members.filter(({ kind }) => kind === "data").length < 2) return null;
+  const serverCount = state.members.filter(({ kind }) => kind === "data").length;
+  if (reign === null || serverCount < 2) return null;
   const { outcome, reason, detail, cohort, successorId } = explain(snapshot, [reign.primaryId]);
   if (reason === "majority-lost")
     return {
@@ -51,7 +52,7 @@ export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness 
   return {
     isPossible: false,
     reason: `${memberName(state, successorId)} would take over, but its commits would be blocked: too few standbys would be left.`,
-    lacksStandbys: true,
+    lacksStandbys: serverCount === 2,
   };
 }
 
