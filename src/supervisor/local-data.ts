@@ -399,7 +399,7 @@ export class LocalData {
       forkLsn < (oldestSegmentStartLsn(join(dataDirectory, "pg_wal"), form.segmentBytes) ?? 0)
     )
       throw unavailable(
-        `its diverged WAL from ${formatLsn(forkLsn)} on was already removed, and cannot be saved. 'guacamole member reinit' discards the data of this member, and 'guacamole site set --anew' that of all members`,
+        `its diverged WAL from ${formatLsn(forkLsn)} on was already removed, and cannot be saved. 'guacamole member reinit NAME' discards the data of this member, and 'guacamole site set --anew' that of all members`,
       );
     const retention = { keep: DIVERGED_WAL_COPIES_MAX, isLasting: care !== undefined };
     return archiveDivergedWal({ dataDirectory, forkedDirectory, timeline, forkLsn, ...form, ...retention });
