@@ -23,6 +23,7 @@ secret = "known to these three hosts only"
 data-dir = "${DATA_DIRECTORY}"
 [pooler]
 `;
+const SECOND_FILE = `api.listen = "0.0.0.0:8018"\npeer.listen = "0.0.0.0:8019"\ntags.witness = true\n`;
 
 let packages: { readonly before: DebianPackage; readonly present: DebianPackage };
 
@@ -99,8 +100,16 @@ describeStory(
       const [host] = await story.standbys();
       if (host === undefined) throw new Error("there are standbys");
       const postmaster = await story.postmaster(host);
+      host.write("/etc/guacamole/clusters/second.toml", SECOND_FILE);
+      await host.succeed("systemctl", "enable", "--now", "guacamole@second");
+      const second = () => ask(host, "show", "--property=InvocationID", "guacamole@second");
+      const former = await second();
+      await rpm(host, "--upgrade", "--replacepkgs", host.receive(packages.present.file));
+      expect(await second()).not.toEqual(former);
+      await story.untilWhole();
+
       expect(await rpm(host, "--erase", "guacamole")).toContain(verbatim("keep running on this host"));
-      expect(await ask(host, "is-active", "guacamole")).toEqual(["inactive"]);
+      expect(await ask(host, "is-active", "guacamole", "guacamole@second")).toEqual(["inactive", "inactive"]);
       expect(await pooler(host)).toBe("");
       expect(await host.succeed("find", "/etc/systemd", "/usr/bin", "-name", "guacamole*.service")).toBe("");
       await host.succeed("ls", CONFIGURATION, "/var/lib/guacamole/guacamole.db");
