@@ -91,6 +91,9 @@ for (const from of new Set([15, 17].map(upgradedFrom))) {
         if (HALVES_LOCKS) expect(stderr).toContain(wording("locks-stay-at", "80"));
         expect(stderr).not.toContain(wording("and-copied-that-differed-from-primary"));
         expect(await life.primary()).toBe(primary);
+        expect(readFileSync(join(primary.dataDirectory, "pg_hba.conf"), "utf8")).toStartWith(
+          "# While guacamole",
+        );
         await life.untilWritesGoOn();
         await life.expectNothingLost();
         expect(
