@@ -15,6 +15,7 @@ describeManual(import.meta.path, {}, (part) => {
     const { file } = await story.package;
     for (const host of story.hosts) {
       await page.run("install", host, {
+        answers: { "[Y/n]": "" },
         fill: {
           "guacamole_VERSION_amd64.deb": basename(host.receive(file)),
           "postgresql-17": "postgresql-15",
