@@ -41,13 +41,14 @@ export function makeCluster(
   installation: Installation = newestPostgres(),
   hosts?: readonly MemberHost[],
   program: string = testedBinary(),
+  environment: Readonly<Record<string, string>> = {},
 ): LocalCluster {
   return new PatientCluster({
     ...(hosts === undefined ? {} : { hosts }),
     size,
     command: [program],
     binDirectory: installation.binDirectory,
-    environment: bareEnvironment(),
+    environment: { ...bareEnvironment(), ...environment },
     clock: realClock,
     randomInteger: nextPort,
     prefix: "guacamole-e2e-",

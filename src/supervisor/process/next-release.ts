@@ -1,4 +1,5 @@
 import { statSync } from "node:fs";
+import { RUNTIME_SIZES_ENV } from "../../system/runtime-sizes.ts";
 
 /**
  * The first release, which needs its ports for itself. In every later release the member shares its ports
@@ -57,7 +58,7 @@ function fileIdOf(program: string): string | null {
 async function versionOutputOf(program: string): Promise<string | null> {
   try {
     const signal = AbortSignal.timeout(VERSION_QUERY_MS_MAX);
-    const { env } = process;
+    const env = { ...process.env, ...RUNTIME_SIZES_ENV };
     const run = Bun.spawn([program, "--version"], { env, stderr: "ignore", signal, killSignal: "SIGKILL" });
     const output = await run.stdout.text();
     return signal.aborted ? null : output;

@@ -27,12 +27,12 @@ export class Guest {
   #sent = 0;
 
   /** Boots it. @param processorSeconds of this machine, after which the kernel ends it. */
-  constructor(directory: string, disk: string, processorSeconds: number) {
+  constructor(directory: string, disk: string, processorSeconds: number, memory = "6G") {
     this.#console = join(directory, "console.log");
     this.#qemu = Bun.spawn(
       [
         ...["prlimit", `--cpu=${processorSeconds}`, "qemu-system-x86_64", "-nodefaults", "-no-reboot"],
-        ...["-accel", "tcg", "-cpu", PROCESSOR, "-icount", "shift=0", "-rtc", "clock=vm", "-m", "6G"],
+        ...["-accel", "tcg", "-cpu", PROCESSOR, "-icount", "shift=0", "-rtc", "clock=vm", "-m", memory],
         ...["-nic", "none", "-display", "none", "-serial", `file:${this.#console}`],
         ...["-kernel", join(GUEST_BASE, "kernel"), "-initrd", join(GUEST_BASE, "initrd")],
         ...["-append", KERNEL_OPTIONS.join(" "), "-drive", `file=${disk},format=raw,if=virtio,cache=unsafe`],

@@ -118,7 +118,7 @@ const REAL_TESTS: Runs = [
     ...e2e("upgrade", "in-a-browser", "consensus-partitions", "life-of-a-cluster", "outlived-lease"),
     ...using({ SWITCHOVERS: "3" }, e2e("planned-changes")),
     ...e2e("surface", "demo", "generated-client", "unopened-servers", "forming", "divergence"),
-    ...e2e("failover", "who-may-do-what"),
+    ...e2e("failover", "who-may-do-what", "memory-limits"),
   ]),
 ];
 
@@ -165,7 +165,7 @@ const COMPUTING_TESTS: Runs = [
  * skip nothing, and so needs no root, no git history and no program beside PostgreSQL.
  */
 const QUICK = pathsOf([
-  ...e2e("life-of-a-cluster", "failover", "who-may-do-what"),
+  ...e2e("life-of-a-cluster", "failover", "who-may-do-what", "memory-limits"),
   ...filesIn(POSTGRES, "backup/sealed-recovery", "hba/access"),
   ...filesIn(`${POSTGRES}/failover`, "promotion", "second-failover", "lease", "short-pause"),
   ...paths(UNTHEMED, RAFT_HISTORIES, "test/transcripts"),
@@ -412,7 +412,7 @@ export function debianOf({ path }: TestRun): DebianRelease {
 
 /** Whether a run may build container images. */
 export function needsImages({ path }: TestRun): boolean {
-  return path.includes(PACKAGES) && !path.includes("rpm-") && !needsRelease({ path });
+  return path.includes(PACKAGES) && !/rpm-|strict-/.test(path) && !needsRelease({ path });
 }
 
 /** Whether a run makes a release. */
@@ -420,9 +420,9 @@ export function needsRelease({ path }: TestRun): boolean {
   return path.includes(`${PACKAGES}/release`);
 }
 
-/** Whether a run boots the guest that has a kubelet. */
+/** Whether a run boots the emulated guest. */
 export function needsGuest({ path }: TestRun): boolean {
-  return path.includes(`${PACKAGES}/kubelet`);
+  return path.includes(`${PACKAGES}/kubelet`) || path.includes(`${PACKAGES}/strict-overcommit`);
 }
 
 /** Whether a run includes the test that starts Patroni on this machine. */
@@ -464,7 +464,7 @@ export function needsSeaweedFs({ path }: TestRun): boolean {
 export function needsKubernetes({ path }: TestRun): boolean {
   const own = path.replace(/^\.\//, "");
   const tests = [
-    ...filesIn(PACKAGES, "kubernetes", "kubernetes-checks"),
+    ...filesIn(PACKAGES, "kubernetes", "kubernetes-checks", "kubelet", "kubelet-cluster"),
     ...filesIn("test/unit", "packaging/chart"),
   ];
   return pathsOf(tests).some((each) => each.startsWith(own));

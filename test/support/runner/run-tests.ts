@@ -208,8 +208,8 @@ async function main(args: string[]): Promise<number> {
   if (all.some(needsPatroni)) prepare(fetchPatroni);
   if (all.some(needsNeighbours)) prepare(fetchNeighbours);
   if (!isForChanges && all.some(needsKubernetes)) prepare(fetchKubernetes);
-  if (all.some(needsGuest)) for (const each of [fetchKubernetes, makeGuestBase]) prepare(each);
   if (all.some(needsOlderMinor)) prepare(fetchOlderMinor);
+  if (all.some(needsGuest)) prepare(makeGuestBase);
   if (all.some(needsPgvector)) prepare(fetchPgvector);
   if (all.some(needsSeaweedFs)) prepare(fetchSeaweedFs);
   if (all.some(needsImages)) prepare(makeStockImages);
