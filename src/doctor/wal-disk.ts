@@ -3,7 +3,7 @@ import { existsSync, readdirSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import type { PostgresConfig } from "../config/config.ts";
-import { hasWalLink, isWritable } from "../supervisor/replication/separate-wal.ts";
+import { adviceForBrokenWalLink, isWritable } from "../supervisor/replication/separate-wal.ts";
 import { CHOSEN_WAL_DIRECTORY, hasWalOn, whyWalDiskUnusable } from "../supervisor/replication/wal-disk.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
 import { whyNotWritable } from "../system/write-access.ts";
@@ -16,10 +16,9 @@ export function examineWalDisk({
   user,
 }: Pick<PostgresConfig, "dataDir" | "walDisk" | "user">): readonly HostFinding[] {
   const wal = walOf(dataDir);
-  if (wal === null && hasWalLink(dataDir)) {
-    const hint = `Mount its disk. If that is lost, and another member is the primary, move ${dataDir} away and run 'guacamole member reinit NAME'.`;
-    return [{ subject, state: "wrong", detail: `${join(dataDir, "pg_wal")} is a broken link`, hint }];
-  }
+  const advice = adviceForBrokenWalLink(dataDir);
+  if (advice !== null)
+    return [{ subject, state: "wrong", detail: `${join(dataDir, "pg_wal")} is a broken link`, hint: advice }];
   if (walDisk === undefined)
     return wal !== null && CHOSEN_WAL_DIRECTORY.test(wal) ? examineUnusedWal(dirname(wal), dataDir) : [];
   const isInUse = hasWalOn(walDisk, dataDir);

@@ -371,7 +371,7 @@ export class SupervisorLink implements SupervisorPort {
   ): Promise<SuccessResponse<"install-certificates">> {
     const tls = this.#options.tls();
     const installed = await client.request({ kind: "install-certificates", ...tls, own: customTls });
-    if (!installed.ok) throw new Error(`the supervisor refused the certificates: ${installed.message}`);
+    if (!installed.ok) throw new Error(`the supervisor answers with an error: ${installed.message}`);
     // A supervisor of an older release stores the revocation lists, but does not enforce them, so they are
     // not recorded as installed.
     const { refusesRevoked = false } = installed.look;

@@ -90,7 +90,7 @@ export interface StatePaths {
   readonly confirmedWalFile: string;
   /** The file that identifies the postmaster that was asked to promote. */
   readonly promotionFile: string;
-  /** The file with the directory in which the separate WAL directory was last seen. */
+  /** The file with the path at which the separate WAL directory was last seen. */
   readonly walDiskFile: string;
   readonly socketFile: string;
   readonly lockFile: string;

@@ -6,7 +6,7 @@
 import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { readFile, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { extname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -39,6 +39,7 @@ import { SelectedInstallation } from "../programs.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { pathsForCopy, type StatePaths } from "../state-directory.ts";
 import { catchUp } from "./catch-up.ts";
+import { unfinishedWalOf } from "./wal-disk.ts";
 
 export interface BackupCopyRun {
   readonly backup: BackupToClone;
@@ -104,6 +105,9 @@ export class BackupCopies {
 
   /** Removes the remains of an attempt by an earlier supervisor. */
   async recover(): Promise<void> {
+    const { paths: own } = this.#options;
+    const wal = unfinishedWalOf(backupCopyPaths(own).restoreDirectory, extname(own.cloneWorkDirectory));
+    if (wal !== null) await rm(wal, { recursive: true, force: true });
     const { stateDirectory, restoreDirectory } = backupCopyPaths(this.#options.paths);
     if (existsSync(stateDirectory) || existsSync(restoreDirectory)) await this.#cleanUp(Promise.resolve());
   }

@@ -16,7 +16,7 @@ import { removeSeparateWal } from "./separate-wal.ts";
 /**
  * The extra space for the WAL that a copy includes, which makes the copy a little larger than the original.
  */
-const EXTRA_WAL_BYTES = 128 * 1024 * 1024;
+export const EXTRA_WAL_BYTES = 128 * 1024 * 1024;
 const MEGABYTE = 1024 * 1024;
 const CONNECT_MS_MAX = 3_000;
 /** The files that identify a data directory as guacamole's. `removeData` does not remove them. */

@@ -104,15 +104,18 @@ export class Cloning {
   }
 
   /**
-   * Returns the separate WAL directory of the new data. If a disk that only a link has named is missing, the
-   * WAL goes into the data directory.
+   * Returns the separate WAL directory of the new data. If a disk that only a link has named is missing or
+   * full, the WAL goes into the data directory.
    * @throws {RequestRefused} if the configured WAL disk cannot be used.
    */
   #prepareWalDirectory(walDisk: string | undefined): string | null {
     this.#removeUnfinishedWal();
     const wal = chooseWalDirectory(this.#paths, walDisk);
     if (wal.ok) return wal.value;
-    if (walDisk !== undefined) throw unavailable(`${wal.error}. Mount it, or correct [postgres] wal-disk`);
+    if (walDisk !== undefined)
+      throw unavailable(
+        `${wal.error}. Mount it, make room ('guacamole doctor' lists unused WAL), or correct [postgres] wal-disk`,
+      );
     this.#parts.log.warn("supervisor.wal-directory.not-kept", { message: wal.error });
     return null;
   }

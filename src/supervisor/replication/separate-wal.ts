@@ -74,3 +74,9 @@ export async function removeSeparateWal(dataDirectory: string, other: string): P
 export function hasWalLink(dataDirectory: string): boolean {
   return lstatSync(join(dataDirectory, "pg_wal"), { throwIfNoEntry: false })?.isSymbolicLink() === true;
 }
+
+/** Returns what to do about a `pg_wal` link that leads nowhere, or null if there is no such link. */
+export function adviceForBrokenWalLink(dataDirectory: string): string | null {
+  if (existsSync(join(dataDirectory, "pg_wal")) || !hasWalLink(dataDirectory)) return null;
+  return `Mount its disk. If that is lost, and another member is the primary, move ${dataDirectory} away and run 'guacamole member reinit NAME'.`;
+}

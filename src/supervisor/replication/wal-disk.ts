@@ -4,7 +4,7 @@
  * link of other data leads to the new WAL.
  */
 import { randomUUID } from "node:crypto";
-import { existsSync, lstatSync, readlinkSync, realpathSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, statfsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -13,6 +13,7 @@ import { removeDurably, writeDurably } from "../../disk/durable-file.ts";
 import { liesIn, whyNotMounted } from "../../disk/mount-point.ts";
 import { readJson } from "../json-file.ts";
 import type { StatePaths } from "../state-directory.ts";
+import { EXTRA_WAL_BYTES } from "./clone-space.ts";
 import { hasWalLink, isWritable, mayBeRenamed, separateWalOf } from "./separate-wal.ts";
 
 /** Matches the path of a WAL directory that `chooseWalDirectory` has named. */
@@ -32,15 +33,29 @@ export function chooseWalDirectory(
       ? separateWalOf(dataDirectory)
       : newWalDirectoryOn(configuredDisk, dataDirectory);
   if (hasWalEntry(dataDirectory)) return separateWalOf(dataDirectory);
-  const formerDisk = readJson(walDiskFile);
-  if (!formerDisk.ok) return formerDisk;
-  return typeof formerDisk.value === "string" ? newWalDirectoryOn(formerDisk.value, dataDirectory) : ok(null);
+  const formerWal = readJson(walDiskFile);
+  if (!formerWal.ok) return formerWal;
+  if (typeof formerWal.value !== "string") return ok(null);
+  // The former WAL stays, and a data directory is often emptied because that WAL has filled its disk.
+  return newWalDirectoryOn(dirname(formerWal.value), dataDirectory, bytesOfFilesIn(formerWal.value));
 }
 
-function newWalDirectoryOn(disk: string, dataDirectory: string): Result<string, string> {
-  const problem = whyWalDiskUnusable(disk, dataDirectory);
+/** @param walBytes how much WAL the disk must have room for, besides what a copy brings. */
+function newWalDirectoryOn(disk: string, dataDirectory: string, walBytes = 0): Result<string, string> {
+  const problem = whyWalDiskUnusable(disk, dataDirectory) ?? whyNoRoomOn(disk, walBytes + EXTRA_WAL_BYTES);
   if (problem !== null) return err(`the WAL disk cannot be used: ${problem}`);
   return ok(join(realpathSync(disk), `wal-${randomUUID().slice(0, 8)}`));
+}
+
+function whyNoRoomOn(disk: string, neededBytes: number): string | null {
+  const { bavail, bsize } = statfsSync(disk);
+  const [free, needed] = [bavail * bsize, neededBytes].map((bytes) => Math.floor(bytes / 2 ** 20));
+  return bavail * bsize < neededBytes ? `${disk} has ${free} MB free, and needs ${needed} MB` : null;
+}
+
+function bytesOfFilesIn(directory: string): number {
+  const names = isWritable(directory) ? readdirSync(directory) : [];
+  return names.reduce((bytes, name) => bytes + lstatSync(join(directory, name)).size, 0);
 }
 
 export function whyWalDiskUnusable(disk: string, dataDirectory: string): string | null {
@@ -65,17 +80,16 @@ function hasWalEntry(dataDirectory: string): boolean {
 }
 
 /**
- * Records the disk to which `pg_wal` links, because the link is lost if the data directory is emptied. An
+ * Records the directory to which `pg_wal` links, because the link is lost if the data directory is emptied. An
  * error is only logged, because a full disk must not keep PostgreSQL from starting.
  */
 export function recordWalDisk({ dataDirectory, walDiskFile }: StatePaths, log: Log): void {
   try {
     const [wal, recorded] = [separateWalOf(dataDirectory), readJson(walDiskFile)];
     if (!wal.ok || !hasWalEntry(dataDirectory)) return;
-    const disk = wal.value === null ? null : dirname(wal.value);
-    if (recorded.ok && recorded.value === disk) return;
-    if (disk === null) removeDurably(walDiskFile);
-    else writeDurably(walDiskFile, `${JSON.stringify(disk)}\n`);
+    if (recorded.ok && recorded.value === wal.value) return;
+    if (wal.value === null) removeDurably(walDiskFile);
+    else writeDurably(walDiskFile, `${JSON.stringify(wal.value)}\n`);
   } catch (error) {
     log.warn("supervisor.wal-disk.not-noted", { why: messageOf(error) });
   }

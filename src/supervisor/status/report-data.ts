@@ -1,8 +1,10 @@
 import type { DiskStatus } from "../../cluster/observation.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import type { LocalData } from "../local-data.ts";
+import { adviceForBrokenWalLink } from "../replication/separate-wal.ts";
 import type { ObservationRequest, WalExtent } from "../replication/wal-extent.ts";
 import type { DataDirectory } from "../socket/protocol.ts";
+import { unavailable } from "../socket/refused.ts";
 
 export interface DataReportSources {
   readonly path: string;
@@ -19,6 +21,15 @@ export interface DataReportSources {
 
 /** Creates the part of the supervisor's report that concerns the data directory and its WAL. */
 export async function reportData(sources: DataReportSources, request: ObservationRequest) {
+  try {
+    return await readDataAndWal(sources, request);
+  } catch (error) {
+    const advice = adviceForBrokenWalLink(sources.path);
+    throw advice === null ? error : unavailable(`${sources.path}/pg_wal is a broken link. ${advice}`);
+  }
+}
+
+async function readDataAndWal(sources: DataReportSources, request: ObservationRequest) {
   const { path, data, walReach, disks, lent } = sources;
   const dataDirectory = lent ?? (await data.inspect());
   const isPresent = dataDirectory.kind === "present";

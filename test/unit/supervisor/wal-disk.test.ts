@@ -1,5 +1,14 @@
 import { afterAll, expect, test } from "bun:test";
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statfsSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
@@ -10,6 +19,7 @@ import {
   unfinishedWalOf,
 } from "../../../src/supervisor/replication/wal-disk.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
+import { reportData } from "../../../src/supervisor/status/report-data.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-wal-disk-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -65,6 +75,25 @@ test("a link's disk is remembered for an emptied data directory, until the WAL i
   recordWalDisk(paths, log);
   rmSync(link, { recursive: true });
   expect(chooseWalDirectory(paths, undefined)).toEqual({ ok: true, value: null });
+});
+
+test("a remembered disk that its former WAL has filled is not chosen", () => {
+  const { paths, disk, wal, link } = host();
+  recordWalDisk(paths, log);
+  rmSync(link);
+  const { bavail, bsize } = statfsSync(disk);
+  writeFileSync(join(wal, "segments"), "");
+  truncateSync(join(wal, "segments"), 2 * bavail * bsize);
+  expect(choice(paths, undefined)).toContain("MB free");
+});
+
+test("a report on data whose WAL disk is gone names the broken link", async () => {
+  const { paths, wal } = host();
+  const data = { inspect: async () => readdirSync(wal) };
+  rmSync(wal, { recursive: true });
+  await expect(reportData({ path: paths.dataDirectory, data, lent: null } as never, {})).rejects.toThrow(
+    "pg_wal is a broken link. Mount its disk",
+  );
 });
 
 test("only WAL that was made for unfinished work is offered for removal", () => {
