@@ -43,9 +43,19 @@ describeManual(import.meta.path, {}, (part) => {
     await page.run("move", m1, { only: "promote-voter" });
     await untilWritesDependOn(story, "m2");
 
-    await m1.cutPower();
+    // Maintenance hands the vote over for good, although m2 was promoted.
+    await succeed(m2, "guacamole maintenance on m2 --yes");
+    await untilWritesDependOn(story, "m1");
+    await succeed(m1, "guacamole maintenance off m2");
+    await untilSynchronous(story);
+    await story.seen("no promotion is left", ({ members }) =>
+      members.every(({ voting }) => voting === "auto"),
+    );
+    await untilWritesDependOn(story, "m1");
+
+    await m2.cutPower();
     await story.untilWritesGoOn();
-    await m1.boot();
+    await m2.boot();
     await untilSynchronous(story);
   });
 

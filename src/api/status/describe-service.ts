@@ -72,13 +72,13 @@ function describePair(
   const names = state.members.filter(({ id }) => stopsWrites(id)).map(({ name }) => name);
   const isPrimaryVoter = voterId === primaryId;
   const voter = `the ${isPrimaryVoter ? "primary" : "standby"} ${memberName(state, voterId)}`;
-  const nonVoter = state.members.find(({ id }) => id !== voterId)?.name;
+  const moveHint = ` 'guacamole member promote-voter ${memberName(state, primaryId)}' moves the vote to the primary.`;
   const obstacle = isPrimaryVoter || failover.isPossible ? "" : ` ${failover.reason}`;
   return {
     code: "no-failover",
     reporters: [],
     text: `Writes stop if the host of ${names.join(" or ")} is lost. Of two members only one votes, and that is ${voter}.${obstacle}`,
-    hint: `Add a witness on a third host. 'guacamole member promote-voter ${nonVoter}' moves the vote${isPrimaryVoter ? "" : " to the primary"}.${mayDegradeQuorum(state.spec) ? "" : ` ${DEGRADE_HINT}`}`,
+    hint: `Add a witness on a third host.${isPrimaryVoter ? "" : moveHint}${mayDegradeQuorum(state.spec) ? "" : ` ${DEGRADE_HINT}`}`,
   };
 }
 

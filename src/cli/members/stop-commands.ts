@@ -2,6 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { clientCommand, openClient, type WaitOptions } from "../client/client-command.ts";
 import { followAndPrintOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
+import type { Client } from "../client/typed-client.ts";
 import { withWaitOptions } from "../client/wait.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
 import { DRY_RUN_OPTION, showImpactAndSend } from "../failover/show-impact.ts";
@@ -102,6 +103,18 @@ async function stopMember(
 
 async function startMember(ports: CliPorts, name: string, options: WaitOptions): Promise<void> {
   const client = await openClient(ports, options);
+  await leaveVoteOfPair(client, name);
   const operation = await client.post("/v1/members/:name/start", { params: { name } });
   await followAndPrintOperation(ports, client, operation, options);
+}
+
+/**
+ * Withdraws the promotion of a member that has handed over a pair's only vote for maintenance. The member
+ * returns as the standby, and would otherwise take the vote from the primary.
+ */
+async function leaveVoteOfPair(client: Client, name: string): Promise<void> {
+  const { members } = await client.get("/v1/cluster");
+  const member = members.find((each) => each.name === name);
+  if (members.length !== 2 || member?.stopped?.isHostAway !== true || member.voting !== "voter") return;
+  await client.post("/v1/members/:name/voter", { params: { name }, body: { voting: "auto" } });
 }

@@ -70,8 +70,8 @@ const HAS_PRIMARY = `on (cluster_id) ${maxPerClusterQuery("guacamole_epoch")}`;
 const DOWN_TARGETS = `${KNOWN_TARGETS} and ${SAME_TARGET} up == 0`;
 
 /**
- * The warnings whose alerts use dedicated metrics instead of `guacamole_warning`. Members of earlier releases
- * report those metrics too.
+ * The warnings whose alerts use dedicated metrics, because members of earlier releases report those metrics
+ * too.
  */
 type WarningWithOwnMetric = "not-writable" | "majority-lost" | "no-failover" | "member-unreachable";
 
@@ -102,7 +102,11 @@ function conditionsOf({
       for: "5m",
     },
     failover: { expr: `time() - ${maxPerClusterQuery("guacamole_failover_last_seconds")} < 900`, for: "0s" },
-    "no-failover": { expr: `${maxPerClusterQuery("guacamole_failover_possible")} == 0`, for: "2m" },
+    // A pair whose standby votes can fail over, so only the warning shows that writes depend on one host.
+    "no-failover": {
+      expr: `${maxPerClusterQuery("guacamole_failover_possible")} == 0 or ${maxPerClusterQuery('guacamole_warning{code="no-failover"}')} > 0`,
+      for: "2m",
+    },
     "member-unreachable": {
       expr: `(${UNREACHABLE_MEMBERS}) unless ${SAME_MEMBER} ${STOPPED_MEMBERS}`,
       for: "1m",

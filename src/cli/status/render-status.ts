@@ -143,6 +143,16 @@ function renderReason(member: MemberDocument, primary: string | undefined): stri
   return [base, `${work.kind} ${work.phase}`, progressText].filter((each) => each !== "").join(" · ");
 }
 
+/** Advises a clone only while another member runs as the primary, which has the data to clone. */
+function renderMissingData(
+  { members }: ClusterDocument,
+  { name, state, reason }: MemberDocument,
+): string | null {
+  const hasPrimary = members.some((each) => each.state === "running");
+  if (!hasPrimary || state !== "empty" || reason !== "data-directory-missing") return null;
+  return `missing data: If the volume of ${name} is not mounted, mount it. Otherwise run 'guacamole member reinit ${name}'.`;
+}
+
 function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
   const { decision, archive, backup, rehearsal } = cluster;
   const isOutage = !cluster.isWritable && cluster.reign !== null && cluster.site?.role !== "standby";
@@ -165,6 +175,7 @@ function renderFootnotes(cluster: ClusterDocument, isVerbose: boolean): string {
     ...cluster.members
       .filter(({ state, reason }) => state === "foreign-data" && reason === "data-directory-foreign")
       .map(({ name }) => (cluster.reign === null ? null : `foreign data: ${foreignDataRemedyOf(name)}`)),
+    ...cluster.members.map((member) => renderMissingData(cluster, member)),
     cluster.switchover === null
       ? null
       : `switchover to ${cluster.switchover.to}: ${cluster.switchover.phase === "stop" ? "stopping the primary" : "promoting"}`,

@@ -35,6 +35,8 @@ export interface PlannedChange {
   readonly standbyIds?: readonly MemberId[];
   /** Set if the members in `standbyIds` are removed from the cluster. */
   readonly isRemoval?: true;
+  /** Set if a member stays stopped, either alone or in maintenance mode. */
+  readonly isStop?: true;
 }
 
 /**
@@ -132,14 +134,19 @@ function riskSentencesOf(view: ClusterView, change: PlannedChange): string[] {
 }
 
 /** Returns a sentence if the change leaves a pair with its only vote on the standby. */
-function voteRiskOf({ state, voterIds }: ClusterView, { kind, isRemoval }: PlannedChange): string[] {
+function voteRiskOf({ state, voterIds }: ClusterView, change: PlannedChange): string[] {
+  const { kind, isRemoval, isStop } = change;
   const voterId = voterOfPair(state, voterIds);
   if (voterId === null || state.reign === null || isRemoval) return [];
   const isPrimaryVoter = voterId === state.reign.primaryId;
   if (kind !== (isPrimaryVoter ? "switchover" : "standbys")) return [];
-  const other = state.members.find(({ id }) => id !== voterId)?.name;
+  const [name, other] = [memberName(state, voterId), state.members.find(({ id }) => id !== voterId)];
+  if (isStop && other?.voting !== "learner")
+    return [
+      `${name} has the only vote. Maintenance mode hands it to ${other?.name}; 'member stop' does not.`,
+    ];
   return [
-    `Risk: ${memberName(state, voterId)} keeps the only vote as a standby, so writes can stop if its host goes down. 'guacamole member promote-voter ${other}' moves the vote.`,
+    `Risk: ${name} keeps the only vote as a standby, so writes can stop if its host goes down. 'guacamole member promote-voter ${other?.name}' moves the vote.`,
   ];
 }
 

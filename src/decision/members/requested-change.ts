@@ -56,12 +56,14 @@ export function plannedChangeOf(
   const ids = request.onlyIfPending === true && pendingIds.length > 0 ? pendingIds : namedIds;
   const standbyIds = ids.filter((id) => id !== reign?.primaryId);
   if (change === "remove") return { kind: "standbys", standbyIds, isRemoval: true };
-  if (reign === null || standbyIds.length === ids.length) return { kind: "standbys", standbyIds };
+  const keepsPrimary = reign === null || standbyIds.length === ids.length;
+  if (change === "stop") return { kind: keepsPrimary ? "standbys" : "switchover", standbyIds, isStop: true };
+  if (keepsPrimary) return { kind: "standbys", standbyIds };
   const [bySwitchover, inPlace] = [
     { kind: "switchover", standbyIds },
     { kind: "in-place", standbyIds },
   ] as const;
-  if (change === "stop" || strategy === "switchover") return bySwitchover;
+  if (strategy === "switchover") return bySwitchover;
   const canStay = canRestartInPlace(view, reign);
   // A restart waits for its standbys. So if the primary cannot restart in place, a standby that is away now
   // may take over later, whatever the impact.

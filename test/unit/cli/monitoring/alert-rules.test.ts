@@ -185,6 +185,12 @@ describe.skipIf(Bun.which("promtool") === null)(
       expectFiring([{ all, by: { m2: { guacamole_backup_last_success_seconds: 36_000 } } }], [], "30h", "1h");
     });
 
+    test("a pair that can fail over still alerts, and both causes are one alert", () => {
+      const all = { 'guacamole_warning{code="no-failover",severity="warning"}': 1 };
+      expectFiring([{ all }], ["NoFailover"], "16m");
+      expectFiring([{ all: { ...all, guacamole_failover_possible: 0 } }], ["NoFailover"], "16m");
+    });
+
     test("each warning is one alert", () => {
       const measured = ["not-writable", "majority-lost", "no-failover", "member-unreachable"];
       const codes = WARNING_CODES.filter((code) => !measured.includes(code));

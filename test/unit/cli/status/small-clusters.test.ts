@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { MemberId } from "../../../../src/base/ids.ts";
 import { type ClusterSpec, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import {
+  applyCommands,
   M1,
   M2,
   M3,
@@ -49,22 +50,19 @@ function twoServers(mode: keyof typeof DURABILITIES, voters: readonly MemberId[]
 }
 
 test.each([
-  ["block", M1, "m1 or m2", "m2"],
-  ["block", M2, "m1 or m2", "m1"],
-  ["degrade", M1, "m1", "m2"],
-  ["degrade", M2, "m2", "m1"],
-  ["async", M1, "m1", "m2"],
-  ["async", M2, "m2", "m1"],
-] as const)(
-  "a pair names the hosts that writes depend on: %s, case %#",
-  async (mode, voterId, needed, other) => {
-    twoServers(mode, [voterId]);
-    const status = await read("status");
-    expect(status).toContain(`warning: Writes stop if the host of ${needed} is lost.`);
-    expect(status).toContain(`member promote-voter ${other}`);
-    expect(status.includes("--on-quorum-loss degrade")).toBe(mode === "block");
-  },
-);
+  ["block", M1, "m1 or m2"],
+  ["block", M2, "m1 or m2"],
+  ["degrade", M1, "m1"],
+  ["degrade", M2, "m2"],
+  ["async", M1, "m1"],
+  ["async", M2, "m2"],
+] as const)("a pair names the hosts that writes depend on: %s, case %#", async (mode, voterId, needed) => {
+  twoServers(mode, [voterId]);
+  const status = await read("status");
+  expect(status).toContain(`warning: Writes stop if the host of ${needed} is lost.`);
+  expect(status.match(/promote-voter \w+/)?.[0]).toBe(voterId === M2 ? "promote-voter m1" : undefined);
+  expect(status.includes("--on-quorum-loss degrade")).toBe(mode === "block");
+});
 
 test("beside a witness, the warning, the prediction and a refused restart name degrade, which allows the restart", async () => {
   twoServers("block", [M1, M2, M3]);
@@ -119,4 +117,41 @@ test("all data counts as missing only if every member is seen without it", async
   expect(count(await read("status"), "every member is missing or empty")).toBe(1);
   expect((await member.guacamole(["member", "reinit", "m2", "--yes"])).err).toContain("not mounted");
   expect(member.fake.commands).toEqual([]);
+});
+
+test("stopping a pair's voter is no risk unless maintenance cannot hand the vote over", async () => {
+  twoServers("degrade", [M2]);
+  const preview = async () => (await member.guacamole(["maintenance", "on", "m2", "--yes", "--no-wait"])).err;
+  expect(await preview()).toContain("Maintenance mode hands it to m1");
+  expect(await preview()).not.toContain("keeps the only vote");
+  const members = [memberOf(M1, "m1", { voting: "learner" }), memberOf(M2, "m2")];
+  Object.assign(member.fake.state ?? {}, { members });
+  expect(await preview()).toContain("Risk: m2 keeps the only vote");
+});
+
+test.each([
+  ["a pair after maintenance", [M1], { isHostAway: true }, "auto"],
+  ["a pair after a plain stop", [M2], {}, "voter"],
+  ["a larger cluster", [M1, M2, M3], { isHostAway: true }, "voter"],
+] as const)(
+  "a promotion ends only where it would pull the vote back: %s",
+  async (_, voters, away, voting) => {
+    twoServers("degrade", voters);
+    Object.assign(member.fake.state ?? {}, { featureLevel: 8 });
+    applyCommands(member.fake);
+    const stopped = { by: "local", atMs: 0, ...away };
+    Object.assign(member.fake.state?.members[1] ?? {}, { voting: "voter", stopped });
+    await member.guacamole(["maintenance", "off", "m2", "--no-wait"]);
+    expect(member.fake.state?.members[1]?.stopped).toBeUndefined();
+    expect(member.fake.state?.members[1]?.voting ?? "auto").toBe(voting);
+  },
+);
+
+test("a member without its data is told to clone only while another one is the primary", async () => {
+  const missing = (id: MemberId) => statusOf(id, { kind: "absent" }, { reason: "data-directory-missing" });
+  member.fake.observations.set(M3, observed(missing(M3)));
+  expect(await read("status")).toContain("mount it. Otherwise run 'guacamole member reinit m3'");
+  member.fake.local = missing(M1);
+  member.fake.observations.set(M1, observed(member.fake.local));
+  expect(await read("status")).not.toContain("missing data:");
 });
