@@ -95,6 +95,6 @@ function describePause(name: string, postgres: StandbyStatus, limit: string | un
     hint:
       limit === undefined
         ? `SELECT pg_wal_replay_resume() on ${name} continues it.`
-        : `'guacamole member restart ${name}' resumes replay.`,
+        : `'guacamole member restart ${name}' resumes replay. If commits need this standby, add --allow-stall.`,
   };
 }

@@ -256,6 +256,7 @@ function diffCommand(ports: CliPorts) {
           isDetailed: false,
           none: (current.alterSystem ?? []).length > 0 ? "" : "All parameters are active as configured.\n",
           withAlterSystem: true,
+          memberCount: Math.max(0, ...current.parameters.map(({ members }) => members.length)),
           widthMax: ports.terminal.widthMax(),
         }),
       );

@@ -17,6 +17,8 @@ interface RenderOptions {
    * repeated in full below the table.
    */
   readonly widthMax: number | null;
+  /** How many members have answered, if the document lists only some of them for a parameter. */
+  readonly memberCount?: number;
 }
 
 /**
@@ -34,11 +36,12 @@ export function renderParameters(document: ParametersDocument, options: RenderOp
   return [table, ...details, altered, renderNotices(document)].filter((part) => part !== "").join("\n");
 }
 
-function renderRows(parameters: readonly Parameter[], { isDetailed, widthMax }: RenderOptions): string {
+function renderRows(parameters: readonly Parameter[], options: RenderOptions): string {
+  const { isDetailed, widthMax, memberCount } = options;
   const render = (valueLengthMax: number) =>
     renderTable(
       ["parameter", "members", "configured", "for", "active", "source", ""],
-      parameters.flatMap((parameter) => rowsOf(parameter, valueLengthMax)),
+      parameters.flatMap((parameter) => rowsOf(parameter, valueLengthMax, memberCount)),
     );
   const fullTable = render(Number.POSITIVE_INFINITY);
   if (isDetailed || widthOf(fullTable) <= (widthMax ?? NON_TERMINAL_WIDTH_MAX)) return fullTable;
@@ -85,15 +88,14 @@ function truncate(value: string, max: number): string {
 function rowsOf(
   { name, members, overrides, differsBetweenMembers }: Parameter,
   valueLengthMax: number,
+  memberCount = members.length,
 ): readonly (readonly string[])[] {
   const groups = Map.groupBy(members, (each) => JSON.stringify({ ...each, member: "", role: "" }));
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
     if (first === undefined) return [];
     const membersLabel =
-      group.length === members.length && groups.size === 1 && members.length > 1
-        ? "all"
-        : group.map(({ member }) => member).join(",");
+      group.length === memberCount && memberCount > 1 ? "all" : group.map(({ member }) => member).join(",");
     return [
       [
         name,

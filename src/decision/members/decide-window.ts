@@ -17,11 +17,13 @@ import {
   type PendingRestart,
   type WindowRecord,
 } from "../../cluster/members/window.ts";
+import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import { whyRestartIsUseless } from "../../cluster/parameters/prepared-limit.ts";
 import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import type { EpochState } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type ClusterView, dataMembersThatShouldRun, recentStatusOf } from "../cluster-view.ts";
+import { limitRisksOf } from "../failover/limit-risks.ts";
 import type { Reason } from "../reasons.ts";
 import {
   acknowledgingStandbyIds,
@@ -143,12 +145,40 @@ function whyRestartMustWait(view: ClusterView, reign: EpochState, otherwise: Clu
     pendingMembers.map(({ id }) => id),
   );
   if (risk !== null) return risk;
+  const limitRisk = whyLimitsForbidRestart(view, reign, pendingMembers);
+  if (limitRisk !== null) return limitRisk;
   const standbys = { acknowledging: acknowledgingStandbyIds(view, reign), isReached: () => true };
   const stall = pendingMembers
     .map((member) => whyCommitsWouldStall(state, reign, member, standbys))
     .find((why) => why !== null);
   const servers = pendingMembers.map(({ id }) => observations.get(id)?.status);
   return stall ?? whyRestartIsUseless(observations.get(reign.primaryId)?.status, servers);
+}
+
+/**
+ * Returns what the primary's restart would do to a limit on which the members' own files disagree. A person
+ * is told that before a restart, but nobody watches a window.
+ */
+function whyLimitsForbidRestart(
+  view: ClusterView,
+  reign: EpochState,
+  pending: readonly Member[],
+): string | null {
+  const primary = pending.find(({ id }) => id === reign.primaryId);
+  const limits = dataMembersThatShouldRun(view.state).map(
+    ({ id }) => view.observations.get(id)?.status.limits,
+  );
+  const isDisputed = STANDBY_LIMITS.some(
+    (name) => new Set(limits.map((each) => each?.[name].wanted)).size > 1,
+  );
+  if (primary === undefined || !isDisputed) return null;
+  const [risk] = limitRisksOf(
+    view,
+    reign,
+    primary,
+    pending.map(({ id }) => id),
+  );
+  return risk === undefined ? null : `${primary.name} ${risk}`;
 }
 
 function proposeWindowRestart(view: ClusterView, startMs: number): ClusterDecision {

@@ -115,6 +115,19 @@ describe("a maintenance window", () => {
     expect(night.state.operations).toMatchObject([{ kind: "restart", by: "maintenance window" }]);
   });
 
+  test("lowers no limit that one member's file has raised, but one that all want lower", () => {
+    const nightWith = (wantedOfM2: number) => {
+      const night = new Night();
+      for (const [name, wanted] of Object.entries({ m1: 100, m2: wantedOfM2, m3: 100 }))
+        night.more[name] = { limits: { ...LIMITS, max_connections: { running: 300, wanted } } };
+      return night;
+    };
+    const night = nightWith(300);
+    expect(night.iterate(START)).toBe("window-waiting");
+    expect(night.pending?.waited?.why).toContain("m1 would lower max_connections from 300 to 100");
+    expect(nightWith(100).iterate(START)).toBe("window-open");
+  });
+
   test("does nothing without its switch, or without a pending restart", () => {
     expect(new Night({}, { ...NIGHTLY, restartPending: false }).iterate(START)).toBe("steady");
     const night = new Night();
