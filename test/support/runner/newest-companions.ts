@@ -43,7 +43,7 @@ export const NEWEST_ANSIBLE: Companion = {
 
 export const COMPANIONS: readonly Companion[] = [NEWEST_PGBACKREST, NEWEST_PGBOUNCER, NEWEST_ANSIBLE];
 
-const MATRIX = "docs/guide/install.md";
+const MATRIX = "docs/reference/support-matrix.md";
 
 export function isWanted({ variable }: Companion, environment: Environment = process.env): boolean {
   return environment[variable] === "newest";
