@@ -4,16 +4,18 @@ import { pathsIn } from "../supervisor/former-service/foreign-files.ts";
 import { isSameListener, type MemberConfig } from "./config.ts";
 import { CLUSTERS_DIRECTORY, DEFAULT_CONFIG_PATH, instanceOf, loadMemberConfig } from "./config-file.ts";
 
+/** Returns the files of this host's clusters. The first is the default file, even if that does not exist. */
+export function clusterFiles(): readonly string[] {
+  return [DEFAULT_CONFIG_PATH, ...pathsIn(CLUSTERS_DIRECTORY).filter((file) => instanceOf(file) !== null)];
+}
+
 /**
  * Returns a sentence for each conflict with another cluster's file. A file that no unit reads has none,
  * because it may be the next version of one of them. An invalid file is skipped, because it starts nothing.
  */
 export function conflictsWithNeighbours(config: MemberConfig, configPath: string | null): readonly string[] {
   const own = resolve(configPath ?? DEFAULT_CONFIG_PATH);
-  const files = [
-    DEFAULT_CONFIG_PATH,
-    ...pathsIn(CLUSTERS_DIRECTORY).filter((file) => instanceOf(file) !== null),
-  ];
+  const files = clusterFiles();
   return (files.includes(own) ? files : []).flatMap((file) => {
     const other = file === own ? null : loadMemberConfig(file, {});
     return (other?.ok ? sharedBy(config, other.value) : []).map((what) => `${what} is also used by ${file}`);

@@ -3,6 +3,8 @@ import { existsSync, readdirSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import type { PostgresConfig } from "../config/config.ts";
+import { loadMemberConfig } from "../config/config-file.ts";
+import { clusterFiles } from "../config/neighbours.ts";
 import { adviceForBrokenWalLink, isWritable } from "../supervisor/replication/separate-wal.ts";
 import { CHOSEN_WAL_DIRECTORY, hasWalOn, whyWalDiskUnusable } from "../supervisor/replication/wal-disk.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
@@ -44,11 +46,14 @@ function walOf(dataDirectory: string): string | null {
   return existsSync(wal) ? realpathSync(wal) : null;
 }
 
-/** Names the WAL directories on the disk to which no data of this member links. */
+/** Names the WAL directories on the disk to which no data of this host's clusters links. */
 function examineUnusedWal(disk: string, dataDir: string): readonly HostFinding[] {
   if (!isWritable(disk)) return [];
-  const { asideDirectory, beforeRestoreDirectory } = statePaths(dataDir);
-  const used = [dataDir, asideDirectory, beforeRestoreDirectory].map(walOf);
+  const configs = clusterFiles().map((file) => loadMemberConfig(file, {}));
+  const others = configs.flatMap((each) => (each.ok ? (each.value.postgres?.dataDir ?? []) : []));
+  const used = [dataDir, ...others.filter(existsSync)]
+    .flatMap((each) => [each, statePaths(each).asideDirectory, statePaths(each).beforeRestoreDirectory])
+    .map(walOf);
   // A directory with a suffix belongs to work on another WAL directory, such as a clone.
   const unused = readdirSync(disk)
     .filter((name) => !name.includes(".") && existsSync(join(disk, name, "archive_status")))

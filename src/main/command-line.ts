@@ -51,6 +51,7 @@ const ports: CliPorts = {
   readHostFiles: async (configPath) =>
     (await import("../host/monitoring/host-sources.ts")).readHostFiles(configPath, process.env, systemClock),
   release: async (...args) => (await import("../host/adopt/release-command.ts")).release(...args),
+  clusterFiles: async () => (await import("../config/neighbours.ts")).clusterFiles(),
   stopPooler: async (configPath) => (await import("../host/pooler/stop-pooler.ts")).stopPooler(configPath),
   shutdown: {
     run: async (request) => (await import("../host/members/shutdown.ts")).runShutdown(request),

@@ -1,14 +1,12 @@
 /** `guacamole run` runs one member until it is asked to stop. */
 // `reflect-metadata` must be imported before any module that loads the library for certificates, which needs
 // it while loading.
-
 import { messageOf } from "../base/message-of.ts";
-import { conflictsWithNeighbours } from "../config/neighbours.ts";
-import { readRecordedName } from "../store/member-name.ts";
 import "reflect-metadata";
 import { RELEASE, VERSION } from "../base/version.ts";
 import type { RunOptions } from "../cli/client/ports.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
+import { conflictsWithNeighbours } from "../config/neighbours.ts";
 import { ConsensusStartError } from "../consensus/consensus-client.ts";
 import { CannotStart } from "../host/member-options.ts";
 import { changedSettingsOf, configForRunningServer } from "../host/members/former-supervisor.ts";
@@ -23,6 +21,7 @@ import {
 import { openLog } from "../logging/open-log.ts";
 import { readableLog } from "../logging/readable-log.ts";
 import { rememberingLog } from "../logging/recent-log.ts";
+import { readRecordedName } from "../store/member-name.ts";
 import { StoreError } from "../store/store-error.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { MemberProcess } from "./member-process.ts";

@@ -2,7 +2,6 @@
  * Collects the files that both the Debian package and the RPM contain in addition to the executable. They are
  * the same for every architecture.
  */
-
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";

@@ -189,6 +189,7 @@ describeManual(import.meta.path, { data: "/var/lib/postgresql/15/main" }, (part)
       await page.run("hold", primary);
       for (const host of [...story.hosts.filter((each) => each !== primary), primary]) {
         const said = await page.run("release", host, { answers: { [wording("release-it-y-n")]: "y" } });
+        expect(said.split(wording("release-it-y-n"))[0]).toContain("server.crt is not renewed");
         await succeed(
           host,
           regex`${wording("postgresql-is-debian-cluster-again")}\n(.*)`.exec(said)?.[1] ?? "false",

@@ -149,6 +149,17 @@ describeManual(import.meta.path, { members: 1, shared: ["/backup"] }, (part) => 
     await untilServes(story, 5433, "billing");
   });
 
+  part("doctor does not call the other cluster's WAL unused", async (story) => {
+    const host = story.host("m1");
+    const wal = `${MOUNT}/wal`;
+    const layout = `mkdir -p ${wal}/live/archive_status ${wal}/lost/archive_status ${MOUNT}/third && ln -s ${wal}/live ${MOUNT}/third/pg_wal`;
+    expect(await asPostgres(host, layout)).toMatchObject({ exitCode: 0 });
+    host.write("/etc/guacamole/clusters/third.toml", `[postgres]\ndata-dir = "${MOUNT}/third"\n`);
+    const { stdout } = await host.run("env", `GUACAMOLE_POSTGRES_WAL_DISK=${wal}`, "guacamole", "doctor");
+    expect(stdout).toContain(`does not use ${wal}/lost\n`);
+    await host.succeed("rm", "/etc/guacamole/clusters/third.toml");
+  });
+
   part("a package upgrade restarts both members, and a removal stops them, but no server", async (story) => {
     const host = story.host("m1");
     const [servers, member] = [await postmasters(host), await pidOf(host, "guacamole@billing")];

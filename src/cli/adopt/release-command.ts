@@ -21,17 +21,20 @@ export function releaseCommand(ports: CliPorts) {
       "\nExample:\n  guacamole pause --reason 'back to plain PostgreSQL'\n  systemctl disable --now guacamole\n  guacamole release",
     )
     .action(async ({ config, output, yes }) => {
-      if (yes !== true) await confirm(ports);
-      const released = await ports.release(config ?? null, ports.onChange);
+      const released = await ports.release(config ?? null, async (ends) => {
+        if (yes !== true) await confirm(ports, ends);
+        ports.onChange?.();
+      });
       if (!released.ok) throw new CliError(EXIT.refused, released.error);
       printResult(ports, output, released.value, renderReleased);
     });
 }
 
-async function confirm(ports: CliPorts): Promise<void> {
+async function confirm(ports: CliPorts, ends: readonly string[]): Promise<void> {
   const consequence = "A release stops PostgreSQL on this host, and guacamole then no longer manages it";
   if (!ports.terminal.isInteractive)
     throw new CliError(EXIT.usage, `${consequence}; nothing was changed`, "In a script, confirm with --yes.");
+  ports.terminal.err(renderLines(["Without guacamole:", ...ends.map((each) => `  - ${each}`)]));
   const reply = await ports.readLine(`${consequence}. Release it? [y/N] `);
   if (reply?.trim().toLowerCase() !== "y") throw new CliError(EXIT.refused, "nothing was changed");
 }

@@ -4,6 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
+import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 import { describeHiddenCharacter, trimPastedValue } from "../../base/plain-text.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
@@ -99,6 +100,21 @@ export async function resolveConnection(
     };
   }
   return { ...tokenAndReason, targets: [{ kind: "unix", path: await findSocket(ports, options) }] };
+}
+
+/**
+ * Makes a person on a shared host name the cluster, because a hint that was copied from one cluster names none.
+ * Units, hooks and the packages' scripts read from no terminal, so they keep the default cluster.
+ */
+export async function requireNamedCluster(ports: CliPorts, command: CommandUnknownOpts): Promise<void> {
+  const { terminal, env } = ports;
+  const takes = (flag: string) => command.options.some(({ long }) => long === `--${flag}`);
+  const isGiven = ["config", "dataDir", "socket", "endpoint", "cluster"].some((key) => key in command.opts());
+  const isInEnv = takes("socket") && ["SOCKET", "ENDPOINT", "CLUSTER"].some((key) => env[`GUACAMOLE_${key}`]);
+  if (!terminal.isInteractive || terminal.isInputPiped || !takes("config") || isGiven || isInEnv) return;
+  const files = await ports.clusterFiles();
+  const hint = `Add --config with one of these files: ${files.filter(existsSync).join(", ")}`;
+  if (files.length > 1) throw new CliError(EXIT.usage, "this host may have several clusters: name one", hint);
 }
 
 /**

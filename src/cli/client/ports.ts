@@ -77,9 +77,14 @@ export interface CliPorts {
   readHostFiles(configPath: string | null): Promise<MemberFiles | null>;
   /**
    * Releases this host's PostgreSQL from guacamole's management. If `configPath` is null, the default
-   * configuration file is used.
+   * configuration file is used. `beforeChange` is told what will end, and may throw to prevent the release.
    */
-  release(configPath: string | null, onChange?: () => void): Promise<Result<ReleaseResult, string>>;
+  release(
+    configPath: string | null,
+    beforeChange: (ends: readonly string[]) => Promise<void>,
+  ): Promise<Result<ReleaseResult, string>>;
+  /** Returns the default configuration file, and those of this host's other clusters. */
+  clusterFiles(): Promise<readonly string[]>;
   /** Stops this host's PgBouncer. If `configPath` is null, the default configuration file is used. */
   stopPooler(configPath: string | null): Promise<Result<{ readonly wasRunning: boolean }, string>>;
   /** The orderly shutdown of this host. `cancel` returns whether a shutdown had been started. */

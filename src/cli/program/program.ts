@@ -6,6 +6,7 @@ import { restoreCommand } from "../backup/restore-commands.ts";
 import { withSearchAndCopyCommands } from "../backup/search-and-copy-commands.ts";
 import { walCommand } from "../backup/wal-commands.ts";
 import { formatResult, outputOption } from "../client/client-command.ts";
+import { requireNamedCluster } from "../client/connection.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { consoleCommand } from "../console/console-command.ts";
 import { explainCommand, failoverCommand, historyCommand } from "../failover/failover-commands.ts";
@@ -100,6 +101,7 @@ export function createProgram(
     .helpOption("-h, --help", "show this help, or the help of a command")
     .addHelpText("after", GETTING_STARTED_HELP)
     .showSuggestionAfterError()
+    .hook("preAction", (_, command) => requireNamedCluster(ports, command))
     .commandsGroup("Commands:\n\nStatus and monitoring")
     .addCommand(statusCommand(ports, finish))
     .addCommand(consoleCommand(ports))

@@ -55,13 +55,15 @@ const POSTGRES_STOP_TIMEOUT = { deadlineMs: 300_000, whileAdvancing: true } as c
 const SUPERVISOR_EXIT_MS_MAX = 20_000;
 const POLL_MS = 50;
 
+type ReleasedFiles = Omit<ReleaseResult, "ends">;
+
 /**
  * Stops PostgreSQL and releases it. It is refused while the member runs, and while another member could fail
- * over from this server. `onChange` is called before PostgreSQL is stopped.
+ * over from this server. `beforeChange` is called before anything is stopped, and may throw to prevent that.
  */
 export async function release(
   configPath: string | null,
-  onChange?: () => void,
+  beforeChange: (ends: readonly string[]) => Promise<void>,
 ): Promise<Result<ReleaseResult, string>> {
   const config = loadMemberConfig(configPath, process.env);
   if (!config.ok) return err(`the configuration is not valid: ${config.error.join("; ")}`);
@@ -75,14 +77,22 @@ export async function release(
     if (!installation.ok) return installation;
     const { binDirectory } = installation.value;
     const paths = statePaths(postgres.dataDir);
+    const storedSettings = readJson(paths.settingsFile);
+    if (!storedSettings.ok) return err(storedSettings.error);
+    if (storedSettings.value === null)
+      return err("PostgreSQL was never configured here: there is nothing to keep");
+    const { settings } = storedSettings.value as { readonly settings: ManagedSettings };
+    const { database } = storePaths(dataDir);
+    const state = wasRemoved(database) ? null : inspectStore(database).state;
+    const ends = whatEnds(config.value, state, settings, paths);
     const lock = new StateLock(paths);
-    onChange?.();
+    await beforeChange(ends);
     const poolerStopped = await stopPoolerUnderLock(config.value);
     if (!poolerStopped.ok) return poolerStopped;
     const stopped = await stopPostgresAndSupervisor(config.value, postgres, { binDirectory, paths, lock });
     if (!stopped.ok) return stopped;
     try {
-      return releaseFiles(config.value, paths, binDirectory);
+      return ok({ ...releaseFiles(settings, paths, binDirectory), ends });
     } finally {
       lock.release();
     }
@@ -136,17 +146,8 @@ async function stopPostgresAndSupervisor(
  * Writes the plain configuration, and moves guacamole's state directory aside. The data directory's marker
  * file is removed only after the configuration is complete, so that an interrupted command can be repeated.
  */
-function releaseFiles(
-  config: MemberConfig,
-  paths: StatePaths,
-  binDirectory: string,
-): Result<ReleaseResult, string> {
+function releaseFiles(settings: ManagedSettings, paths: StatePaths, binDirectory: string): ReleasedFiles {
   const { dataDirectory, stateDirectory } = paths;
-  const storedSettings = readJson(paths.settingsFile);
-  if (!storedSettings.ok) return err(storedSettings.error);
-  if (storedSettings.value === null)
-    return err("PostgreSQL was never configured here: there is nothing to keep");
-  const { settings } = storedSettings.value as { readonly settings: ManagedSettings };
   const refusesRevoked = existsSync(paths.revocationsFile);
   const former = formerConfigurationsOf(paths);
   const hasOwnTls = existsSync(paths.ownTlsFile);
@@ -174,13 +175,6 @@ function releaseFiles(
     baseSettingsOf(paths, defaultPaths.configFile),
     configPaths,
   );
-  const { database } = storePaths(config.dataDir);
-  const ends = whatEnds(
-    config,
-    wasRemoved(database) ? null : inspectStore(database).state,
-    settings,
-    configPaths,
-  );
   saveOriginal(defaultPaths.configFile);
   if (former.debian === null) writeDataFile(defaultPaths.configFile, text, defaultPaths.configFile);
   const debian = former.debian === null ? null : giveToDebian(paths, former.debian, text);
@@ -193,16 +187,15 @@ function releaseFiles(
   const { upstream } = settings;
   const isStandby = existsSync(join(dataDirectory, "standby.signal"));
   const pgCtlCommand = [join(binDirectory, "pg_ctl"), "-D", dataDirectory, "-l", `${dataDirectory}.log`];
-  return ok({
+  return {
     dataDirectory,
     follows: isStandby && upstream !== null ? `${upstream.host}:${upstream.port}` : null,
     isStandby,
     startCommand: debian?.startCommand ?? [...pgCtlCommand, "start"].map(shellQuotePath).join(" "),
     ...(debian === null ? {} : { debianCluster: debian.cluster }),
     notes,
-    ends,
     keptIn,
-  });
+  };
 }
 
 /**

@@ -100,6 +100,7 @@ export async function startFakeMember(): Promise<FakeMember> {
         edit: async () => null,
         certificateRequest,
         recover: NOTHING_TO_RECOVER,
+        clusterFiles: async () => ["/etc/guacamole/guacamole.toml"],
         release: async () => ({ ok: false, error: "there is nothing to release" }),
         stopPooler: nothing,
         shutdown: { run: async () => ({ kind: "older" }), cancel: nothing },

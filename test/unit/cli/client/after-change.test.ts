@@ -68,8 +68,8 @@ test("6: no member answers after the change", async () => {
 test("release: 3 before PostgreSQL is stopped, 5 afterwards", async () => {
   expect((await member.guacamole(["release", "--yes"])).code).toBe(3);
   const late = await member.guacamole(["release", "--yes"], {
-    release: async (_, onChange) => {
-      onChange?.();
+    release: async (_, beforeChange) => {
+      await beforeChange([]);
       return err("the supervisor still runs");
     },
   });
