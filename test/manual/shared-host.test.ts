@@ -9,10 +9,11 @@ import { PLACEHOLDER } from "../../src/config/placeholder.ts";
 import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
-import { Page } from "./runner/page.ts";
+import { Page, succeed } from "./runner/page.ts";
 
 const page = new Page("docs/reference/systemd-and-containers.md");
 const leaving = new Page("docs/guide/migrating.md");
+const lost = new Page("docs/reference/lost-cluster.md");
 const BILLING = "/etc/guacamole/clusters/billing.toml";
 const MOUNT = "/var/lib/postgresql";
 
@@ -147,6 +148,30 @@ describeManual(import.meta.path, { members: 1, shared: ["/backup"] }, (part) => 
     expect(before[0]).toStartWith(`${await story.postmaster(host)}\n`);
     await host.succeed("guacamole", "shutdown", "--cancel", "--config", BILLING);
     await untilServes(story, 5433, "billing");
+  });
+
+  part("at a terminal a command must name its cluster, unless it needs none", async (story) => {
+    const host = story.host("m1");
+    expect(await succeed(host, "guacamole status", { exitCode: 2 })).toContain(BILLING);
+    expect(await succeed(host, `guacamole status --config ${BILLING}`)).toContain("cluster billing");
+    await succeed(host, "guacamole version && guacamole status --help");
+  });
+
+  part("the second cluster starts again without data, and the first one is left alone", async (story) => {
+    const host = story.host("m1");
+    const before = [await story.postmaster(host), await pidOf(host, "guacamole")];
+    await host.succeed("guacamole", "shutdown", "--yes", "--config", BILLING);
+    await host.succeed("rm", "-r", `${MOUNT}/billing`);
+    const fill = {
+      "/orders": "/billing",
+      "own=/var/lib/guacamole": "own=/var/lib/guacamole-billing",
+      "unit=guacamole": "unit=guacamole@billing",
+    };
+    expect((await lost.start("start-again", host, { fill }).ended).exitCode).toBe(0);
+    await page.run("second-start", host);
+    await untilServes(story, 5433, "billing");
+    await host.succeed("guacamole", "status");
+    expect([await story.postmaster(host), await pidOf(host, "guacamole")]).toEqual(before);
   });
 
   part("doctor does not call the other cluster's WAL unused", async (story) => {

@@ -110,8 +110,8 @@ export async function requireNamedCluster(ports: CliPorts, command: CommandUnkno
   const { terminal, env } = ports;
   const takes = (flag: string) => command.options.some(({ long }) => long === `--${flag}`);
   const isGiven = ["config", "dataDir", "socket", "endpoint", "cluster"].some((key) => key in command.opts());
-  const isInEnv = takes("socket") && ["SOCKET", "ENDPOINT", "CLUSTER"].some((key) => env[`GUACAMOLE_${key}`]);
-  if (!terminal.isInteractive || terminal.isInputPiped || !takes("config") || isGiven || isInEnv) return;
+  if (!takes("config") || isGiven || !terminal.isInteractive || terminal.isInputPiped) return;
+  if (takes("socket") && ["SOCKET", "ENDPOINT", "CLUSTER"].some((key) => env[`GUACAMOLE_${key}`])) return;
   const files = await ports.clusterFiles();
   const hint = `Add --config with one of these files: ${files.filter(existsSync).join(", ")}`;
   if (files.length > 1) throw new CliError(EXIT.usage, "this host may have several clusters: name one", hint);
