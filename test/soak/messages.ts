@@ -14,6 +14,10 @@ export const SAYS = {
   ),
   upgradeUndone: anyOf(verbatim(/It was undone/), wording("it-was-undone-and")),
   noWayBack: anyOf(verbatim(/No standby is kept/), wording("no-standby-is-kept")),
+  pooledTransactionStays: anyOf(
+    verbatim(/did not end within \S+ s of the poolers' pause/),
+    wording("did-not-end-within"),
+  ),
   earlierStepDone: anyOf(
     verbatim(/An earlier step was carried out/),
     wording("earlier-step-was-carried-out"),

@@ -18,6 +18,8 @@ export class Scene {
   /** Its step is the only one beside loads: no fault is in its way, and nothing undoes what it did. */
   readonly isCalm: boolean;
   readonly hasOnlyLoads: boolean;
+  /** A load locks a catalog, so any transaction may wait for longer than the poolers pause. */
+  readonly #locksCatalog: boolean;
   /** Resolves when the troubles of the round are over. */
   troubles: Promise<unknown> = Promise.resolve();
   /** Resolves when all steps but the loads are over. */
@@ -32,11 +34,13 @@ export class Scene {
     this.cast = { primary, standby, other: others.at(-1) ?? standby, leader };
     this.isCalm = round.filter(({ action }) => action.kind !== "load").length === 1;
     this.hasOnlyLoads = round.every(({ action }) => action.kind === "load");
+    this.#locksCatalog = round.some(({ action }) => action.name === "load-catalog-rebuild");
   }
 
   /** A command that is right for a healthy cluster, or is refused. @throws {Finding} if it fails with nothing in its way. */
   async operate(words: readonly string[], where: Where = {}): Promise<Answer> {
     const answer = await guacamole(this.world, words, where);
+    if (this.#locksCatalog && SAYS.pooledTransactionStays.test(answer.told)) return answer;
     // The manual has that exit code also for a step that is refused after an earlier one.
     if (this.isCalm && answer.outcome === "open" && !SAYS.earlierStepDone.test(answer.told))
       throw new Finding(
