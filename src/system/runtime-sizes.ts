@@ -9,14 +9,19 @@
  * The systemd units and the images set the same values, so that their first process is small, too.
  */
 
-/** The sizes for all processes but the member. 64 MB is the runtime's minimum, and holds 200,000 shapes. */
+/** The sizes for the supervisor and `guacamole wal`. 64 MB is the runtime's minimum, and holds 200,000 shapes. */
 export const RUNTIME_SIZES_ENV = {
   BUN_JSC_structureHeapSizeInKB: String(64 * 1024),
   BUN_JSC_jitMemoryReservationSize: String(16 * 1024 * 1024),
 } as const;
 
-/** A member has room for 800,000 shapes, because one request may have 200,000 keys besides the spec's. */
+/** A member and a command have room for 800,000 shapes, because they parse whole specs. */
 export const MEMBER_RUNTIME_SIZES_ENV = {
   ...RUNTIME_SIZES_ENV,
   BUN_JSC_structureHeapSizeInKB: String(128 * 1024),
 } as const;
+
+const SHAPES_KB = Number(process.env["BUN_JSC_structureHeapSizeInKB"] ?? 4 * 1024 * 1024);
+
+/** The most keys that this process may parse at once. The runtime needs 48 MB itself, and 1 KB holds ten shapes. */
+export const KEYS_MAX = Math.max(0, SHAPES_KB - 48 * 1024) * 6;

@@ -2,7 +2,7 @@
  * What the kernel charges under strict overcommit: the private mappings that can be written, which are `VmData`.
  * `test/packages/strict-overcommit.test.ts` has the real setting.
  */
-import { expect, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { MEMBER_RUNTIME_SIZES_ENV, RUNTIME_SIZES_ENV } from "../../src/system/runtime-sizes.ts";
 import { describeLife, makeCluster } from "../support/cluster-life.ts";
@@ -19,6 +19,11 @@ function inShell(script: string) {
   const env = { ...bareEnvironment(), ...AS_IF_STRICT };
   return Bun.spawn(["bash", "-c", script, testedBinary()], { env, stdout: "pipe", stderr: "pipe" });
 }
+
+/** The processes of these tests inherit the limit, under which they choose the small sizes. */
+const limitData = (bytes: string) => Bun.$`prlimit --pid ${process.pid} --data=${bytes}:`;
+beforeAll(() => limitData(String(2 ** 36)));
+afterAll(() => limitData("unlimited"));
 
 describeLife(
   "a host at rest",
@@ -47,6 +52,31 @@ test("a command that needs the C library works with 512 MB", async () => {
 test("a command still reads a file descriptor that it is given", async () => {
   const doctor = inShell(`ulimit -d 16777216; "$0" doctor --config <(echo 'unheard-of = 1') --output json`);
   expect(await doctor.stdout.text()).toContain("unheard-of");
+});
+
+test("a command refuses a spec file with more keys than it has room for", async () => {
+  const apply =
+    inShell(`seq 110000 | awk '{ printf "%s k%d: 1\\n", NR % 50 == 1 ? "x-" NR ":\\n" : "", NR }' |
+    BUN_JSC_structureHeapSizeInKB=65536 "$0" apply --file - --socket /dev/null`);
+  expect(await apply.stderr.text()).toContain("has more than 98304 different keys");
+});
+
+test("a command with the least room reads a file with the largest number of roles", async () => {
+  const role = "{login: true, inherit: true, connectionLimit: 5, settings: {work_mem: 8MB}}";
+  const apply = inShell(`(printf 'declared:\\n roles:\\n'; seq -f '  r%g: ${role}' 20000) |
+    BUN_JSC_structureHeapSizeInKB=65536 "$0" apply --file - --socket /dev/null`);
+  expect(await apply.stderr.text()).toContain("No member answers");
+});
+
+test("a member drops the unit's sizes where mapped memory is not limited", async () => {
+  const sizes = assignmentsOf(MEMBER_RUNTIME_SIZES_ENV).join(" ");
+  // The member waits for its configuration file, which is a pipe.
+  const shell = inShell(`ulimit -Sd unlimited; cd "$(mktemp -d)"; mkfifo file
+    ${sizes} "$0" run --config file & exec 3>file
+    tr '\\0' '\\n' </proc/$!/environ; kill -9 $!; rm -r "$PWD"`);
+  const environment = await shell.stdout.text();
+  expect(environment).toContain("BUN_JSC_useFTLJIT");
+  expect(environment).not.toContain("structureHeapSize");
 });
 
 test.each([

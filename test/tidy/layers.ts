@@ -70,14 +70,14 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: "api",
-    mayImport: ["job-launch", "system/http.ts", "decision", "cluster", "base"],
+    mayImport: ["job-launch", "system/http.ts", "system/runtime-sizes.ts", "decision", "cluster", "base"],
     owns: ["elysia", "@elysiajs/swagger", "@sinclair/typebox", "swagger-ui-dist", "jose"],
   },
   // How members with the same file find each other, before there is anything to agree with.
   { folder: "bootstrap", mayImport: ["system/http.ts", "cluster", "base"], owns: [] },
   {
     folder: "cli",
-    mayImport: ["api", "system/http.ts", "cluster", "base"],
+    mayImport: ["api", "system/http.ts", "system/runtime-sizes.ts", "cluster", "base"],
     owns: ["commander", "@commander-js/extra-typings", "cli-table3", "yaml"],
   },
   // A client like any other: of the API it knows the documents that come back, and nothing of how they are made.

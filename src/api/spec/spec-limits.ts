@@ -7,6 +7,7 @@ import { countJsonEntries } from "../../base/nesting.ts";
 import { isSecretParameter } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { KEYS_MAX } from "../../system/runtime-sizes.ts";
 import { type Caller, scopesText } from "../http/access.ts";
 import { type BodyLimits, BULK_LIMITS, DEFAULT_BODY_LIMITS, maySendBulk } from "../http/body-limits.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -29,10 +30,11 @@ const cachedAllowances = new WeakMap<ClusterSpec, BodyLimits>();
 export function specBodyLimits(ports: ApiPorts, caller: Caller): BodyLimits {
   const state = ports.consensus()?.state;
   const allowance = state === undefined ? { bytes: 0, entries: 0 } : allowanceForPresentSpec(state);
-  if (maySendBulk(caller)) return { bytes: SPEC_BYTES_MAX, entries: allowance.entries + BULK_LIMITS.entries };
+  if (maySendBulk(caller))
+    return { bytes: SPEC_BYTES_MAX, entries: Math.min(KEYS_MAX, allowance.entries + BULK_LIMITS.entries) };
   return {
     bytes: Math.min(SPEC_BYTES_MAX, allowance.bytes + DEFAULT_BODY_LIMITS.bytes),
-    entries: allowance.entries + DEFAULT_BODY_LIMITS.entries,
+    entries: Math.min(KEYS_MAX, allowance.entries + DEFAULT_BODY_LIMITS.entries),
     refusal: {
       status: 403,
       code: "scope-insufficient",

@@ -18,6 +18,7 @@ import { SPEC_BYTES_MAX } from "../../api/spec/spec-size.ts";
 import { NESTING_DEPTH_MAX, TOO_DEEP_MESSAGE } from "../../base/nesting.ts";
 import { describeHiddenCharacter } from "../../base/plain-text.ts";
 import { isRecord } from "../../base/records.ts";
+import { KEYS_MAX } from "../../system/runtime-sizes.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { nameOfFile, readText } from "../client/read-text.ts";
 
@@ -112,6 +113,9 @@ class SpecReader {
   readonly #hasInvisibleCharacters: boolean;
   /** Maps each anchor's name to the value of its latest definition. */
   readonly #anchors = new Map<string, ParsedValue>();
+  /** The distinct sequences of keys that the maps have had, and the number of keys in these sequences. */
+  readonly #shapes = new Set<string>();
+  #keyCount = 0;
 
   constructor(text: string) {
     this.#text = text;
@@ -202,14 +206,24 @@ class SpecReader {
     // If several merged maps have the same key, the earliest map wins.
     const maps = merged.flatMap(({ value }) => [value].flat() as SpecSections[]);
     const mergedEntries = maps.toReversed().flatMap((map) => Object.entries(map));
+    const entries = [...mergedEntries, ...explicitEntries];
+    this.#requireRoomFor(entries.map(([name]) => name));
     const size = valuesByKey.keys().reduce((sum, name) => sum + name.length, sizeOf(merged));
     const parts = [...valuesByKey.values()];
     const depth = Math.max(depthOf(merged), 1 + depthOf(parts));
-    return {
-      value: Object.fromEntries([...mergedEntries, ...explicitEntries]),
-      size: size + sizeOf(parts),
-      depth,
-    };
+    return { value: Object.fromEntries(entries), size: size + sizeOf(parts), depth };
+  }
+
+  /** Counts a map's keys against the runtime's room for shapes. Maps with the same keys share their shapes. */
+  #requireRoomFor(keys: readonly string[]): void {
+    const shape = JSON.stringify(keys);
+    if (!this.#shapes.has(shape)) this.#keyCount += keys.length;
+    this.#shapes.add(shape);
+    if (this.#keyCount > KEYS_MAX)
+      throw new SpecFileError(
+        ` has more than ${KEYS_MAX} different keys, for which this command has no room`,
+        "Run the command with BUN_JSC_structureHeapSizeInKB=1048576 in its environment.",
+      );
   }
 
   /** Returns a key's name as it is written. For example, `004711` is a name and keeps its zeros. */

@@ -49,7 +49,13 @@ const DESCRIPTOR_PATH = /\/(dev|proc\/self)\/fd\//;
  * are started later do not inherit the variables that this function adds.
  */
 export function applyRuntimeSettings(isMember: boolean): void {
-  executeAgainWith({ ...SETTINGS, ...(isMember ? MEMBER_RUNTIME_SIZES_ENV : RUNTIME_SIZES_ENV) });
+  const sizes = isMember ? MEMBER_RUNTIME_SIZES_ENV : RUNTIME_SIZES_ENV;
+  const isLimited = isMappedMemoryLimited();
+  // The runtime aborts without room for shapes. So where room is free, the sizes of a unit or an image are dropped.
+  if (!isLimited)
+    for (const [name, value] of [RUNTIME_SIZES_ENV, MEMBER_RUNTIME_SIZES_ENV].flatMap(Object.entries))
+      if (process.env[name] === value) delete process.env[name];
+  executeAgainWith({ ...SETTINGS, ...(isLimited && sizes) });
   hideRuntimeSettings();
 }
 
@@ -60,7 +66,7 @@ export function applyRuntimeSettings(isMember: boolean): void {
 export function limitRuntimeSizes(): void {
   const words = [...process.argv, ...Object.values(process.env)];
   if (isMappedMemoryLimited() && !words.some((word = "") => DESCRIPTOR_PATH.test(word)))
-    executeAgainWith(RUNTIME_SIZES_ENV);
+    executeAgainWith(MEMBER_RUNTIME_SIZES_ENV);
 }
 
 /** Checks whether memory that is mapped but unused counts against a limit: the host's, or one of `ulimit`. */
@@ -71,7 +77,7 @@ function isMappedMemoryLimited(): boolean {
       /^Max (data size|address space) +\d/m.test(readFileSync("/proc/self/limits", "utf8"))
     );
   } catch {
-    // A sandbox can hide these files (`ProcSubset=pid`). The smaller sizes are right on every host.
+    // A sandbox can hide these files (`ProcSubset=pid`). The smaller sizes work on every host.
     return true;
   }
 }
