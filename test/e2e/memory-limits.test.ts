@@ -21,7 +21,9 @@ function inShell(script: string) {
 }
 
 /** The processes of these tests inherit the limit, under which they choose the small sizes. */
-const limitData = (bytes: string) => Bun.$`prlimit --pid ${process.pid} --data=${bytes}:`;
+async function limitData(bytes: string): Promise<void> {
+  await Bun.$`prlimit --pid ${process.pid} --data=${bytes}:`;
+}
 beforeAll(() => limitData(String(2 ** 36)));
 afterAll(() => limitData("unlimited"));
 
