@@ -145,9 +145,12 @@ test.each<[Parameters, BackupsSpec, string | null]>([
 test("status says that no backup is known, without a warning, until one has succeeded", async () => {
   begin({}, {});
   expect((await status()).warnings.filter(({ code }) => code !== "not-writable")).toEqual([]);
-  expect((await member.guacamole(["status"])).out).toContain(wording("knows-of-no-backup"));
+  // This cluster takes no writes, and in an outage only --verbose shows advice.
+  const shown = async () => (await member.guacamole(["status", "--verbose"])).out;
+  expect((await member.guacamole(["status"])).out).not.toContain(wording("knows-of-no-backup"));
+  expect(await shown()).toContain(wording("knows-of-no-backup"));
   const line = { atMs: 2, message: "done" };
   const succeeded = { operationId: "op", member: "m1", startedAtMs: 1, endedAtMs: 2, line };
   begin({}, {}, { jobs: { backup: { succeeded } } });
-  expect((await member.guacamole(["status"])).out).not.toContain(wording("knows-of-no-backup"));
+  expect(await shown()).not.toContain(wording("knows-of-no-backup"));
 });
