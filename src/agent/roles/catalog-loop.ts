@@ -435,8 +435,9 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     const { catalog, clock, log } = this.options;
     const isIneffective = (key: string) =>
       this.#lastAppliedKeys.has(key) || (this.#applyCounts.get(key) ?? 0) >= 2;
-    const ineffective = due.filter((step) => isIneffective(stepKeyOf(step, declared)));
-    const tried = due.filter((step) => !ineffective.includes(step));
+    const { ineffective = [], tried = [] } = Object.groupBy(due, (step) =>
+      isIneffective(stepKeyOf(step, declared)) ? "ineffective" : "tried",
+    );
     const results = await catalog.run(
       tried.map(({ statement }) => statement),
       this.options.watch.recordLeftoverSlot,

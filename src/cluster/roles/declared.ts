@@ -8,7 +8,13 @@ import type {
   PublicationSpec,
   SubscriptionSpec,
 } from "../replication/logical-replication.ts";
-import { CREATABLE_KINDS, type DefaultGrants, type ObjectGrants } from "./grants.ts";
+import {
+  type DefaultGrants,
+  namesInKey,
+  OBJECT_KINDS,
+  type ObjectGrants,
+  type ObjectKind,
+} from "./grants.ts";
 
 /**
  * The declared roles and databases (`roadmap/0007-declared-roles.md`). Attributes that a declaration does not
@@ -332,15 +338,10 @@ export function declaredLogicalSlots(
 export interface DatabaseContentsRequest {
   /** The extensions for which to check whether they are available on the host. */
   readonly extensions: readonly string[];
-  /** The schemas for whose objects the privileges must be read. */
-  readonly schemas: readonly string[];
+  /** The objects whose privileges must be read. The name is `*` for all, and the table's name for columns. */
+  readonly objects: readonly (readonly [schema: string, kind: ObjectKind, name: string])[];
   /** The roles whose default privileges must be read. */
   readonly creators: readonly string[];
-  /**
-   * The schemas whose column privileges must be read. Other schemas are omitted, because there can be many
-   * columns.
-   */
-  readonly columnsIn: readonly string[];
   /** The declared logical replication. Absent if the database declares none. */
   readonly logical?: Pick<DatabaseSpec, "publications" | "subscriptions" | "logicalSlots">;
 }
@@ -358,11 +359,14 @@ export function contentsRequestsOf({
       const creators = schemaEntries.flatMap(([, spec]) => Object.keys(spec?.defaultPrivileges ?? {}));
       const request = {
         extensions: Object.keys(extensions ?? {}),
-        schemas: schemaEntries.flatMap(([schema, spec]) =>
-          CREATABLE_KINDS.some((kind) => spec?.[kind] !== undefined) ? [schema] : [],
+        objects: schemaEntries.flatMap(([schema, spec]) =>
+          OBJECT_KINDS.flatMap((kind) =>
+            [...new Set(Object.keys(spec?.[kind] ?? {}).flatMap(namesInKey))].map(
+              (name) => [schema, kind, name] as const,
+            ),
+          ),
         ),
         creators: [...new Set([...Object.keys(defaultPrivileges ?? {}), ...creators])],
-        columnsIn: schemaEntries.flatMap(([schema, spec]) => (spec?.columns === undefined ? [] : [schema])),
         ...(logical === null ? {} : { logical }),
       };
       return [[name, request] as const];

@@ -71,6 +71,16 @@ export function normalizeSignatureOrColumn(text: string): string {
     .replace(/\s*\)$/, ")");
 }
 
+/**
+ * Returns the names of the objects that a key of `ObjectGrants` can refer to: the key itself, and what stands
+ * before each parenthesis, because a name can contain parentheses too. A name has at most 63 bytes.
+ */
+export function namesInKey(key: string): readonly string[] {
+  const before = (text: string) =>
+    [...text.slice(0, 64).matchAll(/\(/g)].map(({ index }) => text.slice(0, index));
+  return [...new Set([key, ...before(key), ...before(normalizeSignatureOrColumn(key))])];
+}
+
 type GrantTree = { readonly [key: string]: GrantTree | readonly string[] };
 
 /**

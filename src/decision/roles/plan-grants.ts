@@ -2,6 +2,7 @@
  * Plans the `GRANT` and `REVOKE` statements that give the objects of a database their declared privileges.
  * The functions are pure.
  */
+import { inBatches } from "../../base/in-batches.ts";
 import type {
   InDatabaseStatement,
   ObjectName,
@@ -15,6 +16,7 @@ import {
   type DefaultGrants,
   EVERY_OBJECT,
   type Grants,
+  namesInKey,
   normalizeSignatureOrColumn,
   OBJECT_KINDS,
   type ObjectGrants,
@@ -104,17 +106,21 @@ function columnsAfterTableRevokes(
 ): readonly ObservedObject[] {
   const tableRevokes = plans.flatMap(({ steps }) =>
     steps.flatMap(({ statement }) =>
-      statement.kind === "revoke-objects" && statement.objects === "tables" ? [statement] : [],
+      statement.kind === "revoke-objects" && statement.objects === "tables"
+        ? statement.names.map(({ name }) => ({ ...statement, table: name }))
+        : [],
     ),
   );
+  const revokesByTable = Map.groupBy(tableRevokes, ({ table }) => table);
   return columns.map((column) => {
+    const revokes = column.privileges.size === 0 ? undefined : revokesByTable.get(column.name);
+    if (revokes === undefined) return column;
     const privileges = new Map(column.privileges);
-    for (const { names, role, privileges: revokedPrivileges } of tableRevokes)
-      if (names.some(({ name }) => name === column.name))
-        privileges.set(
-          role,
-          new Set([...(privileges.get(role) ?? [])].filter((each) => !revokedPrivileges.includes(each))),
-        );
+    for (const { role, privileges: revokedPrivileges } of revokes)
+      privileges.set(
+        role,
+        new Set([...(privileges.get(role) ?? [])].filter((each) => !revokedPrivileges.includes(each))),
+      );
     return { ...column, privileges };
   });
 }
@@ -131,26 +137,40 @@ function planObjectGrants(
   context: GrantContext,
 ): GrantPlan {
   const { database } = context;
-  const unmet = new Set(describeMissingObjects(schema, kind, wanted, present));
+  const unmet = new Set<string>();
   const groups = new Map<string, { readonly names: ObjectName[]; readonly change: PrivilegeChange }>();
   const withheldObjects = new Map<string, Set<string>>();
+  const entriesNaming = entryFinderOf(wanted);
+  const missingKeys = new Set(Object.keys(wanted).filter((key) => key !== EVERY_OBJECT));
+  // For each role, an entry that names the object overrides the entry for all objects.
+  const changesOf = ({ privileges }: ObservedObject, keys: readonly string[]) =>
+    [...new Map([EVERY_OBJECT, ...keys].flatMap((key) => Object.entries(wanted[key] ?? {})))].flatMap(
+      ([role, requested]) => {
+        const { possible, reason } = supportedPrivilegesOf(requested, context);
+        if (reason !== null) unmet.add(reason);
+        return privilegeChangesOf(role, possible, privileges);
+      },
+    );
+  // Most objects have no entry of their own and share their privileges, so those are compared only once.
+  const sharedChanges = new Map<ObservedPrivileges, readonly PrivilegeChange[]>();
   for (const object of present) {
-    for (const [role, requested] of grantsOf(object, wanted)) {
-      const { possible, reason } = supportedPrivilegesOf(requested, context);
-      if (reason !== null) unmet.add(reason);
-      for (const change of privilegeChangesOf(role, possible, object.privileges)) {
-        const withheld = change.isGrant ? withheldPrivilegesOf(kind, object, change.privileges, context) : [];
-        for (const what of withheld.map((each) => `${each} on ${OBJECT_NOUNS[kind]}`))
-          withheldObjects.set(what, (withheldObjects.get(what) ?? new Set<string>()).add(object.name));
-        const privileges = change.privileges.filter((each) => !withheld.includes(each));
-        if (privileges.length === 0) continue;
-        // A statement about columns can name only one table, so columns are grouped by their table.
-        const table = kind === "columns" ? object.name : null;
-        const key = JSON.stringify([role, change.isGrant, privileges, table]);
-        const group = groups.get(key) ?? { names: [], change: { ...change, privileges } };
-        group.names.push({ name: object.name, detail: object.detail });
-        groups.set(key, group);
-      }
+    const keys = entriesNaming(object);
+    for (const key of keys) missingKeys.delete(key);
+    const changes =
+      (keys.length === 0 ? sharedChanges.get(object.privileges) : undefined) ?? changesOf(object, keys);
+    if (keys.length === 0) sharedChanges.set(object.privileges, changes);
+    for (const change of changes) {
+      const withheld = change.isGrant ? withheldPrivilegesOf(kind, object, change.privileges, context) : [];
+      for (const what of withheld.map((each) => `${each} on ${OBJECT_NOUNS[kind]}`))
+        withheldObjects.set(what, (withheldObjects.get(what) ?? new Set<string>()).add(object.name));
+      const privileges = change.privileges.filter((each) => !withheld.includes(each));
+      if (privileges.length === 0) continue;
+      // A statement about columns can name only one table, so columns are grouped by their table.
+      const table = kind === "columns" ? object.name : null;
+      const key = JSON.stringify([change.role, change.isGrant, privileges, table]);
+      const group = groups.get(key) ?? { names: [], change: { ...change, privileges } };
+      group.names.push({ name: object.name, detail: object.detail });
+      groups.set(key, group);
     }
   }
   for (const [what, names] of withheldObjects)
@@ -158,7 +178,7 @@ function planObjectGrants(
       `${what} ${formatNames([...names])} in schema ${schema} gives its owner's rights: ${ONLY_ADMIN_TEXT}.`,
     );
   const steps = [...groups.values()].flatMap(({ names, change: { role, isGrant, privileges } }) =>
-    chunks(names).map((chunk) => ({
+    inBatches(names, OBJECTS_PER_STATEMENT_MAX).map((chunk) => ({
       statement: {
         kind: isGrant ? ("grant-objects" as const) : ("revoke-objects" as const),
         inside: database,
@@ -171,43 +191,40 @@ function planObjectGrants(
       what: `privileges of ${role} on ${kind} in ${schema}: ${formatNames(chunk.map(formatObjectName))}`,
     })),
   );
-  return { steps, unmet: [...unmet] };
+  return { steps, unmet: [...describeMissingObjects(schema, kind, [...missingKeys], present), ...unmet] };
 }
 
 /**
- * Returns the declared privileges of each role on one object. For each role, an entry that names the object
- * overrides the entry for all objects.
+ * Returns a function that gives the keys of the entries that name an object: first its plain name, then its
+ * name with the argument types or the column.
  */
-function grantsOf(
-  object: ObservedObject,
-  wanted: ObjectGrants,
-): ReadonlyMap<string, readonly ObjectPrivilege[]> {
-  const { name } = object;
-  const entries = Object.entries(wanted);
-  const matchingEntries = [
-    ...entries.filter(([key]) => key === EVERY_OBJECT),
-    ...entries.filter(([key]) => key === name),
-    ...entries.filter(([key]) => matchesSignatureOrColumn(key, object)),
-  ];
-  return new Map(matchingEntries.flatMap(([, grants]) => Object.entries(grants)));
+function entryFinderOf(wanted: ObjectGrants): (object: ObjectName) => readonly string[] {
+  const spellings = Object.keys(wanted).flatMap((key) =>
+    [key, normalizeSignatureOrColumn(key)].map((text) => ({ key, text })),
+  );
+  const byText = Map.groupBy(spellings, ({ text }) => text);
+  const names = new Set(Object.keys(wanted).flatMap(namesInKey));
+  return (object) => {
+    if (!names.has(object.name)) return [];
+    const detailed = object.detail === null ? [] : (byText.get(formatObjectName(object)) ?? []);
+    return [...(Object.hasOwn(wanted, object.name) ? [object.name] : []), ...detailed.map(({ key }) => key)];
+  };
 }
 
-/** Returns a sentence for each declared object that does not exist. */
+/** Returns a sentence for each of these keys, whose objects do not exist. */
 function describeMissingObjects(
   schema: string,
   kind: ObjectKind,
-  wanted: ObjectGrants,
+  keys: readonly string[],
   present: readonly ObservedObject[],
 ): readonly string[] {
-  return Object.keys(wanted).flatMap((key) => {
-    const isPresent = present.some((object) => object.name === key || matchesSignatureOrColumn(key, object));
-    if (key === EVERY_OBJECT || isPresent) return [];
-    const normalizedKey = normalizeSignatureOrColumn(key);
-    const similarNames = present.flatMap((object) =>
-      object.detail !== null && normalizedKey.startsWith(`${object.name}(`) ? [formatObjectName(object)] : [],
-    );
+  const byName = Map.groupBy(keys.length === 0 ? [] : present, ({ name }) => name);
+  return keys.map((key) => {
+    const similarNames = namesInKey(key)
+      .flatMap((name) => byName.get(name) ?? [])
+      .flatMap((object) => (object.detail === null ? [] : [formatObjectName(object)]));
     const hint = similarNames.length === 0 ? "" : `; there is ${formatNames(similarNames)}`;
-    return [`There is no ${OBJECT_NOUNS[kind]} ${key} in schema ${schema}${hint}.`];
+    return `There is no ${OBJECT_NOUNS[kind]} ${key} in schema ${schema}${hint}.`;
   });
 }
 
@@ -217,12 +234,6 @@ function describeMissingObjects(
  */
 function formatObjectName({ name, detail }: ObjectName): string {
   return detail === null ? name : `${name}(${detail})`;
-}
-
-/** Checks whether the key names this function with its argument types, or this column with its table. */
-function matchesSignatureOrColumn(key: string, object: ObjectName): boolean {
-  const text = formatObjectName(object);
-  return object.detail !== null && (key === text || normalizeSignatureOrColumn(key) === text);
 }
 
 /**
@@ -343,12 +354,6 @@ function supportedPrivilegesOf(requested: Grants[string], { major }: GrantContex
     possible: requested.filter((each) => each !== "maintain"),
     reason: `The privilege maintain needs PostgreSQL ${MAINTAIN_MAJOR_MIN}; this is ${major}.`,
   };
-}
-
-function chunks<T>(all: readonly T[]): readonly (readonly T[])[] {
-  return Array.from({ length: Math.ceil(all.length / OBJECTS_PER_STATEMENT_MAX) }, (_, at) =>
-    all.slice(at * OBJECTS_PER_STATEMENT_MAX, (at + 1) * OBJECTS_PER_STATEMENT_MAX),
-  );
 }
 
 function formatNames(names: readonly string[]): string {

@@ -178,8 +178,9 @@ function membershipSteps(
   major: number,
 ): readonly CatalogStep[] {
   const { name, spec } = serverRole;
+  const presentByGroup = Map.groupBy(role?.memberOf ?? [], (each) => each.role);
   return Object.entries(spec.memberOf ?? {}).flatMap(([group, membership]) => {
-    const present = (role?.memberOf ?? []).filter((each) => each.role === group);
+    const present = presentByGroup.get(group) ?? [];
     const revoke = (isAdminOnly: boolean) => (each: ObservedMembership) =>
       step(
         serverRole,

@@ -11,7 +11,7 @@ import type {
   ObservedPrivileges,
   ObservedRole,
 } from "../../cluster/roles/catalog.ts";
-import type { CreatableKind, ObjectKind } from "../../cluster/roles/grants.ts";
+import { type CreatableKind, EVERY_OBJECT, type ObjectKind } from "../../cluster/roles/grants.ts";
 
 const TIMESTAMP_FORMAT = `'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'`;
 const NOW_COLUMN = `to_char(clock_timestamp() AT TIME ZONE 'UTC', ${TIMESTAMP_FORMAT}) AS now`;
@@ -100,53 +100,68 @@ const aclAsJsonSql = (acl: string) => `
 const jsonListSubquery = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
 
 /**
- * Returns the contents of the connected database in one row. The parameters are four JSON lists from a
- * `DatabaseContentsRequest`, which limit what is read: `extensions`, `schemas`, `creators` and `columnsIn`.
+ * Returns a condition that is true for the requested objects of a kind. Its first part lets PostgreSQL skip
+ * the catalog if no such object is requested. The `OR` makes it look up each object in a hash table, whatever
+ * its statistics say, where a join could become a nested loop.
+ */
+const isRequestedSql = (
+  kind: ObjectKind,
+  name: string,
+) => `EXISTS (SELECT FROM requested WHERE kind = '${kind}')
+  AND (nspname IN (SELECT schema FROM requested WHERE kind = '${kind}' AND name = '${EVERY_OBJECT}')
+    OR (nspname, ${name}) IN (SELECT schema, name FROM requested WHERE kind = '${kind}'))`;
+
+const IS_TABLE = "relkind IN ('r', 'p', 'v', 'm', 'f')";
+
+/**
+ * Returns the contents of the connected database in one row. The parameters are three JSON lists from a
+ * `DatabaseContentsRequest`, which limit what is read: `extensions`, `objects` and `creators`. Objects with
+ * the same owner and privileges are grouped, so that each further object adds only its name to the answer.
  */
 export const DATABASE_CONTENTS_QUERY = `
+  WITH requested (schema, kind, name) AS (
+    SELECT (each->>0)::name, each->>1, (each->>2)::name FROM json_array_elements($2::text::json) AS each)
   SELECT
     (SELECT json_agg(json_build_array(extname, pg_extension.oid::bigint, extversion, nspname))
       FROM pg_extension JOIN pg_namespace ON pg_namespace.oid = extnamespace) AS extensions,
     (SELECT json_agg(json_build_array(name, trusted))
       FROM (SELECT name, bool_or(trusted) AS trusted FROM pg_available_extension_versions
-        WHERE name IN ${jsonListSubquery("$1")} GROUP BY name) AS each) AS available,
+        WHERE $1::text <> '[]' AND name IN ${jsonListSubquery("$1")} GROUP BY name) AS each) AS available,
     (SELECT json_agg(json_build_array(
         nspname, pg_get_userbyid(nspowner), ${aclAsJsonSql("coalesce(nspacl, acldefault('n', nspowner))")}))
       FROM pg_namespace WHERE nspname !~ '^pg_') AS schemas,
-    (SELECT json_agg(json_build_array(schema, kind, name, detail, owner, dangerous, privileges))
-      FROM (
-        SELECT nspname AS schema, CASE WHEN relkind = 'S' THEN 'sequences' ELSE 'tables' END AS kind,
-          relname AS name, NULL::text AS detail, pg_get_userbyid(relowner) AS owner, false AS dangerous,
-          ${aclAsJsonSql(`coalesce(relacl,
-            acldefault(CASE WHEN relkind = 'S' THEN 's'::"char" ELSE 'r'::"char" END, relowner))`)} AS privileges
+    (SELECT json_agg(json_build_array(schema, kind, names, details, pg_get_userbyid(owner), dangerous, ${aclAsJsonSql("acl")}) ORDER BY first)
+      FROM (SELECT schema, kind, owner, dangerous, acl, min(id) AS first, json_agg(name) AS names, json_agg(detail) AS details FROM (
+        SELECT nspname AS schema, 'tables' AS kind, pg_class.oid AS id, relname AS name, NULL::text AS detail,
+          relowner AS owner, false AS dangerous, coalesce(relacl, acldefault('r', relowner)) AS acl
         FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
-        WHERE relkind IN ('r', 'p', 'v', 'm', 'f', 'S') AND nspname IN ${jsonListSubquery("$2")}
+        WHERE ${IS_TABLE} AND ${isRequestedSql("tables", "relname")}
         UNION ALL
-        SELECT nspname, 'functions', proname, oidvectortypes(proargtypes), pg_get_userbyid(proowner),
-          prosecdef OR NOT lanpltrusted, ${aclAsJsonSql("coalesce(proacl, acldefault('f', proowner))")}
+        SELECT nspname, 'sequences', pg_class.oid, relname, NULL, relowner, false, coalesce(relacl, acldefault('s', relowner))
+        FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+        WHERE relkind = 'S' AND ${isRequestedSql("sequences", "relname")}
+        UNION ALL
+        SELECT nspname, 'functions', pg_proc.oid, proname, oidvectortypes(proargtypes), proowner,
+          prosecdef OR NOT lanpltrusted, coalesce(proacl, acldefault('f', proowner))
         FROM pg_proc
           JOIN pg_namespace ON pg_namespace.oid = pronamespace
           JOIN pg_language ON pg_language.oid = prolang
-        WHERE nspname IN ${jsonListSubquery("$2")}
+        WHERE ${isRequestedSql("functions", "proname")}
         UNION ALL
         -- Of what others bring along (rows of tables, arrays, multiranges), nothing is granted by itself.
-        SELECT nspname, 'types', typname, NULL, pg_get_userbyid(typowner), false,
-          ${aclAsJsonSql("coalesce(typacl, acldefault('T', typowner))")}
-        FROM pg_type
-          JOIN pg_namespace ON pg_namespace.oid = typnamespace
-          LEFT JOIN pg_class ON pg_class.oid = typrelid
-        WHERE nspname IN ${jsonListSubquery("$2")} AND typtype IN ('b', 'c', 'd', 'e', 'r')
-          AND (relkind IS NULL OR relkind = 'c')
-          AND NOT EXISTS (SELECT FROM pg_type AS element WHERE element.typarray = pg_type.oid)
+        SELECT nspname, 'types', own.oid, typname, NULL, typowner, false, coalesce(typacl, acldefault('T', typowner))
+        FROM pg_type AS own JOIN pg_namespace ON pg_namespace.oid = typnamespace
+        WHERE typtype IN ('b', 'c', 'd', 'e', 'r') AND ${isRequestedSql("types", "typname")}
+          AND (typrelid = 0 OR (SELECT relkind FROM pg_class WHERE oid = typrelid) = 'c')
+          AND (typelem = 0 OR (SELECT typarray FROM pg_type WHERE oid = own.typelem) <> own.oid)
         UNION ALL
-        SELECT nspname, 'columns', relname, attname, pg_get_userbyid(relowner), false,
-          ${aclAsJsonSql("attacl")}
-        FROM pg_attribute
-          JOIN pg_class ON pg_class.oid = attrelid
-          JOIN pg_namespace ON pg_namespace.oid = relnamespace
-        WHERE nspname IN ${jsonListSubquery("$4")} AND relkind IN ('r', 'p', 'v', 'm', 'f')
-          AND attnum > 0 AND NOT attisdropped
-      ) AS each) AS objects,
+        -- OFFSET keeps the subquery apart, so that only the columns of the requested tables are read.
+        SELECT nspname, 'columns', pg_class.oid, relname, attname, relowner, false, attacl
+        FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace,
+          LATERAL (SELECT attname, attacl FROM pg_attribute
+            WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped OFFSET 0) AS columns
+        WHERE ${IS_TABLE} AND ${isRequestedSql("columns", "relname")}
+      ) AS each GROUP BY schema, kind, owner, dangerous, acl) AS alike) AS objects,
     (SELECT json_agg(json_build_array(creator, schema, kind, privileges))
       FROM (
         SELECT rolname AS creator, NULL::name AS schema, kind,
@@ -181,8 +196,8 @@ export interface DatabaseContentsRow {
     | readonly (readonly [
         schema: string,
         kind: ObjectKind,
-        name: string,
-        detail: string | null,
+        names: readonly string[],
+        details: readonly (string | null)[],
         owner: string,
         isDangerous: boolean,
         privileges: PrivilegeRows,
@@ -222,9 +237,11 @@ function parseObjects(
   rows: NonNullable<DatabaseContentsRow["objects"]>,
 ): ObservedDatabaseContents["objects"] {
   const schemas = new Map<string, Record<ObjectKind, ObservedObject[]>>();
-  for (const [schema, kind, name, detail, owner, isDangerous, privileges] of rows) {
+  for (const [schema, kind, names, details, owner, isDangerous, acl] of rows) {
     const all = schemas.get(schema) ?? { tables: [], sequences: [], functions: [], types: [], columns: [] };
-    all[kind].push({ name, detail, owner, isDangerous, privileges: parsePrivileges(privileges) });
+    const privileges = parsePrivileges(acl);
+    for (const [at, name] of names.entries())
+      all[kind].push({ name, detail: details[at] ?? null, owner, isDangerous, privileges });
     schemas.set(schema, all);
   }
   return schemas;

@@ -327,9 +327,9 @@ export class Catalog {
    */
   async #readContents(
     database: string,
-    { extensions, schemas, creators, columnsIn, logical }: DatabaseContentsRequest,
+    { extensions, objects, creators, logical }: DatabaseContentsRequest,
   ): Promise<ObservedDatabaseContents | null> {
-    const parameters = [extensions, schemas, creators, columnsIn].map((names) => JSON.stringify(names));
+    const parameters = [extensions, objects, creators].map((names) => JSON.stringify(names));
     try {
       return await this.#inDatabase(database, SESSION_SETTINGS, async (sql) => {
         const [row] = await sql.unsafe<DatabaseContentsRow[]>(DATABASE_CONTENTS_QUERY, parameters);

@@ -139,7 +139,7 @@ describePrimary(
     }
 
     async function look(): Promise<IdentityMismatches> {
-      const question = { extensions: [], schemas: [], creators: [], columnsIn: [], logical: {} };
+      const question = { extensions: [], objects: [], creators: [], logical: {} };
       const { databases } = await primary.catalog.read(new Map([["postgres", question]]));
       const logical = databases.get("postgres")?.inside?.logical;
       if (logical === undefined) throw new Error("the database was not read");
