@@ -1,6 +1,6 @@
 /**
  * Finds out which period can be restored. One member, the *checker*, fetches the WAL that its backups need
- * through `restore_command`, file by file and in the background. Only WAL that the command has returned is
+ * through `restore_command`, in the background. Only WAL that the command has returned is
  * reported as restorable.
  *
  * The checker publishes its progress as a `ArchiveCheckProgress` record. The other members keep a copy of
@@ -39,6 +39,7 @@ import {
   decideNextFetch,
   type LastFetches,
   lackingFiles,
+  nextLackingFiles,
   oldestRestorable,
   positionOnHistory,
   progressOf,
@@ -75,9 +76,17 @@ export interface ArchiveCheckOptions extends WalRearchiverOptions {
 }
 
 const CHECK_INTERVAL_MS = 1_000;
-/** After each fetch, the check pauses for as long as the fetch took, but within these limits. */
+/** Unless more files are waiting, the check pauses for as long as a fetch took, but within these limits. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
+/**
+ * The limits for the files that are fetched at once, which an archiver with several processes makes
+ * necessary. The bytes are limited because each file is in `pg_wal` while it is checked.
+ */
+const BATCH_FILES_MAX = 16;
+const BATCH_BYTES_MAX = 128 * 2 ** 20;
+/** How long files are fetched singly after a failure in a batch, because the command may need to run alone. */
+const SINGLE_FETCHES_MS = 60_000;
 /**
  * The intervals at which backups are listed. The interval is shorter while there is no backup, because
  * somebody is then waiting for the first one. A pgBackRest listing costs a process, and requests to a storage
@@ -116,6 +125,9 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
   #listAtMs = Number.NEGATIVE_INFINITY;
   #fetchAtMs = Number.NEGATIVE_INFINITY;
   #backoffUntilMs = Number.NEGATIVE_INFINITY;
+  /** How many files the next fetch may take. It grows by one with each fetch that leaves files waiting. */
+  #batchSize = 1;
+  #singleFetchesUntilMs = Number.NEGATIVE_INFINITY;
   /** The id of the last backup operation that succeeded. */
   #lastBackupOperationId: string | undefined;
   #isListStale = false;
@@ -290,15 +302,35 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     const { supervisor, clock, log } = this.options;
     const wal = nameOf(file, view);
     const startedAtMs = clock.nowMs();
+    const sizeMax = Math.max(1, Math.min(BATCH_FILES_MAX, Math.floor(BATCH_BYTES_MAX / view.segmentBytes)));
+    const size = startedAtMs < this.#singleFetchesUntilMs ? 1 : Math.min(this.#batchSize, sizeMax);
+    const waiting = why === "lacking" ? nextLackingFiles(view, size + 1) : [];
+    const files = [file, ...waiting.slice(1, size)];
+    let isBehind = false;
     this.#fetchAtMs = Number.POSITIVE_INFINITY;
     try {
       const { ancestors } = view.history;
-      const { walProblem } = await ask(supervisor, { kind: "check-wal", wal, restoreCommand, ancestors });
+      const answers = await Promise.all(
+        files.map((each) =>
+          ask(supervisor, { kind: "check-wal", wal: nameOf(each, view), restoreCommand, ancestors }),
+        ),
+      );
       const checked = this.#checkedWal;
       // The result applies only to the `restore_command` and the timeline history with which it was
       // requested.
       if (checked?.commandMark !== view.checked.commandMark || checked.timeline !== view.checked.timeline)
         return;
+      const failedIndex = answers.findIndex((each) => each.walProblem !== null);
+      isBehind = failedIndex < 0 && waiting.length > size;
+      if (files.length > 1) {
+        // A failure in a batch is no evidence, because the fetches may have disturbed each other. The failed
+        // file is fetched again alone, and the files after it do not count.
+        if (failedIndex >= 0) this.#singleFetchesUntilMs = clock.nowMs() + SINGLE_FETCHES_MS;
+        for (const each of failedIndex < 0 ? files : files.slice(0, failedIndex))
+          this.#updateRecord(withFetchResult({ ...view, checked: this.#checkedWal ?? checked }, each, null));
+        return;
+      }
+      const walProblem = answers[failedIndex]?.walProblem ?? null;
       const problem = walProblem === null ? null : { member, why: walProblem };
       if (problem !== null && !isSameJson(file, checked.missing?.file)) {
         log.warn("archive.not-returned", { wal, why: walProblem });
@@ -319,7 +351,9 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
       this.#backoffUntilMs = clock.nowMs() + BACKOFF_AFTER_FAILURE_MS;
     } finally {
       const tookMs = clock.nowMs() - startedAtMs;
-      this.#fetchAtMs = clock.nowMs() + Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, tookMs));
+      const pauseMs = isBehind ? 0 : Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, tookMs));
+      this.#fetchAtMs = clock.nowMs() + pauseMs;
+      if (why === "lacking") this.#batchSize = isBehind ? size + 1 : 1;
       this.driver.wake();
     }
   }

@@ -7,7 +7,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { retryingOnTimeout } from "../../cluster/backup/ask-again.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import { BACKUP_STORAGE, REMOVE_EXPIRED } from "../../cluster/backup/calls.ts";
-import type { BackupStore, RetentionProblem } from "../../cluster/backup/expiry.ts";
+import type { BackupStore, RetentionProblem, WalRemovalBoundary } from "../../cluster/backup/expiry.ts";
 import type { CallHost } from "../../cluster/host-calls.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { decideRetention, type RetentionDecision } from "../../decision/backup/decide-retention.ts";
@@ -98,16 +98,21 @@ export async function surveyStorage(
     ),
   );
   const { cut } = decision;
+  // The search of a large archive has no deadline. It is awaited for as long as its host reports progress.
+  const lookAtWal = async (store: MemberStore, cut: WalRemovalBoundary) => {
+    for (let filesSeen = 0; ; ) {
+      const look = await ask(store.id, REMOVE_EXPIRED, {
+        step: { kind: "look-at-wal", cut },
+        expiryId: null,
+      });
+      const storage = look.ok || isRequestWaiting ? null : await ask(store.id, BACKUP_STORAGE, null);
+      const { walFilesSeen = 0 } = storage?.ok ? storage.value : {};
+      if (walFilesSeen <= filesSeen) return { store, look };
+      filesSeen = walFilesSeen;
+    }
+  };
   const walProbes = await Promise.all(
-    stores.flatMap((store) =>
-      cut === null || !store.removesWal
-        ? []
-        : [
-            ask(store.id, REMOVE_EXPIRED, { step: { kind: "look-at-wal", cut }, expiryId: null }).then(
-              (look) => ({ store, look }),
-            ),
-          ],
-    ),
+    stores.flatMap((store) => (cut === null || !store.removesWal ? [] : [lookAtWal(store, cut)])),
   );
   const archiveLookupProblems = walProbes.flatMap(({ store, look }) =>
     look.ok ? [] : [describeArchiveNotFound(store, look.error)],

@@ -23,6 +23,8 @@ export interface StorageReport {
   /** The work on this host that a removal must not disturb. Null if there is none. */
   readonly work: "restore" | "clone" | "backup" | null;
   readonly isRemoving: boolean;
+  /** A count that rises while a search for old WAL makes progress. Absent if none runs, and before 0.7.0. */
+  readonly walFilesSeen?: number;
   /**
    * Values from the control file of the member's data. After a start, PostgreSQL replays WAL from `redoLsn`.
    * Null if the member does not have the cluster's data.

@@ -298,6 +298,16 @@ export function lackingFiles(view: ArchiveCheckView): readonly NeededFile[] {
     : view.backups.toReversed().flatMap((each) => firstLackingFileOf(view, each, end) ?? []);
 }
 
+/**
+ * Lists the next `count` files that the backups lack, in the order in which single fetches would take them.
+ * The list ends before the file that is known to be missing, because single fetches would not get past it.
+ */
+export function nextLackingFiles(view: ArchiveCheckView, count: number): readonly NeededFile[] {
+  const [file] = count > 0 ? lackingFiles(view) : [];
+  if (file === undefined || isSameJson(file, view.checked.missing?.file)) return [];
+  return [file, ...nextLackingFiles({ ...view, checked: withFetchResult(view, file, null) }, count - 1)];
+}
+
 /** Counts the files that the backups need, and how many of them the archive has returned. */
 export function progressOf(view: ArchiveCheckView): {
   readonly neededCount: number;

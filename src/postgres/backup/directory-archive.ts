@@ -25,6 +25,8 @@ import {
 import { stat } from "node:fs/promises";
 import { endianness } from "node:os";
 import { basename, join } from "node:path";
+import type { Lsn } from "../../base/lsn.ts";
+import { parseWalSegment, segmentName } from "../../base/wal-names.ts";
 import { unlessMissing, unlessMissingSync } from "../../disk/missing.ts";
 import { readHead } from "../../disk/read-part.ts";
 
@@ -201,8 +203,10 @@ function requireArchiveOfSameCluster(file: string, directory: string): void {
   if (system === null) return;
   // The previous segment is usually in the archive and belongs to this cluster, which saves listing the whole
   // archive.
-  const previousSegment = (BigInt(`0x${name}`) - 1n).toString(16).toUpperCase().padStart(name.length, "0");
-  if (systemIdentifierOf(join(directory, previousSegment)) === system) return;
+  const { size } = statSync(file);
+  const segment = parseWalSegment(name, size);
+  const previous = segment && segmentName(segment.timeline, (segment.startLsn - size) as Lsn, size);
+  if (previous !== null && systemIdentifierOf(join(directory, previous)) === system) return;
   const foreign = foreignSegmentIn(directory, system);
   if (foreign !== null)
     throw new Error(`${directory} is the archive of another cluster: it contains that cluster's ${foreign}`);

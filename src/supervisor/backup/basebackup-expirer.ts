@@ -16,12 +16,12 @@ const EMPTIED_MARKER_FILE = ".guacamole-emptied";
 
 export function basebackupExpirer(
   { directory, walDirectory }: PgBasebackup,
-  { paths, systemIdentifier, signal }: Omit<ExpirerOptions, "log">,
+  { paths, systemIdentifier, signal, onProgress }: Omit<ExpirerOptions, "log">,
 ): Expirer {
   // The suffix of a backup that is being removed includes the system identifier, because other clusters may
   // share the directory.
   const expiredSuffix = `.expired-${systemIdentifier}`;
-  const wal = walDirectory === null ? null : new WalDirectory(walDirectory, systemIdentifier);
+  const wal = walDirectory === null ? null : new WalDirectory(walDirectory, systemIdentifier, onProgress);
   const hasWrittenHere = () => {
     const lastStartedPath = readJson(paths.begunBackupFile);
     return (
@@ -63,7 +63,7 @@ export function basebackupExpirer(
         await rm(join(directory, name), { recursive: true, force: true });
       }
     },
-    hasOldWal: async (cut) => (await wal?.hasOldWal(cut)) ?? false,
+    hasOldWal: async (cut) => (await wal?.hasOldWal(cut, signal)) ?? false,
     removeOldWal: async (cut) => wal?.removeOldWal(cut, signal),
   };
 }

@@ -10,6 +10,8 @@ export interface ExpirerOptions {
   readonly systemIdentifier: string;
   readonly signal: AbortSignal;
   readonly log: Log;
+  /** Called for each file that is listed or read in a directory of archived WAL. */
+  readonly onProgress?: () => void;
 }
 
 /** Each method throws an error with the reason if it fails, and also if the storage may be the wrong one. */

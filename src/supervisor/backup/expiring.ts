@@ -34,6 +34,7 @@ export class ExpiryRunner {
   readonly #job: HostJob<never>;
   #listing: Promise<BackupStore> | null = null;
   #walCheck: { readonly cut: WalRemovalBoundary; readonly hasOldWal: Promise<boolean> } | null = null;
+  #walFilesSeen = 0;
 
   constructor(parts: SupervisorComponents) {
     this.#parts = parts;
@@ -62,6 +63,7 @@ export class ExpiryRunner {
       store,
       work: this.#conflictingWork(tool),
       isRemoving: wasRemoving || this.#job.isRunning,
+      ...(this.#walCheck === null ? {} : { walFilesSeen: this.#walFilesSeen }),
       data: data === null ? null : { redoLsn: data.redoLsn, segmentBytes: data.walSegmentBytes },
     };
   }
@@ -152,7 +154,10 @@ export class ExpiryRunner {
   }
 
   #expirer(tool: BackupTool, systemIdentifier: string, signal = this.#parts.jobs.exit.signal): Expirer {
-    const options = { ...this.#parts, systemIdentifier, signal };
+    const onProgress = () => {
+      this.#walFilesSeen += 1;
+    };
+    const options = { ...this.#parts, systemIdentifier, signal, onProgress };
     return tool.kind === "pg_basebackup"
       ? basebackupExpirer(tool, options)
       : pgbackrestExpirer(tool, options);

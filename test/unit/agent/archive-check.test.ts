@@ -65,8 +65,15 @@ class World {
   readonly #stored = new Map<string, ArchiveCheckProgress>();
   #nowMs = 0;
 
+  /** How many fetches began in each iteration in which any did. */
+  readonly batches: number[] = [];
+  /** Set if the command fails for all but the first of several fetches at once. */
+  mustRunAlone = false;
+  #running = 0;
+
   lists = 0;
   tablespaceMark = "none";
+  iterationMs = 1_000;
   readonly #tool: BackupTool;
 
   constructor(
@@ -106,7 +113,9 @@ class World {
           if (request.kind !== "check-wal") return { ok: true, look, backups };
           if (this.oldSupervisors.has(member)) throw new Error("not a request that this supervisor knows");
           this.fetched.push({ member, wal: request.wal });
-          const isThere = request.restoreCommand === "cp" && this.files.has(request.wal);
+          this.#running += 1;
+          const isDisturbed = this.mustRunAlone && this.#running > 1;
+          const isThere = request.restoreCommand === "cp" && this.files.has(request.wal) && !isDisturbed;
           return { ok: true, look, walProblem: isThere ? null : "absent" };
         }),
       },
@@ -158,7 +167,9 @@ class World {
         this.observations.set(id(name), observation(name, { postgres, more: { archive } }));
       }
       await new Promise(setImmediate);
-      this.#nowMs += 1_000;
+      if (this.#running > 0) this.batches.push(this.#running);
+      this.#running = 0;
+      this.#nowMs += this.iterationMs;
     }
     return describeRestorable(this.snapshot);
   }
@@ -197,6 +208,59 @@ test("one standby checks, says how far it is, and fetches a new file once", asyn
   expect((await world.after(1)).restorable).toEqual(range(2, 7));
   expect((await world.after(10)).restorable).toEqual(range(2, 8));
   expect(world.fetched).toEqual([{ member: "m2", wal: wal(1, 7) }]);
+});
+
+async function worldBehindUntil(last: number): Promise<World> {
+  const world = await checkedWorld();
+  for (let number = 7; number <= last; number += 1) world.take(wal(1, number), number + 1);
+  [world.batches.length, world.fetched.length] = [0, 0];
+  return world;
+}
+
+test("a check that is behind takes more files at once without a pause, and one at a time once it is level", async () => {
+  const world = await worldBehindUntil(58);
+  world.iterationMs = 0;
+  expect((await world.after(15)).restorable).toEqual(range(2, 59));
+  expect(world.batches).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 8, 8]);
+  expect(new Set(world.fetched.map((each) => each.wal)).size).toBe(52);
+  for (const number of [59, 60]) world.take(wal(1, number), number + 1);
+  await world.after(5);
+  expect(world.batches).toHaveLength(10);
+  world.iterationMs = 1_000;
+  await world.after(5);
+  expect(world.batches.slice(10)).toEqual([1, 1]);
+});
+
+test("the WAL of an older backup is checked although new files arrive during every fetch", async () => {
+  const world = await worldBehindUntil(60);
+  world.backups = [...world.backups, backupIn(60)];
+  world.tablespaceMark = "changed, so that the backups are listed";
+  for (let number = 61; number < 151; number += 3) {
+    for (const each of [number, number + 1, number + 2]) world.take(wal(1, each), each + 1);
+    await world.after(1);
+  }
+  expect((await world.after(0)).restorable?.from).toBe(toInstant(2_000));
+});
+
+test("a file that fails in a batch is missing only once it has failed alone, and no later file counts", async () => {
+  const world = await worldBehindUntil(30);
+  world.files.delete(wal(1, 11));
+  await world.after(8);
+  expect(world.batches).toEqual([1, 2, 3, 1]);
+  const [check] = archiveChecksOf(world.snapshot).filter(({ verdict }) => verdict !== null);
+  expect(check?.verdict).toMatchObject({ restorable: null, missing: { wal: wal(1, 11), isGap: true } });
+  expect(check?.checked?.ranges).toEqual([{ from: 2 * BYTES, to: 11 * BYTES }]);
+});
+
+test("a command that cannot run twice at once causes no warning", async () => {
+  const world = await worldBehindUntil(30);
+  world.mustRunAlone = true;
+  for (let second = 0; second < 30; second += 1) {
+    await world.after(1);
+    expect(describeUnreadableWal(world.snapshot)).toEqual([]);
+  }
+  expect((await world.after(0)).restorable).toEqual(range(2, 31));
+  expect(world.batches.filter((size) => size > 1)).toEqual([2]);
 });
 
 test("without a command or a backup nothing is fetched, and the reason is given", async () => {

@@ -48,6 +48,7 @@ class World implements AsyncDisposable {
   instead: (step: RemovalStep) => unknown = () => undefined;
   before: (change: Change) => void = () => {};
   surveys = 0;
+  walFilesSeen = 0;
   readonly events: ClusterEvent[] = [];
   readonly raft = { role: "leader", isReady: true };
   readonly observations = new Map();
@@ -121,7 +122,8 @@ class World implements AsyncDisposable {
   #describe(member: string) {
     this.surveys += Number(member === id("m1"));
     const storage = storageOf(this.backups, this.clock.wallMs());
-    return ok({ ...storage, work: this.work, store: { ...storage.store, removesWal: this.removesWal } });
+    const { work, walFilesSeen, removesWal } = this;
+    return ok({ ...storage, work, walFilesSeen, store: { ...storage.store, removesWal } });
   }
 
   #take(step: RemovalStep) {
@@ -217,6 +219,24 @@ test.each([
   world.instead = () => undefined;
   await world.run();
   expect([world.names, world.codes]).toEqual(["day-2,day-3", []]);
+});
+
+test.each([
+  ["is awaited while it makes progress", 1, 19 + 3, 0],
+  ["is given up when it stands still", 0, 2 * 3, 1],
+])("the search for old WAL on three hosts %s", async (_, filesPerCall, expectedCalls, failureCount) => {
+  await using world = new World();
+  world.retain({ fullBackups: 3 });
+  world.walFrom = walAt(DAY);
+  world.walFilesSeen = 1;
+  let calls = 0;
+  world.instead = () => {
+    calls += 1;
+    world.walFilesSeen += filesPerCall;
+    return calls < 20 ? err("no answer") : undefined;
+  };
+  await world.loop.iterate();
+  expect([calls, world.codes.length]).toEqual([expectedCalls, failureCount]);
 });
 
 test("without wal-dir backups go, and the WAL that stays is a warning", async () => {

@@ -1,5 +1,5 @@
 /** Removals in real directories. */
-import { afterAll, expect, test } from "bun:test";
+import { afterAll, expect, spyOn, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -69,6 +69,26 @@ test("this cluster's old WAL goes in each of its forms, and nothing else does", 
   await expirer.removeOldWal(CUT);
   expect(readdirSync(walDirectory).sort()).toEqual([...staying, ...foreign].sort());
   expect(await expirer.hasOldWal(CUT)).toBe(false);
+});
+
+test("a large archive is removed by a few programs, which spare short and foreign files", async () => {
+  const { expirer, walDirectory } = storage();
+  const [ours, foreign] = [Buffer.alloc(32), Buffer.alloc(32)];
+  ours.writeBigUInt64LE(BigInt(SYSTEM), 24);
+  const names = Array.from({ length: 1_281 }, (_, number) => wal(number));
+  const staying = new Map([
+    [wal(70), foreign],
+    [wal(200), ours.subarray(0, 31)],
+    [wal(1_280), ours],
+  ]);
+  for (const name of names) writeFileSync(join(walDirectory, name), staying.get(name) ?? ours);
+  const cut = { before: wal(1_280), timeline: timeline(1), evidence: wal(1_280) };
+  using spawn = spyOn(Bun, "spawn");
+  expect(await expirer.hasOldWal(cut)).toBe(true);
+  expect(spawn).toHaveBeenCalledTimes(1);
+  await expirer.removeOldWal(cut);
+  expect(spawn.mock.calls.length).toBeLessThan(names.length / 25);
+  expect(readdirSync(walDirectory).sort()).toEqual([...staying.keys()]);
 });
 
 test("no WAL goes from a directory that lacks the evidence, or has another cluster's file under its name", async () => {
