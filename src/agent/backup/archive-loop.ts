@@ -24,6 +24,7 @@ import type { ConfiguredBackupTool } from "../../cluster/backup/backup-tool.ts";
 import { recordedAncestors } from "../../cluster/backup/histories.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
+import { type Backlog, judgeBacklog } from "../../decision/backup/archive-backlog.ts";
 import {
   decideInheritedWalSteps,
   fileStateAfterStep,
@@ -132,6 +133,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
    */
   #filledGap: Pick<ArchiveStatus, "fromWal" | "filledBefore"> | null = null;
   #serverRole: string | null = null;
+  #backlog: Backlog | null = null;
 
   /**
    * The archive's part of the member's status. Null if archiving is off, or nothing is known about the
@@ -157,6 +159,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     this.#mayHaveUnarchivedWal ||= postgres.kind !== this.#serverRole;
     this.#serverRole = postgres.kind;
     const archiver = await this.options.archiver(DEADLINE_MS);
+    this.#backlog = archiver && postgres.kind === "primary" ? judgeBacklog(this.#backlog, archiver) : null;
     const previousSegmentBytes = this.#segmentBytes;
     this.#segmentBytes = archiver?.segmentBytes ?? null;
     this.#tablespaceFingerprint = archiver?.tablespaceMark ?? "";
@@ -387,6 +390,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
       completeAt: this.#completeAt,
       lastTakenAt,
       waiting,
+      ...(this.#backlog?.isBehind ? { behindMinutes: Math.floor(archiver.oldestWaitSeconds / 60) } : {}),
       ...this.#filledGap,
       ...(conflicts.length === 0 ? {} : { conflicts }),
       ...(foreignFrom === null ? {} : { foreignFrom }),

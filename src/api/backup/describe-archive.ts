@@ -1,3 +1,4 @@
+import { formatDuration } from "../../base/duration.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -35,6 +36,18 @@ export function explainArchive(snapshot: ClusterSnapshot): string | null {
   if (waiting === 0) return "The archive has all complete WAL files.";
   const why = status.archiveFailure === undefined ? "" : ", because archiving is failing";
   return `${waiting} WAL files are waiting to be archived${why}. If the primary fails, the new primary archives those that it has received.`;
+}
+
+/** Warns if the archive accepts WAL too slowly. An archive that fails has a warning of its own. */
+export function describeArchiveBacklog(snapshot: ClusterSnapshot): ClusterDocument["warnings"] {
+  const { reign } = snapshot.state;
+  const status = reign === null ? null : statusOf(snapshot, reign.primaryId);
+  const { behindMinutes, waiting } = status?.archive ?? {};
+  if (behindMinutes === undefined || status?.archiveFailure !== undefined) return [];
+  const text = `The archive works, but has fallen behind: ${waiting} WAL files are waiting, the oldest for ${formatDuration(behindMinutes * 60_000)}. Their commits cannot be restored from a backup yet, and they fill the primary's disk.`;
+  const hint =
+    "Check the speed of the archive's storage. With pgBackRest, set archive-async=y and compress-type=lz4, and raise process-max.";
+  return [{ code: "archive-behind", text, hint }];
 }
 
 /**

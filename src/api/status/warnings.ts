@@ -10,7 +10,7 @@ import { loginName, previousLoginState } from "../../cluster/roles/login-pair.ts
 import { type ClusterState, memberName, standbyNameOf } from "../../cluster/state.ts";
 import { EXITS_AT_START_PREFIX, OLD_PARAMETERS_SUFFIX } from "../../cluster/status/start-failure.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
-import { describeForeignTimeline } from "../backup/describe-archive.ts";
+import { describeArchiveBacklog, describeForeignTimeline } from "../backup/describe-archive.ts";
 import { describeDamagedPages } from "../backup/describe-damaged-pages.ts";
 import { describeJobProblems, describeOutdatedBackups } from "../backup/describe-jobs.ts";
 import { adviceOnBackups, describeMissingArchive } from "../backup/describe-protections.ts";
@@ -135,6 +135,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeMissingArchive(snapshot),
     ...describeStanzaProblems(snapshot),
     ...describeArchiveFailure(snapshot),
+    ...describeArchiveBacklog(snapshot),
     ...describeArchiveConflicts(snapshot),
     ...describeForeignTimeline(snapshot),
     ...describeUnreadableWal(snapshot),

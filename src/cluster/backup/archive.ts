@@ -33,6 +33,8 @@ export interface ArchiverReport {
   readonly failedWal: string | null;
   /** The number of files that wait to be archived. */
   readonly waiting: number;
+  /** How long the oldest of these files has waited. 0 if none waits. */
+  readonly oldestWaitSeconds: number;
   /**
    * The value of `archive_command`. Empty if no command is set, and null if an `archive_library` archives
    * instead.
@@ -65,6 +67,8 @@ export interface ArchiveStatus {
   readonly lastTakenAt?: number | null;
   /** The number of files that wait to be archived. Only the primary reports it. */
   readonly waiting?: number;
+  /** How long the oldest of these files has waited. Set only if the archiver has fallen behind. */
+  readonly behindMinutes?: number;
   /**
    * Set by a former primary that has archived the WAL that it still had. The gap before this file is closed,
    * so the archive has all WAL from `fromWal` on. Absent if the member has filled no gap.

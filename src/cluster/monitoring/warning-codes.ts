@@ -315,6 +315,10 @@ export const WARNINGS = {
     "WAL archiving is failing, or has archived none of the waiting files for two minutes. WAL fills the disk, and the latest commits cannot be restored from a backup.",
     `${POSTGRES_LOG_TEXT} on the primary says why; \`guacamole config show archive_command\` shows the command.`,
   ),
+  "archive-behind": warning(
+    "WAL archiving works, but a file has waited for over five minutes, and the backlog is not about to clear. The RPO of the archive grows, and WAL fills the disk.",
+    "Check the speed of the archive's storage, or slow down bulk loads. With pgBackRest, set `archive-async=y` and `compress-type=lz4`, and raise `process-max`.",
+  ),
   "protection-ended": warning(
     "A change has turned off archiving, `restore_command`, a schedule, the retention or the backup keys, and nobody has confirmed it.",
     "`guacamole spec history` shows the change. Set the values again, or run `guacamole confirm SUBJECT` with the subject that `guacamole status` names.",

@@ -216,7 +216,7 @@ export type ServerCheckRow = Pick<
  * of the primary's own timeline takes precedence.
  */
 export const ARCHIVER_QUERY = `
-  WITH marks AS (SELECT name COLLATE "C" FROM pg_ls_archive_statusdir()), taken AS (
+  WITH marks AS (SELECT name COLLATE "C", modification FROM pg_ls_archive_statusdir()), taken AS (
     SELECT coalesce(max(left(name, 24)), (SELECT last_archived_wal FROM pg_stat_archiver)) AS wal FROM marks
     WHERE name ~ '^[0-9A-F]{24}[.]done$'
       AND left(name, 8) = CASE WHEN NOT pg_is_in_recovery() THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) END)
@@ -226,6 +226,7 @@ export const ARCHIVER_QUERY = `
     archived_count::float8 AS "takenCount", failed_count::float8 AS "failedCount",
     CASE WHEN last_failed_time > coalesce(last_archived_time, '-infinity') THEN last_failed_wal END AS "failedWal",
     (SELECT count(*)::float8 FROM marks WHERE name LIKE '%.ready') AS waiting,
+    (SELECT coalesce(extract(epoch FROM now() - min(modification)), 0)::float8 FROM marks WHERE name LIKE '%.ready') AS "oldestWaitSeconds",
     pg_size_bytes(current_setting('wal_segment_size'))::float8 AS "segmentBytes",
     (SELECT sum(oid::int8)::text FROM pg_tablespace) AS "tablespaceMark",
     CASE WHEN current_setting('archive_library') = '' THEN current_setting('archive_command') END AS command

@@ -29,6 +29,7 @@ describePrimary(
         lastTakenAt: null,
         isStalled: false,
       });
+      expect((await server.probe.archiver(WAIT_MS_MAX))?.oldestWaitSeconds).toBeGreaterThan(0);
       server.sql("ALTER SYSTEM SET archive_command = 'true'");
       server.sql("SELECT pg_reload_conf()");
       await untilArchiving(false);

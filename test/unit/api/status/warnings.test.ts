@@ -1,5 +1,8 @@
 import { expect, test } from "bun:test";
-import { describeForeignTimeline } from "../../../../src/api/backup/describe-archive.ts";
+import {
+  describeArchiveBacklog,
+  describeForeignTimeline,
+} from "../../../../src/api/backup/describe-archive.ts";
 import { describeRetainedData } from "../../../../src/api/members/describe-retained-data.ts";
 import { describeAdvice, describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
@@ -52,6 +55,19 @@ test("of a cluster that does not require TLS let in clients without TLS, and sta
   expect(advice(state).map(({ hint }) => hint)).toEqual([expect.stringContaining("hba change 3 hostssl")]);
   expect(advice({ ...state, requiresTls: true })).toEqual([]);
   expect(advice({ ...state, spec: { ...state.spec, access: { revision: 2, hba: [] } } })).toEqual([]);
+});
+
+test("an archive that is behind is reported with its oldest file's age, unless it fails", () => {
+  const texts = (over: Parameters<typeof statusOf>[2]) =>
+    describeArchiveBacklog({
+      selfId: M2,
+      state: stateOf(),
+      observations: new Map([[M1, observed(statusOf(M1, PRIMARY, over))]]),
+    } as unknown as ClusterSnapshot).map(({ text }) => text);
+  const archive = { lastWal: null, waiting: 400, behindMinutes: 61 };
+  expect(texts({ archive })).toEqual([expect.stringMatching(/400.*1h1m/)]);
+  expect(texts({ archive: { lastWal: null, waiting: 400 } })).toEqual([]);
+  expect(texts({ archive, archiveFailure: { wal: "00000003.history", lastTakenAt: null } })).toEqual([]);
 });
 
 test("another server's timeline in the archive is reported with the files to move", () => {

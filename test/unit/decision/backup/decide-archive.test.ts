@@ -81,6 +81,7 @@ class Played {
       lastWrittenAt: null,
       segmentBytes: 16 * 2 ** 20,
       lastTakenAt: null,
+      oldestWaitSeconds: 0,
       takenCount: this.#takenCount,
       tablespaceMark: "",
       failedCount: this.#failedCount,
