@@ -86,6 +86,7 @@ export interface StartFailure {
 export interface PostmasterOptions {
   readonly dataDirectory: string;
   readonly logFile: string;
+  readonly spoolDirectory: string;
   readonly clock: Clock;
   readonly log: Log;
   /**
@@ -271,7 +272,7 @@ export class Postmaster {
     else ensureStandbySignal(dataDirectory);
     const output = openSync(logFile, "a", 0o600);
     this.#logStartOffset = fileSize(logFile);
-    const spawned = spawnDetached(command, dataDirectory, output, (code, signal) =>
+    const spawned = spawnDetached(command, this.#options, output, (code, signal) =>
       this.#onExited(code, signal),
     );
     closeSync(output);
@@ -629,7 +630,7 @@ const READABLE_LOG_LOCALE = { LC_ALL: "", LC_CTYPE: "C.UTF-8", LC_COLLATE: "C", 
 
 function spawnDetached(
   command: readonly string[],
-  directory: string,
+  { dataDirectory: directory, spoolDirectory }: PostmasterOptions,
   output: number,
   onExit: (code: number | null, signal: string | null) => void,
 ): Result<number, string> {
@@ -639,7 +640,11 @@ function spawnDetached(
     const child = startDaemon(command, {
       output,
       directory,
-      environment: { ...serverEnvironment(process.env, directory), ...READABLE_LOG_LOCALE },
+      environment: {
+        PGBACKREST_SPOOL_PATH: spoolDirectory,
+        ...serverEnvironment(process.env, directory),
+        ...READABLE_LOG_LOCALE,
+      },
     });
     void child.exited.then(() => onExit(child.exitCode, child.signalCode?.toString() ?? null));
     giveOrdinaryPriority(child.pid);

@@ -80,6 +80,8 @@ export interface StatePaths {
   readonly archiveFile: string;
   /** The file with the system identifier of the data to which `archiveFile` applies. */
   readonly archiveSystemFile: string;
+  /** The spool of the pgBackRest that PostgreSQL runs. pgBackRest creates it if it has `archive-async`. */
+  readonly spoolDirectory: string;
   /** The file that records the state of the data at its last check, so that replaced data can be detected. */
   readonly notedDataFile: string;
   /** The file that records when a server was seen running on this data. */
@@ -196,6 +198,7 @@ export function statePaths(configuredDirectory: string): StatePaths {
     localAccessDirectory: inside("local-access"),
     archiveFile: inside("archive.json"),
     archiveSystemFile: inside("archive-system.json"),
+    spoolDirectory: inside("spool"),
     notedDataFile: inside("noted-data.json"),
     presenceFile: inside("presence.json"),
     confirmedWalFile: inside("confirmed-wal.json"),

@@ -198,6 +198,7 @@ export class Supervisor {
     this.#postmaster = new Postmaster({
       dataDirectory: paths.dataDirectory,
       logFile: paths.postgresLogFile,
+      spoolDirectory: paths.spoolDirectory,
       clock,
       log,
       disks: options.mainThread.disks,

@@ -1,6 +1,6 @@
 /**
  * Finds the processes to which guacamole may send signals. They are the processes that this process has
- * started, and those whose working directory is the member's data directory. The directory is identified by
+ * started, and those that work in the member's data directory or spool. The directory is identified by
  * its device and inode, so it does not matter how it is mounted or linked, or where it was moved.
  *
  * Nothing else identifies a process reliably. Another container can have the same path, and a PostgreSQL with
@@ -108,6 +108,18 @@ function allProcesses(): readonly number[] {
  */
 export function allPostgresIn(directory: DirectoryId): readonly OwnProcess[] {
   return allProcesses().flatMap((pid) => postgresIn(directory, pid) ?? []);
+}
+
+/**
+ * Returns the pgBackRest processes that a server has left with this spool. They work in `/`, so they are
+ * recognized by the variable that they have inherited, if its path leads to the same directory for them.
+ */
+export function pgbackrestSpoolingIn(spool: string): readonly StartedProcess[] {
+  const usesSpool = (pid: number) =>
+    processName(pid) === "pgbackrest" &&
+    readProcess(pid, "environ")?.split("\0").includes(`PGBACKREST_SPOOL_PATH=${spool}`) === true &&
+    directoryId(`/proc/${pid}/root${spool}`) === directoryId(spool);
+  return allProcesses().flatMap((pid) => (usesSpool(pid) ? (startedProcessOf(pid) ?? []) : []));
 }
 
 /**

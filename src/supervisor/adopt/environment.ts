@@ -5,10 +5,10 @@ import { readPidFile } from "../postmaster.ts";
 
 /**
  * The variables that shells, service managers and PostgreSQL's own startup set. They configure none of the
- * server's commands, so they are ignored.
+ * server's commands, so they are ignored. So is pgBackRest's spool, because guacamole provides one.
  */
 const IGNORED_VARIABLES =
-  /^(?:_|PWD|OLDPWD|SHLVL|SHELL|TERM|COLORTERM|LS_COLORS|MAIL|USER|LOGNAME|HOSTNAME|LANG|LANGUAGE|LC_\w+|SUDO_\w+|SSH_\w+|XDG_\w+|DBUS_\w+|SYSTEMD_\w+|INVOCATION_ID|JOURNAL_STREAM|NOTIFY_SOCKET|MEMORY_PRESSURE_\w+|PATRONI\w*|GUACAMOLE_\w+|PG(?:DATA|PORT|SYSCONFDIR|LOCALEDIR)|PG_(?:GRANDPARENT_PID|OOM_ADJUST_\w+))$/;
+  /^(?:_|PWD|OLDPWD|SHLVL|SHELL|TERM|COLORTERM|LS_COLORS|MAIL|USER|LOGNAME|HOSTNAME|LANG|LANGUAGE|LC_\w+|SUDO_\w+|SSH_\w+|XDG_\w+|DBUS_\w+|SYSTEMD_\w+|INVOCATION_ID|JOURNAL_STREAM|NOTIFY_SOCKET|MEMORY_PRESSURE_\w+|PATRONI\w*|GUACAMOLE_\w+|PG(?:DATA|PORT|SYSCONFDIR|LOCALEDIR)|PGBACKREST_SPOOL_PATH|PG_(?:GRANDPARENT_PID|OOM_ADJUST_\w+))$/;
 
 /**
  * Returns the names of the running server's environment variables that would be missing or different under

@@ -33,6 +33,7 @@ import type { LocalData } from "../local-data.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { ArchiveFiles } from "./archive-files.ts";
+import { endAsyncArchiving } from "./archive-spool.ts";
 import { UnarchivedWal } from "./unarchived-wal.ts";
 
 export interface InheritedWalOptions {
@@ -119,6 +120,7 @@ export class InheritedWal {
    * has not archived it.
    */
   async beforeStart(): Promise<void> {
+    endAsyncArchiving(this.#options.paths.spoolDirectory, this.#options.log);
     await this.forgetIfSystemChanged();
     this.unarchived.retain();
   }

@@ -30,6 +30,7 @@ import {
 } from "../../postgres/replication/rewind.ts";
 import { saveLocalConfigFiles } from "../../postgres/site/source-files.ts";
 import type { JobProgramOptions, ProgramFailure } from "../../system/program.ts";
+import { endAsyncArchiving } from "../backup/archive-spool.ts";
 import type { UnarchivedWal } from "../backup/unarchived-wal.ts";
 import type { SupervisorComponents } from "../components.ts";
 import { requireSuccess } from "../current-task.ts";
@@ -98,6 +99,7 @@ export class Rewinding {
   async #rewind(request: RewindRequest, clusterId: ClusterId, program: JobProgramOptions): Promise<void> {
     const { fencing, configuration, data, task, installation, log } = this.#parts;
     task.begin("rewind", "saving the diverged WAL");
+    endAsyncArchiving(this.#paths.spoolDirectory, log);
     try {
       const control = await data.requireControl();
       await data.completeFirstWalSegment();
