@@ -1,10 +1,10 @@
-import { fileWithPlaceholderPassphrase } from "../config/placeholder.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import { backupToolForCommand } from "../cluster/backup/archive-setting.ts";
 import type { BackupTool, PgBackRest } from "../cluster/backup/backup-tool.ts";
 import type { PostgresConfig } from "../config/config.ts";
+import { fileWithPlaceholderPassphrase } from "../config/placeholder.ts";
 import {
   backupsInInfo,
   infoCommand,
@@ -84,7 +84,10 @@ const RETENTION_KINDS = ["full", "diff", "archive"];
 /** Matches the paths in a data directory that hold PostgreSQL's data, which its logs do not. */
 const DATA_PATH = /^(?:base|global|PG_VERSION|pg_(?!log\b)\w+)(?:\/|$)/;
 
-/** Checks pgBackRest's configuration for options that lose data: `exclude` and the retention options. */
+/** With this option, pgBackRest reports a backlog of WAL as archived, and drops it. */
+const QUEUE_MAX = "archive-push-queue-max";
+
+/** Checks pgBackRest's configuration for options that lose data: `exclude`, `QUEUE_MAX` and retention. */
 function examineOptions(tool: PgBackRest, postgres: PostgresConfig): readonly HostFinding[] {
   const doubtfulFinding = (detail: string, hint: string | null) =>
     ({ subject: "backups", state: "doubtful", detail, hint }) as const;
@@ -93,16 +96,20 @@ function examineOptions(tool: PgBackRest, postgres: PostgresConfig): readonly Ho
   const retentionQueries = ["backup", "expire"].flatMap((command) =>
     RETENTION_KINDS.map((kind) => [command, `repo-retention-${kind}`] as const),
   );
-  for (const [command, option] of [["backup", "exclude"] as const, ...retentionQueries]) {
+  for (const [command, option] of [
+    ["backup", "exclude"] as const,
+    ["archive-push", QUEUE_MAX] as const,
+    ...retentionQueries,
+  ]) {
     // `pgbackrest help` shows an option's effective value, whichever file, section or variable sets it.
     const help = runPgBackRest(pgbackrestCommand(tool, "help", command, option), postgres);
     if (!help.ok) return [doubtfulFinding(`pgBackRest's ${option} is not known: ${help.error}`, null)];
-    const value = currentValueIn(help.value, option === "exclude" ? null : repository);
+    const value = currentValueIn(help.value, option.startsWith("repo") ? repository : null);
     if (value !== null) values.set(option.replace("repo", repository), value);
   }
   const excluded = (values.get("exclude")?.split(", ") ?? []).filter((path) => DATA_PATH.test(path));
   const retention = [...values].flatMap(([option, value]) =>
-    option === "exclude" ? [] : `${option}=${value}`,
+    option.startsWith("repo") ? `${option}=${value}` : [],
   );
   const exclusionFinding = doubtfulFinding(
     `pgBackRest's configuration excludes ${excluded.join(", ")}: backups succeed, and lack that data`,
@@ -112,7 +119,12 @@ function examineOptions(tool: PgBackRest, postgres: PostgresConfig): readonly Ho
     `pgBackRest's configuration has ${retention.join(", ")}: a 'pgbackrest backup' or 'expire' run outside guacamole would remove backups and WAL that guacamole would keep`,
     "Remove these options, and set the retention with 'guacamole backup set --keep DURATION'.",
   );
+  const queueFinding = doubtfulFinding(
+    `pgBackRest's configuration has ${QUEUE_MAX}: when the archive falls behind, WAL is dropped, and no earlier backup can be recovered past the gap`,
+    "Remove this option. guacamole warns of a backlog and of a disk that fills.",
+  );
   return [
+    ...(values.has(QUEUE_MAX) ? [queueFinding] : []),
     ...(excluded.length > 0 ? [exclusionFinding] : []),
     ...(retention.length > 0 ? [retentionFinding] : []),
   ];

@@ -160,9 +160,10 @@ describeLife(
 
     part("doctor names what pgBackRest's own options would cost", async (life) => {
       const options =
-        "[global:backup]\nexclude=log/\nexclude=base/5\n[global:expire]\nrepo1-retention-full=1\n";
+        "[global:backup]\nexclude=log/\nexclude=base/5\n[global:expire]\nrepo1-retention-full=1\n[global:archive-push]\narchive-push-queue-max=1GB\n";
       appendFileSync(join(life.cluster.root, "pgbackrest.conf"), options);
       const { stdout } = await guacamole("doctor", "--config", (await life.primary()).configPath);
+      expect(stdout).toContain("archive-push-queue-max");
       expect(stdout).toContain(wording("configuration-excludes", "base/5"));
       expect(stdout).toContain(
         wording("pgbackrest-configuration-has-pgbackrest-backup", "repo1-retention-full=1"),

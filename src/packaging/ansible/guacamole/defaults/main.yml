@@ -20,6 +20,12 @@ guacamole_spec_file: ""
 guacamole_secrets_dir: ""
 # The [global] options of pgBackRest's configuration. The role adds the stanza from guacamole_config. Empty: that file is not written.
 guacamole_pgbackrest: {}
+# Its options for archiving WAL, which override those. They are left out if guacamole_pgbackrest has archive-async.
+guacamole_pgbackrest_push:
+  archive-async: "y"
+  process-max: 2
+  compress-type: lz4
+  compress-level: 1
 # Extra options for 'guacamole apply', such as --declare.
 guacamole_apply_options: [--reason, Ansible]
 # How many times to check whether a member is ready, two seconds apart. Large clones need more.
