@@ -98,8 +98,12 @@ export interface CatalogPort {
   /**
    * Reads the catalogs.
    * @param databases the databases whose contents are read too, each with what must be read from it.
+   * @param onRead is called after each of these databases.
    */
-  read(databases: ReadonlyMap<string, DatabaseContentsRequest>): Promise<ObservedCatalog>;
+  read(
+    databases: ReadonlyMap<string, DatabaseContentsRequest>,
+    onRead?: () => void,
+  ): Promise<ObservedCatalog>;
   /** Runs the statements in order. Returns for each statement why it failed, or null if it succeeded. */
   run(
     statements: readonly CatalogStatement[],

@@ -5,13 +5,15 @@
  *
  * Each check reads a cheap fingerprint of the shared catalogs. If something has changed or is due, the loop
  * reads the catalogs, plans the statements, runs them, and checks again. Only a check that changes nothing
- * publishes the state of the declarations.
+ * publishes the state of the declarations. While a check is slow, changes of roles are applied beside it.
  *
  * A difference in a declaration that was already in effect is drift: somebody has changed the object by hand.
  * Drift is reverted, or with the policy `report` only reported.
  */
 
 import type { Epoch } from "../../base/ids.ts";
+import { inBatches } from "../../base/in-batches.ts";
+import { withDeadlineOr } from "../../base/within.ts";
 import type { DeclaredObjectsStatus } from "../../cluster/observation.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
 import {
@@ -47,6 +49,7 @@ import { withoutRemovedSlots } from "../../decision/replication/plan-declared-sl
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
 import { dropTargetsToRecord, withoutDropsOfOtherObjects } from "../../decision/roles/guard-drops.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
+import { planRoles } from "../../decision/roles/plan-roles.ts";
 import { proposeFinding, recordFact, tryRecordChange } from "../members/record-facts.ts";
 import type { CatalogPort } from "../ports.ts";
 import type { SubscriptionWatch } from "../replication/subscription-watch.ts";
@@ -82,6 +85,10 @@ const TRANSIENT_RETRY_MS = 2_000;
  */
 const IMPOSSIBLE_RETRY_MS = 20_000;
 const IMPOSSIBLE_RETRY_MS_MAX = 320_000;
+/** How long work on databases may delay a change of a role, and after how long a check reports its progress. */
+const SLOW_WORK_MS = 1_000;
+/** How many statements about roles may run before a newer change of a role gets its turn. */
+const ROLE_STEPS_AT_ONCE_MAX = 800;
 const CORRECTIONS_LISTED_MAX = 20;
 /** The maximum number of names in one log line or event. */
 const NAMES_LOGGED_MAX = 10;
@@ -155,11 +162,18 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
    */
   #localDropTargets: DropTargets | null = null;
   #report = EMPTY_REPORT;
+  /** The statements that were applied since the last report, and the databases that this check has read. */
+  #progress: { readonly sinceMs: number; statements: number; databases: number } | null = null;
+  /** The roles that were handled beside this check, so that its own steps for them are out of date. */
+  readonly #overtakenRoles = new Set<string>();
   #replicaIdentityProblems: readonly IdentityMismatches[] = [];
 
   /** The result of the last check. It is empty unless this member's PostgreSQL is the primary. */
   get report(): DeclaredReport {
-    return this.#report;
+    if (this.#progress === null || this.options.clock.nowMs() - this.#progress.sinceMs < SLOW_WORK_MS)
+      return this.#report;
+    const { statements, databases } = this.#progress;
+    return { ...this.#report, progress: `Statements applied: ${statements}; databases read: ${databases}.` };
   }
 
   /**
@@ -305,7 +319,12 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
         (hasProblems ? DATABASE_CONTENTS_RETRY_MS : DATABASE_CONTENTS_INTERVAL_MS);
     if (settled !== null && fingerprint !== settled.fingerprint) this.#shortenRetries();
     if (isSame && !areContentsDue && nowMs < this.#retryAtMs()) return CHECK_INTERVAL_MS;
-    const observed = await catalog.read(contentsToRead);
+    const progress = { sinceMs: nowMs, statements: 0, ...this.#progress, databases: 0 };
+    this.#progress = progress;
+    this.#overtakenRoles.clear();
+    const observed = await this.#withRolesBeside(
+      catalog.read(contentsToRead, () => (progress.databases += 1)),
+    );
     const targets = await this.#recordDropTargets(declared, observed);
     const { slotsBeforeLoss, featureLevel } = consensus.state;
     const unguardedPlan = planCatalog(declared, observed, heldPaused, slotsBeforeLoss, featureLevel);
@@ -318,7 +337,14 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     this.#replicaIdentityProblems = [...contentsToRead.keys()].flatMap((name) =>
       this.#replicaIdentityProblemsIn(name, observed),
     );
-    this.#lastInSyncCheck = { revision: declared.revision, fingerprint, atMs: nowMs, now, expiredOverlaps };
+    this.#lastInSyncCheck = {
+      revision: declared.revision,
+      fingerprint,
+      atMs: clock.nowMs(),
+      now,
+      expiredOverlaps,
+    };
+    this.#progress = null;
     this.#appliedRevision = declared.revision;
     this.#applyCounts.clear();
     await this.#recordAppliedRevision(declared);
@@ -329,6 +355,83 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     if (cleanup !== null && spec.declared?.revision === declared.revision)
       await proposeFinding(this.options, { kind: "declare", generation, changes: cleanup });
     return Math.max(TRANSIENT_RETRY_MS, Math.min(CHECK_INTERVAL_MS, this.#retryAtMs() - clock.nowMs()));
+  }
+
+  /** Waits for work on databases. If it is slow, the declarations of roles are applied in the meantime. */
+  async #withRolesBeside<T>(work: Promise<T>): Promise<T> {
+    const ended = Promise.allSettled([work]);
+    try {
+      while ((await withDeadlineOr(ended, SLOW_WORK_MS, this.options.clock, () => null)) === null)
+        await this.#applyRolesChangedAfter(this.#appliedRevision);
+    } finally {
+      await ended;
+    }
+    return work;
+  }
+
+  /**
+   * Applies the roles whose declarations are newer than `revision`, once for each revision of the spec, and
+   * reports which roles are in effect then. Failures are left to the next check, because a step may need
+   * something that the work on databases has yet to do.
+   */
+  async #applyRolesChangedAfter(revision: number): Promise<void> {
+    const { catalog, consensus, watch } = this.options;
+    const { spec, declaredInForce = 0, featureLevel } = consensus.state;
+    const { declared } = spec;
+    if (declared === undefined || featureLevel < DROP_TARGETS_LEVEL || !servesWrites(this.options)) return;
+    if (declared.revision <= Math.max(revision, this.#report.roles?.revision ?? 0)) return;
+    const readPlan = async () => {
+      const observed = await catalog.read(new Map());
+      const targets = await this.#recordDropTargets({ ...declared, databases: {} }, observed);
+      const { attributes, memberships, settings, drops, impossible } = planRoles(declared, observed);
+      const steps = [...attributes, ...memberships, ...settings, ...drops];
+      return withoutDropsOfOtherObjects({ steps, impossible }, declared, observed, targets);
+    };
+    const after = declared.drift === "report" ? Math.max(revision, declaredInForce) : revision;
+    for (const [name, { since }] of Object.entries(declared.roles ?? {}))
+      if (since > after) this.#overtakenRoles.add(name);
+    const due = (await readPlan()).steps.filter((step) => generationOf(step, declared) > after);
+    const results = await catalog.run(
+      due.map(({ statement }) => statement),
+      watch.recordLeftoverSlot,
+    );
+    const done = due.filter((_, index) => results[index] === null);
+    this.#reportApplied(done, declared);
+    this.#recordDroppedRoles(done, declared);
+    const { steps, impossible } = await readPlan();
+    const unmet = [...new Set([...steps.map(({ item }) => item), ...impossible].map(({ name }) => name))];
+    this.#report = { ...this.#report, roles: { revision: declared.revision, unmet } };
+  }
+
+  /**
+   * Runs the steps in order, and lets newer changes of roles overtake them.
+   * @returns for each step why it failed, or null. A step that was overtaken is not run, and has no entry.
+   */
+  async #runInOrder(steps: readonly CatalogStep[], { revision }: DeclaredSpec) {
+    const { catalog, watch } = this.options;
+    const results = new Map<CatalogStep, CatalogFailure | null>();
+    const run = async (batch: readonly CatalogStep[]) => {
+      const failures = await catalog.run(
+        batch.map(({ statement }) => statement),
+        watch.recordLeftoverSlot,
+      );
+      for (const [index, step] of batch.entries()) results.set(step, failures[index] ?? null);
+      if (this.#progress !== null)
+        this.#progress.statements += failures.filter((each) => each === null).length;
+    };
+    const runOneByOne = async (group: readonly CatalogStep[]) => {
+      for (const step of group) await run([step]);
+    };
+    const starts = [...steps.keys()].filter((at) => steps[at]?.item.kind !== steps[at - 1]?.item.kind);
+    for (const group of starts.map((start, at) => steps.slice(start, starts[at + 1]))) {
+      if (group[0]?.item.kind === "database") await this.#withRolesBeside(runOneByOne(group));
+      else
+        for (const batch of inBatches(group, ROLE_STEPS_AT_ONCE_MAX)) {
+          await this.#applyRolesChangedAfter(revision);
+          await run(batch.filter(({ item }) => !this.#overtakenRoles.has(item.name)));
+        }
+    }
+    return results;
   }
 
   /**
@@ -432,22 +535,20 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       this.#lastAppliedKeys = new Set();
       return false;
     }
-    const { catalog, clock, log } = this.options;
+    const { clock, log } = this.options;
     const isIneffective = (key: string) =>
       this.#lastAppliedKeys.has(key) || (this.#applyCounts.get(key) ?? 0) >= 2;
     const { ineffective = [], tried = [] } = Object.groupBy(due, (step) =>
       isIneffective(stepKeyOf(step, declared)) ? "ineffective" : "tried",
     );
-    const results = await catalog.run(
-      tried.map(({ statement }) => statement),
-      this.options.watch.recordLeftoverSlot,
-    );
-    const hasChangedExtensions = tried.some((step, index) => isExtension(step) && results[index] === null);
+    const results = await this.#runInOrder(tried, declared);
+    const hasOvertakenSteps = results.size < tried.length;
+    const hasChangedExtensions = tried.some((step) => isExtension(step) && results.get(step) === null);
     const done: CatalogStep[] = [];
-    for (const [index, step] of [...tried, ...ineffective].entries()) {
-      // A step that is still due after it was applied is treated as failed. Otherwise it would be repeated
-      // for ever.
-      const failure = index < tried.length ? (results[index] ?? null) : NO_EFFECT_FAILURE;
+    // A step that is still due after it was applied is treated as failed. Otherwise it would be repeated for
+    // ever.
+    for (const step of ineffective) results.set(step, NO_EFFECT_FAILURE);
+    for (const [step, failure] of results) {
       const key = stepKeyOf(step, declared);
       if (failure === null) {
         this.#failedSteps.delete(key);
@@ -467,7 +568,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     this.#lastAppliedKeys = new Set(done.map((step) => stepKeyOf(step, declared)));
     this.#reportApplied(done, declared);
     this.#recordDroppedRoles(done, declared);
-    return done.length > 0;
+    return done.length > 0 || hasOvertakenSteps;
   }
 
   /** Logs the applied steps, and adds those that reverted a manual change to the report. */
@@ -555,6 +656,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
   async #reset(): Promise<void> {
     if (this.#report !== EMPTY_REPORT) await this.options.catalog.close();
     this.#lastInSyncCheck = null;
+    this.#progress = null;
     this.#appliedRevision = 0;
     this.#lastAppliedKeys = new Set();
     this.#applyCounts.clear();
@@ -579,10 +681,15 @@ function generationOf({ item }: CatalogStep, declared: DeclaredSpec): number {
   return role?.since ?? 0;
 }
 
+/** The keys that were computed already. A check needs each key several times, and a statement can be long. */
+const stepKeys = new WeakMap<CatalogStep, string>();
+
 /**
  * Returns the key under which a step's attempts are remembered. It contains the declaration's generation, so
  * a declaration that is sent again is tried again at once.
  */
 function stepKeyOf(step: CatalogStep, declared: DeclaredSpec): string {
-  return `${generationOf(step, declared)} ${JSON.stringify(step.statement)}`;
+  const key = stepKeys.get(step) ?? `${generationOf(step, declared)} ${JSON.stringify(step.statement)}`;
+  stepKeys.set(step, key);
+  return key;
 }

@@ -151,7 +151,7 @@ function requireFitsInOneLogEntry(change: Change): void {
     status: 413,
     code: "change-too-large",
     detail: `The change has ${(bytes / 1024 / 1024).toFixed(1)} MiB, and the limit is 1 MiB. Nothing was changed.`,
-    hint: "Make it in steps: first with some of the roles, then with more. When you apply a file, only its differences from the current spec count.",
+    hint: "Make it in steps: first with some of the roles, then with more. When you apply a file, only its differences from the current spec count. A changed database counts in full: shorten it with '*' for names, or remove the entries of dropped objects.",
   });
 }
 

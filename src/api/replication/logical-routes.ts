@@ -374,8 +374,8 @@ function declarationStateOf(
   entry: string,
 ): DeclarationState {
   if (!report.ok) return { state: "unknown", reason: report.error };
-  const { revision, problems } = report.value;
-  if (revision === null || since > revision) return { state: "pending", reason: null };
+  const { revision, problems, progress = null } = report.value;
+  if (revision === null || since > revision) return { state: "pending", reason: progress };
   const isAboutEntry = (problem: DeclaredProblem) =>
     problem.kind === "database" && problem.name === database && (problem.what ?? entry) === entry;
   const found = problems.find(isAboutEntry);

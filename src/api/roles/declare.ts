@@ -1,5 +1,6 @@
 /** The checks and errors that the routes of declared roles and of declared databases share. */
 
+import { isRecord } from "../../base/records.ts";
 import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
 import { textOfValue } from "../../cluster/parameters/parameter-value.ts";
 import {
@@ -31,8 +32,22 @@ export async function prepareDeclaredChange(
 ): Promise<PreparedChange> {
   refuseInStandbyCluster(snapshot, "to apply this change");
   requireUniqueNames(snapshot.state, changes);
+  requireSizeAcceptedByAll(snapshot.state, changes);
   await requireValidSessionSettings(ports, snapshot, changes);
   return { change: { kind: "declare", generation: snapshot.state.generation, changes } };
+}
+
+/** The limit for each map of a declaration, removals included, in releases below feature level 9. */
+const FORMER_ENTRIES_MAX = 200;
+
+/** @throws {ApiProblem} 422 if a member of an older release would refuse every later change of a declaration. */
+export function requireSizeAcceptedByAll({ featureLevel }: ClusterState, changes: DeclaredChanges): void {
+  const isLarge = (value: unknown): boolean =>
+    isRecord(value) && (Object.keys(value).length > FORMER_ENTRIES_MAX || Object.values(value).some(isLarge));
+  const flaw = `a map can have at most ${FORMER_ENTRIES_MAX} entries until 'guacamole upgrade finish' has been run`;
+  for (const kind of featureLevel < 9 ? (["role", "database"] as const) : [])
+    for (const [name, spec] of Object.entries(changes[`${kind}s`] ?? {}))
+      if (isLarge(spec)) throw invalidDeclarationProblem(kind, name, flaw);
 }
 
 /**
@@ -45,8 +60,9 @@ export function requireUniqueNames({ spec, generation }: ClusterState, changes: 
   if (flaw !== null) throw invalidInput(`${flaw}. Nothing was changed.`);
   const before = declaredLogicalSlots(spec.declared);
   const slots = declaredLogicalSlots(after ?? undefined);
+  const slotsByName = Map.groupBy(slots, ({ name }) => name);
   for (const { name, database } of slots) {
-    const owner = slots.find((each) => each.name === name && each.database !== database);
+    const owner = slotsByName.get(name)?.find((each) => each.database !== database);
     // Earlier releases accepted two slots of the same name, and such an existing pair must not block other
     // changes.
     if (owner === undefined || before.some((each) => each.name === name && each.database === database))

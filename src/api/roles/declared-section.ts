@@ -30,7 +30,12 @@ import { maskWithoutValueProblem } from "../spec/masked-values.ts";
 import { section } from "../spec/section.ts";
 import { type DatabaseRequest, DatabaseRequestSchema } from "./database-documents.ts";
 import { databaseFieldsOf, requireValidDatabase } from "./database-requests.ts";
-import { invalidDeclarationProblem, requireUniqueNames, requireValidSessionSettings } from "./declare.ts";
+import {
+  invalidDeclarationProblem,
+  requireSizeAcceptedByAll,
+  requireUniqueNames,
+  requireValidSessionSettings,
+} from "./declare.ts";
 import { describeDatabaseSpec, describeRoleSpec } from "./describe-declared.ts";
 import { type RoleRequest, RoleRequestSchema } from "./role-documents.ts";
 import { requireValidRole, roleFieldsOf } from "./role-requests.ts";
@@ -96,6 +101,7 @@ export const declared = section("declared", {
     for (const [name, database] of Object.entries(changes.databases ?? {}))
       if (database !== null) requireValidDatabase(caller, state, name, database);
     requireUniqueNames(state, changes);
+    requireSizeAcceptedByAll(state, changes);
   },
   async checkOnServers(target, { ports, snapshot, state }) {
     await requireValidSessionSettings(ports, snapshot, declaredChanges(state.spec.declared, target.declared));

@@ -26,7 +26,8 @@ export function stateLookupOf(
   report: Result<DeclaredReport, string>,
 ): (item: DeclaredItem, since: number) => DeclarationState {
   if (!report.ok) return () => ({ state: "unknown", reason: report.error });
-  const { revision, problems } = report.value;
+  const { revision, problems, roles, progress = null } = report.value;
+  const unmetRoles = new Set(roles?.unmet);
   const problemByItem = new Map<string, DeclarationState>();
   for (const { kind, name, state, reason } of problems) {
     const key = `${kind} ${name}`;
@@ -35,7 +36,10 @@ export function stateLookupOf(
     else if (before.state === state) problemByItem.set(key, { state, reason: `${before.reason} ${reason}` });
   }
   return ({ kind, name }, since) => {
-    if (revision === null || since > revision) return { state: "pending", reason: null };
+    if (revision === null || since > revision)
+      return kind === "role" && since <= (roles?.revision ?? -1) && !unmetRoles.has(name)
+        ? { state: "in-force", reason: null }
+        : { state: "pending", reason: progress };
     return problemByItem.get(`${kind} ${name}`) ?? { state: "in-force", reason: null };
   };
 }

@@ -4,8 +4,8 @@ import type { CliPorts } from "./ports.ts";
 import { CHANGE_IS_COMMITTED, waitUntil, withWaitOptions } from "./wait.ts";
 
 /**
- * How long a command waits for the primary to apply a declaration. A healthy primary needs less than a
- * second.
+ * How long a command waits for the primary to apply a declaration, or to report progress. A healthy primary
+ * needs less than a second.
  */
 export const DECLARED_WAIT_MS_MAX = 15_000;
 
@@ -36,7 +36,9 @@ export async function awaitDeclarationApplied<T extends DeclaredDocument>(
   read: () => Promise<T>,
 ): Promise<T> {
   const isFinal = ({ state }: T) => state === "in-force" || state === "impossible";
-  const document = await waitUntil(ports, DECLARED_WAIT_MS_MAX, read, isFinal);
+  const document = await waitUntil(ports, DECLARED_WAIT_MS_MAX, read, isFinal, ({ state, reason }) =>
+    state === "pending" ? reason : null,
+  );
   if (document.state === "in-force") return document;
   if (document.state === "impossible")
     throw new CliError(

@@ -21,16 +21,22 @@ export function withWaitOptions<Args extends unknown[], Options extends OptionVa
 /**
  * Polls `read` until the answer is final, `timeoutMs` has passed, or Ctrl-C is pressed. Returns the last
  * answer in each case.
+ * @param progressOf gives a value for an answer. Each value that is new starts the timeout again.
  */
 export async function waitUntil<T>(
   ports: CliPorts,
   timeoutMs: number,
   read: () => Promise<T>,
   isFinal: (answer: T) => boolean,
+  progressOf: (answer: T) => string | null = () => null,
 ): Promise<T> {
-  const untilMs = ports.clock.nowMs() + timeoutMs;
+  let untilMs = ports.clock.nowMs() + timeoutMs;
+  const seen = new Set<string | null>([null]);
   while (true) {
     const answer = await read();
+    const progress = progressOf(answer);
+    if (!seen.has(progress)) untilMs = ports.clock.nowMs() + timeoutMs;
+    seen.add(progress);
     if (isFinal(answer) || ports.clock.nowMs() >= untilMs || !(await sleepUnlessInterrupted(ports, POLL_MS)))
       return answer;
   }

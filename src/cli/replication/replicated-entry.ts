@@ -65,7 +65,13 @@ export async function awaitDropped<SomeEntry extends Entry>(
     !all.some((entry) => isEntryWithKey(key, entry) && entry.state === "pending");
   return isDropped(remainingEntries)
     ? remainingEntries
-    : waitUntil(ports, DECLARED_WAIT_MS_MAX, list, isDropped);
+    : waitUntil(
+        ports,
+        DECLARED_WAIT_MS_MAX,
+        list,
+        isDropped,
+        (all) => all.find((entry) => isEntryWithKey(key, entry))?.reason ?? null,
+      );
 }
 
 /** Renders publications or subscriptions as a table, with the reason for each one that is not as declared. */

@@ -7,6 +7,7 @@ import { hasControlCharacters } from "../../base/plain-text.ts";
 import { whyValueTextInvalid } from "../parameters/parameter-value.ts";
 import { validateName } from "../roles/check-role.ts";
 import type { DatabaseSpec } from "../roles/declared.ts";
+import { validateEntryCount } from "../roles/entry-limit.ts";
 import {
   type LogicalSlotSpec,
   PUBLISHED_OPERATIONS,
@@ -21,6 +22,8 @@ import { SLOT_NAME_PATTERN } from "./replication-slots.ts";
 type LogicalFields = Pick<DatabaseSpec, "publications" | "subscriptions" | "logicalSlots">;
 
 const ENTRIES_MAX = 200;
+/** PostgreSQL locks all tables of a new publication at once, and by default has room for about 6,400 locks. */
+const PUBLISHED_TABLES_MAX = 5_000;
 const PASSWORD_LENGTH_MAX = 500;
 const HOST_PATTERN = /^(?:\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+)(?::\d{1,5})?$/;
 const PLUGIN_PATTERN = /^[A-Za-z0-9_]{1,63}$/;
@@ -37,9 +40,9 @@ export function validateLogical({
     ["logical slot", logicalSlots, validateSlot],
   ] as const;
   for (const [noun, entries, validate] of checks) {
-    const namedEntries = Object.entries(entries);
-    if (namedEntries.length > ENTRIES_MAX) return `more than ${ENTRIES_MAX} entries of the kind '${noun}'`;
-    for (const [name, spec] of namedEntries) {
+    const excess = validateEntryCount(`${noun}s`, Object.values(entries), ENTRIES_MAX);
+    if (excess !== null) return excess;
+    for (const [name, spec] of Object.entries(entries)) {
       const problem = validateName(name) ?? (spec === null ? null : validate(spec as never, name));
       if (problem !== null) return `${noun} '${name.slice(0, 80)}': ${problem}`;
     }
@@ -52,7 +55,8 @@ function validatePublication(spec: PublicationSpec): string | null {
   const listedTables = namedTables(spec);
   if (allTables === true && schemas.length + listedTables.length > 0)
     return "allTables includes every schema and table: name none beside it";
-  if (listedTables.length > ENTRIES_MAX) return `it names more than ${ENTRIES_MAX} tables`;
+  if (listedTables.length > PUBLISHED_TABLES_MAX)
+    return `it names more than ${PUBLISHED_TABLES_MAX} tables: publish their schemas instead`;
   if (operations.length === 0) return "operations is empty; leave it out to publish all of them";
   const names = [
     ...schemas,

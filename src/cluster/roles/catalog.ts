@@ -340,6 +340,10 @@ export interface DeclaredReport {
   readonly problems: readonly DeclaredProblem[];
   /** The latest reverted changes, oldest first. */
   readonly corrected: readonly CorrectedDrift[];
+  /** A later revision with which only the roles were compared, and the roles that were not in effect then. */
+  readonly roles?: { readonly revision: number; readonly unmet: readonly string[] };
+  /** A sentence that says how far a slow comparison has come. It changes whenever the work advances. */
+  readonly progress?: string;
 }
 
 /**

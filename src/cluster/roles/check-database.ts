@@ -12,6 +12,7 @@ import {
 } from "./check-grants.ts";
 import { adminOnlySettings, mergedMapField, validateName, validateSettings } from "./check-role.ts";
 import { type DatabaseSpec, type SchemaSpec, SYSTEM_DATABASES } from "./declared.ts";
+import { validateEntryCount } from "./entry-limit.ts";
 import { mergedGrants, OBJECT_KINDS } from "./grants.ts";
 
 type DatabaseFields = Omit<DatabaseSpec, "since">;
@@ -19,7 +20,6 @@ type DatabaseFields = Omit<DatabaseSpec, "since">;
 const ENCODING = /^[A-Za-z0-9_-]{1,32}$/;
 const LOCALE = /^[A-Za-z0-9_.@-]{1,64}$/;
 const CONNECTIONS_MAX = 262_143;
-const ENTRIES_MAX = 200;
 
 /** Returns why no database with this name can be declared, or null if the name is allowed. */
 export function validateDatabaseName(name: string): string | null {
@@ -54,8 +54,8 @@ export function validateDatabase(name: string, database: DatabaseFields): string
 }
 
 function validateContents({ extensions = {}, schemas = {} }: DatabaseFields): string | null {
-  const names = [...Object.keys(extensions), ...Object.keys(schemas)];
-  if (names.length > ENTRIES_MAX) return `extensions and schemas have more than ${ENTRIES_MAX} entries`;
+  const excess = validateEntryCount("extensions and schemas", [extensions, schemas].flatMap(Object.values));
+  if (excess !== null) return excess;
   for (const [name, extension] of Object.entries(extensions)) {
     const problem =
       validateName(name) ??

@@ -1,9 +1,9 @@
 /** Validates declared privileges, as far as that is possible without a server. */
 import { validateName, validateRoleName } from "./check-role.ts";
 import { type DatabaseSpec, PUBLIC_ROLE, type SchemaSpec } from "./declared.ts";
+import { validateEntryCount } from "./entry-limit.ts";
 import { CREATABLE_KINDS, type DefaultGrants, EVERY_OBJECT, OBJECT_KINDS } from "./grants.ts";
 
-const ENTRIES_MAX = 200;
 /** The length limit for a function's name with its argument types, or a table's name with a column. */
 const SIGNATURE_OR_COLUMN_LENGTH_MAX = 2_000;
 
@@ -14,9 +14,9 @@ export function validateOwner(name: string): string | null {
 
 /** Returns what is wrong with the names of the roles that receive privileges, or null if they are valid. */
 export function validateGrantees(privileges: Readonly<Record<string, unknown>> = {}): string | null {
-  const names = Object.keys(privileges);
-  if (names.length > ENTRIES_MAX) return `privileges has more than ${ENTRIES_MAX} entries`;
-  for (const name of names) {
+  const excess = validateEntryCount("roles with privileges", Object.values(privileges));
+  if (excess !== null) return excess;
+  for (const name of Object.keys(privileges)) {
     const problem = name === PUBLIC_ROLE || name.startsWith("pg_") ? null : validateOwner(name);
     if (problem !== null) return `privileges '${name.slice(0, 80)}': ${problem}`;
   }
@@ -27,7 +27,9 @@ export function validateGrantees(privileges: Readonly<Record<string, unknown>> =
 export function validateSchemaGrants(schema: SchemaSpec): string | null {
   for (const kind of OBJECT_KINDS) {
     const entries = Object.entries(schema[kind] ?? {});
-    if (entries.length > ENTRIES_MAX) return `${kind} has more than ${ENTRIES_MAX} entries`;
+    const granted = entries.map(([, grants]) => Object.values(grants).flat());
+    const excess = validateEntryCount(`named ${kind}`, granted);
+    if (excess !== null) return excess;
     for (const [name, grants] of entries) {
       const problem = validateObjectName(kind, name) ?? validateGrantees(grants);
       if (problem !== null) return `${kind} '${name.slice(0, 80)}': ${problem}`;
@@ -49,7 +51,8 @@ function validateObjectName(kind: string, name: string): string | null {
 /** Returns what is wrong with declared default privileges, or null if they are valid. */
 export function validateDefaultGrants(defaults: DatabaseSpec["defaultPrivileges"] = {}): string | null {
   const creators = Object.entries(defaults);
-  if (creators.length > ENTRIES_MAX) return `defaultPrivileges has more than ${ENTRIES_MAX} entries`;
+  const excess = validateEntryCount("roles with default privileges", creators);
+  if (excess !== null) return excess;
   for (const [creator, grants] of creators) {
     const problem = validateOwner(creator) ?? validateDefaultGrantees(grants);
     if (problem !== null) return `defaultPrivileges '${creator.slice(0, 80)}': ${problem}`;

@@ -12,13 +12,14 @@ import {
   type RoleSettings,
   type RoleSpec,
 } from "./declared.ts";
+import { validateEntryCount } from "./entry-limit.ts";
 
 type RoleFields = Omit<RoleSpec, "since">;
 
 /** The longest name that PostgreSQL accepts with its default `NAMEDATALEN`. */
 const NAME_BYTES_MAX = 63;
 const CONNECTIONS_MAX = 262_143;
-const ENTRIES_MAX = 200;
+const SETTINGS_MAX = 200;
 /** The SQL keywords that have another meaning where a role's name is expected. */
 const RESERVED_ROLE_NAMES: ReadonlySet<string> = new Set([
   "public",
@@ -70,9 +71,9 @@ function isEmpty(changes: object): boolean {
 }
 
 function validateMemberships({ memberOf = {} }: RoleFields): string | null {
-  const names = Object.keys(memberOf);
-  if (names.length > ENTRIES_MAX) return `memberOf has more than ${ENTRIES_MAX} entries`;
-  for (const name of names) {
+  const excess = validateEntryCount("memberships", Object.values(memberOf));
+  if (excess !== null) return excess;
+  for (const name of Object.keys(memberOf)) {
     if (memberOf[name] === "none") continue;
     // PostgreSQL's predefined roles cannot be declared, but membership in them can be granted.
     const problem = name.startsWith("pg_") ? validateName(name) : validateRoleName(name);
@@ -82,9 +83,9 @@ function validateMemberships({ memberOf = {} }: RoleFields): string | null {
 }
 
 function validateDatabaseSettings({ databaseSettings = {} }: RoleFields): string | null {
-  const databases = Object.keys(databaseSettings);
-  if (databases.length > ENTRIES_MAX) return `databaseSettings has more than ${ENTRIES_MAX} entries`;
-  for (const database of databases) {
+  const excess = validateEntryCount("databases with settings", Object.values(databaseSettings));
+  if (excess !== null) return excess;
+  for (const database of Object.keys(databaseSettings)) {
     const problem = validateName(database) ?? validateSettings(databaseSettings[database] ?? {});
     if (problem !== null) return `databaseSettings '${database.slice(0, 80)}': ${problem}`;
   }
@@ -93,9 +94,9 @@ function validateDatabaseSettings({ databaseSettings = {} }: RoleFields): string
 
 /** Returns what is wrong with the settings of a role or a database, or null if they are valid. */
 export function validateSettings(settings: RoleSettings): string | null {
-  const names = Object.keys(settings);
-  if (names.length > ENTRIES_MAX) return `settings has more than ${ENTRIES_MAX} entries`;
-  for (const name of names) {
+  const excess = validateEntryCount("settings", Object.values(settings), SETTINGS_MAX);
+  if (excess !== null) return excess;
+  for (const name of Object.keys(settings)) {
     if (parseParameterName(name) !== name)
       return `settings: '${name.slice(0, 80)}' is not the name of a parameter in lower case`;
     if (SESSION_ROLE_PARAMETERS.has(name))

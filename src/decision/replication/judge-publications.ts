@@ -73,14 +73,18 @@ function identityOf({ identity, keys }: TableWithIdentity): ReplicaIdentity {
  * (`publish_via_partition_root`).
  */
 function publishedTableFinder({ allTables, schemas, tables, viaRoot }: PublicationWithoutFilterTexts) {
-  const entries = new Map(tables.map((each) => [tableKey(each), each]));
-  const isListed = (name: TableName) => entries.has(tableKey(name)) || schemas.includes(name.schema);
+  const entries = new Map<string, Map<string, PublicationEntry>>();
+  for (const each of tables)
+    entries.set(each.schema, (entries.get(each.schema) ?? new Map()).set(each.table, each));
+  const entryOf = ({ schema, table }: TableName) => entries.get(schema)?.get(table);
+  const wholeSchemas = new Set(schemas);
+  const isListed = (name: TableName) => entryOf(name) !== undefined || wholeSchemas.has(name.schema);
   return (table: TableWithIdentity): PublicationEntry | null => {
-    const topmost = [table, ...table.ancestors].findLast(isListed);
+    const topmost = table.ancestors.findLast(isListed) ?? (isListed(table) ? table : undefined);
     // In a publication of all tables, the listed tables are the exceptions (`EXCEPT`, since PostgreSQL 19).
     if (allTables ? topmost !== undefined : topmost === undefined) return null;
     const name = viaRoot ? (topmost ?? table) : table;
-    return entries.get(tableKey(name)) ?? { ...name, columns: null, filtered: null };
+    return entryOf(name) ?? { schema: name.schema, table: name.table, columns: null, filtered: null };
   };
 }
 

@@ -92,11 +92,11 @@ function statementFor(
     tables.filter((each) => isAsWanted(presentTables.get(tableKey(each)), each)).map(tableKey),
   );
   const dropped = {
-    schemas: present.schemas.filter((each) => !schemas.includes(each)),
+    schemas: [...new Set(present.schemas).difference(new Set(schemas))],
     tables: present.tables.filter((each) => !unchangedKeys.has(tableKey(each))),
   };
   const added = {
-    schemas: schemas.filter((each) => !present.schemas.includes(each)),
+    schemas: [...new Set(schemas).difference(new Set(present.schemas))],
     tables: tables.filter((each) => !unchangedKeys.has(tableKey(each))),
   };
   const isSame =

@@ -52,6 +52,8 @@ const MAINTAIN_MAJOR_MIN = 17;
 const OBJECTS_PER_STATEMENT_MAX = 50;
 /** The maximum number of names that a message lists. */
 const NAMES_LISTED_MAX = 5;
+/** The maximum number of reasons that are reported for one database. */
+const UNMET_LISTED_MAX = 200;
 const ONLY_ADMIN_TEXT = "only a token of scope 'admin' may grant this";
 const OBJECT_NOUNS: Readonly<Record<ObjectKind, string>> = {
   tables: "table",
@@ -82,7 +84,10 @@ export function planGrants(spec: DatabaseSpec, context: GrantContext): GrantPlan
     planDefaultPrivileges({ schema: null, creator, grants, databaseDefaults: {} }, context),
   );
   const all = [...schemaPlans, ...databasePlans];
-  return { steps: all.flatMap(({ steps }) => steps), unmet: all.flatMap(({ unmet }) => unmet) };
+  return {
+    steps: all.flatMap(({ steps }) => steps),
+    unmet: all.flatMap(({ unmet }) => unmet).slice(0, UNMET_LISTED_MAX),
+  };
 }
 
 function planInSchema(schema: string, spec: SchemaSpec, context: GrantContext): readonly GrantPlan[] {

@@ -140,7 +140,10 @@ export class Catalog {
    *
    * @param inside for each database, the parts of its contents to read.
    */
-  async read(inside: ReadonlyMap<string, DatabaseContentsRequest> = new Map()): Promise<ObservedCatalog> {
+  async read(
+    inside: ReadonlyMap<string, DatabaseContentsRequest> = new Map(),
+    onRead?: () => void,
+  ): Promise<ObservedCatalog> {
     const [row] = await this.#withPool((sql) => sql.unsafe<CatalogRow[]>(CATALOG_QUERY));
     if (row === undefined) throw new Error("the catalog query returned no row");
     const catalog = parseCatalogRow(row);
@@ -149,6 +152,7 @@ export class Catalog {
       const database = databases.get(name);
       if (database !== undefined)
         databases.set(name, { ...database, inside: await this.#readContents(name, question) });
+      onRead?.();
     };
     // A publisher may not answer. So the databases with subscriptions are read concurrently, and their
     // timeouts overlap.

@@ -187,4 +187,39 @@ describePrimary((primary) => {
     expect(await converge({ ...fields, isTrusted: true })).toEqual([]);
     expect(has("function_privilege('app', 'shop.root(text)', 'execute')")).toBe("t");
   });
+
+  test("only the declared objects are read, and ten times the tables cost at most twelve times the rows", async () => {
+    const grants = { "*": { app: [] } };
+    const fields: Fields = {
+      schemas: { many: { tables: grants, types: grants, columns: { "t1(a)": { app: [] } } } },
+    };
+    // A session reports its counts when it ends, and only then leaves pg_stat_activity.
+    const rowsSoFar = async () => {
+      const others =
+        "SELECT count(*) FROM pg_stat_activity WHERE datname = 'sales' AND backend_type = 'client backend'";
+      while (primary.server.sql(others) !== "0") await Bun.sleep(20);
+      return Number(
+        inside("SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_sys_tables WHERE relname = 'pg_type'"),
+      );
+    };
+    const rowsReadWith = async (first: number, last: number) => {
+      inside(`DO $$ BEGIN FOR i IN ${first}..${last} LOOP EXECUTE format('CREATE TABLE many.t%s (a int)', i); END LOOP; END $$;
+        ANALYZE pg_class, pg_type, pg_attribute, pg_namespace`);
+      const before = await rowsSoFar();
+      expect(await planned(fields)).toEqual({ steps: [], impossible: [] });
+      return (await rowsSoFar()) - before;
+    };
+    inside("CREATE SCHEMA many");
+    const few = await rowsReadWith(1, 100);
+    expect(await rowsReadWith(101, 1_000)).toBeWithin(1_000, Math.min(12 * few, 20_000));
+    const named = { many: { tables: { t2: { app: [] } }, columns: { "t1(a)": { app: [] } } } };
+    const { databases } = await primary.catalog.read(
+      contentsRequestsOf({ revision: 1, databases: { sales: { since: 1, schemas: named } } }),
+    );
+    expect(databases.get("sales")?.inside?.objects.get("many")).toMatchObject({
+      tables: [{ name: "t2" }],
+      columns: [{ name: "t1", detail: "a" }],
+      types: [],
+    });
+  });
 });

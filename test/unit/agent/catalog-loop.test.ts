@@ -3,8 +3,10 @@ import type { CatalogPort } from "../../../src/agent/ports.ts";
 import { CatalogLoop } from "../../../src/agent/roles/catalog-loop.ts";
 import { LoopDriver } from "../../../src/agent/side-loops.ts";
 import { withoutPastDrops } from "../../../src/api/roles/declared-section.ts";
+import { stateLookupOf } from "../../../src/api/roles/declared-state.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { ClusterId } from "../../../src/base/ids.ts";
+import { ok } from "../../../src/base/result.ts";
 import { accept } from "../../../src/cluster/applied.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { ClusterEvent } from "../../../src/cluster/command.ts";
@@ -43,6 +45,8 @@ class Life {
   keepsNothing = false;
   /** By kind of statement: why it fails. */
   failures: Record<string, CatalogFailure> = {};
+  /** The reading of databases' contents (`contents`), or a kind of statement, waits for its promise. */
+  held: Record<string, Promise<void>> = {};
   readonly loop: CatalogLoop;
   readonly driver: LoopDriver;
   #nowMs = 0;
@@ -68,11 +72,16 @@ class Life {
         this.asked.push("glance");
         return { fingerprint: String(this.#version), now: this.now };
       },
-      read: async () => {
+      read: async (contents) => {
         this.asked.push("read");
-        return { ...this.observed, now: this.now };
+        const observed = { ...this.observed, now: this.now };
+        if (contents.size > 0) await this.held["contents"];
+        return observed;
       },
-      run: async (statements) => statements.map((statement) => this.#run(statement)),
+      run: async (statements) => {
+        await this.held[statements[0]?.kind ?? ""];
+        return statements.map((statement) => this.#run(statement));
+      },
       replication: async () => ({ databases: [], subscriptions: [] }),
       publicationFacts: async () => null,
       keepPaused: async () => [],
@@ -112,11 +121,11 @@ class Life {
   /** So many times the loop waits until its next look. */
   async pass(times = 4): Promise<void> {
     for (let time = 0; time < times; time += 1) {
-      for (let turn = 0; turn < 50; turn += 1) await Promise.resolve();
+      for (let turn = 0; turn < 500; turn += 1) await Promise.resolve();
       this.#wake?.();
       this.fake.changed();
     }
-    for (let turn = 0; turn < 50; turn += 1) await Promise.resolve();
+    for (let turn = 0; turn < 500; turn += 1) await Promise.resolve();
   }
 
   #propose(change: Parameters<typeof apply>[1]["change"]): void {
@@ -509,3 +518,89 @@ async function restore(backup: ObservedCatalog): Promise<void> {
   life.postgres = PRIMARY;
   await life.pass();
 }
+
+describe("beside slow work", () => {
+  const SHOP = { databases: { shop: { owner: "app", schemas: { sales: {} } } } } as const;
+  const stateOfRole = (name: string) =>
+    stateLookupOf(ok(life.loop.report))(
+      { kind: "role", name },
+      life.fake.state?.spec.declared?.roles?.[name]?.since ?? 0,
+    );
+
+  function hold(what: string): () => void {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    life.held[what] = promise;
+    return resolve;
+  }
+
+  test.each(["contents", "create-database"])(
+    "(%s) a password is changed and a role is dropped, and both are confirmed",
+    async (what) => {
+      await begin({ roles: { app: { password: "first" }, gone: {} } }, 9);
+      const release = hold(what);
+      life.declare({ ...SHOP, roles: { app: { password: "second" } } });
+      await life.pass(1);
+      life.declare({
+        roles: {
+          app: { password: "third" },
+          gone: { isAbsent: true, isOnce: true },
+          lost: { memberOf: { nobody: "member" } },
+        },
+      });
+      await life.pass();
+      expect(life.observed.databases.has("shop")).toBe(false);
+      expect([life.observed.roles.get("app")?.password, life.observed.roles.has("gone")]).toEqual([
+        "third",
+        false,
+      ]);
+      expect(["app", "gone", "lost"].map((name) => stateOfRole(name).state)).toEqual([
+        "in-force",
+        "in-force",
+        "pending",
+      ]);
+      expect(stateOfRole("lost").reason).toBe(life.loop.report.progress ?? "some progress");
+      life.asked.length = 0;
+      release();
+      await life.pass();
+      expect(life.asked).not.toContain("alter-role");
+      expect(life.observed.databases.has("shop")).toBe(true);
+      expect(life.loop.report).toMatchObject({ problems: [{ name: "lost" }], corrected: [] });
+      expect(life.loop.report.progress).toBeUndefined();
+    },
+  );
+
+  test("a role that needs the new database is created, and completed afterwards", async () => {
+    await begin(undefined, 9);
+    const release = hold("contents");
+    life.failures = { "set-role": { isPassing: false, message: "no such database" } };
+    life.declare({ ...SHOP, roles: { app: { databaseSettings: { shop: { jit: "off" } } } } });
+    await life.pass();
+    expect([life.observed.roles.has("app"), stateOfRole("app").state]).toEqual([true, "pending"]);
+    life.failures = {};
+    release();
+    await life.pass(3);
+    expect(stateOfRole("app").state).toBe("in-force");
+  });
+
+  test("a change by hand stays if the policy is to report it", async () => {
+    await begin({ ...APP, drift: "report" }, 9);
+    life.byHand(NO_LOGIN);
+    const release = hold("contents");
+    life.declare({ ...SHOP, roles: { other: {} } });
+    await life.pass();
+    expect([life.observed.roles.has("other"), life.observed.roles.get("app")?.login]).toEqual([true, false]);
+    release();
+  });
+
+  test("a new password overtakes thousands of new roles", async () => {
+    await begin(APP, 9);
+    const release = hold("create-role");
+    life.declare({ roles: Object.fromEntries(Array.from({ length: 1_000 }, (_, at) => [`r${at}`, {}])) });
+    await life.pass(1);
+    life.declare({ roles: { app: { password: "new" } } });
+    release();
+    await life.pass();
+    expect(life.asked.indexOf("alter-role")).toBeWithin(0, life.asked.lastIndexOf("create-role"));
+    expect(life.loop.report.problems).toEqual([]);
+  });
+});

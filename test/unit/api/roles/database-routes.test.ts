@@ -171,3 +171,31 @@ test("databases that guacamole uses, and settings that load code, need admin", a
   await request(fake, "PUT", `${PATH}/mine`, { owner: "app" }, {}, ACCESS);
   expect(wishOf(fake, "mine")).toEqual({ owner: "app", since: 5 });
 });
+
+describe("the limits of a database", () => {
+  const entries = (count: number, entry: unknown, prefix = "tenant") =>
+    Object.fromEntries(Array.from({ length: count }, (_, at) => [`${prefix}_${at}`, entry]));
+  const statusOf = async (fake: Fake, body: object) =>
+    (await request(fake, "PATCH", `${PATH}/orders`, body)).status;
+
+  test("admit 2,000 tenants with their grants and a publication, once the upgrade is finished", async () => {
+    const schemas = entries(2_000, {
+      owner: "sales",
+      privileges: { app: ["usage"] },
+      tables: { "*": { app: ["select", "insert", "update", "delete"] } },
+      sequences: { "*": { app: ["usage"] } },
+      defaultPrivileges: { sales: { tables: { app: ["select", "insert", "update", "delete"] } } },
+    });
+    const body = { schemas, publications: { feed: { tables: entries(2_000, { orders: {} }) } } };
+    expect(await statusOf(living({ featureLevel: 8 }), body)).toBe(422);
+    expect(await statusOf(living({ featureLevel: 9 }), body)).toBe(200);
+  });
+
+  test("count what exists, and not what was dropped", async () => {
+    const fake = living({ featureLevel: 9 });
+    const dropped = { schemas: entries(500, null, "former"), publications: entries(500, null) };
+    expect(await statusOf(fake, dropped)).toBe(200);
+    expect(await statusOf(fake, { schemas: entries(10_000, {}) })).toBe(200);
+    expect(await statusOf(fake, { schemas: { another: {} } })).toBe(422);
+  });
+});

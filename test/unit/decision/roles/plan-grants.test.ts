@@ -265,3 +265,27 @@ test("each role has exactly the declared privileges on each object, and nothing 
     { numRuns: 500 },
   );
 });
+
+test("ten times the tables and named columns cost a plan at most twelve times the looks at objects", () => {
+  const looksWith = (count: number) => {
+    let looks = 0;
+    const counted = (each: ObservedObject) =>
+      new Proxy(each, {
+        get(target, field) {
+          looks += 1;
+          return Reflect.get(target, field);
+        },
+      });
+    const names = Array.from({ length: count }, (_, at) => `t${at}`);
+    const granted = privileges({ app: ["select"] });
+    const tables = names.map((name) => counted(object(name, { privileges: granted })));
+    const columns = names.map((name) => counted(object(name, { detail: "a", privileges: granted })));
+    const named = names
+      .flatMap((name) => [`${name}( a )`, `${name}(gone)`])
+      .map((key) => [key, { app: ["select"] }]);
+    const fields = inShop({ tables: { "*": { app: [] } }, columns: Object.fromEntries(named) });
+    expect(planned(fields, catalog({ tables, columns })).statements).toHaveLength(count + count / 50);
+    return looks;
+  };
+  expect(looksWith(1_000)).toBeLessThanOrEqual(12 * looksWith(100));
+});
