@@ -34,10 +34,12 @@ function rulesForReaders(
   { databases, isSameUser, ...rule }: PooledRule,
   readers: ReadonlyMap<string, string>,
 ): readonly PooledRule[] {
-  const matchingReaders = [...readers].filter(([, database]) => databases?.includes(database) ?? true);
-  const sameUserReaders = isSameUser
-    ? [...readers].filter(([, database]) => rule.users?.includes(database) ?? true)
-    : [];
+  const readersAmong = (names: readonly string[] | null) => {
+    const wanted = names === null ? null : new Set(names);
+    return [...readers].filter(([, database]) => wanted?.has(database) ?? true);
+  };
+  const matchingReaders = readersAmong(databases);
+  const sameUserReaders = isSameUser ? readersAmong(rule.users) : [];
   return [
     { ...rule, databases: matchingReaders.map(([name]) => name) },
     ...sameUserReaders.map(([name, database]) => ({ ...rule, databases: [name], users: [database] })),

@@ -137,8 +137,8 @@ export function withRealNamesMarked(
   pools: readonly Pool[],
   names: readonly DatabaseEntry[],
 ): readonly Pool[] {
-  const isRealName = (name: string) =>
-    name.endsWith(READ_SUFFIX) && names.some(({ database }) => database.name === name);
+  const realNames = new Set(names.map(({ database }) => database.name));
+  const isRealName = (name: string) => name.endsWith(READ_SUFFIX) && realNames.has(name);
   return pools.map((pool) => (isRealName(pool.database) ? { ...pool, isRealName: true } : pool));
 }
 
@@ -184,8 +184,8 @@ export function renderPooler(
   formerRoles: readonly string[] = [],
 ): RenderedPoolerFiles {
   const { access } = settings;
-  const withheldNames = omitsReaderNames(settings) ? [...readersOf(allNames).keys()] : [];
-  const names = allNames.filter(({ name }) => !withheldNames.includes(name));
+  const withheldNames = new Set(omitsReaderNames(settings) ? readersOf(allNames).keys() : []);
+  const names = allNames.filter(({ name }) => !withheldNames.has(name));
   const users = userLines(settings, formerRoles);
   const ini = [
     "; Written by guacamole, which replaces every change.",

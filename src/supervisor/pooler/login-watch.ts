@@ -49,7 +49,8 @@ export class LoginWatch {
           (this.#previousLogins.get(role)?.oid ?? oid) === oid,
       ),
     );
-    this.#previousLogins = new Map([...allowedLogins].filter(([role]) => connected.includes(role)));
+    const connectedRoles = new Set(connected);
+    this.#previousLogins = new Map([...allowedLogins].filter(([role]) => connectedRoles.has(role)));
     return new Set([...logins.keys()].filter((role) => !allowedLogins.has(role)));
   }
 }

@@ -112,9 +112,9 @@ export class PoolRenewal {
    */
   async closeUnused(pools: readonly Pool[]): Promise<void> {
     const { console, clock } = this.#options;
-    const deserted = namesWithoutClients(pools, this.#namesWithServers);
-    const uses = deserted.length === 0 ? [] : [...(await console.assignmentCounts())];
-    const desertedUses = new Map(uses.filter(([name]) => deserted.includes(name)));
+    const deserted = new Set(namesWithoutClients(pools, this.#namesWithServers));
+    const uses = deserted.size === 0 ? [] : [...(await console.assignmentCounts())];
+    const desertedUses = new Map(uses.filter(([name]) => deserted.has(name)));
     const { rests, unused } = findUnusedNames(this.#idleNames, desertedUses, clock.nowMs());
     this.#idleNames = rests;
     // Names without clients have no server login in progress, so they can be renewed at once. A name that the
@@ -123,9 +123,7 @@ export class PoolRenewal {
     await console.reconnect(unused.filter((name) => quoteForConsole(name) !== null));
     for (const name of unused) if (quoteForConsole(name) === null) this.#dueNames.add(name);
     const servedPools = pools.filter((pool) => hasServers(pool) || this.#namesWithServers.has(pool.database));
-    this.#namesWithServers = new Set(
-      servedPools.map(({ database }) => database).filter((name) => !unused.includes(name)),
-    );
+    this.#namesWithServers = new Set(servedPools.map(({ database }) => database)).difference(new Set(unused));
   }
 
   /**
@@ -161,10 +159,11 @@ export class PoolRenewal {
   async reconnect(database: string | null): Promise<DisconnectResult> {
     const { console, clock, wake, readers } = this.#options;
     const allNames = (await console.pools()).map((pool) => pool.database);
-    const names = allNames.filter(
-      (name) => database === null || [name, readers().get(name)].includes(database),
+    const databaseOfReader = readers();
+    const names = new Set(
+      allNames.filter((name) => database === null || [name, databaseOfReader.get(name)].includes(database)),
     );
-    const oldServers = (await console.servers()).filter((server) => names.includes(server.database));
+    const oldServers = (await console.servers()).filter((server) => names.has(server.database));
     const ids = new Set(oldServers.map(({ id }) => id));
     for (const name of names) this.#dueNames.add(name);
     wake();
