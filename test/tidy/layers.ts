@@ -78,7 +78,7 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: "cli",
     mayImport: ["api", "system/http.ts", "system/runtime-sizes.ts", "cluster", "base"],
-    owns: ["commander", "@commander-js/extra-typings", "cli-table3", "yaml"],
+    owns: ["commander", "@commander-js/extra-typings", "yaml"],
   },
   // A client like any other: of the API it knows the documents that come back, and nothing of how they are made.
   {

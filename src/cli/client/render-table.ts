@@ -1,39 +1,16 @@
-import Table from "cli-table3";
-
-const NO_BORDERS = {
-  top: "",
-  "top-mid": "",
-  "top-left": "",
-  "top-right": "",
-  bottom: "",
-  "bottom-mid": "",
-  "bottom-left": "",
-  "bottom-right": "",
-  left: "",
-  "left-mid": "",
-  mid: "",
-  "mid-mid": "",
-  right: "",
-  "right-mid": "",
-  middle: "  ",
-};
-
 /**
  * Renders a table without borders, which `awk` can read, too. The text ends with a line break, and no line
  * has trailing spaces.
  */
 export function renderTable(headers: readonly string[], rows: readonly (readonly string[])[]): string {
-  const table = new Table({
-    head: headers.map((each) => each.toUpperCase()),
-    chars: NO_BORDERS,
-    style: { head: [], border: [], "padding-left": 0, "padding-right": 0, compact: true },
-  });
-  table.push(...rows.map((row) => row.map(withoutControls)));
-  return `${table
-    .toString()
-    .split("\n")
-    .map((line) => line.trimEnd())
-    .join("\n")}\n`;
+  const lines = [headers.map((each) => each.toUpperCase()), ...rows.map((row) => row.map(withoutControls))];
+  const widths: number[] = [];
+  for (const cells of lines)
+    for (const [column, cell] of cells.entries())
+      widths[column] = Math.max(widths[column] ?? 1, Bun.stringWidth(cell));
+  const pad = (cell: string, column: number) =>
+    cell + " ".repeat((widths[column] ?? 0) - Bun.stringWidth(cell));
+  return lines.map((cells) => `${cells.map(pad).join("  ").trimEnd()}\n`).join("");
 }
 
 /** A table column, which may be omitted if the terminal is too narrow. */
