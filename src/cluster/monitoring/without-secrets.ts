@@ -56,11 +56,16 @@ const SECRET_PATH = /"|options|passw/;
  */
 const WORD_LIKE_SECRET = /^(?:.{0,7}|[a-z]{8,11})$/;
 
+/** Each file of a bundle asks for the secrets, and finding them walks the whole state. */
+const secretsCache = new WeakMap<ClusterState, readonly string[]>();
+
 /**
  * Returns the secrets in the cluster state, so that they can be removed from all other texts. Hashes and
  * SCRAM verifiers are left to `SECRET_PATTERNS`, because there may be thousands.
  */
 export function secretsOf(state: ClusterState): readonly string[] {
+  const cached = secretsCache.get(state);
+  if (cached !== undefined) return cached;
   const maskedStringsOf = (original: unknown, maskedValue: unknown): readonly string[] => {
     if (typeof original === "string") return maskedValue === MASK ? [original] : [];
     if (!isObject(original)) return [];
@@ -68,9 +73,11 @@ export function secretsOf(state: ClusterState): readonly string[] {
       maskedStringsOf(each, isObject(maskedValue) ? maskedValue[key] : maskedValue),
     );
   };
-  return maskedStringsOf(state, masked(state, STATE_LAYOUT, defaultHidingRule(state))).filter(
+  const secrets = maskedStringsOf(state, masked(state, STATE_LAYOUT, defaultHidingRule(state))).filter(
     (secret) => !/^SCRAM-SHA-256\$|^[0-9a-f]{64}$/.test(secret),
   );
+  secretsCache.set(state, secrets);
+  return secrets;
 }
 
 /**

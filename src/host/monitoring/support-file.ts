@@ -2,6 +2,7 @@
  * Produces one file of a support bundle from its source: within a timeout, without secrets, and within the
  * size limit.
  */
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { renderBytes } from "../../base/byte-size.ts";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -44,8 +45,12 @@ export async function createSupportFile(
 ): Promise<SupportFile> {
   const abortController = new AbortController();
   try {
+    // Most sources answer from memory. Without these turns, the member would answer no health check and renew
+    // no lease until it has read and masked all of them.
+    await nextTurn();
     const content = await within(source(abortController.signal), DEADLINE_MS, { clock, what: "reading it" });
     if ("none" in content) return { name, state: "none", text: "", note: content.none };
+    await nextTurn();
     const { text, cut: truncationNote } = truncateToLimit(name, maskedTextOf(content, knownSecrets));
     const notes = [content.note, truncationNote].filter((note) => note !== undefined);
     return { name, state: "included", text, note: notes.length === 0 ? null : notes.join("; ") };

@@ -3,10 +3,12 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FILE_BYTES_MAX } from "../../../../src/cluster/monitoring/support-files.ts";
+import { secretsOf } from "../../../../src/cluster/monitoring/without-secrets.ts";
 import { maskedConfig } from "../../../../src/host/monitoring/host-sources.ts";
 import { createSupportFile } from "../../../../src/host/monitoring/support-file.ts";
 import { readLogFileTail } from "../../../../src/postgres/log-file-tails.ts";
 import { systemClock } from "../../../../src/system/system-clock.ts";
+import { clusterState } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "support-file-"));
@@ -35,4 +37,23 @@ test("the host's file shows only keys that are known to be harmless", () => {
     'name = "m1"\nfuture = "***"\nhooks.on-event = "***"\n# GUACAMOLE_CLUSTER_SECRET = "***"\n',
   );
   expect(maskedConfig("secret = hunter2", {}).text).toBe(wording("file-is-not-valid-toml", "line 1"));
+});
+
+test("other work gets a turn before a file is read, and again before it is masked", async () => {
+  const order: string[] = [];
+  const queueOtherWork = () => setImmediate(() => order.push("other"));
+  const source = async () => {
+    order.push("read");
+    queueOtherWork();
+    return { text: "" };
+  };
+  queueOtherWork();
+  await createSupportFile("x.txt", source, [], systemClock);
+  expect(order).toEqual(["other", "read", "other"]);
+});
+
+test("a state is searched for its secrets once, however many files there are", () => {
+  const state = clusterState();
+  expect(secretsOf(state)).toBe(secretsOf(state));
+  expect(secretsOf({ ...state })).not.toBe(secretsOf(state));
 });
