@@ -49,7 +49,7 @@ postgres:
 member:
   # Do not set a CPU limit: a throttled member looks dead to the others.
   resources:
-    requests: { cpu: 100m, memory: 256Mi }
+    requests: { cpu: 100m, memory: 384Mi }
   # Any key of guacamole.toml, such as GUACAMOLE_BACKUP_TOOL.
   extraEnv: []
   extraVolumeMounts: []
