@@ -17,6 +17,11 @@ import { ConsensusBench } from "./consensus/consensus-bench.ts";
 import { CONSENSUS_PARTS, type ConsensusPart, DURATIONS, FULL, HOUR_MS, QUICK } from "./consensus/effort.ts";
 import { drawLatencyOverLoad } from "./consensus/latency-plot.ts";
 import { type ConsensusReport, markdown } from "./consensus/report.ts";
+import { DIMENSIONS } from "./growth/dimensions.ts";
+import { KEPT_FIXTURES } from "./growth/fixtures.ts";
+import { type Growth, growthTable, measureGrowth } from "./growth/growth-bench.ts";
+import { leakTable, type MemoryAtRest, measureLeak } from "./growth/leak-bench.ts";
+import { LoneMember } from "./growth/lone-member.ts";
 import { measureIdle } from "./idle/idle-bench.ts";
 import { type IdleReport, idleTable } from "./idle/idle-report.ts";
 import { CACHE_SET_UPS, type CacheSetUp, measureCache } from "./load/cache-bench.ts";
@@ -36,12 +41,11 @@ import { minuteOf, publishTables, versionOf } from "./publish.ts";
 import type { Stage } from "./stage.ts";
 
 const LOAD_PARTS = ["throughput", "pooler", "recovery", "cache"] as const;
-type Part = ConsensusPart | (typeof LOAD_PARTS)[number] | "idle" | "major" | "archive";
+type Part = ConsensusPart | (typeof LOAD_PARTS)[number] | "idle" | "major" | "archive" | "tenfold" | "leak";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "consensus/latency-over-load.svg");
 const MEASURED = join(import.meta.dir, "consensus/measured.json");
-const BINARY = resolve(process.env["TESTED_BINARY"] ?? join(ROOT, "dist/guacamole"));
 
 const HELP = `make bench ARGS="[what …] [options]"
 
@@ -55,12 +59,17 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
     cache                the same with skewed reads of more data than a host has memory: 7 min; --full: 12 min
   major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 2 min; --full: 6 min
   archive                guacamole wal archive, compared with cp with and without a sync: 20 s; --full: 1 min
+  tenfold                what each job costs at a usual size and at ten times that: 8 min; keeps ${KEPT_FIXTURES}
+  leak                   memory at rest during a million health checks and 50,000 scrapes: 10 min; only if named
 
-Without a name: everything, quickly (about 24 min; --full: about 54 min).
+Without a name: everything else, quickly (about 32 min; --full: about 62 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench
   --seconds N            idle (120), of each pgbench (2), or after a failure (9; cache: 10); warm-ups shrink with it
+                         tenfold: the longest that a job is waited for (60)
+  --dimensions A,B       of tenfold: ${Object.keys(DIMENSIONS).join(", ")}
+  --binary BINARY        measure another build of guacamole
   --scale N              of pgbench's tables (10; recovery: 20)
   --set-ups A,B          of cache: ${CACHE_SET_UPS.join(", ")}
   --beside BINARY        idle: another build of guacamole in the same run
@@ -82,6 +91,8 @@ const { values: flags, positionals } = parseArgs({
     seconds: { type: "string" },
     scale: { type: "string" },
     "set-ups": { type: "string" },
+    dimensions: { type: "string" },
+    binary: { type: "string" },
     beside: { type: "string" },
     kills: { type: "string" },
     json: { type: "string" },
@@ -95,6 +106,9 @@ if (flags.help) {
   process.exit();
 }
 
+// Some parts find the executable by this variable.
+if (flags.binary !== undefined) process.env["TESTED_BINARY"] = resolve(flags.binary);
+const BINARY = resolve(process.env["TESTED_BINARY"] ?? join(ROOT, "dist/guacamole"));
 const cleanUps = new CleanUps();
 const directory = mkdtempSync(join(tmpdir(), "guacamole-bench-"));
 // PostgreSQL's user has files there.
@@ -134,6 +148,8 @@ async function main(parts: ReadonlySet<Part>): Promise<void> {
     if (parts.has("cache")) results["cache"] = await runCache(setUps);
     if (parts.has("major")) results["major"] = await runMajor();
     if (parts.has("archive")) results["archive"] = runArchive();
+    if (parts.has("tenfold")) results["tenfold"] = await runGrowth();
+    if (parts.has("leak")) results["leak"] = await runLeak();
   } finally {
     if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(results, null, 2)}\n`);
   }
@@ -277,6 +293,25 @@ function runArchive(): readonly ArchiveTimes[] {
   return times;
 }
 
+async function runGrowth(): Promise<readonly Growth[]> {
+  const dimensions = flags.dimensions?.split(",") ?? Object.keys(DIMENSIONS);
+  const limitMs = 1_000 * chosen("seconds", 60);
+  const growths = await measureGrowth({ binary: BINARY, directory, dimensions, limitMs, cleanUps });
+  await conclude("tenfold", growthTable(growths), [
+    versionOf(BINARY),
+    `load average ${loadNow().toFixed(1)}`,
+  ]);
+  return growths;
+}
+
+async function runLeak(): Promise<readonly MemoryAtRest[]> {
+  const member = new LoneMember(join(directory, "leak"), BINARY);
+  cleanUps.add(() => member.remove());
+  const readings = await measureLeak(member);
+  await conclude("leak", leakTable(readings), [versionOf(BINARY)]);
+  return readings;
+}
+
 function publish(report: ConsensusReport): void {
   writeFileSync(PICTURE, drawLatencyOverLoad(report));
   writeFileSync(MEASURED, `${JSON.stringify(report, null, 2)}\n`);
@@ -288,10 +323,11 @@ function publish(report: ConsensusReport): void {
 }
 
 function chosenParts(names: readonly string[]): ReadonlySet<Part> {
-  const all: readonly Part[] = [...CONSENSUS_PARTS, "idle", ...LOAD_PARTS, "major", "archive"];
+  const all: readonly Part[] = [...CONSENSUS_PARTS, "idle", ...LOAD_PARTS, "major", "archive", "tenfold"];
   const groups: Readonly<Record<string, readonly Part[]>> = {
     consensus: CONSENSUS_PARTS,
     load: LOAD_PARTS,
+    leak: ["leak"],
   };
   if (names.length === 0) return new Set(all);
   return new Set(

@@ -29,7 +29,10 @@ export function memoryOf(pid: number): Memory {
  * Seconds on a processor so far: of all its threads to the nanosecond, also of those that have ended; and of its children that have
  * ended, whose sum the kernel tells only in ticks.
  */
-export function processorSeconds(pid: number): number {
+export function processorSeconds(
+  pid: number,
+  whose: "with children" | "without children" = "with children",
+): number {
   const [clockId, time] = [new Int32Array(1), new BigInt64Array(2)];
   const isRead =
     libc.clock_getcpuclockid(pid, ptr(clockId)) === 0 && libc.clock_gettime(clockId[0] ?? 0, ptr(time)) === 0;
@@ -38,7 +41,7 @@ export function processorSeconds(pid: number): number {
   if (!isRead) throw new Error(`the processor time of process ${pid} cannot be read`);
   // The name in brackets may hold blanks; cutime and cstime are the 16th and 17th field.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
-  const childrenTicks = Number(fields[13]) + Number(fields[14]);
+  const childrenTicks = whose === "without children" ? 0 : Number(fields[13]) + Number(fields[14]);
   return Number(time[0]) + Number(time[1]) / 1e9 + childrenTicks / TICKS_PER_SECOND;
 }
 
