@@ -46,7 +46,12 @@ async function readCompletionPlan(ports: ApiPorts): Promise<CompletionPlan> {
   const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
   if (state.initialization?.options.isExisting !== true || primary === undefined)
     throw completionRefusal("this cluster was not created with 'guacamole adopt'.");
-  const { adoption, unansweredObstacles } = await collectHostFacts(ports, primary, {});
+  const { adoption, unansweredObstacles } = await collectHostFacts(
+    ports,
+    primary,
+    {},
+    { skipsDatabases: true },
+  );
   const plan = planCompletion(adoption);
   return { ...plan, obstacles: [...unansweredObstacles, ...plan.obstacles] };
 }

@@ -5,7 +5,13 @@
 import { isSameJson } from "../../base/json-hash.ts";
 import { err } from "../../base/result.ts";
 import { DESCRIBE_HOST } from "../../cluster/adopt/calls.ts";
-import type { AdoptionChoices, AdoptionHost, AdoptionInput, HostFacts } from "../../cluster/adopt/host.ts";
+import type {
+  AdoptionChoices,
+  AdoptionHost,
+  AdoptionInput,
+  HostFacts,
+  HostQuestion,
+} from "../../cluster/adopt/host.ts";
 import { type AdoptionPlan, planAdoption } from "../../cluster/adopt/plan.ts";
 import { dataRequirementsOf } from "../../cluster/adopt/prerequisites.ts";
 import { describeFault } from "../../cluster/hba/access-test-result.ts";
@@ -31,18 +37,26 @@ export interface PlannedAdoption {
 /**
  * Asks `member`, and then all other data members, for their facts. Each of the others that does not answer is
  * returned as an obstacle.
- * @throws {ApiProblem} 409 with the reason, if the server on `member` cannot be read.
+ * @throws {ApiProblem} 409 with the reason, if the server on `member` cannot be read, or is still being read.
  */
 export async function collectHostFacts(
   ports: ApiPorts,
   member: Member,
   choices: AdoptionChoices,
+  depth: Pick<HostQuestion, "skipsDatabases"> = {},
 ): Promise<{ readonly adoption: AdoptionInput; readonly unansweredObstacles: readonly string[] }> {
-  const primaryAnswer = await ports.ask(member.id, DESCRIBE_HOST, { major: null, directories: [] });
+  const primaryAnswer = await ports.ask(member.id, DESCRIBE_HOST, { major: null, directories: [], ...depth });
   if (!primaryAnswer.ok) throw adoptionRefusal(member, primaryAnswer.error);
-  const { server } = primaryAnswer.value;
+  const { server, isStillReading } = primaryAnswer.value;
+  if (!server.ok && isStillReading)
+    throw conflict(
+      "existing-server-being-read",
+      `The PostgreSQL on ${member.name} is still being read: ${server.error}.`,
+      "Nothing was changed. The reading continues: repeat the request now to get its result.",
+    );
   if (!server.ok) throw adoptionRefusal(member, server.error);
-  const requirements = dataRequirementsOf(server.value);
+  // A standby has the same databases as its primary.
+  const requirements = { ...dataRequirementsOf(server.value), skipsDatabases: true } as const;
   const replies = await Promise.all(
     readSnapshot(ports)
       .state.members.filter(({ id, kind }) => kind === "data" && id !== member.id)

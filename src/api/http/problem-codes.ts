@@ -34,6 +34,7 @@ export const PROBLEM_MEANINGS = {
   "cross-site": "A web page of another site sent this request.",
   "data-directory-not-empty": "The member's data directory is not empty.",
   "database-unknown": "The database is not managed by guacamole, or is not known to exist.",
+  "existing-server-being-read": "The running PostgreSQL is still being read. Repeat the request.",
   "existing-server-unsuitable": "The running PostgreSQL cannot be taken over as it is.",
   "failover-unknown": "No failover or switchover has this number, or it is no longer stored.",
   "hba-refused": "PostgreSQL rejects a pg_hba.conf rule.",

@@ -55,11 +55,13 @@ export function adoptCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       if (member === undefined) return completeAdoption(ports, client, options);
       const { durability, emptyUnlogged } = options;
-      const existing = await client.get("/v1/members/:name/existing-server", {
-        params: { name: member },
-        query: { durability, emptyUnlogged },
-        deadlineMs: PLAN_DEADLINE_MS,
-      });
+      const existing = await repeatWhileReading(ports, () =>
+        client.get("/v1/members/:name/existing-server", {
+          params: { name: member },
+          query: { durability, emptyUnlogged },
+          deadlineMs: PLAN_DEADLINE_MS,
+        }),
+      );
       if (options.dryRun === true) {
         printResult(ports, options.output, existing, renderExistingServer);
         return;
@@ -72,10 +74,12 @@ export function adoptCommand(ports: CliPorts) {
         );
       if (options.yes !== true) await confirm(ports, member, existing);
       else ports.terminal.err(renderLines(existing.price?.sentences ?? []));
-      const startedOperation = await client.post("/v1/cluster/initialize", {
-        body: { method: "existing", primary: member, durability, emptyUnlogged },
-        deadlineMs: PLAN_DEADLINE_MS,
-      });
+      const startedOperation = await repeatWhileReading(ports, () =>
+        client.post("/v1/cluster/initialize", {
+          body: { method: "existing", primary: member, durability, emptyUnlogged },
+          deadlineMs: PLAN_DEADLINE_MS,
+        }),
+      );
       const operation = options.wait
         ? await followAdoption(ports, client, startedOperation, existing.toDo)
         : startedOperation;
@@ -83,6 +87,21 @@ export function adoptCommand(ports: CliPorts) {
         options.wait ? renderAdopted(member, existing) : renderOperation(value),
       );
     });
+}
+
+/**
+ * Repeats a request for as long as the host reads the server's databases, and prints the progress. The host
+ * delays each answer, and ends a reading that makes no progress.
+ */
+async function repeatWhileReading<Answer>(ports: CliPorts, request: () => Promise<Answer>): Promise<Answer> {
+  for (;;) {
+    try {
+      return await request();
+    } catch (error) {
+      if (!(error instanceof CliError) || error.problem?.code !== "existing-server-being-read") throw error;
+      ports.terminal.err(renderLines([error.message]));
+    }
+  }
 }
 
 function renderAdopted(member: string, { toDo }: ExistingServerDocument): string {

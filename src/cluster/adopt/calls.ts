@@ -1,13 +1,13 @@
 /** The calls between hosts that an adoption uses. */
 import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import type { ExistingServer } from "./existing-server.ts";
-import type { DataRequirements, HostFacts } from "./host.ts";
+import { type HostFacts, type HostQuestion, READING_WAIT_MS_MAX } from "./host.ts";
 
 /** Asks a host for the facts from which an adoption is planned. */
 export const DESCRIBE_HOST = hostCall({
   method: "describe-host",
-  deadlineMs: 20_000,
-  request: parseUnchecked<DataRequirements>,
+  deadlineMs: READING_WAIT_MS_MAX + 10_000,
+  request: parseUnchecked<HostQuestion>,
   answer: parseUnchecked<HostFacts>,
 });
 

@@ -25,6 +25,8 @@ export interface HostFacts {
    * login.
    */
   readonly server: Result<ExistingServer, string>;
+  /** Present if the reading of the server continues. The error of `server` then says how far it has come. */
+  readonly isStillReading?: true;
   readonly tls: TlsFacts;
   /** Null if there is no evidence that Patroni has managed this data. */
   readonly patroni: PatroniFacts | null;
@@ -79,6 +81,14 @@ export interface DataRequirements {
   readonly major: number | null;
   /** The directories of the primary's tablespaces. */
   readonly directories: readonly string[];
+}
+
+/** How long a host waits for the reading of its server, before it answers with the progress instead. */
+export const READING_WAIT_MS_MAX = 20_000;
+
+export interface HostQuestion extends DataRequirements {
+  /** Set if the server's databases need not be read. Releases before 0.7.0 ignore this field. */
+  readonly skipsDatabases?: true;
 }
 
 /** The settings that guacamole will apply on a host, by parameter name. */

@@ -8,7 +8,11 @@ import {
   renderAdoptedConfigFiles,
   stageAdoptedConfigFiles,
 } from "../../postgres/adopt/base-file.ts";
-import { readExistingServer, writeCheckpoint } from "../../postgres/adopt/existing-server.ts";
+import {
+  type ReadingOptions,
+  readExistingServer,
+  writeCheckpoint,
+} from "../../postgres/adopt/existing-server.ts";
 import { managedDirectoryId, markDataDirectory } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn } from "../../system/own-processes.ts";
 import type { SupervisorComponents } from "../components.ts";
@@ -23,6 +27,7 @@ import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { adoptStandby } from "./existing-standby.ts";
 import { findOtherHaManager, systemdServiceOf } from "./other-manager.ts";
 import { hasPatroniFile } from "./patroni-files.ts";
+import { ServerReading } from "./server-reading.ts";
 
 const PATRONI_HBA_HINT =
   ". Patroni writes that file: put the line first into postgresql.pg_hba of patroni.yml on each host, and run 'patronictl reload CLUSTER'; or, where patroni.yml has no such list, into that of 'patronictl edit-config'. Where neither has one, edit the file, and reload";
@@ -33,9 +38,12 @@ const POSTGRES_STOP_TIMEOUT = { deadlineMs: 60_000, whileAdvancing: true } as co
 /** Inspects and adopts a PostgreSQL that was running in the data directory before guacamole was installed. */
 export class ExistingDataAdopter {
   readonly #parts: SupervisorComponents;
+  /** The reading of the whole server, with all its databases. */
+  readonly reading: ServerReading;
 
   constructor(parts: SupervisorComponents) {
     this.#parts = parts;
+    this.reading = new ServerReading(parts.clock, (options) => this.tryDescribe(options));
   }
 
   /**
@@ -43,7 +51,7 @@ export class ExistingDataAdopter {
    * @throws {RequestRefused} `not-running` if no server runs, or `unavailable` if it cannot be read or has
    * another major version. If PostgreSQL refuses the login, the message has its reason.
    */
-  async describe(): Promise<ExistingServer> {
+  async describe(options: ReadingOptions = {}): Promise<ExistingServer> {
     const { paths, installation } = this.#parts;
     const directory = directoryId(paths.dataDirectory);
     const pidFile = readPidFile(paths.dataDirectory);
@@ -54,7 +62,7 @@ export class ExistingDataAdopter {
       );
     if (pidFile.socket === null)
       throw unavailable("the running PostgreSQL has no Unix socket (unix_socket_directories)");
-    const result = await readExistingServer(installation.binDirectory, pidFile.socket);
+    const result = await readExistingServer(installation.binDirectory, pidFile.socket, options);
     if (
       !result.ok &&
       /database "postgres" (does not exist|is not currently accepting)/.test(result.error.why)
@@ -84,8 +92,8 @@ export class ExistingDataAdopter {
    * Does the same as `describe`, but returns a refusal as an error result. A standby does not have to be
    * running, or to accept guacamole's login.
    */
-  tryDescribe(): Promise<Result<ExistingServer, string>> {
-    return this.describe().then(ok, (error: unknown) => {
+  tryDescribe(options: ReadingOptions): Promise<Result<ExistingServer, string>> {
+    return this.describe(options).then(ok, (error: unknown) => {
       if (error instanceof RequestRefused) return err(error.message);
       throw error;
     });
@@ -145,12 +153,12 @@ export class ExistingDataAdopter {
       throw new RequestRefused("foreign", `it is the data of another cluster, ${contents.clusterId}`);
     if (asStandby !== undefined) {
       if (contents.kind !== "foreign") return;
-      const server = await this.tryDescribe();
+      const server = await this.tryDescribe({ skipsDatabases: true });
       await adoptStandby(this.#parts, clusterId, asStandby, server.ok ? server.value.configFile : undefined);
       return;
     }
     if (contents.kind !== "ours") {
-      const server = await this.describe();
+      const server = await this.describe({ skipsDatabases: true });
       const obstacles = primaryAdoptionObstacles(server);
       if (obstacles.length > 0) throw unavailable(obstacles.join(" "));
       await recordFormerStartMethods(paths, server.configFile);

@@ -6,7 +6,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { ok, type Result } from "../../base/result.ts";
 import { tlsSetting } from "../../cluster/adopt/certificates.ts";
 import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
-import type { DataRequirements, HostFacts, HostPrerequisites } from "../../cluster/adopt/host.ts";
+import type { HostFacts, HostPrerequisites, HostQuestion } from "../../cluster/adopt/host.ts";
 import type { ReplicationFacts } from "../../cluster/adopt/replication-facts.ts";
 import type { FormerTls, TlsFacts } from "../../cluster/adopt/tls-facts.ts";
 import type { CustomTlsInUse } from "../../cluster/identity/custom-tls.ts";
@@ -54,11 +54,14 @@ const REPLICATION_QUERY = `
 export async function readHostFacts(
   adopter: ExistingDataAdopter,
   { paths, installation, configuration }: SupervisorComponents,
-  { major, directories }: DataRequirements,
+  { major, directories, skipsDatabases }: HostQuestion,
 ): Promise<HostFacts> {
-  const server = await adopter.tryDescribe();
+  const reading = skipsDatabases
+    ? { server: await adopter.tryDescribe({ skipsDatabases }) }
+    : await adopter.reading.resultOrProgress();
+  const { server } = reading;
   return {
-    server,
+    ...reading,
     equipment: await readPrerequisites(
       major === null ? ok(installation) : installation.ofMajor(major),
       paths.dataDirectory,

@@ -7,6 +7,7 @@
  * their released spelling.
  */
 
+import { DESCRIBE_HOST } from "../../cluster/adopt/calls.ts";
 import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
 import type { HostFacts } from "../../cluster/adopt/host.ts";
 import type {
@@ -435,9 +436,9 @@ export const MESSAGES = {
   }),
   /** Returns everything that the plan of an adoption needs to know about this host. */
   "describe-host": message({
-    request: { major: orNull(wholeNumber), directories: texts },
+    request: { major: orNull(wholeNumber), directories: texts, skipsDatabases: flag },
     answer: parseUnchecked<{ readonly host: HostFacts }>,
-    deadlineMs: 20_000,
+    deadlineMs: DESCRIBE_HOST.deadlineMs,
     isOpenToOldMember: true,
   }),
   /**
