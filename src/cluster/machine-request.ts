@@ -200,7 +200,7 @@ export const MACHINE_MESSAGES = {
       forkLsn: lsn,
       forkCare: divergedWalProtection,
     },
-    deadlineMs: HOUR_MS,
+    deadlineMs: 24 * HOUR_MS,
     lane: "queue",
   }),
   /**

@@ -208,7 +208,8 @@ async function warnOfUserCode(ports: CliPorts, client: Client, shouldConfirm: bo
 /** Returns the roles whose code `pg_upgrade` may run as the superuser, or null if they are not known. */
 async function codeAuthorsOf(client: Client): Promise<readonly string[] | null> {
   try {
-    return (await client.get("/v1/postgres/major/code-authors")).roles;
+    return (await client.get("/v1/postgres/major/code-authors", { deadlineMs: UPGRADE_REQUEST_DEADLINE_MS }))
+      .roles;
   } catch (error) {
     // Release 0.4.0 has no such endpoint.
     if (error instanceof CliError && error.problem?.status === 404) return null;

@@ -23,10 +23,10 @@ export const READ_UPGRADED_DATA = hostCall({
   answer: parseUnchecked<string>,
 });
 
-/** Lists the roles whose code `pg_upgrade` may run as the superuser. */
+/** Lists the roles whose code `pg_upgrade` may run as the superuser. It logs in to every database. */
 export const LIST_CODE_AUTHORS = hostCall({
   method: "code-authors",
-  deadlineMs: 8_000,
+  deadlineMs: 140_000,
   request: parseEmptyRequest,
   answer: parseUnchecked<readonly string[]>,
 });
