@@ -187,13 +187,13 @@ function clockOf(directory: string, name: string): string {
 }
 
 /** Where Debian installs it, whatever the machine. */
-function findFakeTime(): string | undefined {
+export function findFakeTime(): string | undefined {
   return ["", ...readdirSync("/usr/lib")]
     .map((architecture) => join("/usr/lib", architecture, "faketime/libfaketime.so.1"))
     .find((path) => existsSync(path));
 }
 
-function fakeTimeOf(library: string, file: string): readonly string[] {
+export function fakeTimeOf(library: string, file: string): readonly string[] {
   return [
     `LD_PRELOAD=${library}`,
     `FAKETIME_TIMESTAMP_FILE=${file}`,

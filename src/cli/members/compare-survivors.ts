@@ -56,9 +56,12 @@ export function compareInspections(inspections: readonly Inspection[]): Comparis
   });
   const remarksText = remarks.length === 0 ? "" : ` (${remarks.join("; ")})`;
   const isSomeWalUnknown = upToDate.length > 1 && upToDate.some(({ wal }) => wal === undefined);
+  const choice = `recover from ${best.memberName}${remarksText}${isSomeWalUnknown ? `. ${WAL_NOT_COMPARED}` : ""}`;
+  const exception =
+    onForeignTimeline === undefined ? `. Only if the cluster's CA has expired, ${choice}` : "";
   const advice = hasMajority
-    ? `${survivingVoters.size} of ${voterCount} voters are here, which is a majority: start them instead of a recovery`
-    : `recover from ${best.memberName}${remarksText}${isSomeWalUnknown ? `. ${WAL_NOT_COMPARED}` : ""}`;
+    ? `${survivingVoters.size} of ${voterCount} voters are here, which is a majority: start them instead of a recovery${exception}`
+    : choice;
   return { ranked, best: best.memberName, advice };
 }
 

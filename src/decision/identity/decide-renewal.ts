@@ -91,9 +91,9 @@ const AUTHORITY_EXPIRY_WARNING_MS = 180 * DAY_MS;
 export interface CertificateProblem {
   /**
    * `overdue` means that the member should have renewed its certificate long ago. `own-ends` concerns the
-   * API's custom certificate, and `authority-ends` the cluster's CA.
+   * API's custom certificate, and `authority-ends` and `authority-ended` the cluster's CA.
    */
-  readonly kind: "overdue" | "own-ends" | "authority-ends";
+  readonly kind: "overdue" | "own-ends" | "authority-ends" | "authority-ended";
   readonly endsMs: number;
 }
 
@@ -109,6 +109,9 @@ export function certificateProblems(
   if (ownEndsMs !== null && wallMs >= ownEndsMs - CUSTOM_EXPIRY_WARNING_MS)
     problems.push({ kind: "own-ends", endsMs: ownEndsMs });
   if (wallMs >= authorityEndsMs - AUTHORITY_EXPIRY_WARNING_MS)
-    problems.push({ kind: "authority-ends", endsMs: authorityEndsMs });
+    problems.push({
+      kind: wallMs < authorityEndsMs ? "authority-ends" : "authority-ended",
+      endsMs: authorityEndsMs,
+    });
   return problems;
 }

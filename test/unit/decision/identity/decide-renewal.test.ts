@@ -80,5 +80,6 @@ describe("warnings about certificates", () => {
     const late = { member: { ...certificate, notAfterMs: on(3_650) } };
     expect(kinds(late, 3_469)).toEqual([]);
     expect(kinds(late, 3_470)).toEqual(["authority-ends"]);
+    expect(kinds(late, 3_651)).toEqual(["authority-ended"]);
   });
 });
