@@ -47,7 +47,7 @@ export type PsqlRun = {
    * statement or one meta-command, whatever it contains. The first error stops the script.
    */
   readonly script: string | readonly string[];
-} & Pick<ProgramOptions, "environment" | "directory" | "isBackground" | "onOutputLine"> &
+} & Pick<ProgramOptions, "environment" | "directory" | "isBackground" | "keepsAllOutput" | "onOutputLine"> &
   Limit;
 
 export interface PsqlAnswer {

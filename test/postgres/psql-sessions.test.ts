@@ -1,10 +1,14 @@
 /** Each kind of `psql` session gets its answer from a standby with unusual defaults. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { readExistingServer } from "../../src/postgres/adopt/existing-server.ts";
 import { psql, type Session } from "../../src/postgres/psql.ts";
+import { fetchTimelineHistory } from "../../src/postgres/replication/ask-primary.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
+import { timeline } from "../support/situation.ts";
 import { regex, wording } from "../support/wording/wording.ts";
 
 const UNUSUAL = {
@@ -93,6 +97,19 @@ describe.each(postgresMajors().map((each) => [each.major, each] as const))(
         expect(await ask({ kind: "superuser", socket: socket() }, script)).toMatchObject(failure);
       },
     );
+
+    test("a history of 2,000 timelines is fetched whole", async () => {
+      const lines = Array.from(
+        { length: 1_999 },
+        (_, at) => `${at + 1}\t0/100\tno recovery target specified\n`,
+      );
+      const file = join(standby.paths.dataDirectory, "pg_wal", "000007D0.history");
+      writeFileSync(file, lines.join("\n"), { mode: 0o644 });
+      const signal = AbortSignal.timeout(WAIT_MS_MAX);
+      const fetched = await fetchTimelineHistory(standby.binDirectory, server(null), timeline(2_000), signal);
+      rmSync(file);
+      expect(fetched).toEqual({ ok: true, value: lines.join("\n") });
+    });
 
     test("a takeover reads the standby's settings, not those of its own session", async () => {
       const read = await readExistingServer(standby.binDirectory, socket());

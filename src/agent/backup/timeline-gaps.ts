@@ -40,8 +40,9 @@ export function skippedHistories(
   fromWal: string | null,
 ): readonly string[] {
   const first = Math.max(ancestors[0]?.timeline ?? timeline, fromWal === null ? 0 : timelineOfWal(fromWal));
+  const used = new Set<number>(ancestors.map((each) => each.timeline));
   return Array.from({ length: Math.max(0, timeline - first - 1) }, (_, index) => first + 1 + index)
-    .filter((number) => !ancestors.some((each) => each.timeline === number))
+    .filter((number) => !used.has(number))
     .map((number) => historyFileName(number as TimelineId));
 }
 

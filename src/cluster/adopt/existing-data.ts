@@ -83,13 +83,8 @@ export function whyDataCannotFollowPrimary(
   if (data.isBackup || data.isToRecover) return "it is a backup that was not recovered yet";
   if (data.isPrimary)
     return `it was a primary itself, on timeline ${data.newestTimeline}, and may have commits that the cluster's primary lacks`;
-  const divergedAncestor = data.ancestors.find(
-    (dataAncestor) =>
-      !ancestors.some(
-        ({ timeline: primaryTimeline, endLsn }) =>
-          primaryTimeline === dataAncestor.timeline && endLsn === dataAncestor.endLsn,
-      ),
-  );
+  const endLsns = new Map(ancestors.map((each) => [each.timeline, each.endLsn]));
+  const divergedAncestor = data.ancestors.find((each) => endLsns.get(each.timeline) !== each.endLsn);
   if (divergedAncestor !== undefined)
     return `it left timeline ${divergedAncestor.timeline} at another LSN than the primary did`;
   if (data.newestTimeline === timeline) return null;

@@ -54,13 +54,10 @@ export function whyWrongRecovery(expected: RestoreExpectation, result: RecoveryR
 function whyOtherHistory({ history }: RestoreExpectation, result: RecoveryResult): string | null {
   const end = result.ancestors.at(-1);
   if (history === undefined || end === undefined) return null;
+  const expectedEnds = new Map(history.ancestors.map(({ timeline, endLsn }) => [timeline, endLsn]));
   const hasOtherAncestors = result.ancestors
     .slice(0, -1)
-    .some(({ timeline, endLsn }) =>
-      history.ancestors.some(
-        (expectedAncestor) => expectedAncestor.timeline === timeline && expectedAncestor.endLsn !== endLsn,
-      ),
-    );
+    .some(({ timeline, endLsn }) => (expectedEnds.get(timeline) ?? endLsn) !== endLsn);
   if (hasOtherAncestors)
     return `the archive has another server's history file for timeline ${history.timeline}. Move the files of that timeline out of the archive`;
   // The timeline is taken from the last fetched file. If the first file of a timeline is missing, PostgreSQL

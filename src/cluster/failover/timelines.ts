@@ -38,6 +38,24 @@ export function epochOfTimeline(known: KnownTimelines, timeline: TimelineId): Ep
 }
 
 /**
+ * Does the same as `epochOfTimeline` for each of many timelines, in one pass. Both lists get one entry longer
+ * with each promotion.
+ */
+export function epochsOfTimelines(
+  known: KnownTimelines,
+  timelines: readonly TimelineId[],
+): (timeline: TimelineId) => Epoch {
+  const listed = known.timelines.toSorted((a, b) => a.timeline - b.timeline);
+  const epochs = new Map<TimelineId, Epoch | undefined>();
+  let next = 0;
+  for (const timeline of timelines.toSorted((a, b) => a - b)) {
+    while ((listed[next]?.timeline ?? timeline) < timeline) next += 1;
+    epochs.set(timeline, listed[next]?.epoch);
+  }
+  return (timeline) => epochs.get(timeline) ?? known.walEpoch;
+}
+
+/**
  * Returns the epoch of `timeline` according to the list, or that of the next listed timeline if it is not
  * listed. Null if it is newer than all listed timelines.
  */

@@ -26,6 +26,8 @@ export interface ProposalQueuePorts {
  * must remain available for entries such as those of a failover.
  */
 const FULL_DISK_ENTRY_BYTES_MAX = 8 * 1024;
+/** These changes of a failover list all timelines, so in an old cluster they exceed that limit. */
+const FAILOVER_CHANGES = new Set<Command["change"]["kind"]>(["appoint", "record-lineage"]);
 
 export class ProposalQueue {
   readonly #ports: ProposalQueuePorts;
@@ -45,7 +47,8 @@ export class ProposalQueue {
       const reason = `a command of ${data.byteLength} bytes is larger than ${COMMAND_BYTES_MAX}`;
       return { ok: false, reason, isFinal: true };
     }
-    if (data.byteLength > FULL_DISK_ENTRY_BYTES_MAX && this.#ports.isDiskFull())
+    const isOfFailover = entry.kind === "command" && FAILOVER_CHANGES.has(entry.command.change.kind);
+    if (data.byteLength > FULL_DISK_ENTRY_BYTES_MAX && !isOfFailover && this.#ports.isDiskFull())
       return refuseForNow("the Raft leader's disk is full: free space on it");
     return this.#propose(data);
   }

@@ -11,7 +11,7 @@
  */
 import { type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
-import { epochOfTimeline, listedEpoch } from "../../cluster/failover/timelines.ts";
+import { epochOfTimeline, epochsOfTimelines, listedEpoch } from "../../cluster/failover/timelines.ts";
 import type { FencingState, RecoveryToConsistency, StandbyStatus } from "../../cluster/observation.ts";
 import type { EpochState, TimelineLineage } from "../../cluster/state.ts";
 
@@ -135,10 +135,11 @@ export function mayHaveFollowedUnrecorded(memberWal: MemberWal, reign: EpochStat
  * Returns a sentence about it, or null if there is no such number.
  */
 function findTimelineConflict(memberWal: MemberWal, reign: EpochState): string | null {
-  const primaryRecord = { timelines: reign.timelines, walEpoch: reign.epoch };
-  for (const timeline of timelinesOfHistory(reign).filter((number) => number <= memberWal.timeline)) {
-    const memberEpoch = epochOfTimeline(memberWal.promises, timeline);
-    const primaryEpoch = epochOfTimeline(primaryRecord, timeline);
+  const timelines = timelinesOfHistory(reign).filter((number) => number <= memberWal.timeline);
+  const memberEpochOf = epochsOfTimelines(memberWal.promises, timelines);
+  const primaryEpochOf = epochsOfTimelines({ timelines: reign.timelines, walEpoch: reign.epoch }, timelines);
+  for (const timeline of timelines) {
+    const [memberEpoch, primaryEpoch] = [memberEpochOf(timeline), primaryEpochOf(timeline)];
     if (renumberedEpoch(reign, timeline, memberEpoch) !== renumberedEpoch(reign, timeline, primaryEpoch))
       return `it needs a new clone: its data has diverged from the primary's on timeline ${timeline}, as is normal after a restore`;
   }

@@ -79,6 +79,12 @@ export async function fillTimelineGaps(
 }
 
 /**
+ * The number of ancestors whose history files a server must have. Each file repeats all earlier ones, so the
+ * files of 2,000 timelines would take 80 MB. A standby that has missed more promotions needs a new clone.
+ */
+export const ANCESTOR_FILES_MAX = 100;
+
+/**
  * Writes the history files that precede the newest one. A clone receives only the newest history file, but a
  * standby that streams from the clone requests every number after its own timeline. An ancestor's history
  * file is a prefix of the newest file, and the other numbers get placeholders.
@@ -89,10 +95,12 @@ export function writeEarlierHistoryFiles(dataDirectory: string): void {
   // The file is read as latin1 to preserve its bytes, because the name of a restore point in it may have any
   // encoding.
   const lines = readFileSync(historyPath(dataDirectory, newest), "latin1").split("\n");
-  const timelineOfLine = lines.map((line) => parseTimelineHistory(line)[0]?.timeline);
-  const first = timelineOfLine.find((each) => each !== undefined) ?? newest;
+  const lineOfAncestor = new Map<number, number>(
+    lines.flatMap((line, at) => parseTimelineHistory(line).map(({ timeline }) => [timeline, at] as const)),
+  );
+  const first = [...lineOfAncestor.keys()].slice(-ANCESTOR_FILES_MAX - 1)[0] ?? newest;
   for (let timeline = first + 1; timeline < newest; timeline += 1) {
-    const [file, at] = [historyPath(dataDirectory, timeline), timelineOfLine.indexOf(timeline as TimelineId)];
+    const [file, at] = [historyPath(dataDirectory, timeline), lineOfAncestor.get(timeline) ?? -1];
     if (existsSync(file) && (at < 0 || !isPlaceholderHistory(file))) continue;
     if (at < 0) touchDataFile(file);
     // PostgreSQL puts a line break between the contents of the parent's file and the new line, so this prefix

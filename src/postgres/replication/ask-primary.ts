@@ -63,7 +63,8 @@ export async function fetchTimelineHistory(
   signal: AbortSignal,
 ): Promise<Result<string, string>> {
   const session = { kind: "replication", server: primary } as const;
-  const result = await psql({ binDirectory, session, script: [`TIMELINE_HISTORY ${timeline}`], signal });
+  const script = [`TIMELINE_HISTORY ${timeline}`];
+  const result = await psql({ binDirectory, session, script, signal, keepsAllOutput: true });
   if (!result.ok) return err(result.error.message);
   const { stdout } = result.value;
   return ok(stdout.slice(stdout.indexOf("|") + 1, -1));

@@ -11,6 +11,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
 import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
 import { statFingerprintOf } from "../../disk/file-stamp.ts";
+import { ANCESTOR_FILES_MAX } from "../../postgres/backup/taken-timelines.ts";
 import { readRedoPosition, walSizesOf } from "../../postgres/control-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { ancestorsIn } from "../../postgres/wal/timeline-history.ts";
@@ -134,12 +135,12 @@ export class VanishedWalWatch {
   }
 
   /**
-   * Checks whether the history file of `timeline` or of one of its ancestors is missing. A standby asks for
+   * Checks whether the history file of `timeline` or of one of its latest ancestors is missing. A standby asks for
    * the history file of each timeline after its own, so the oldest ancestor needs none.
    */
   #lacksHistory(timeline: TimelineId, names: ReadonlySet<string>): boolean {
     if (timeline === FIRST_TIMELINE) return false;
-    const ancestors = ancestorsIn(this.#walDirectory, timeline).slice(1);
+    const ancestors = ancestorsIn(this.#walDirectory, timeline).slice(1).slice(-ANCESTOR_FILES_MAX);
     return [{ timeline }, ...ancestors].some((each) => !names.has(historyFileName(each.timeline)));
   }
 }
