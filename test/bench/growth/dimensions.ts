@@ -1,6 +1,7 @@
 /** What can grow, and the jobs whose work grows with it. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { WAIT_MS_MAX } from "../../support/limits.ts";
 import {
   addOldSegments,
   numbered,
@@ -113,7 +114,11 @@ async function growArchive(trial: Trial): Promise<void> {
   const newest = await addOldSegments(member, archive, size);
   await measure("`backup create`", () => member.command("backup", "create"));
   await measurePeriodicJobs(trial, null);
-  await measureReading(trial, "backup list", "backup set --keep-full 1 --dry-run");
+  // Retention looks at the archive only once the archive check has found the backup restorable.
+  const preview = "backup set --keep-full 1 --dry-run";
+  const findsOldWal = async () => (await member.command(...preview.split(" "))).includes("older WAL is expired");
+  await poll(findsOldWal, AbortSignal.timeout(WAIT_MS_MAX));
+  await measureReading(trial, "backup list", preview);
   await measure("retention removes all", async (signal) => {
     await member.command("backup", "set", "--keep-full", "1", "--yes");
     await poll(() => !existsSync(newest), signal);
