@@ -67,7 +67,7 @@ Without a name: everything else, quickly (about 32 min; --full: about 62 min).
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench
   --seconds N            idle (120), of each pgbench (2), or after a failure (9; cache: 10); warm-ups shrink with it
-                         tenfold: the longest that a job is waited for (60)
+                         tenfold: the longest that a job is waited for (60; long jobs three times that)
   --dimensions A,B       of tenfold: ${Object.keys(DIMENSIONS).join(", ")}
   --binary BINARY        measure another build of guacamole
   --scale N              of pgbench's tables (10; recovery: 20)

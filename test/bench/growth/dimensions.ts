@@ -16,7 +16,7 @@ import { untilQuiet } from "./meter.ts";
 export interface Trial {
   readonly member: LoneMember;
   readonly size: number;
-  /** Measures a job. Its `signal` aborts when the job is no longer waited for. */
+  /** Measures a job. Its `signal` aborts after `limits` times the time limit. */
   measure(job: string, work: (signal: AbortSignal) => Promise<unknown>, limits?: number): Promise<void>;
 }
 
@@ -72,9 +72,9 @@ async function growDatabases(trial: Trial): Promise<void> {
   await member.sql("postgres", allow(false));
   await member.command("adopt", "m1", "--yes");
   await member.sql("postgres", allow(true));
-  // Every database has this privilege already, so each is read and none is written.
+  // All are declared, and every tenth with a privilege that it has already, so that it is read and not written.
   const declared = { schemas: { public: { privileges: { public: ["usage"] } } } };
-  const databases = Object.fromEntries(numbered("tenant", size).map((name) => [name, declared]));
+  const databases = Object.fromEntries(numbered("tenant", size).map((name) => [name, name.endsWith("0") ? declared : {}]));
   await member.api("PATCH", "/v1/access/databases", { databases });
   await measurePeriodicJobs(trial, `/v1/access/databases/tenant${size}`);
   await measureReading(trial, "database list", "publication list");
@@ -113,16 +113,18 @@ async function growArchive(trial: Trial): Promise<void> {
   await member.command("backup", "set", "--archive-dir", archive, "--restart", "--yes");
   const newest = await addOldSegments(member, archive, size);
   await measure("`backup create`", () => member.command("backup", "create"));
+  await member.sql("postgres", "create table after_backup ()", "select pg_switch_wal()");
   await measurePeriodicJobs(trial, null);
   // Retention looks at the archive only once the archive check has found the backup restorable.
   const preview = "backup set --keep-full 1 --dry-run";
   const findsOldWal = async () => (await member.command(...preview.split(" "))).includes("older WAL is expired");
   await poll(findsOldWal, AbortSignal.timeout(WAIT_MS_MAX));
   await measureReading(trial, "backup list", preview);
-  await measure("retention removes all", async (signal) => {
+  const removeAll = async (signal: AbortSignal) => {
     await member.command("backup", "set", "--keep-full", "1", "--yes");
     await poll(() => !existsSync(newest), signal);
-  });
+  };
+  await measure("retention removes all", removeAll, 3);
 }
 
 async function growTimelines(trial: Trial): Promise<void> {

@@ -96,7 +96,7 @@ export function growthTable(growths: readonly Growth[]): string {
   return table(
     [
       "usual size: job",
-      "CPU seconds (PostgreSQL's)",
+      "CPU seconds (PostgreSQL and its tools)",
       "at ten times the size",
       "ratio",
       "thousands of rows read",

@@ -115,7 +115,7 @@ export async function measureCost(
   end.abort();
   return {
     seconds: after.seconds - before.seconds,
-    postgresSeconds: after.postgresSeconds - before.postgresSeconds,
+    postgresSeconds: Math.max(0, after.postgresSeconds - before.postgresSeconds),
     memberMb: peakMb(pidsOf(member, "member")),
     supervisorMb: peakMb(pidsOf(member, "supervisor")),
     ...(await health),
