@@ -74,7 +74,9 @@ async function growDatabases(trial: Trial): Promise<void> {
   await member.sql("postgres", allow(true));
   // All are declared, and every tenth with a privilege that it has already, so that it is read and not written.
   const declared = { schemas: { public: { privileges: { public: ["usage"] } } } };
-  const databases = Object.fromEntries(numbered("tenant", size).map((name) => [name, name.endsWith("0") ? declared : {}]));
+  const databases = Object.fromEntries(
+    numbered("tenant", size).map((name) => [name, name.endsWith("0") ? declared : {}]),
+  );
   await member.api("PATCH", "/v1/access/databases", { databases });
   await measurePeriodicJobs(trial, `/v1/access/databases/tenant${size}`);
   await measureReading(trial, "database list", "publication list");
@@ -117,7 +119,8 @@ async function growArchive(trial: Trial): Promise<void> {
   await measurePeriodicJobs(trial, null);
   // Retention looks at the archive only once the archive check has found the backup restorable.
   const preview = "backup set --keep-full 1 --dry-run";
-  const findsOldWal = async () => (await member.command(...preview.split(" "))).includes("older WAL is expired");
+  const findsOldWal = async () =>
+    (await member.command(...preview.split(" "))).includes("older WAL is expired");
   await poll(findsOldWal, AbortSignal.timeout(WAIT_MS_MAX));
   await measureReading(trial, "backup list", preview);
   const removeAll = async (signal: AbortSignal) => {
@@ -138,7 +141,7 @@ async function growTimelines(trial: Trial): Promise<void> {
 }
 
 function measureAdoption({ member, measure }: Trial): Promise<void> {
-  return measure("`adopt --dry-run`", () => member.command("adopt", "m1", "--dry-run"));
+  return measure("`adopt --dry-run`", () => member.command("adopt", "m1", "--dry-run"), 3);
 }
 
 /** A member that starts runs each of its loops at once. It gets three times the limit, because it pauses between databases. */
