@@ -88,6 +88,11 @@ const BATCH_BYTES_MAX = 128 * 2 ** 20;
 /** How long files are fetched singly after a failure in a batch, because the command may need to run alone. */
 const SINGLE_FETCHES_MS = 60_000;
 /**
+ * Matches a command that fetches through pgBackRest's spool. Such fetches must run alone, because each clears
+ * the others' files from the spool, and they then wait for a minute.
+ */
+const SPOOLING_COMMAND = /--archive-async|--spool-path/;
+/**
  * The intervals at which backups are listed. The interval is shorter while there is no backup, because
  * somebody is then waiting for the first one. A pgBackRest listing costs a process, and requests to a storage
  * that may charge for each. Backups are also listed immediately when a backup operation ends, when the
@@ -303,7 +308,8 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     const wal = nameOf(file, view);
     const startedAtMs = clock.nowMs();
     const sizeMax = Math.max(1, Math.min(BATCH_FILES_MAX, Math.floor(BATCH_BYTES_MAX / view.segmentBytes)));
-    const size = startedAtMs < this.#singleFetchesUntilMs ? 1 : Math.min(this.#batchSize, sizeMax);
+    const mustRunAlone = startedAtMs < this.#singleFetchesUntilMs || SPOOLING_COMMAND.test(restoreCommand);
+    const size = mustRunAlone ? 1 : Math.min(this.#batchSize, sizeMax);
     const waiting = why === "lacking" ? nextLackingFiles(view, size + 1) : [];
     const files = [file, ...waiting.slice(1, size)];
     let isBehind = false;

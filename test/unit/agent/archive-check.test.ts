@@ -115,7 +115,8 @@ class World {
           this.fetched.push({ member, wal: request.wal });
           this.#running += 1;
           const isDisturbed = this.mustRunAlone && this.#running > 1;
-          const isThere = request.restoreCommand === "cp" && this.files.has(request.wal) && !isDisturbed;
+          const isThere =
+            /^cp( |$)/.test(request.restoreCommand) && this.files.has(request.wal) && !isDisturbed;
           return { ok: true, look, walProblem: isThere ? null : "absent" };
         }),
       },
@@ -261,6 +262,17 @@ test("a command that cannot run twice at once causes no warning", async () => {
   }
   expect((await world.after(0)).restorable).toEqual(range(2, 31));
   expect(world.batches.filter((size) => size > 1)).toEqual([2]);
+});
+
+test.each([
+  ["--archive-async", 1],
+  ["--spool-path=/spool", 1],
+  ["--no-archive-async", 8],
+])("a command with %s fetches at most %d at once, because a spool is shared", async (option, sizeMax) => {
+  const world = await worldBehindUntil(58);
+  world.setCommand(`cp ${option}`);
+  expect((await world.after(70)).restorable).toEqual(range(2, 59));
+  expect(Math.max(...world.batches)).toBe(sizeMax);
 });
 
 test("without a command or a backup nothing is fetched, and the reason is given", async () => {
