@@ -123,6 +123,8 @@ export interface ObjectName {
    * `name` is the table's name. Null for other objects.
    */
   readonly detail: string | null;
+  /** True if `detail` lists several columns of the table, quoted by PostgreSQL and separated by commas. */
+  readonly isList?: boolean;
 }
 
 /** The default privileges on the objects that a role creates. */

@@ -174,7 +174,7 @@ function planObjectGrants(
       const table = kind === "columns" ? object.name : null;
       const key = JSON.stringify([change.role, change.isGrant, privileges, table]);
       const group = groups.get(key) ?? { names: [], change: { ...change, privileges } };
-      group.names.push({ name: object.name, detail: object.detail });
+      group.names.push({ name: object.name, detail: object.detail, ...(object.isList && { isList: true }) });
       groups.set(key, group);
     }
   }

@@ -11,7 +11,7 @@ import type {
   PublicationWithoutFilterTexts,
   TableWithIdentity,
 } from "../../cluster/replication/replica-identity.ts";
-import { publicationsQuery, readPublications } from "./publication-catalog.ts";
+import { publicationsQuery, readPublications, tableNameSql } from "./publication-catalog.ts";
 import { type CheckRowFilters, FILTERED_COLUMNS } from "./row-filter-check.ts";
 
 const PUBLICATION_SHAPES_QUERY = publicationsQuery(`'filtered', ${FILTERED_COLUMNS}`, "true");
@@ -37,14 +37,12 @@ const TABLES_QUERY = `
       WHERE relkind IN ('r', 'p') AND ($2::text IS NULL OR nspname IN (SELECT json_array_elements_text($2::text::json)))
     UNION SELECT inhrelid, is_narrowed FROM published JOIN pg_inherits ON inhparent = id)
   SELECT nspname AS schema, relname AS table, relreplident::text AS identity,
-    (SELECT coalesce(json_agg(json_build_object('schema', home.nspname, 'table', above.relname) ORDER BY level), '[]')
-      FROM pg_partition_ancestors(class.oid) WITH ORDINALITY AS family (id, level)
-        JOIN pg_class AS above ON above.oid = id JOIN pg_namespace AS home ON home.oid = above.relnamespace
-      WHERE level > 1) AS ancestors,
+    (SELECT coalesce(json_agg(${tableNameSql("id")} ORDER BY level), '[]')
+      FROM pg_partition_ancestors(class.oid) WITH ORDINALITY AS family (id, level) WHERE level > 1) AS ancestors,
     (SELECT coalesce(json_agg(json_build_object('name', key.relname, 'isPrimary', indisprimary, 'isChosen', indisreplident,
         'columns', (SELECT json_agg(attname) FROM ${KEY_COLUMNS})) ORDER BY NOT indisprimary, indnkeyatts, key.relname), '[]')
       FROM pg_index JOIN pg_class AS key ON key.oid = indexrelid
-      WHERE indrelid = class.oid AND ${IS_KEY} AND NOT EXISTS (SELECT FROM ${KEY_COLUMNS} AND NOT attnotnull)) AS keys,
+      WHERE class.relhasindex AND indrelid = class.oid AND ${IS_KEY} AND NOT EXISTS (SELECT FROM ${KEY_COLUMNS} AND NOT attnotnull)) AS keys,
     (SELECT coalesce(json_agg(json_build_object('name', attname, 'isVirtual', attgenerated = 'v')), '[]')
       FROM pg_attribute WHERE attrelid = class.oid AND NOT attisdropped AND ${IS_GENERATED}) AS generated
   FROM (SELECT id, bool_or(is_narrowed) AS is_narrowed FROM published GROUP BY id) AS each

@@ -19,6 +19,13 @@ import { type CheckRowFilters, SET_EXACT_FLOATS } from "./row-filter-check.ts";
 type DeclaredPublications = Readonly<Record<string, PublicationSpec | null>>;
 
 /**
+ * Returns an expression for the `TableName` of an OID. It uses subqueries, because PostgreSQL may plan a join
+ * as a scan of the whole catalog for each table.
+ */
+export const tableNameSql = (oid: string) => `(SELECT json_build_object(
+  'schema', (SELECT nspname FROM pg_namespace WHERE oid = relnamespace), 'table', relname) FROM pg_class WHERE oid = ${oid})`;
+
+/**
  * Returns the query for the publications that meet `condition`.
  * @param filter the key and value, as arguments of `json_build_object`, that describe each table's row
  * filter.
@@ -60,11 +67,10 @@ const TABLES_QUERY = `
             FROM pg_attrdef WHERE attgenerated = 'v' AND adrelid = attrelid AND adnum = attnum)), ', ' ORDER BY attnum), '')
       FROM pg_attribute WHERE attrelid = named.oid AND attnum > 0 AND NOT attisdropped) AS columns,
     (WITH RECURSIVE heirs (id) AS (
-        SELECT inhrelid FROM pg_inherits WHERE inhparent = named.oid AND named.relkind = 'r'
+        SELECT inhrelid FROM pg_inherits WHERE named.relhassubclass AND inhparent = named.oid AND named.relkind = 'r'
         UNION SELECT inhrelid FROM pg_inherits JOIN heirs ON inhparent = id)
-      SELECT coalesce(json_agg(json_build_object('schema', home.nspname, 'table', heir.relname) ORDER BY id), '[]')
-        FROM heirs JOIN pg_class heir ON heir.oid = id JOIN pg_namespace home ON home.oid = heir.relnamespace
-        WHERE heir.relpersistence <> 't') AS heirs,
+      SELECT coalesce(json_agg(${tableNameSql("id")} ORDER BY id), '[]')
+        FROM heirs WHERE (SELECT relpersistence FROM pg_class WHERE oid = id) <> 't') AS heirs,
     (SELECT string_agg(current_setting(name), ' ') FROM unnest(ARRAY['server_version', 'TimeZone', 'timezone_abbreviations',
         'IntervalStyle', 'bytea_output', 'lc_monetary', 'quote_all_identifiers', 'array_nulls', 'transform_null_equals']) AS name) AS settings
   FROM pg_class named JOIN pg_namespace ON pg_namespace.oid = relnamespace

@@ -130,38 +130,40 @@ export const DATABASE_CONTENTS_QUERY = `
     (SELECT json_agg(json_build_array(
         nspname, pg_get_userbyid(nspowner), ${aclAsJsonSql("coalesce(nspacl, acldefault('n', nspowner))")}))
       FROM pg_namespace WHERE nspname !~ '^pg_') AS schemas,
-    (SELECT json_agg(json_build_array(schema, kind, names, details, pg_get_userbyid(owner), dangerous, ${aclAsJsonSql("acl")}) ORDER BY first)
-      FROM (SELECT schema, kind, owner, dangerous, acl, min(id) AS first, json_agg(name) AS names, json_agg(detail) AS details FROM (
+    (SELECT json_agg(json_build_array(schema, kind, names, details, is_list, pg_get_userbyid(owner), dangerous, ${aclAsJsonSql("acl")}) ORDER BY first)
+      FROM (SELECT schema, kind, is_list, owner, dangerous, acl, min(id) AS first, json_agg(name) AS names, json_agg(detail) AS details FROM (
         SELECT nspname AS schema, 'tables' AS kind, pg_class.oid AS id, relname AS name, NULL::text AS detail,
-          relowner AS owner, false AS dangerous, coalesce(relacl, acldefault('r', relowner)) AS acl
+          relowner AS owner, false AS dangerous, coalesce(relacl, acldefault('r', relowner)) AS acl, false AS is_list
         FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
         WHERE ${IS_TABLE} AND ${isRequestedSql("tables", "relname")}
         UNION ALL
-        SELECT nspname, 'sequences', pg_class.oid, relname, NULL, relowner, false, coalesce(relacl, acldefault('s', relowner))
+        SELECT nspname, 'sequences', pg_class.oid, relname, NULL, relowner, false, coalesce(relacl, acldefault('s', relowner)), false
         FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
         WHERE relkind = 'S' AND ${isRequestedSql("sequences", "relname")}
         UNION ALL
         SELECT nspname, 'functions', pg_proc.oid, proname, oidvectortypes(proargtypes), proowner,
-          prosecdef OR NOT lanpltrusted, coalesce(proacl, acldefault('f', proowner))
+          prosecdef OR NOT lanpltrusted, coalesce(proacl, acldefault('f', proowner)), false
         FROM pg_proc
           JOIN pg_namespace ON pg_namespace.oid = pronamespace
           JOIN pg_language ON pg_language.oid = prolang
         WHERE ${isRequestedSql("functions", "proname")}
         UNION ALL
         -- Of what others bring along (rows of tables, arrays, multiranges), nothing is granted by itself.
-        SELECT nspname, 'types', own.oid, typname, NULL, typowner, false, coalesce(typacl, acldefault('T', typowner))
+        SELECT nspname, 'types', own.oid, typname, NULL, typowner, false, coalesce(typacl, acldefault('T', typowner)), false
         FROM pg_type AS own JOIN pg_namespace ON pg_namespace.oid = typnamespace
         WHERE typtype IN ('b', 'c', 'd', 'e', 'r') AND ${isRequestedSql("types", "typname")}
           AND (typrelid = 0 OR (SELECT relkind FROM pg_class WHERE oid = typrelid) = 'c')
           AND (typelem = 0 OR (SELECT typarray FROM pg_type WHERE oid = own.typelem) <> own.oid)
         UNION ALL
-        -- OFFSET keeps the subquery apart, so that only the columns of the requested tables are read.
-        SELECT nspname, 'columns', pg_class.oid, relname, attname, relowner, false, attacl
-        FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace,
-          LATERAL (SELECT attname, attacl FROM pg_attribute
-            WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped OFFSET 0) AS columns
-        WHERE ${IS_TABLE} AND ${isRequestedSql("columns", "relname")}
-      ) AS each GROUP BY schema, kind, owner, dangerous, acl) AS alike) AS objects,
+        -- Unless a declaration names the table, its columns with the same privileges become one object.
+        SELECT nspname, 'columns', id, relname, coalesce(single, list), relowner, false, attacl, single IS NULL
+        FROM (SELECT nspname, pg_class.oid AS id, relname, relowner,
+              (nspname, relname) IN (SELECT schema, name FROM requested WHERE kind = 'columns') AS is_named
+            FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+            WHERE ${IS_TABLE} AND ${isRequestedSql("columns", "relname")} OFFSET 0) AS tables,
+          LATERAL (SELECT CASE WHEN is_named THEN attname::text END AS single, attacl, string_agg(quote_ident(attname), ', ') AS list
+            FROM pg_attribute WHERE attrelid = id AND attnum > 0 AND NOT attisdropped GROUP BY 1, 2 ORDER BY min(attnum)) AS columns
+      ) AS each GROUP BY schema, kind, is_list, owner, dangerous, acl) AS alike) AS objects,
     (SELECT json_agg(json_build_array(creator, schema, kind, privileges))
       FROM (
         SELECT rolname AS creator, NULL::name AS schema, kind,
@@ -198,6 +200,7 @@ export interface DatabaseContentsRow {
         kind: ObjectKind,
         names: readonly string[],
         details: readonly (string | null)[],
+        isList: boolean,
         owner: string,
         isDangerous: boolean,
         privileges: PrivilegeRows,
@@ -237,11 +240,11 @@ function parseObjects(
   rows: NonNullable<DatabaseContentsRow["objects"]>,
 ): ObservedDatabaseContents["objects"] {
   const schemas = new Map<string, Record<ObjectKind, ObservedObject[]>>();
-  for (const [schema, kind, names, details, owner, isDangerous, acl] of rows) {
+  for (const [schema, kind, names, details, isList, owner, isDangerous, acl] of rows) {
     const all = schemas.get(schema) ?? { tables: [], sequences: [], functions: [], types: [], columns: [] };
     const privileges = parsePrivileges(acl);
     for (const [at, name] of names.entries())
-      all[kind].push({ name, detail: details[at] ?? null, owner, isDangerous, privileges });
+      all[kind].push({ name, detail: details[at] ?? null, isList, owner, isDangerous, privileges });
     schemas.set(schema, all);
   }
   return schemas;

@@ -137,7 +137,9 @@ type ObjectsStatement = Extract<InDatabaseStatement, { readonly names: unknown }
 function renderPrivilegesOnObjects({ objects, schema, names, privileges }: ObjectsStatement): string {
   const qualify = (name: string) => `${quoteSqlIdentifier(schema)}.${quoteSqlIdentifier(name)}`;
   if (objects === "columns") {
-    const columns = names.map(({ detail }) => quoteSqlIdentifier(detail ?? "")).join(", ");
+    const columns = names
+      .map(({ detail, isList }) => (isList === true ? detail : quoteSqlIdentifier(detail ?? "")))
+      .join(", ");
     const tables = [...new Set(names.map(({ name }) => qualify(name)))];
     const all = privileges.map((each) => `${renderPrivileges([each])} (${columns})`);
     return `${all.join(", ")} ON ${OBJECT_KEYWORDS[objects]} ${tables.join(", ")}`;

@@ -188,6 +188,20 @@ describePrimary((primary) => {
     expect(has("function_privilege('app', 'shop.root(text)', 'execute')")).toBe("t");
   });
 
+  test("the columns of a table that no entry names are read and granted together, whatever their names", async () => {
+    inside(`CREATE SCHEMA wide; CREATE TABLE wide.plain (a int, "B, ""c" int, "select" int, d int);
+      CREATE TABLE wide.named (a int, b int); GRANT UPDATE (d) ON wide.plain TO app`);
+    const columns = { "*": { app: ["select"] }, "named(b)": { app: [] } } as const;
+    const { steps } = await planned({ schemas: { wide: { columns } } });
+    expect(steps.flatMap(({ statement }) => ("names" in statement ? statement.names : []))).toHaveLength(4);
+    expect(await converge({ schemas: { wide: { columns } } })).toEqual([]);
+    const granted =
+      "SELECT string_agg(column_name || ' ' || privilege_type, '; ' ORDER BY table_name, column_name) FROM information_schema.column_privileges";
+    expect(inside(`${granted} WHERE table_schema = 'wide' AND grantee = 'app'`)).toBe(
+      'a SELECT; B, "c SELECT; a SELECT; d SELECT; select SELECT',
+    );
+  });
+
   test("only the declared objects are read, and ten times the tables cost at most twelve times the rows", async () => {
     const grants = { "*": { app: [] } };
     const fields: Fields = {
