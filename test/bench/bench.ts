@@ -11,7 +11,15 @@ import { TIMING_PROFILES } from "../../src/cluster/spec/spec.ts";
 import { systemClock } from "../../src/system/system-clock.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { remember } from "../support/runner/left-behind.ts";
-import { type ArchiveTimes, archiveTable, measureArchive } from "./archive-bench.ts";
+import {
+  type ArchiveTimes,
+  archiveTable,
+  measureArchive,
+  measurePipeline,
+  type PipelineTimes,
+  pipelineTable,
+  SEGMENT_SIZES_MB,
+} from "./archive-bench.ts";
 import { CleanUps } from "./clean-ups.ts";
 import { ConsensusBench } from "./consensus/consensus-bench.ts";
 import { CONSENSUS_PARTS, type ConsensusPart, DURATIONS, FULL, HOUR_MS, QUICK } from "./consensus/effort.ts";
@@ -58,11 +66,11 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
     recovery             throughput after a crash and a switchover, compared with Patroni: 4 min; --full: 9 min
     cache                the same with skewed reads of more data than a host has memory: 7 min; --full: 12 min
   major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 2 min; --full: 6 min
-  archive                guacamole wal archive, compared with cp with and without a sync: 20 s; --full: 1 min
-  tenfold                what each job costs at a usual size and at ten times that: 8 min; keeps ${KEPT_FIXTURES}
+  archive                archiving, checking and expiring WAL, compared with cp and sync (as root): 2 min; --full: 3 min
+  tenfold                what each job costs at a usual size and at ten times that: 13 min; keeps ${KEPT_FIXTURES}
   leak                   memory at rest during a million health checks and 50,000 scrapes: 10 min; only if named
 
-Without a name: everything else, quickly (about 32 min; --full: about 62 min).
+Without a name: everything else, quickly (about 38 min; --full: about 68 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench
@@ -147,7 +155,7 @@ async function main(parts: ReadonlySet<Part>): Promise<void> {
     if (parts.has("recovery")) results["recovery"] = await runRecovery();
     if (parts.has("cache")) results["cache"] = await runCache(setUps);
     if (parts.has("major")) results["major"] = await runMajor();
-    if (parts.has("archive")) results["archive"] = runArchive();
+    if (parts.has("archive")) results["archive"] = await runArchive();
     if (parts.has("tenfold")) results["tenfold"] = await runGrowth();
     if (parts.has("leak")) results["leak"] = await runLeak();
   } finally {
@@ -283,14 +291,19 @@ async function runMajor(): Promise<MajorReport> {
   return report;
 }
 
-function runArchive(): readonly ArchiveTimes[] {
+async function runArchive(): Promise<{ times: readonly ArchiveTimes[]; pipelines: PipelineTimes[] }> {
   const rounds = chosen("rounds", flags.full ? 100 : 30);
   const times = measureArchive(BINARY, directory, rounds);
+  const pipelines: PipelineTimes[] = [];
+  for (const segmentMb of SEGMENT_SIZES_MB) {
+    pipelines.push(await measurePipeline(segmentMb, directory, cleanUps));
+    await cleanUps.run();
+  }
   const facts = `${versionOf(BINARY)}; ${place()}; measured ${minuteOf(Date.now())} UTC; medians of ${rounds} files, load average ${loadNow().toFixed(1)}.`;
-  const tables = `${archiveTable(times)}\n\n${facts}`;
+  const tables = `${archiveTable(times)}\n\n${pipelines.map(pipelineTable).join("\n\n")}\n\n${facts}`;
   process.stdout.write(`\n${tables}\n`);
   if (flags.publish) publishTables("archive", tables);
-  return times;
+  return { times, pipelines };
 }
 
 async function runGrowth(): Promise<readonly Growth[]> {
