@@ -17,13 +17,13 @@ import {
 } from "../../decision/cluster-snapshot.ts";
 import { cancelReinit } from "../../decision/replication/failed-copies.ts";
 import { isOnlyWaitingForStream } from "../../decision/replication/stuck-standby.ts";
-import type { Caller } from "../http/access.ts";
+import { type Caller, includesScope } from "../http/access.ts";
 import { showOperation } from "../http/describe-operation.ts";
 import { action, command, operation } from "../http/endpoint.ts";
 import { DRY_RUN_QUERY } from "../http/impact-document.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, conflict } from "../http/problem.ts";
+import { ApiProblem, conflict, lacksScope } from "../http/problem.ts";
 import { readSnapshot, requireFollowedEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { awaitReplacementStandbys } from "./await-standbys.ts";
@@ -114,7 +114,7 @@ export const restartRoutes = [
   operationControlRoute(
     "cancel",
     "Cancel a rolling restart, a switchover, a major upgrade, a new clone, a backup, a restore or a restore test",
-    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down, and a major upgrade until the new data is the cluster's. After a new clone is cancelled, its member goes on with the data that it has. A backup, a restore test and a restore that copies or recovers are stopped by their member, which then ends the operation.",
+    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down, and a major upgrade until the new data is the cluster's. After a new clone is cancelled, its member goes on with the data that it has. A backup, a restore test and a restore that copies or recovers are stopped by their member, which then ends the operation. Cancelling a temporary copy needs the scope admin.",
   ),
 ];
 
@@ -152,10 +152,10 @@ function controlChangeOf(
   caller: Caller,
 ): Change {
   const { switchover, reign, operations } = snapshot.state;
-  if (
-    control === "cancel" &&
-    operations.some(({ id, kind }) => id === operationId && OPERATION_RULES[kind].isCancellableWork)
-  )
+  const kind = operations.find(({ id }) => id === operationId)?.kind;
+  if (control === "cancel" && kind === "restore-open" && !includesScope(caller.scopes, "admin"))
+    throw lacksScope("Cancelling this operation closes a temporary copy, which needs the scope admin.");
+  if (control === "cancel" && kind !== undefined && OPERATION_RULES[kind].isCancellableWork)
     return { kind: "cancel-host-operation", operationId };
   const by = caller.name ?? snapshot.state.tokens.find(({ id }) => id === caller.by)?.name ?? caller.by;
   const reinit = operations.find(({ id, kind }) => id === operationId && kind === "reinitialize");

@@ -187,6 +187,18 @@ test("a failover does not refuse the restore of an earlier timeline, whose end s
   expect(asked[0]?.restore).toMatchObject({ history: { timeline }, lastWal: null });
 });
 
+test("cancelling a temporary copy needs the scope that closing it needs", async () => {
+  const { fake } = cluster(8);
+  fake.hosts["look-back"] = () => ok(null);
+  const opened = await request(fake, "POST", "/v1/restore/copies", {
+    to: "2027-01-31 14:03",
+    from: "/backup",
+  });
+  const path = `/v1/operations/${(await read<Operation>(opened)).id}/cancel`;
+  expect((await request(fake, "POST", path, {}, {}, OPERATOR)).status).toBe(403);
+  expect((await request(fake, "POST", path, {})).status).toBe(200);
+});
+
 test("without a majority no data changes places", async () => {
   const { fake, asked } = cluster(5);
   fake.barrier = { kind: "no-leader", reason: "alone" } as never;
