@@ -1,5 +1,6 @@
 /** The API's schemas for searches of the WAL, and for temporary copies of the data at an earlier time. */
 import { t } from "elysia";
+import { CHANGE_KINDS } from "../../cluster/backup/search-or-copy.ts";
 import { instant, memberName, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { RestoreRequestSchema, singleLine } from "./restore-documents.ts";
 
@@ -8,6 +9,13 @@ export const SearchRequestSchema = t.Object(
     since: singleLine("The beginning of the period, like `2027-01-31 14:00`. Without a zone: UTC"),
     until: t.Optional(singleLine("Its end. Default: now")),
     minRows: t.Optional(t.Integer({ minimum: 1, maximum: 2 ** 40, description: "Default: 1000" })),
+    table: t.Optional(singleLine("Leaves out the changes that are known to concern only other tables")),
+    kind: t.Optional(
+      t.Union(
+        CHANGE_KINDS.map((kind) => t.Literal(kind)),
+        { description: "Lists only this kind" },
+      ),
+    ),
     member: t.Optional(memberName),
   },
   { ...NO_EXTRA_PROPERTIES, title: "SearchRequest", examples: [{ since: "2027-01-31 14:00" }] },
@@ -26,7 +34,7 @@ const FoundChangeSchema = t.Object({
 
 export const SearchSchema = t.Object(
   {
-    changes: t.Array(FoundChangeSchema, { description: "The newest 200, oldest first" }),
+    changes: t.Array(FoundChangeSchema, { description: "At most 200, oldest first" }),
     notes: t.Array(t.String(), { description: "What was not read or listed. Empty: the list is complete" }),
   },
   { title: "Search" },

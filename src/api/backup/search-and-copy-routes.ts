@@ -53,7 +53,17 @@ export const searchAndCopyRoutes = [
       const copies = backupsInListings(await listBackups(ports, stayingDataMembers(state)));
       const oldestWal =
         copies.find(({ backup }) => isBackupOfCluster(state, backup))?.backup.startWal ?? null;
-      const search = { restoreCommand, history, oldestWal, sinceMs, untilMs, minRows: body.minRows ?? 1_000 };
+      const { minRows = 1_000, table, kind } = body;
+      const search = {
+        restoreCommand,
+        history,
+        oldestWal,
+        sinceMs,
+        untilMs,
+        minRows,
+        ...(table && { table }),
+        ...(kind && { kind }),
+      };
       return {
         member,
         detail: `since ${toInstant(sinceMs)}`,

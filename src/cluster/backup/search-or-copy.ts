@@ -20,7 +20,13 @@ export interface WalSearchRequest {
   readonly untilMs: number;
   /** A transaction that deletes or updates fewer rows than this is not listed. */
   readonly minRows: number;
+  /** If set, changes that are known to concern only other tables are not listed. */
+  readonly table?: string;
+  /** If set, only changes of this kind are listed. */
+  readonly kind?: FoundChange["kind"];
 }
+
+export const CHANGE_KINDS = ["drop-database", "drop", "truncate", "rewrite", "delete", "update"] as const;
 
 /**
  * One kind of change that a committed transaction has made. `api/backup/search-and-copy-documents.ts`
@@ -28,7 +34,7 @@ export interface WalSearchRequest {
  */
 export interface FoundChange {
   readonly at: string;
-  readonly kind: "drop-database" | "drop" | "truncate" | "rewrite" | "delete" | "update";
+  readonly kind: (typeof CHANGE_KINDS)[number];
   readonly isUncertain: boolean;
   readonly database: string;
   readonly tables: string[];

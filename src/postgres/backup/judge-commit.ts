@@ -10,6 +10,8 @@ export interface Relation {
   readonly oid: number;
   readonly file: number;
   readonly name: string;
+  /** For a partition, the name of the table at the top. */
+  readonly root?: string | null;
   /**
    * Whether the relation is a user's table whose rows are in backups, and not an index, catalog, TOAST table
    * or unlogged table.
@@ -40,7 +42,7 @@ export function relationsQuery(commits: readonly Commit[]): string {
   ]);
   const anyOfIds = `ANY ('{${[...new Set([PG_TYPE, PG_CLASS, ...ids])]}}')`;
   return `
-    SELECT oid::int8, file::int8, oid::regclass::text AS name,
+    SELECT oid::int8, file::int8, oid::regclass::text AS name, pg_partition_root(oid)::text AS root,
       relkind = 'r' AND relpersistence = 'p' AND oid >= ${FIRST_NORMAL_OID} AS "isTable"
     FROM pg_class, coalesce(nullif(relfilenode, 0), pg_relation_filenode(oid), 0) AS file
     WHERE oid = ${anyOfIds} OR file = ${anyOfIds}`;
@@ -64,16 +66,16 @@ export function destructiveChangesOf(commit: Commit, catalog: Catalog, minRows: 
   const rows = (["delete", "update"] as const).map((kind) => rowChangeIn(commit, catalog, kind));
   const fileChanges =
     commit.of("remove").size === 0 ? [] : [droppedTablesIn(commit, catalog), truncationIn(commit, catalog)];
-  return [...fileChanges, ...rows].filter(
-    ({ relations, rows }) => relations.length > 0 && (rows ?? minRows) >= minRows,
-  );
+  const changes = [...fileChanges, ...rows].filter(({ relations }) => relations.length > 0);
+  // The smaller changes are listed too, because they may be effects of the large one, as of ON DELETE SET NULL.
+  return changes.some(({ rows }) => (rows ?? minRows) >= minRows) ? changes : [];
 }
 
 /**
  * Checks whether the transaction rewrote a table. VACUUM FULL, CLUSTER and ALTER TABLE fill a new table whose
  * relfilenode equals its OID, swap the files, and then drop the new table.
  */
-function isRewrite({ of }: Commit): boolean {
+export function isRewrite({ of }: Commit): boolean {
   return !new Set(of("drop").keys()).isDisjointFrom(of("create"));
 }
 

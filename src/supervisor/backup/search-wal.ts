@@ -40,7 +40,8 @@ export async function searchWal(run: RestoreTestRun, live: QueriedServer, reques
   const wal = { ...request, ...live, dataDirectory, directory: run.directory, form, endLsn };
   const firstSegmentLsn = await findFirstSegment(wal, request, live.major);
   const [reader, databases] = [new CommitReader(), await databasesOf(live)];
-  const [changes, candidates, warnings]: [FoundChange[], Commit[], Set<string>] = [[], [], new Set()];
+  const [candidates, warnings]: [Commit[], Set<string>] = [[], new Set()];
+  let changes: FoundChange[] = [];
   const addWarning = (text: string) =>
     warnings.add(warnings.size < WARNINGS_MAX ? text : "There are more such warnings.");
   const commitsRead: { first?: Commit; lastMs: number } = { lastMs: 0 };
@@ -70,12 +71,15 @@ export async function searchWal(run: RestoreTestRun, live: QueriedServer, reques
         return [];
       });
       changes.push(
-        ...commits.flatMap((commit) => describeChanges(commit, database ?? oid, relations, minRows)),
+        ...commits.flatMap((commit) => describeChanges(commit, database ?? oid, relations, request)),
       );
     }
     changes.sort((one, other) => one.at.localeCompare(other.at));
-    if (changes.splice(0, changes.length - CHANGES_MAX).length > 0)
-      warnings.add(`Only the last ${CHANGES_MAX} changes are listed. Use --until, or a higher --min-rows.`);
+    if (changes.length > CHANGES_MAX)
+      warnings.add(
+        `Only ${CHANGES_MAX} changes are listed. Use --until, --table, --kind or a higher --min-rows.`,
+      );
+    changes = withinLimit(changes);
     run.onProgress(
       "searching",
       `${renderBytes(at - firstSegmentLsn)} of ${renderBytes(endLsn - firstSegmentLsn)} of WAL read`,
@@ -97,14 +101,33 @@ export async function searchWal(run: RestoreTestRun, live: QueriedServer, reques
   return { message, found: { changes, notes: [...warnings] } };
 }
 
+/** Leaves out the oldest changes of the most frequent kind, so that routine deletes displace no DROP. */
+function withinLimit(changes: readonly FoundChange[]): FoundChange[] {
+  const kinds = [...Map.groupBy(changes, ({ kind }) => kind).values()];
+  for (let count = changes.length; count > CHANGES_MAX; count -= 1)
+    kinds.reduce((one, other) => (other.length > one.length ? other : one)).shift();
+  const kept = new Set(kinds.flat());
+  return changes.filter((change) => kept.has(change));
+}
+
 function describeChanges(
   commit: Commit,
   database: string,
   catalogRows: readonly Relation[],
-  minRows: number,
+  { minRows, table, kind }: WalSearchRequest,
 ): FoundChange[] {
   const catalog = new Map(catalogRows.flatMap((each) => [each.oid, each.file].map((id) => [id, each])));
-  return destructiveChangesOf(commit, catalog, minRows).map(({ relations, ...change }) => ({
+  // A table that no longer exists has no name, so it may be the wanted one.
+  const mayBeWanted = (relation: Relation | undefined) =>
+    relation === undefined ||
+    [relation.name, relation.root].some((name) => name === table || name?.endsWith(`.${table}`));
+  const wanted = destructiveChangesOf(commit, catalog, minRows)
+    .filter((change) => change.kind === (kind ?? change.kind))
+    .filter(
+      ({ relations }) =>
+        table === undefined || relations.length === 0 || relations.some((id) => mayBeWanted(catalog.get(id))),
+    );
+  return wanted.map(({ relations, ...change }) => ({
     ...{ at: timeOf(commit.atMs), ...change, database, toLsn: commit.toLsn },
     tables: relations.flatMap((id) => catalog.get(id)?.name ?? []).slice(0, NAMES_MAX),
     relations: relations.length > RELATIONS_MAX ? [] : relations,

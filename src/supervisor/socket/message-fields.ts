@@ -5,7 +5,11 @@ import type { BackupTool, PgBackRest } from "../../cluster/backup/backup-tool.ts
 import type { RemovalStep } from "../../cluster/backup/expiry.ts";
 import type { RestoreRequest, StandaloneRecoveryPlan } from "../../cluster/backup/restore.ts";
 import type { RestoreTestRequest } from "../../cluster/backup/restore-test.ts";
-import type { TemporaryCopyRequest, WalSearchRequest } from "../../cluster/backup/search-or-copy.ts";
+import {
+  CHANGE_KINDS,
+  type TemporaryCopyRequest,
+  type WalSearchRequest,
+} from "../../cluster/backup/search-or-copy.ts";
 import { type EncryptedClusterState, keyIdsOfFile, stateFileName } from "../../cluster/backup/state-keys.ts";
 import {
   ancestors,
@@ -18,6 +22,7 @@ import {
   multilineText,
   nullable,
   object,
+  oneOf,
   optional,
   orNull,
   parameters,
@@ -124,6 +129,8 @@ export const searchRequest = object({
   sinceMs: wholeNumber,
   untilMs: wholeNumber,
   minRows: wholeNumber,
+  table: optional(text),
+  kind: optional(oneOf(CHANGE_KINDS)),
 } satisfies AllFieldsOf<WalSearchRequest>);
 
 /** Reads the plan for recovering a backup on a host that belongs to no cluster. */
