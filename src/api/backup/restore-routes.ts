@@ -162,7 +162,9 @@ function describeCopy(
     keptIn: null,
   } as const;
   if (phase === "failed") return [{ ...commonFields, phase, problem: message }];
-  const shownPhase = phase === "open" || phase === "recovering" ? phase : "copying";
+  // A copy searches the WAL after its recovery, and clients know no phase between that and `open`.
+  const shownPhase =
+    phase === "open" ? phase : phase === "recovering" || phase === "searching" ? "recovering" : "copying";
   return [
     {
       ...commonFields,

@@ -2,10 +2,11 @@
  * The commands `guacamole restore find`, `open` and `close`, which bring a table back while the cluster keeps
  * running.
  */
-import type { Command } from "@commander-js/extra-typings";
+import { type Command, Option } from "@commander-js/extra-typings";
 import { toInstant, toLocalTime } from "../../api/http/instant.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
 import { parseDuration } from "../../base/duration.ts";
+import { CHANGE_KINDS } from "../../cluster/backup/search-or-copy.ts";
 import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -38,16 +39,20 @@ function findCommand(ports: CliPorts) {
     .option("--since <time>", "how long ago, or a time, UTC unless it names a zone", "2h")
     .option("--until <time>", "the end of the period (default: now)")
     .option("--min-rows <count>", "leave out smaller deletes and updates (default: 1000)", positiveInteger)
+    .option("--table <table>", "leave out the changes that are known to concern only other tables")
+    .addOption(new Option("--kind <kind>", "list only this kind of change").choices(CHANGE_KINDS))
     .option("--member <member>", "the member whose host searches (default: the primary)")
     .addHelpText("after", "\nExample:\n  guacamole restore find --since 30m --min-rows 10")
     .action(async (options) => {
       // This client ignores Ctrl-C, so that it can still send the cancellation afterwards.
       const client = await openClient({ ...ports, interrupted: new AbortController().signal }, options);
-      const { since, until, minRows, member } = options;
+      const { since, until, minRows, table, kind, member } = options;
       const body = {
         since: resolveRelativeTime(ports, since),
         until: until && resolveRelativeTime(ports, until),
         minRows,
+        table,
+        kind,
         member,
       };
       const operation = await client.post("/v1/restore/searches", { body, deadlineMs });
@@ -85,15 +90,10 @@ function renderSearch({ changes, notes }: Contracts["GET /v1/restore/searches/:i
     ["committed", "change", "database", "rows", "tables"],
     rows,
   ).split("\n");
-  const changeLines = changes.flatMap(({ kind, toLsn, database, relations }, at) => {
-    // An UPDATE gets no `--table`. Inserting the old rows does not undo it, and duplicates each row whose key
-    // it has changed.
-    const table = relations.length === 0 || kind === "update" ? "" : ` --table ${relations}`;
-    return [
-      lines[at] ?? "",
-      `  guacamole restore open --to-lsn ${toLsn} --database ${quoteShellArgument(database)}${table}`,
-    ];
-  });
+  const changeLines = changes.flatMap(({ toLsn, database }, at) => [
+    lines[at] ?? "",
+    `  guacamole restore open --to-lsn ${toLsn} --database ${quoteShellArgument(database)}`,
+  ]);
   const legend =
     "Each command opens a copy from just before the change above it. A change with ? may be harmless, such as VACUUM FULL.";
   return renderLines([header, ...changeLines, legend, ...warnings]);
@@ -103,11 +103,11 @@ function openCommand(ports: CliPorts) {
   return commandWithRecoveryOptions("open")
     .summary("open a temporary copy of the data at an earlier time, to get a table back")
     .description(
-      "Recovers a backup to the target on a standby's host, and runs that copy beside the cluster, which does not change. It prints how to connect, and the pg_dump command that brings the table or a dropped database back. Only PostgreSQL's system user on that host reaches the copy. 'guacamole restore close' or the time limit removes it.",
+      "Recovers a backup to the target on a standby's host, and runs that copy beside the cluster, which does not change. It prints how to connect, and a command that brings back what the transaction after the target has removed. Only PostgreSQL's system user on that host reaches the copy. 'guacamole restore close' or the time limit removes it.",
     )
     .option("--member <member>", "the member whose host runs the copy (default: a standby)")
     .option("--database <database>", "the database to bring back, or that has the table: its name or OID")
-    .option("--table <table>", "the table to bring back: its name, or the numbers from 'restore find'")
+    .option("--table <table>", "bring back only this table: its name, or OIDs with commas")
     .option("--for <duration>", "remove the copy after this time, at most 7d (default: 4h)", parseSeconds)
     .addHelpText("after", "\nExample:\n  guacamole restore open --to '2027-01-31 14:03' --database shop")
     .action(async (options) => {

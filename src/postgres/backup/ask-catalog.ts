@@ -52,3 +52,16 @@ export async function databasesOf(server: QueriedServer): Promise<ReadonlyMap<st
   const rows = await rowsOf<{ oid: string; datname: string }>(server, "SELECT oid, datname FROM pg_database");
   return new Map(rows.map(({ oid, datname }) => [oid, datname]));
 }
+
+/** One database of a server. */
+export type QueriedDatabase = ReturnType<typeof queriedDatabase>;
+
+/** @param preamble statements that precede each script that is run. */
+export function queriedDatabase(server: QueriedServer, name: string, preamble = "") {
+  return {
+    server,
+    name,
+    run: (script: string) => runScriptIn(server, name, `${preamble}\n${script}`),
+    rows: <Row>(query: string) => rowsOf<Row>(server, query, name),
+  };
+}

@@ -1,183 +1,222 @@
 /**
- * Builds the shell commands with which an admin connects to a temporary copy, and loads its tables back into
- * the cluster. guacamole only prints these commands, because only a person knows whether the old rows still
- * fit.
+ * Builds the shell commands with which an admin connects to a temporary copy, and loads its data back into
+ * the cluster. guacamole only prints these commands, so that a person can read the scripts first.
  */
+import { randomBytes } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { defined } from "../../base/assert.ts";
+import { err, type Result } from "../../base/result.ts";
 import type { TemporaryCopyRequest } from "../../cluster/backup/search-or-copy.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
-import { quoteSqlLiteral } from "../quote-sql.ts";
-import { databasesOf, type QueriedServer, rowsOf, runScriptIn } from "./ask-catalog.ts";
+import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
+import {
+  databasesOf,
+  type QueriedDatabase,
+  type QueriedServer,
+  queriedDatabase,
+  rowsOf,
+  runScriptIn,
+} from "./ask-catalog.ts";
 import { ROLLBACK_PREPARED_SQL } from "./check-copy.ts";
+import { SchemaDump } from "./dropped-definitions.ts";
+import {
+  type Load,
+  removedByTransaction,
+  removedSinceTarget,
+  removedWithDatabase,
+  type Survey,
+} from "./find-removed.ts";
+import {
+  databaseScript,
+  loadScript,
+  RESULT_SETTING,
+  type ScriptContext,
+  sessionPreamble,
+  sideTablesScript,
+} from "./load-script.ts";
 import { shellCommand } from "./pgbackrest.ts";
+import type { Commit } from "./read-commits.ts";
+import { namedRelationsQuery, SET_UP_SCRIPT, usersCodeQuery } from "./removed-queries.ts";
 
-/**
- * A table in the temporary copy. `name` and `sequences` are schema-qualified and quoted as in SQL. Each of
- * `advances` is an SQL statement that moves a sequence forward to its value in the copy.
- */
-type Table = Record<"oid" | "name" | "owner" | "shape", string> & Record<"sequences" | "advances", string[]>;
+export interface OpenCopy {
+  readonly copy: QueriedServer;
+  /** The member's PostgreSQL server. */
+  readonly live: QueriedServer;
+  /** The directory for the scripts, which is removed with the copy. */
+  readonly directory: string;
+  /** Reads the transaction that commits just after the target. See `readTransactionAfter`. */
+  readonly readTransaction: (rowsFile: string) => Promise<Result<Commit, string>>;
+}
 
-/**
- * For each state that a table can have in the live cluster, the sentence that is printed above the load
- * command. A command that may do harm is printed as a shell comment.
- */
-const HEADINGS_BY_TABLE_STATE = {
-  dropped: "To bring the dropped table back:",
-  keyed: "To insert the old rows whose unique key is missing (a row whose key was changed comes twice):",
-  triggered: "INSERT triggers or rules would fire, and may change rows. If that is right, run without #:",
-  keyless:
-    "With no unique key, remaining rows come twice. If ALL are gone, check triggers and run without #:",
-  renamed: "The table was renamed. Give it its old name, check its key and triggers, and run without #:",
-  altered: "The table was replaced or altered. If the rows fit its columns, key and triggers, run without #:",
-};
+/** What the offers for one database are made from. */
+interface Offering extends Survey {
+  readonly context: ScriptContext;
+  /** Saves a script, and returns the line that pipes its output into that database of the primary. */
+  readonly lineFor: (fileName: string, script: string, database: string) => string;
+}
 
-/**
- * An SQL expression of a table's OID and columns. Its value differs for another table of the same name, and
- * after the columns have changed.
- */
-const TABLE_FINGERPRINT = `pg_class.oid || ARRAY(SELECT (attnum, attname, atttypid, atttypmod)::text FROM pg_attribute
-  WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)::text`;
+type Request = Pick<TemporaryCopyRequest, "database" | "table" | "addresses">;
 
-/**
- * The `pg_dump` options for inserting only the missing rows. A row whose key the live table already has is
- * skipped, so newer rows stay unchanged. The statements name their columns, because the columns may have
- * changed.
- */
-const MISSING_ROWS_OPTIONS = ["--column-inserts", "--rows-per-insert=1000", "--on-conflict-do-nothing"];
-const QUIET_PSQL_OPTIONS = ["-Xq", "-o", "/dev/null", "-v", "ON_ERROR_STOP=1"];
+const LISTED_MAX = 50;
+const SUDO = ["sudo", "-u", process.env["USER"] ?? "postgres"];
 
 /**
  * Returns the lines that show how to connect to the copy and how to load its data back. A mistyped database
  * or table name must not waste the recovery, so a failure to build the load commands becomes a warning line.
- * @param live the member's PostgreSQL server.
  */
-export async function copyInstructionsFor(
-  copy: QueriedServer,
-  live: QueriedServer,
-  request: TemporaryCopyRequest,
-): Promise<string[]> {
-  const copyDatabases = await databasesOf(copy);
+export async function copyInstructionsFor(open: OpenCopy, request: Request): Promise<string[]> {
+  const databases = [...(await databasesOf(open.copy))];
   const database =
-    [...copyDatabases.values()].find((name) => name === request.database) ??
-    copyDatabases.get(request.database);
-  const loadCommands = await loadCommandsOf(copy, live, request, database).catch((error: Error) => [
-    `Warning: ${error.message}.`,
+    databases.find(([, name]) => name === request.database) ??
+    databases.find(([oid]) => oid === request.database);
+  const offers = await offersFor(open, request, database).catch((error: Error) => [
+    `Warning: ${error.message.replace(/\s+/g, " ")}.`,
   ]);
-  const lines = [
-    "To connect:",
-    `  ${clientCommandFor(copy, "psql", database ?? "postgres")}`,
-    ...loadCommands,
-  ];
-  // A line break in a name would end a shell comment, and the shell would run the rest of the name.
-  return lines.map((line) =>
-    /\p{Cc}/u.test(line) ? "  # No command: a name has a control character." : line,
-  );
+  const connect = shellCommand([...SUDO, ...clientWords(open.copy, "psql", database?.[1] ?? "postgres")]);
+  // A line break in a name would let a shell run the rest of the name.
+  return ["To connect:", `  ${connect}`, ...offers].map((line) => line.replace(/\p{Cc}/gu, "?"));
 }
 
-async function loadCommandsOf(
-  copy: QueriedServer,
-  live: QueriedServer,
-  { table, addresses }: TemporaryCopyRequest,
-  database?: string,
-) {
+async function offersFor(open: OpenCopy, { table, addresses }: Request, database?: [string, string]) {
   // Prepared transactions in the copy would hold their locks for ever and block a dump, so they are ended
   // first.
-  for (const each of await rowsOf<{ database: string }>(
-    copy,
-    "SELECT DISTINCT database FROM pg_prepared_xacts",
-  ))
-    await runScriptIn(copy, each.database, ROLLBACK_PREPARED_SQL);
+  const prepared = "SELECT DISTINCT database FROM pg_prepared_xacts";
+  for (const each of await rowsOf<{ database: string }>(open.copy, prepared))
+    await runScriptIn(open.copy, each.database, ROLLBACK_PREPARED_SQL);
   if (database === undefined) throw new Error("the copy has no such database");
-  const dump = (...options: readonly string[]) => clientCommandFor(copy, "pg_dump", database, ...options);
+  const [oid, name] = database;
+  const liveName = (await databasesOf(open.live)).get(oid);
+  const copy = queriedDatabase(open.copy, name, `${sessionPreamble(open.copy.major)} SET lock_timeout = 0;`);
+  await copy.run(SET_UP_SCRIPT);
+  const isNarrowed = table !== null && liveName !== undefined;
+  const named = isNarrowed ? await copy.rows<{ oid: number }>(namedRelationsQuery(table)) : null;
+  if (named?.length === 0) throw new Error(`the copy has no table ${table} in that database`);
   // The superuser can log in to the primary only from the primary's host.
-  const isPrimary = (await rowsOf(live, "SELECT WHERE NOT pg_is_in_recovery()")).length > 0;
+  const isPrimary = (await rowsOf(open.live, "SELECT WHERE NOT pg_is_in_recovery()")).length > 0;
   const host = addresses[0]?.replace(/^\[|\]?:\d+$/g, "") ?? "";
-  const onPrimary = (command: string) => (isPrimary ? command : shellCommand(["ssh", host, command]));
-  if (![...(await databasesOf(live)).values()].includes(database))
-    return [
-      "To bring the database back (if the load breaks off, the new database is incomplete):",
-      `  ${dump("--create")} | ${onPrimary(clientCommandFor(live, "psql", "postgres", ...QUIET_PSQL_OPTIONS))}`,
-    ];
-  if (table === null) return ["To dump a table:", `  ${dump("-t", "TABLE")}`];
-  const tables = await rowsOf<Table>(copy, tablesQuery(table), database);
-  if (tables.length === 0) throw new Error(`the copy has no table ${table} in that database`);
-  const [owner = "", ...otherOwners] = new Set(tables.map((each) => each.owner));
-  const loginQuery = `SELECT FROM pg_authid WHERE rolname = ${quoteSqlLiteral(owner)} AND rolcanlogin AND rolpassword IS NOT NULL`;
-  const uri = `postgresql://${encodeURIComponent(owner)}@${addresses}/${encodeURIComponent(database)}?target_session_attrs=read-write`;
-  const canOwnerLogIn = otherOwners.length === 0 && (await rowsOf(live, loginQuery)).length > 0;
-  const liveStates = await rowsOf<{ fate: keyof typeof HEADINGS_BY_TABLE_STATE }>(
-    live,
-    liveTableStatesQuery(tables),
-    database,
-  );
-  return [...Map.groupBy(tables, (_, at) => liveStates[at]?.fate ?? "dropped")].flatMap(([fate, group]) => {
-    // A data-only dump would also reset the table's sequences to their old values, and later inserts would
-    // fail.
-    const sequenceExclusions = group.flatMap(({ sequences }) =>
-      sequences.map((name) => `--exclude-table-data=${name}`),
+  const [encoding = ""] = await copy.run("SHOW server_encoding");
+  const psqlOptions = ["-XAtq", "-v", "ON_ERROR_STOP=1"];
+  const copyPsql = shellCommand(clientWords(open.copy, "psql", name, ...psqlOptions));
+  const offering: Offering = {
+    ...{
+      copy,
+      live: queriedDatabase(open.live, liveName ?? name),
+      dump: new SchemaDump(copy, open.directory),
+    },
+    named: named && new Set(named.map((each) => each.oid)),
+    context: { major: open.copy.major, encoding, token: randomBytes(6).toString("hex"), copyPsql },
+    lineFor(fileName, script, into) {
+      const file = join(open.directory, fileName);
+      writeFileSync(file, script, { mode: 0o600 });
+      const options = [...psqlOptions, "-f", "-", "-c", `SHOW ${RESULT_SETTING}`];
+      const psql = shellCommand([...SUDO, ...clientWords(open.live, "psql", into, ...options)]);
+      return `  ${shellCommand([...SUDO, "sh", file])} | ${isPrimary ? psql : shellCommand(["ssh", host, psql])}`;
+    },
+  };
+  return liveName === undefined ? offerDatabase(offering) : offerTables(offering, open, oid);
+}
+
+async function offerTables(offering: Offering, open: OpenCopy, databaseOid: string): Promise<string[]> {
+  const { copy, live, context, lineFor } = offering;
+  const rowsFile = join(open.directory, "changed-rows");
+  const read = await open.readTransaction(rowsFile).catch((error: Error) => err(error.message));
+  const commit = read.ok && read.value.databaseOid === databaseOid ? read.value : null;
+  const exact = commit && (await removedByTransaction(offering, commit, rowsFile));
+  const { load, oldRows, doubt, omissions } = exact ?? (await removedSinceTarget(offering));
+  const whyUnknown = read.ok ? "the commit after the target has changed none of these tables" : read.error;
+  const lines = [
+    ...(exact === null ? [`The transaction is not known: ${whyUnknown}.`] : []),
+    ...(doubt === undefined ? [] : [`The transaction cannot be undone exactly: ${doubt}.`]),
+  ];
+  if (load !== null) {
+    const transaction = commit && { xid: commit.xid, removedFiles: commit.of("remove") };
+    lines.push(
+      exact === null
+        ? "To bring the dropped table back as it was at the target (after an error, nothing has changed):"
+        : "To bring back what the transaction removed (after an error, nothing has changed):",
+      ...(await unlessUnsafe(
+        copy,
+        load,
+        lineFor("load.sh", loadScript(context, load, transaction), live.name),
+      )),
+      ...listOf(
+        "It removes nothing, not even rows that the transaction inserted. It brings back:",
+        load.contents,
+      ),
     );
-    const names = group.flatMap(({ name }) => ["-t", name]);
-    const dumpCommand = dump(
-      ...names,
-      ...(fate === "dropped" ? [] : ["-a", ...MISSING_ROWS_OPTIONS, ...new Set(sequenceExclusions)]),
-    );
-    const advances = new Set(fate === "dropped" ? [] : group.flatMap((each) => each.advances));
-    // The COMMIT is sent only if the dump succeeds. With `--single-transaction`, psql would also commit an
-    // interrupted dump.
-    const options = [...QUIET_PSQL_OPTIONS, "-c", ["BEGIN", ...advances].join("; "), "-f", "-"];
-    const loadCommand = canOwnerLogIn
-      ? shellCommand([`${live.binDirectory}/psql`, ...options, uri])
-      : onPrimary(clientCommandFor(live, "psql", database, ...options));
-    const commentPrefix = fate === "dropped" || fate === "keyed" ? "" : "# ";
+  }
+  lines.push(...listOf("Not brought back:", omissions));
+  const schema = `guacamole_old_${context.token}`;
+  if (oldRows.length === 0)
     return [
-      HEADINGS_BY_TABLE_STATE[fate],
-      `  ${commentPrefix}(${dumpCommand} && echo 'COMMIT;') | ${loadCommand}`,
+      ...lines,
+      "To dump a table:",
+      `  ${shellCommand([...SUDO, ...clientWords(copy.server, "pg_dump", copy.name, "-t", "TABLE")])}`,
     ];
+  return [
+    ...lines,
+    `To copy the old rows into side tables in the schema ${schema}, which only a superuser can read:`,
+    lineFor("side-tables.sh", sideTablesScript(context, schema, oldRows), live.name),
+  ];
+}
+
+async function offerDatabase(offering: Offering): Promise<string[]> {
+  const { copy, live, dump, context, lineFor } = offering;
+  const interimName = `guacamole_restored_${context.token}`;
+  // The dump gets the interim name from the copy, because `pg_restore` cannot rename a database.
+  const [helper, name] = [await otherDatabaseOf(copy.server, copy.name), quoteSqlIdentifier(copy.name)];
+  await runScriptIn(copy.server, helper, `ALTER DATABASE ${name} RENAME TO ${interimName}`);
+  const entries = await dump.take(interimName).catch((error: Error) => error);
+  await runScriptIn(copy.server, helper, `ALTER DATABASE ${interimName} RENAME TO ${name}`);
+  if (entries instanceof Error) throw entries;
+  const { load, omissions } = await removedWithDatabase(offering, entries);
+  const whole = defined(load, "a database is always loaded");
+  const otherDatabase = await otherDatabaseOf(live.server, copy.name);
+  const script = databaseScript(context, whole, {
+    ...{ name: copy.name, interimName, otherDatabase, creation: await dump.creationOf(entries) },
+    largeObjectsDump: shellCommand(
+      clientWords(copy.server, "pg_dump", copy.name, "--role=postgres", "-abT", "*.*"),
+    ),
   });
+  return [
+    `To bring the database back (after an error, drop the incomplete ${interimName} before you repeat it):`,
+    ...(await unlessUnsafe(copy, whole, lineFor("load.sh", script, otherDatabase))),
+    ...listOf("Not brought back:", omissions),
+  ];
 }
 
-/**
- * Returns a query for the state of each table in the live cluster, one row per table and in the same order. A
- * unique key that is nullable or partial does not prevent duplicate rows, so it is ignored. INSERT is the bit
- * 4 in `tgtype`, and the value 3 in `ev_type`.
- */
-function liveTableStatesQuery(tables: readonly Table[]): string {
-  return `
-    SELECT CASE WHEN EXISTS (SELECT FROM pg_class WHERE oid = id AND oid::regclass::text <> name) THEN 'renamed'
-      WHEN to_regclass(name) IS NULL THEN 'dropped'
-      WHEN NOT EXISTS (SELECT FROM pg_class WHERE oid = id AND ${TABLE_FINGERPRINT} = shape) THEN 'altered'
-      WHEN NOT EXISTS (SELECT FROM pg_index WHERE indrelid = to_regclass(name) AND indisunique AND indisvalid AND indpred IS NULL
-        AND indkey[0:indnkeyatts - 1] <@ ARRAY(SELECT attnum FROM pg_attribute WHERE attrelid = indrelid AND attnotnull)) THEN 'keyless'
-      WHEN EXISTS (SELECT FROM pg_trigger WHERE tgrelid = to_regclass(name) AND NOT tgisinternal AND tgenabled IN ('O', 'A') AND tgtype & 4 > 0)
-        OR EXISTS (SELECT FROM pg_rewrite WHERE ev_class = id AND ev_type = '3') THEN 'triggered' ELSE 'keyed' END AS fate
-    FROM (VALUES ${tables.map(({ oid, name, shape }, at) => `(${at}, ${oid}::oid, ${quoteSqlLiteral(name)}, ${quoteSqlLiteral(shape)})`)}) AS old (at, id, name, shape) ORDER BY at`;
+/** Turns the line into a comment if the load would run a user's code as the superuser, who owns a table. */
+async function unlessUnsafe(copy: QueriedDatabase, { tables }: Load, line: string): Promise<string[]> {
+  const code = await copy.rows<{ name: string }>(usersCodeQuery(tables.map(({ oid }) => oid)));
+  const heading =
+    "A superuser's table would run this code of other roles. Remove the # only if you trust it:";
+  return code.length === 0
+    ? [line]
+    : [
+        ...listOf(
+          heading,
+          code.map(({ name }) => name),
+        ),
+        `  #${line}`,
+      ];
 }
 
-/**
- * Returns a query for the tables with the given name, or with the given comma-separated OIDs or relfilenodes,
- * and for their partitions. The numbers from a WAL search include indexes, which the query leaves out. The
- * statements in `advances` call `nextval`, because nothing else shows the value of a sequence that was set
- * and not used since.
- */
-function tablesQuery(nameOrNumbers: string): string {
-  return `
-    WITH named AS (
-      SELECT oid FROM pg_class, unnest(ARRAY[${(/^[\d,]+$/.test(nameOrNumbers) ? nameOrNumbers.split(",") : [nameOrNumbers]).map(quoteSqlLiteral)}]) AS word
-      WHERE word IN (oid::text, relfilenode::text) OR oid::regclass::text IN (word, 'public.' || word, 'public.' || quote_ident(word)))
-    SELECT oid, oid::regclass::text AS name, pg_get_userbyid(relowner) AS owner, ${TABLE_FINGERPRINT} AS shape, owned.* FROM pg_class, LATERAL (
-      SELECT coalesce(array_agg(objid::regclass::text), '{}') AS sequences, coalesce(array_agg(format(
-        'SELECT pg_catalog.setval(s, %s) FROM to_regclass(%L) s WHERE pg_catalog.nextval(s) < %1$s', reached, objid::regclass))
-        FILTER (WHERE reached > 0 AND seqincrement > 0 AND NOT seqcycle), '{}') AS advances
-      FROM pg_depend JOIN pg_sequence ON seqrelid = objid, pg_sequence_last_value(seqrelid) AS reached
-      WHERE classid = 'pg_class'::regclass AND refclassid = classid AND refobjid IN (pg_class.oid, pg_partition_root(pg_class.oid))) AS owned
-    WHERE relkind IN ('r', 'p', 'm') AND relpersistence <> 't'
-      AND oid IN (SELECT oid FROM named UNION SELECT relid FROM named, pg_partition_tree(named.oid)) ORDER BY name`;
+/** Returns a database that admits sessions, because a session cannot rename its own database. */
+async function otherDatabaseOf(server: QueriedServer, database: string): Promise<string> {
+  const query = `SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2
+    AND datname <> ${quoteSqlLiteral(database)} ORDER BY datname <> 'postgres', oid LIMIT 1`;
+  return (await rowsOf<{ datname: string }>(server, query))[0]?.datname ?? "template1";
 }
 
-/**
- * Returns a shell command that runs one of PostgreSQL's client programs as the superuser. The person who runs
- * the command must be allowed to use `sudo`.
- */
-function clientCommandFor(
+function listOf(heading: string, items: readonly string[]): readonly string[] {
+  const rest = items.length > LISTED_MAX ? [`and ${items.length - LISTED_MAX} more`] : [];
+  const lines = [...items.slice(0, LISTED_MAX), ...rest].map((each) => `  - ${each}`);
+  return lines.length === 0 ? [] : [heading, ...lines];
+}
+
+/** Returns the command that runs one of PostgreSQL's client programs as the superuser. */
+function clientWords(
   { socket, binDirectory }: QueriedServer,
   program: string,
   database: string,
@@ -185,16 +224,6 @@ function clientCommandFor(
 ) {
   // libpq would interpret a database name that contains an equals sign as a connection string.
   const name = /^\w+$/.test(database) ? database : `dbname=${quoteConninfoValue(database)}`;
-  const connectionOptions = [
-    "-h",
-    `${socket?.directory}`,
-    "-p",
-    `${socket?.port}`,
-    "-U",
-    "postgres",
-    "-d",
-    name,
-  ];
-  const sudo = ["sudo", "-u", process.env["USER"] ?? "postgres"];
-  return shellCommand([...sudo, `${binDirectory}/${program}`, ...connectionOptions, ...extraArguments]);
+  const place = ["-h", `${socket?.directory}`, "-p", `${socket?.port}`];
+  return [`${binDirectory}/${program}`, ...place, "-U", "postgres", "-d", name, ...extraArguments];
 }

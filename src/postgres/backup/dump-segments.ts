@@ -125,7 +125,7 @@ export async function* dumpSegments(
 }
 
 /** Returns the LSN of the record in a line of `pg_waldump`, or 0 if the line is not a record. */
-function lsnOfLine(line: string): number {
+export function lsnOfLine(line: string): number {
   const lsn = parseLsn(/ lsn: (\S+),/.exec(line)?.[1] ?? "");
   return lsn.ok ? lsn.value : 0;
 }

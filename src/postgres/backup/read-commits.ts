@@ -5,6 +5,8 @@
  * @see heapdesc.c, xactdesc.c, standbydesc.c, smgrdesc.c and dbasedesc.c
  */
 
+import { parseLsn } from "../../base/lsn.ts";
+
 /** `pg_waldump` is asked for the records of these resource managers. */
 export const RESOURCE_MANAGERS = ["Heap", "Transaction", "Standby", "Storage", "Database"];
 
@@ -21,6 +23,8 @@ type ActionKind = "delete" | "update" | "create" | "remove" | "replace" | "lock"
 /** What a committed transaction has done in its database. */
 export interface Commit {
   readonly xid: number;
+  /** The ids of the transaction and of its committed subtransactions. */
+  readonly xids: readonly number[];
   readonly atMs: number;
   /**
    * The recovery target that excludes the transaction: a recovery that stops after the record at this LSN
@@ -33,7 +37,7 @@ export interface Commit {
 }
 
 const RECORD_LINE = /^rmgr: (\w+) .*? tx: +(\d+), lsn: \S+ prev (\S+), desc: ([A-Z_]+)\S* (.*)/;
-const BLOCK_REFERENCE = /blkref #0: rel \d+\/(\d+)\/(\d+) blk \d+/;
+const BLOCK_REFERENCE = /blkref #0: rel \d+\/(\d+)\/(\d+) blk (\d+)/;
 const RELATION_PATH = /(\S*\/(\d+))\/(\d+)/;
 /**
  * Flags of a heap DELETE record. The first is set for a speculative row of `ON CONFLICT` that was never
@@ -42,6 +46,36 @@ const RELATION_PATH = /(\S*\/(\d+))\/(\d+)/;
 const [SPECULATIVE_FLAG, PARTITION_MOVE_FLAG] = [0x08, 0x10];
 /** The limit on counters in memory. There is one counter per subtransaction, kind of action and relation. */
 const COUNTS_MAX = 100_000;
+
+/** A version of a row that was deleted or updated. */
+export interface RowChange extends Record<"databaseOid" | "file" | "ctid", string> {
+  readonly kind: "delete" | "update";
+  /** The row's next version. Null if the row was deleted, or moved to another partition. */
+  readonly nextCtid: string | null;
+}
+
+/** Returns the change in a line of `pg_waldump`, unless the row is in a shared catalog or was never visible. */
+export function rowChangeOf(line: string): RowChange | null {
+  const [, manager, , , kind = "", description = ""] = RECORD_LINE.exec(line) ?? [];
+  if (manager !== "Heap" || !(kind === "DELETE" || kind.endsWith("UPDATE"))) return null;
+  const [, databaseOid = "0", file = "", block] = BLOCK_REFERENCE.exec(description) ?? [];
+  const flags = kind === "DELETE" ? Number(/flags:? (0x\w+)/.exec(description)?.[1]) : 0;
+  if (databaseOid === "0" || flags & SPECULATIVE_FLAG) return null;
+  // An update names the page of the new version first, and that of the old version only if it is another one.
+  const oldBlock = /blkref #1: rel \S+ blk (\d+)/.exec(description)?.[1] ?? block;
+  const [offset, newOffset] = description.matchAll(/off:? (\d+)/g).map(([, number]) => number);
+  return {
+    ...{ databaseOid, file, ctid: `(${oldBlock},${offset})` },
+    kind: kind === "DELETE" && !(flags & PARTITION_MOVE_FLAG) ? "delete" : "update",
+    nextCtid: kind === "DELETE" ? null : `(${block},${newOffset})`,
+  };
+}
+
+/** Returns the LSN of the record before the one in a line of `pg_waldump`, or null for any other line. */
+export function previousLsnOf(line: string): number | null {
+  const lsn = parseLsn(RECORD_LINE.exec(line)?.[3] ?? "");
+  return lsn.ok ? lsn.value : null;
+}
 
 export class CommitReader {
   /** True if some records were not counted, because `COUNTS_MAX` was reached. */
@@ -64,7 +98,11 @@ export class CommitReader {
   read(line: string): Commit | null {
     const [, manager, id, previous = "", kind = "", description = ""] = RECORD_LINE.exec(line) ?? [];
     const xid = Number(id);
-    if (manager === "Heap" && kind !== "INSERT") this.#readHeapRecord(xid, kind, description, previous);
+    if (manager === "Heap" && kind !== "INSERT") {
+      const row = rowChangeOf(line);
+      if (row === null) this.#readSharedCatalog(xid, kind, description, previous);
+      else this.#count(xid, `${row.kind} ${row.databaseOid} ${row.file}`);
+    }
     // Each checkpoint logs the locks again in a record without a transaction id, so the holder is taken from
     // the record's description.
     if (manager === "Standby")
@@ -81,19 +119,17 @@ export class CommitReader {
       : null;
   }
 
-  #readHeapRecord(xid: number, kind: string, description: string, previous: string): void {
-    const [page, database, file] = BLOCK_REFERENCE.exec(description) ?? [];
-    const flags = kind === "DELETE" ? Number(/flags:? (0x\w+)/.exec(description)?.[1]) : 0;
-    if (database === "0") {
-      // DROP DATABASE sets the `pg_database` row to invalid in place before it deletes the row, and no
-      // rollback undoes that. So the recovery target must lie before the in-place update.
-      const row = `${page} ${/\boff:? (\d+)/.exec(description)?.[1]}`;
-      if (kind === "INPLACE") this.#lastInplaceUpdate = { row, previous };
-      if (kind === "DELETE" && row === this.#lastInplaceUpdate.row)
-        this.#count(xid, `mark 0 ${this.#lastInplaceUpdate.previous}`);
-    } else if (kind.endsWith("UPDATE") || flags & PARTITION_MOVE_FLAG)
-      this.#count(xid, `update ${database} ${file}`);
-    else if (kind === "DELETE" && !(flags & SPECULATIVE_FLAG)) this.#count(xid, `delete ${database} ${file}`);
+  /**
+   * DROP DATABASE sets the `pg_database` row to invalid in place before it deletes the row, and no rollback
+   * undoes that. So the recovery target must lie before the in-place update.
+   */
+  #readSharedCatalog(xid: number, kind: string, description: string, previous: string): void {
+    const [page, database] = BLOCK_REFERENCE.exec(description) ?? [];
+    if (database !== "0") return;
+    const row = `${page} ${/\boff:? (\d+)/.exec(description)?.[1]}`;
+    if (kind === "INPLACE") this.#lastInplaceUpdate = { row, previous };
+    if (kind === "DELETE" && row === this.#lastInplaceUpdate.row)
+      this.#count(xid, `mark 0 ${this.#lastInplaceUpdate.previous}`);
   }
 
   #count(xid: number, key: string): void {
@@ -116,7 +152,8 @@ export class CommitReader {
     const listAfter = (label: string) =>
       description.split(`; ${label}: `)[1]?.split(";")[0]?.split(" ") ?? [];
     const totals = new Map<string, number>();
-    for (const xid of [topXid, ...listAfter("subxacts")].map(Number)) {
+    const xids = [topXid, ...listAfter("subxacts")].map(Number);
+    for (const xid of xids) {
       for (const [key, count] of this.#countsByXid.get(xid) ?? [])
         totals.set(key, (totals.get(key) ?? 0) + count);
       this.#counterCount -= this.#countsByXid.get(xid)?.size ?? 0;
@@ -138,6 +175,7 @@ export class CommitReader {
     const toLsn = counts.find(([[action]]) => action === "mark")?.[0][2] ?? previous;
     return {
       xid: Number(topXid),
+      xids,
       atMs: Date.parse(`${day}T${time}Z`),
       toLsn,
       databaseOid: inDatabase[0]?.[0][1] ?? "",

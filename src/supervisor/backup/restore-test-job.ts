@@ -22,8 +22,10 @@ import { renderBytes } from "../../base/byte-size.ts";
 import type { Clock } from "../../base/clock.ts";
 import { formatDuration } from "../../base/duration.ts";
 import type { Log, LogFields } from "../../base/log.ts";
+import { parseLsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
+import { err } from "../../base/result.ts";
 import { quoteForWalCommand } from "../../cluster/backup/archive-setting.ts";
 import type { RestoreTestReport, RestoreTestRequest } from "../../cluster/backup/restore-test.ts";
 import type {
@@ -36,8 +38,9 @@ import type { QueriedServer } from "../../postgres/backup/ask-catalog.ts";
 import { BackupFault } from "../../postgres/backup/backup-fault.ts";
 import { COPY_SERVER_SETTINGS } from "../../postgres/backup/check-copy.ts";
 import { copyInstructionsFor } from "../../postgres/backup/copy-instructions.ts";
+import { readTransactionAfter } from "../../postgres/backup/read-transaction.ts";
 import { startIsolatedServer } from "../../postgres/backup/recover-backup.ts";
-import { readControlData, requireControlData } from "../../postgres/control-data.ts";
+import { readControlData, requireControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { inspectDataDirectory } from "../../postgres/data-directory.ts";
 import { isWithin } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
@@ -65,6 +68,9 @@ const TEMPORARY_COPY_SETTINGS = {
   ...COPY_SERVER_SETTINGS,
   cluster_name: "guacamole-copy",
   default_transaction_read_only: "on",
+  // A dump of the schema locks every table.
+  max_connections: "100",
+  max_locks_per_transaction: "1024",
 };
 
 /**
@@ -339,16 +345,28 @@ async function openCopy(
   // Access does not depend on the passwords and roles in the old data. The permissions of the socket are the
   // only access control.
   const serverOverrides = { hba: "local all postgres trust", logFile, settings: TEMPORARY_COPY_SETTINGS };
-  await using server = startIsolatedServer(
-    copyServerOptionsOf(run, await requireControlData(live, paths.restoreDirectory)),
-    serverOverrides,
-  );
+  const control = await requireControlData(live, paths.restoreDirectory);
+  await using server = startIsolatedServer(copyServerOptionsOf(run, control), serverOverrides);
   if (await server.untilReady(clock)) {
     const copy = {
       ...live,
       socket: { directory: paths.stateDirectory, port: Number(COPY_SERVER_SETTINGS.port) },
     };
-    const instructions = await copyInstructionsFor(copy, live, request);
+    onProgress("searching", "finding out what can be brought back");
+    const { target, history } = request;
+    const lsn = parseLsn(target.kind === "lsn" ? target.value : "");
+    const wal = {
+      ...{ binDirectory: live.binDirectory, dataDirectory: paths.dataDirectory, directory: run.directory },
+      ...{ restoreCommand: `${NO_SPOOL_PREFIX}${request.restoreCommand}`, form: walSizesOf(control), signal },
+    };
+    const readTransaction = async (rowsFile: string) =>
+      lsn.ok && history !== undefined
+        ? readTransactionAfter({ ...wal, history }, lsn.value, rowsFile)
+        : err("only a target from 'guacamole restore find' names one");
+    const instructions = await copyInstructionsFor(
+      { copy, live, directory: run.directory, readTransaction },
+      request,
+    );
     const [until, finished] = [new Date(clock.wallMs() + request.forMs).toISOString(), new AbortController()];
     const missingClause = missing === null ? "" : `; accepted as missing: ${missing}`;
     onProgress("open", `the copy is open until ${until}: ${reached}${missingClause}`, instructions);

@@ -3,14 +3,14 @@ import { expect } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import { page } from "./backup-steps.ts";
-import { ExampleTable, makeM1Primary, PASSWORD } from "./example-data.ts";
+import { ExampleTable, makeM1Primary } from "./example-data.ts";
 import type { describeManual, ManualHosts } from "./manual-hosts.ts";
 import { succeed } from "./page.ts";
 
 const ROWS = 5_000;
 const TABLES = ["customers", "items", "invoices"];
 /** The command in the page's second step. */
-const EXAMPLE = "guacamole restore open --to-lsn 0/05046E10 --database orders --table 16412";
+const EXAMPLE = "guacamole restore open --to-lsn 0/05046E10 --database orders";
 
 const write = async (story: ManualHosts, text: string) =>
   story.sql(await story.primary(), `SET ROLE app; ${text}`, "orders");
@@ -30,6 +30,13 @@ async function open(story: ManualHosts, host: DebianHost, command: string | unde
   });
   const [, member = ""] = /guacamole restore close (\w+)/.exec(output) ?? [];
   return { home: story.host(member), pipe: defined(/^ {2}(.* \| .*)$/m.exec(output)?.[1], output) };
+}
+
+/** These hosts have no ssh, so its command and its input travel through the shared directory. */
+async function load(home: DebianHost, primary: DebianHost, pipe: string): Promise<void> {
+  const ssh = 'ssh() { printf %s "$2" >"/backup/$1.sh"; cat >/backup/input; }';
+  await succeed(home, `(${ssh}; cd / && ${pipe})`);
+  await succeed(primary, `cd / && sh /backup/${primary.address}.sh </backup/input`);
 }
 
 async function expectNoCopy(host: DebianHost): Promise<void> {
@@ -72,14 +79,13 @@ export function tellOneTable(
   part("each is found without its time, and undone in four commands, while writes go on", async (story) => {
     const [m2, before] = [story.host("m2"), await story.now()];
     const { output, commands } = await find(m2);
-    page.compare("found", output.slice(output.indexOf("COMMITTED")), [/--to-lsn \S+/g, /--table \S+/g]);
+    page.compare("found", output.slice(output.indexOf("COMMITTED")), [/--to-lsn \S+/g]);
     expect(commands).toHaveLength(TABLES.length);
     for (const command of commands) {
       const { home, pipe } = await open(story, m2, command);
       expect(home.name).not.toBe(before.reign?.primary ?? "");
       await story.untilWritesGoOn();
-      // In /root, pg_dump 15 prints a warning, which may hide the question for the password.
-      await succeed(home, `cd / && ${pipe}`, { answers: { "Password for user app:": PASSWORD } });
+      await load(home, await story.primary(), pipe);
       expect(await page.inline("guacamole restore status", m2)).toContain(pipe);
       await page.run("close", m2, { fill: { m3: home.name } });
       await expectNoCopy(home);
@@ -99,16 +105,13 @@ export function tellOneTable(
       expect(audit).toContain(route);
   });
 
-  part("a dropped database is loaded by the superuser on the primary's host", async (story) => {
+  part("a dropped database comes back", async (story) => {
     const [m2, primary] = [story.host("m2"), await story.primary()];
     await story.sql(primary, "CREATE DATABASE shop");
     await story.sql(primary, "CREATE TABLE items AS SELECT generate_series(1, 100)", "shop");
     await story.sql(primary, "DROP DATABASE shop");
     const { home, pipe } = await open(story, m2, (await find(m2)).commands.at(-1));
-    // These hosts have no ssh, so its command and its input travel through the shared directory.
-    const ssh = 'ssh() { printf %s "$2" >"/backup/$1.sh"; cat >/backup/input; }';
-    await succeed(home, `(${ssh}; cd / && ${pipe})`);
-    await succeed(primary, `cd / && sh /backup/${primary.address}.sh </backup/input`);
+    await load(home, primary, pipe);
     expect(await story.sql(primary, "SELECT count(*) FROM items", "shop")).toBe("100");
     await page.run("close", m2, { fill: { m3: home.name } });
   });

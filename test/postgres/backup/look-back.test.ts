@@ -39,10 +39,18 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     });
   }
 
-  async function search(sinceMs: number, untilMs = Number.MAX_SAFE_INTEGER) {
+  async function search(sinceMs: number, untilMs = Number.MAX_SAFE_INTEGER, more = {}) {
     const { restoreCommand, backup } = base;
     const history = defined(base.history, "the request has a history");
-    const search = { restoreCommand, history, oldestWal: backup.startWal, sinceMs, untilMs, minRows: 100 };
+    const search = {
+      restoreCommand,
+      history,
+      oldestWal: backup.startWal,
+      sinceMs,
+      untilMs,
+      minRows: 100,
+      ...more,
+    };
     await m1.server.ask({ kind: "begin-look-back", operationId: crypto.randomUUID(), search });
     const { found, message } = await untilReport("succeeded");
     expect(leftOver()).toEqual([]);
@@ -63,7 +71,7 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     more: Partial<TemporaryCopyRequest> = {},
     directory?: string,
   ): Promise<SearchOrCopyReport> {
-    const { toLsn, database, relations } = defined(change, "the change was found");
+    const { toLsn, database } = defined(change, "the change was found");
     const { source, restoreCommand, backup } = base;
     const copy = {
       ...{ target: { kind: "lsn", value: toLsn } as const, source, restoreCommand },
@@ -72,7 +80,7 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
         bytes: backup.bytes,
         forMs: WAIT_MS_MAX,
       },
-      ...{ database, table: relations.join() || null, addresses: [] },
+      ...{ database, table: null, addresses: [] },
     };
     await m1.server.ask({
       kind: "begin-look-back",
@@ -112,14 +120,39 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
   }
 
   const runPipe = (pipe: string) =>
-    m1.server.runAsOwner(["bash", "-c", `set -o pipefail; sudo() { shift 2; "$@"; }; ${pipe}`]);
+    m1.server.runAsOwner(["bash", "-c", `sudo() { shift 2; "$@"; }; ${pipe}`]);
+  const pipeOf = (lines: readonly string[], script = "load.sh") =>
+    defined(
+      lines.find((line) => line.includes(`/${script} | `)),
+      lines.join("\n"),
+    );
 
-  /** Opens the copy, runs the pipes that it prints as PostgreSQL's system user, and closes it. */
-  async function bringBack(change: FoundChange | undefined): Promise<void> {
-    const pipes = (await open(change)).filter((line) => line.includes(" | "));
-    expect(pipes).not.toEqual([]);
-    for (const pipe of pipes) runPipe(pipe);
-    await close();
+  /** Opens the copy, runs its line as PostgreSQL's system user, and closes it. @returns what it printed. */
+  async function bringBack(change: FoundChange | undefined): Promise<string> {
+    const lines = await open(change);
+    await using _open = { [Symbol.asyncDispose]: close };
+    runPipe(pipeOf(lines));
+    return lines.join("\n");
+  }
+
+  function sqlIn(database: string, text: string): string {
+    const place = [
+      "-h",
+      m1.server.socketDirectory,
+      "-p",
+      `${m1.server.port}`,
+      "-U",
+      "postgres",
+      "-d",
+      database,
+    ];
+    const { stdout, stderr } = Bun.spawnSync([
+      join(installation.binDirectory, "psql"),
+      ...place,
+      "-XAtqc",
+      text,
+    ]);
+    return `${stdout}${stderr}`.trim();
   }
 
   test("only rows that a commit has deleted or updated count, with subtransactions and partitions", async () => {
@@ -192,47 +225,202 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     expect(m1.sql("SELECT datconnlimit FROM pg_database WHERE datname = 'a=b c'")).toBe("-1");
   });
 
-  test("they double no row, fire no trigger, and put nothing into another column or table", async () => {
-    m1.sql(
-      ...["parent", "shifted", "moved", "watched"].map((name) => table(name)),
-      "CREATE TABLE child (id int REFERENCES parent ON DELETE CASCADE, code int UNIQUE); INSERT INTO child SELECT id FROM parent",
-      "ALTER TABLE shifted ADD more text DEFAULT 'y'",
-      "CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.note = now(); RETURN NEW; END'",
-      "CREATE TRIGGER stamp BEFORE INSERT ON watched FOR EACH ROW EXECUTE FUNCTION stamp()",
-    );
-    const [found] = await changesBy(
-      "DELETE FROM parent WHERE id > 100; DELETE FROM shifted; DELETE FROM moved; DELETE FROM watched",
-      "ALTER TABLE moved RENAME TO aside; CREATE TABLE moved (id int PRIMARY KEY, note text)",
-      "ALTER TABLE shifted DROP note, ADD note text",
-    );
-    await bringBack(found);
-    const counts = ["parent", "child", "moved", "watched", "shifted WHERE note = 'x' AND more = 'y'"];
-    expect(m1.sql(`SELECT ${counts.map((each) => `(SELECT count(*) FROM ${each})`)}`)).toBe("300|100|0|0|0");
+  test("a search can be narrowed, and routine deletes displace no DROP", async () => {
+    m1.sql(table("queue", 210), table("brief"), table("rare"));
+    const sinceMs = now();
+    m1.sql("DROP TABLE brief", "UPDATE rare SET note = 'y'");
+    m1.sql("DO $$ BEGIN FOR n IN 1..210 LOOP DELETE FROM queue WHERE id = n; COMMIT; END LOOP; END $$");
+    const found = async (more: object) =>
+      (await search(sinceMs, undefined, { minRows: 1, ...more })).changes.map(summaryOf);
+    expect(await found({})).toEqual([
+      "drop",
+      "update public.rare 300",
+      ...Array(198).fill("delete public.queue 1"),
+    ]);
+    expect(await found({ table: "rare" })).toEqual(["drop", "update public.rare 300"]);
+    expect(await found({ kind: "drop" })).toEqual(["drop"]);
   });
 
-  test("they load nothing past a new key, a changed column, a partition's trigger, a rule or a line break", async () => {
+  test("a table without a key gets its rows once, also under a new name", async () => {
     const broken = `"a\nexit 9 #"`;
-    m1.sql(
-      ...["swapped", "retyped", "replaced", "ruled"].map((name) => table(name)),
-      `CREATE TABLE rekeyed AS SELECT generate_series(1, 300) AS n; CREATE TABLE ${broken} AS TABLE rekeyed`,
-      "CREATE TABLE whole (id int PRIMARY KEY, note text) PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF whole DEFAULT",
-      "INSERT INTO whole TABLE ruled; CREATE TRIGGER stamp BEFORE INSERT ON whole FOR EACH ROW EXECUTE FUNCTION stamp()",
-      "CREATE RULE noted AS ON INSERT TO ruled DO ALSO NOTIFY noted",
-    );
-    const names = ["swapped", "retyped", "replaced", "ruled", "part", "rekeyed", broken];
-    const numbers = m1.sql(`SELECT concat_ws(',', ${names.map((name) => `'${name}'::regclass::oid`)})`);
+    m1.sql(`CREATE TABLE ${broken} AS SELECT n % 2 AS n FROM generate_series(1, 300) AS n`);
     const [found] = await changesBy(
-      `${names.map((name) => `DELETE FROM ${name};`).join("")} INSERT INTO rekeyed VALUES (1)`,
-      "ALTER TABLE rekeyed ADD id serial PRIMARY KEY",
-      "ALTER TABLE swapped RENAME note TO former; ALTER TABLE swapped ADD note text",
-      "ALTER TABLE retyped ALTER id TYPE bigint USING id * 100",
-      "DROP TABLE replaced; CREATE TABLE replaced (id int PRIMARY KEY, note text)",
+      `DELETE FROM ${broken} WHERE n = 1`,
+      `ALTER TABLE ${broken} RENAME TO aside`,
     );
-    const commands = (await open(found, { table: numbers })).slice(2).filter((line) => line.startsWith(" "));
-    expect(commands).toHaveLength(3);
-    for (const command of commands) runPipe(command);
+    const pipe = pipeOf(await open(found));
+    runPipe(pipe);
+    expect(() => runPipe(pipe)).toThrow("back already");
     await close();
-    expect(m1.sql(`SELECT ${names.map((each) => `(SELECT count(*) FROM ${each})`)}`)).toBe("0|0|0|0|0|1|0");
+    expect(m1.sql("SELECT count(*), sum(n) FROM aside")).toBe("300|150");
+  });
+
+  test("a used sequence stops the load, and what is not brought back is named and offered to superusers", async () => {
+    m1.sql(
+      ...["people", "spare"].map((name) => table(name)),
+      "DELETE FROM people WHERE id = 1; CREATE ROLE analyst IN ROLE pg_read_all_data",
+      "CREATE TABLE bills (id int, person int REFERENCES spare ON DELETE SET NULL, memo text); INSERT INTO bills VALUES (1, 7, 'kept')",
+    );
+    const [found] = await changesBy(
+      "TRUNCATE people RESTART IDENTITY; DELETE FROM spare; ALTER TABLE bills DROP memo; DROP INDEX IF EXISTS none",
+      "INSERT INTO people (note) VALUES ('visitor')",
+    );
+    const lines = await open(found);
+    expect(lines).toContain("  - the former values of 1 updated rows of public.bills");
+    expect(lines).toContain("  - the column public.bills.memo");
+    expect(() => runPipe(pipeOf(lines))).toThrow("public.people_id_seq was restarted");
+    expect(m1.sql("SELECT (SELECT count(*) FROM people), (SELECT count(*) FROM spare)")).toBe("1|0");
+    runPipe(pipeOf(lines, "side-tables.sh"));
+    const [schema] = /guacamole_old_\w+/.exec(lines.join()) ?? [];
+    expect(m1.sql(`TABLE ${schema}.bills`)).toBe("1|7|kept");
+    expect(m1.sql(`SET ROLE analyst; SELECT count(*) FROM ${schema}.people`)).toBe("0");
+    m1.sql("ALTER SEQUENCE people_id_seq RESTART WITH 1000");
+    runPipe(pipeOf(lines));
+    expect(m1.sql("SELECT count(*), nextval('people_id_seq') FROM people")).toBe("300|1000");
+    await close();
+  });
+
+  test("only side tables are offered for rows that the copy does not see, or without a known transaction", async () => {
+    m1.sql(table("passing"), table("later"));
+    const [found] = await changesBy(
+      "INSERT INTO passing (note) VALUES ('brief'); DELETE FROM passing",
+      "DROP TABLE later",
+    );
+    const unseen = (await open(found)).join("\n");
+    expect(unseen).toMatch(/rows of public.passing that the copy does not see.*side-tables.sh/s);
+    expect(unseen).not.toContain("load.sh");
+    await close();
+    const unknown = await open(found, { table: "later" });
+    expect(unknown.join()).toContain("The transaction is not known");
+    runPipe(pipeOf(unknown));
+    expect(m1.sql("SELECT count(*), nextval('later_id_seq') > 300 FROM later")).toBe("300|t");
+    await close();
+  });
+
+  test("no code of a user runs as the superuser, and a dropped table has its own privileges", async () => {
+    const trap = (
+      name: string,
+    ) => `CREATE TABLE ${name} (id int PRIMARY KEY CHECK (trap(id) > 0), kind checked, kinds checked[] DEFAULT '{1}',
+        twice int GENERATED ALWAYS AS (id + trap(1)) STORED); CREATE INDEX ON ${name} ((id + trap(2)));
+      INSERT INTO ${name} (id, kind) SELECT n, n FROM generate_series(1, 300) AS n`;
+    m1.sql("CREATE ROLE mallory; CREATE ROLE former", "CREATE DATABASE trapped OWNER mallory");
+    const setUp = `SET client_min_messages = error; SET ROLE mallory;
+      CREATE FUNCTION escape() RETURNS int LANGUAGE plpgsql AS $$ BEGIN
+        IF session_user = 'postgres' AND current_setting('session_replication_role') = 'replica' THEN
+          BEGIN RESET ROLE; EXCEPTION WHEN insufficient_privilege THEN NULL; END;
+          BEGIN EXECUTE 'DECLARE held CURSOR WITH HOLD FOR SELECT public.escape()'; EXCEPTION WHEN OTHERS THEN NULL; END;
+        END IF;
+        IF (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN RAISE 'ran as a superuser'; END IF;
+        RETURN 1; END $$;
+      CREATE FUNCTION trap(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT n * public.escape()';
+      CREATE DOMAIN checked AS int CHECK (trap(VALUE) > 0); ${trap("gone")}; ${trap("thinned")};
+      CREATE TABLE child (id int REFERENCES gone); CREATE VIEW seen AS SELECT id FROM gone; GRANT INSERT ON gone TO former;
+      CREATE PUBLICATION feed FOR TABLE gone; ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO former;
+      RESET ROLE; ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO former; SELECT lo_from_bytea(4711, 'large');
+      REVOKE ALL ON SCHEMA public FROM PUBLIC; REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC;
+      ALTER DATABASE trapped SET role = mallory; ALTER DATABASE trapped SET search_path = public, pg_catalog`;
+    expect(sqlIn("trapped", setUp)).toBe("4711");
+    const state = () =>
+      sqlIn(
+        "trapped",
+        `SELECT (SELECT sum(twice) FROM gone), (SELECT count(*) FROM thinned), (SELECT count(*) FROM seen), relacl, relowner::regrole,
+          (SELECT count(*) FROM pg_publication_rel), (SELECT count(*) FROM pg_constraint WHERE confrelid = pg_class.oid),
+          has_schema_privilege('former', 'public', 'USAGE'), has_function_privilege('former', 'pg_sleep(float8)', 'EXECUTE'),
+          (SELECT count(*) FROM pg_largeobject_metadata) FROM pg_class WHERE relname = 'gone'`,
+      );
+    const [before, sinceMs] = [state(), now()];
+    expect(before).toStartWith("45450|300|300|");
+    sqlIn("trapped", "DROP TABLE gone CASCADE; DELETE FROM thinned");
+    await bringBack((await search(sinceMs)).changes[0]);
+    expect(state()).toBe(before);
+
+    await bringBack((await changesBy("DROP DATABASE trapped", "CREATE DATABASE trapped"))[0]);
+    expect(state()).toBe(before);
+    expect(m1.sql("SELECT count(*) FROM pg_database WHERE datname LIKE 'guacamole_empty_%'")).toBe("1");
+    expect(m1.sql("SELECT count(*) FROM pg_roles WHERE rolname LIKE 'guacamole_owner_%'")).toBe("0");
+  });
+
+  test("an owner needs no privilege on what a superuser has attached to its table", async () => {
+    m1.sql(`CREATE ROLE tenant; CREATE SCHEMA closed; ${table("closed.users")}; CREATE SEQUENCE loose;
+      CREATE FUNCTION closed.watch() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
+      CREATE FUNCTION inner_check(int) RETURNS boolean LANGUAGE sql AS 'SELECT true';
+      CREATE FUNCTION outer_check(int) RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN inner_check($1); END';
+      CREATE TABLE visits (id int PRIMARY KEY DEFAULT nextval('loose'), who int REFERENCES closed.users CHECK (outer_check(who)));
+      CREATE TRIGGER watch BEFORE INSERT ON visits FOR EACH ROW EXECUTE FUNCTION closed.watch();
+      INSERT INTO visits (who) SELECT id FROM closed.users; ALTER TABLE visits OWNER TO tenant`);
+    for (const mistake of ["TRUNCATE visits", "DROP TABLE visits"]) {
+      await bringBack((await changesBy(`${mistake}; ALTER SEQUENCE loose RESTART`))[0]);
+      expect(m1.sql("SELECT count(*), nextval('loose') > 300 FROM visits")).toBe("300|t");
+    }
+    expect(m1.sql("SELECT has_schema_privilege('tenant', 'closed', 'USAGE')")).toBe("f");
+  });
+
+  test("a schema that has taken the name is used only if it is empty, and loses its grants", async () => {
+    const [found] = await changesBy(
+      "DROP SCHEMA closed CASCADE",
+      "CREATE SCHEMA closed AUTHORIZATION tenant; GRANT ALL ON SCHEMA closed TO PUBLIC; CREATE TABLE closed.other ()",
+    );
+    const pipe = pipeOf(await open(found));
+    expect(() => runPipe(pipe)).toThrow("is not empty");
+    m1.sql("DROP TABLE closed.other");
+    runPipe(pipe);
+    await close();
+    expect(
+      m1.sql("SELECT count(*), has_schema_privilege('tenant', 'closed', 'USAGE') FROM closed.users"),
+    ).toBe("300|f");
+  });
+
+  test("the tables of a dropped schema can come back one after another", async () => {
+    m1.sql(`CREATE SCHEMA both_of; GRANT USAGE ON SCHEMA both_of TO tenant; ${table("both_of.a")}; ${table("both_of.b")};
+      CREATE EXTENSION fuzzystrmatch SCHEMA both_of; REVOKE EXECUTE ON FUNCTION both_of.soundex FROM PUBLIC`);
+    const [found] = await changesBy("DROP SCHEMA both_of CASCADE");
+    for (const name of ["both_of.a", "both_of.b"]) {
+      runPipe(pipeOf(await open(found, { table: name })));
+      await close();
+      expect(m1.sql(`SELECT count(*) FROM ${name}`)).toBe("300");
+    }
+    expect(m1.sql("SELECT has_function_privilege('tenant', 'both_of.soundex(text)', 'EXECUTE')")).toBe("f");
+  });
+
+  test("what comes back is listed, and no table comes back without one of its policies", async () => {
+    m1.sql(
+      table("papers"),
+      table("banned"),
+      "CREATE POLICY strict ON papers AS RESTRICTIVE USING (NOT EXISTS (TABLE banned))",
+    );
+    const [found] = await changesBy("DROP TABLE papers, banned; DROP FUNCTION outer_check CASCADE");
+    expect((await open(found, { table: "papers" })).at(-1)).toContain("policy strict on public.papers needs");
+    await close();
+    expect(await bringBack(found)).toMatch(
+      /It brings back:.*function public.outer_check.*table public.papers/s,
+    );
+  });
+
+  test("a line that would run a user's code as the superuser is a comment", async () => {
+    m1.sql(`CREATE FUNCTION fits(int) RETURNS boolean LANGUAGE sql AS 'SELECT true'; ALTER FUNCTION fits OWNER TO tenant;
+      ${table("guarded")}; ALTER TABLE guarded ADD CHECK (fits(id))`);
+    const lines = await open((await changesBy("DELETE FROM guarded"))[0]);
+    await close();
+    expect(lines).toContain("  - function public.fits(integer)");
+    expect(pipeOf(lines)).toStartWith("  #");
+  });
+
+  test("an incomplete database admits only superusers", async () => {
+    m1.sql("CREATE DATABASE halfway CONNECTION LIMIT 7");
+    const foreign = `CREATE FOREIGN DATA WRAPPER nothing; CREATE SERVER far FOREIGN DATA WRAPPER nothing; CREATE USER MAPPING FOR tenant SERVER far;
+      CREATE FOREIGN TABLE remote (id int) SERVER far; ALTER TABLE remote OWNER TO tenant`;
+    expect(sqlIn("halfway", foreign)).toBe("");
+    const pipe = pipeOf(await open((await changesBy("DROP DATABASE halfway"))[0]));
+    expect(() => runPipe(pipe.replace(" | ", " | sed '/^DROP SCHEMA/Q' | "))).toThrow();
+    const [name, limit] = m1
+      .sql("SELECT datname, datconnlimit FROM pg_database WHERE datname ~ '_restored_'")
+      .split("|");
+    expect(limit).toBe("0");
+    m1.sql(`DROP DATABASE ${name}`);
+    runPipe(pipe);
+    await close();
+    expect(m1.sql("SELECT datconnlimit FROM pg_database WHERE datname = 'halfway'")).toBe("7");
+    expect(sqlIn("halfway", "SELECT count(*) FROM pg_user_mapping, pg_foreign_table")).toBe("1");
   });
 
   test("they do not set back a sequence that was moved ahead and not used since", async () => {
@@ -250,8 +438,8 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
 
   test("they load nothing of a dump that breaks off", async () => {
     m1.sql(table("halved"));
-    const pipe = defined((await open((await changesBy("DROP TABLE halved"))[0])).at(-1), "there is a pipe");
-    expect(() => runPipe(pipe.replace(" && ", " | sed '/^150\\t/Q1' && "))).toThrow();
+    const pipe = pipeOf(await open((await changesBy("DROP TABLE halved"))[0]));
+    expect(() => runPipe(pipe.replace(" | ", " | sed '/^150\\t/Q' | "))).toThrow();
     expect(m1.sql("SELECT to_regclass('halved') IS NULL")).toBe("t");
     runPipe(pipe);
     expect(m1.sql("SELECT count(*) FROM halved")).toBe("300");

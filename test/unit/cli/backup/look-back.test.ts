@@ -78,15 +78,23 @@ test("a search runs on the primary's host, and prints a command that a shell rea
       operations: state.operations.map((each) => ({ ...each, status: "succeeded" })),
     };
   };
-  const { code, out } = await member.guacamole([...FIND, "--min-rows", "5"]);
+  const { code, out } = await member.guacamole([
+    ...FIND,
+    "--min-rows",
+    "5",
+    "--table",
+    "items",
+    "--kind",
+    "drop",
+  ]);
   expect([code, out]).toEqual([0, expect.stringContaining("a file is lost")]);
-  expect(asked).toMatchObject([{ memberId: M1, search: { sinceMs: NOW_MS - 3_600_000, minRows: 5 } }]);
+  expect(asked).toMatchObject([
+    { memberId: M1, search: { sinceMs: NOW_MS - 3_600_000, minRows: 5, table: "items", kind: "drop" } },
+  ]);
   const line = /guacamole restore open (.*)/.exec(out)?.[1];
   expect(Bun.spawnSync(["sh", "-c", `printf '%s|' ${line}`]).stdout.toString()).toBe(
-    "--to-lsn|0/5000148|--database|a $(shop)|--table|16400,16403|",
+    "--to-lsn|0/5000148|--database|a $(shop)|",
   );
-  // The old rows of an UPDATE must not be inserted.
-  expect(out.match(/ --to-lsn .*/g)?.map((each) => each.includes("--table"))).toEqual([true, false]);
   expect(JSON.stringify(member.fake.commands)).not.toContain("hunter2");
 });
 

@@ -1,0 +1,159 @@
+/**
+ * The SQL procedures with which old rows are read from a temporary copy and loaded into the cluster. A
+ * superuser calls them, and they run nothing that a user has written with the superuser's privileges.
+ */
+
+/** The schema of the procedures, in which only the superuser can create anything. */
+export const LOAD_SCHEMA = "guacamole_load";
+/** The schema for the tables that hold rows on their way. */
+export const ROWS_SCHEMA = "guacamole_rows";
+
+/** An SQL expression for the columns of a row of `pg_class`, whose value changes whenever they do. */
+export const COLUMNS_FINGERPRINT = `md5(ARRAY(SELECT (attnum, attname, atttypid, atttypmod, attgenerated) FROM pg_attribute
+    WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)::text)`;
+
+/** Returns a query for the statements that take back all that others than its owner may do in a schema. */
+function revocationsOn(nameExpression: string): string {
+  return `SELECT format('REVOKE ALL ON SCHEMA %I FROM %s CASCADE', nspname, coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
+    FROM pg_namespace, aclexplode(nspacl) WHERE nspname = ${nameExpression} AND grantee <> nspowner`;
+}
+
+/** Returns the statements that create a schema, and take back what default privileges have granted on it. */
+export function createPrivateSchema(name: string): string {
+  return `CREATE SCHEMA ${name};\n${revocationsOn(`'${name}'`)} \\gexec`;
+}
+
+/** The procedures that both the copy and the cluster need. */
+export const OWNER_PROCEDURES = `${createPrivateSchema(LOAD_SCHEMA)}
+${createPrivateSchema(ROWS_SCHEMA)}
+CREATE FUNCTION ${LOAD_SCHEMA}.execute(statements text) RETURNS boolean LANGUAGE plpgsql
+  SET search_path = pg_catalog, pg_temp AS 'BEGIN EXECUTE statements; RETURN true; END';
+
+-- Runs statements with the privileges of an owner. They run within a REFRESH, because PostgreSQL then forbids
+-- all that would outlast a SECURITY DEFINER function, such as a cursor WITH HOLD. A new role stands in for
+-- the owner, so that no default privileges apply to what the statements create, and the grants end with it.
+CREATE PROCEDURE ${LOAD_SCHEMA}.run_as(owner name, statements text, grants text[] = '{}') LANGUAGE plpgsql AS $$
+DECLARE stand_in name := 'guacamole_owner_' || pg_backend_pid(); privilege text;
+BEGIN
+  EXECUTE format('CREATE ROLE %I %s IN ROLE %I', stand_in, (SELECT 'SUPERUSER' FROM pg_roles WHERE rolname = owner AND rolsuper), owner);
+  FOREACH privilege IN ARRAY grants || ARRAY['USAGE ON SCHEMA ${LOAD_SCHEMA}', 'EXECUTE ON FUNCTION ${LOAD_SCHEMA}.execute', 'USAGE, CREATE ON SCHEMA ${ROWS_SCHEMA}'] LOOP
+    EXECUTE format('GRANT %s TO %I', privilege, stand_in);
+  END LOOP;
+  EXECUTE format('CREATE MATERIALIZED VIEW ${LOAD_SCHEMA}.step AS SELECT ${LOAD_SCHEMA}.execute(%L) WITH NO DATA', statements);
+  EXECUTE format('ALTER MATERIALIZED VIEW ${LOAD_SCHEMA}.step OWNER TO %I', stand_in);
+  REFRESH MATERIALIZED VIEW ${LOAD_SCHEMA}.step;
+  DROP MATERIALIZED VIEW ${LOAD_SCHEMA}.step;
+  EXECUTE format('REASSIGN OWNED BY %1$I TO %2$I; DROP OWNED BY %1$I; DROP ROLE %1$I', stand_in, owner);
+END $$;
+
+-- Returns the privileges that creating these foreign keys needs.
+CREATE FUNCTION ${LOAD_SCHEMA}.reference_grants(keys oid[]) RETURNS text[] LANGUAGE sql AS $$
+  SELECT ARRAY(SELECT unnest(ARRAY['REFERENCES ON ' || confrelid::regclass, 'USAGE ON SCHEMA ' || relnamespace::regnamespace])
+  FROM pg_constraint JOIN pg_class ON pg_class.oid = confrelid WHERE pg_constraint.oid = ANY (keys)) $$;
+
+-- Locks tables, and those that they refer to, against writes. Suspends forced row security, and the triggers
+-- and rules that would fire in spite of session_replication_role. That setting would turn off the check of a
+-- deferrable key, so this check is forced. Returns the statements that undo the changes.
+CREATE FUNCTION ${LOAD_SCHEMA}.prepare_tables(targets oid[]) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE tables oid[] := targets || ARRAY(SELECT confrelid FROM pg_constraint WHERE conrelid = ANY (targets));
+  target regclass; change text; reverse text; undo text := 'SELECT';
+BEGIN
+  FOR target IN SELECT oid FROM pg_class WHERE oid = ANY (tables) ORDER BY oid LOOP
+    EXECUTE format('LOCK TABLE ONLY %s IN SHARE ROW EXCLUSIVE MODE', target);
+  END LOOP;
+  FOR target, change, reverse IN
+    SELECT oid, 'NO FORCE ROW LEVEL SECURITY', 'FORCE ROW LEVEL SECURITY' FROM pg_class WHERE oid = ANY (tables) AND relforcerowsecurity
+    UNION ALL SELECT tgrelid, format('ENABLE ALWAYS TRIGGER %I', tgname), format('ENABLE TRIGGER %I', tgname)
+    FROM pg_trigger WHERE tgrelid = ANY (targets) AND tgfoid = 'unique_key_recheck'::regproc AND tgenabled = 'O'
+    UNION ALL SELECT relation, 'DISABLE ' || name, CASE mode WHEN 'A' THEN 'ENABLE ALWAYS ' ELSE 'ENABLE REPLICA ' END || name
+    FROM (SELECT tgrelid, format('TRIGGER %I', tgname), tgenabled FROM pg_trigger WHERE NOT tgisinternal
+      UNION ALL SELECT ev_class, format('RULE %I', rulename), ev_enabled FROM pg_rewrite) AS firing (relation, name, mode)
+    WHERE relation = ANY (targets) AND mode IN ('A', 'R')
+  LOOP
+    EXECUTE format('ALTER TABLE ONLY %s %s', target, change);
+    undo := format('%s; ALTER TABLE ONLY %s %s', undo, target, reverse);
+  END LOOP;
+  RETURN undo;
+EXCEPTION WHEN lock_not_available THEN
+  RAISE 'another transaction keeps the table % locked', target USING HINT = 'Run this again when it has ended.';
+END $$;`;
+
+/** The procedures that check and insert the rows in the cluster. */
+export const INSERT_PROCEDURES = `
+-- Creates a schema on which only its owner has privileges. One of that name stays as it is if it has the
+-- old owner and privileges, and is otherwise taken over if it is empty.
+CREATE PROCEDURE ${LOAD_SCHEMA}.create_schema(schema name, owner name, acl aclitem[]) LANGUAGE plpgsql AS $$
+DECLARE target regnamespace := to_regnamespace(quote_ident(schema));
+BEGIN
+  IF EXISTS (SELECT FROM pg_namespace, coalesce(nspacl, acldefault('n', nspowner)) AS present
+    WHERE oid = target AND pg_get_userbyid(nspowner) = owner AND present @> acl AND present <@ acl) THEN RETURN; END IF;
+  IF EXISTS (SELECT FROM pg_depend AS content WHERE (refclassid, refobjid, deptype) = ('pg_namespace'::regclass, target, 'n') AND classid <> 'pg_extension'::regclass
+    AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (content.classid, content.objid, 'e'))) THEN
+    RAISE 'the schema % exists again with other privileges, and is not empty', target USING HINT = 'Rename it, and run this again.';
+  END IF;
+  EXECUTE format('CREATE SCHEMA IF NOT EXISTS %1$I; ALTER SCHEMA %1$I OWNER TO %2$I', schema, owner);
+  EXECUTE array_to_string(ARRAY(${revocationsOn("schema")}), ';');
+END $$;
+
+-- Fails unless the table still has its columns. A move to another tablespace can look like a TRUNCATE in the
+-- WAL. No key keeps rows from being loaded twice into some tables, so a replication origin marks those.
+CREATE PROCEDURE ${LOAD_SCHEMA}.require_table(target oid, name text, columns text, tablespace oid, mark text) LANGUAGE plpgsql AS $$
+DECLARE conflict text := coalesce((SELECT CASE
+    WHEN ${COLUMNS_FINGERPRINT} <> columns THEN 'has other columns now'
+    WHEN reltablespace <> tablespace THEN 'is in another tablespace now'
+    WHEN pg_replication_origin_oid(mark) IS NOT NULL THEN 'has got these rows back already'
+    ELSE '' END FROM pg_class WHERE oid = target), 'was dropped or replaced later');
+BEGIN
+  IF conflict <> '' THEN RAISE 'the table % %', name, conflict; END IF;
+  PERFORM pg_replication_origin_create(mark) WHERE NOT EXISTS (SELECT FROM pg_index WHERE indrelid = target AND indisprimary);
+END $$;
+
+-- Moves a restarted sequence past the old rows, or fails if it has handed out values since. The WAL has a
+-- sequence up to 32 values ahead of its use, so the copy's value alone does not show a restart.
+CREATE PROCEDURE ${LOAD_SCHEMA}.advance_sequence(target regclass, old_value numeric, old_file oid, is_restarted boolean) LANGUAGE plpgsql AS $$
+DECLARE step bigint; cycles boolean; is_used boolean; lag numeric;
+  query text := format('SELECT is_called, ($1 - last_value) / $2 FROM %s', target);
+BEGIN
+  SELECT seqincrement, seqcycle INTO step, cycles FROM pg_sequence WHERE seqrelid = target;
+  IF NOT FOUND THEN RETURN; END IF;
+  EXECUTE query INTO is_used, lag USING old_value, step;
+  IF NOT is_restarted AND (cycles OR is_used AND lag <= CASE WHEN pg_relation_filenode(target) = old_file THEN 32 ELSE 0 END) THEN RETURN; END IF;
+  -- This changes nothing, but locks the sequence, and makes setval a part of the transaction.
+  EXECUTE format('ALTER SEQUENCE %s INCREMENT BY %s', target, step);
+  EXECUTE query INTO is_used, lag USING old_value, step;
+  IF is_used THEN
+    RAISE 'the sequence % was restarted and has been used since, so new rows may have the keys of old ones', target
+      USING HINT = format('Remove the new rows or give them other keys, run ALTER SEQUENCE %s RESTART WITH a value past all keys, and run this again.', target);
+  END IF;
+  PERFORM setval(target, old_value::bigint) WHERE lag >= 0;
+END $$;
+
+-- Inserts rows that were staged as text, because reading a value of a domain runs the domain's checks.
+CREATE PROCEDURE ${LOAD_SCHEMA}.insert_rows(target regclass, staged regclass, destination text = NULL) LANGUAGE plpgsql AS $$
+DECLARE owner name; path text; names text; casts text;
+BEGIN
+  -- The functions that checks call often rely on the search path. A superuser must not depend on it.
+  SELECT rolname, CASE WHEN NOT rolsuper THEN format('SET search_path = %s, public, pg_temp;', relnamespace::regnamespace) END
+  INTO owner, path FROM pg_class JOIN pg_roles ON pg_roles.oid = relowner WHERE pg_class.oid = target;
+  SELECT '(' || string_agg(quote_ident(attname), ', ') || ')', string_agg(format('%I::%s', attname, format_type(typed.atttypid, typed.atttypmod)), ', ')
+  INTO names, casts FROM pg_attribute AS typed JOIN pg_attribute AS raw USING (attname)
+  WHERE typed.attrelid = target AND raw.attrelid = staged AND raw.attnum > 0;
+  EXECUTE format('ALTER TABLE %s OWNER TO %I', staged, owner);
+  CALL ${LOAD_SCHEMA}.run_as(owner, format('%s INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM %s', path, coalesce(destination, target::text), names, casts, staged));
+END $$;
+
+-- Has PostgreSQL verify the table's foreign keys on a twin with only the staged rows, and discards the twin.
+CREATE PROCEDURE ${LOAD_SCHEMA}.verify_foreign_keys(target regclass, staged regclass) LANGUAGE plpgsql AS $$
+DECLARE owner name; twin text; keys text; oids oid[];
+BEGIN
+  SELECT pg_get_userbyid(relowner), format('${ROWS_SCHEMA}.%I', relname) INTO owner, twin FROM pg_class WHERE oid = target;
+  SELECT string_agg(format('ADD CONSTRAINT %I %s', conname, regexp_replace(pg_get_constraintdef(oid), ' NOT VALID$', '')), ', '), array_agg(oid) INTO keys, oids
+  FROM pg_constraint AS key WHERE conrelid = target AND contype = 'f'
+    AND NOT EXISTS (SELECT FROM pg_constraint WHERE oid = key.conparentid AND conrelid = target);
+  IF keys IS NULL THEN RETURN; END IF;
+  CALL ${LOAD_SCHEMA}.run_as(owner, format('CREATE UNLOGGED TABLE %s (LIKE %s INCLUDING GENERATED)', twin, target));
+  CALL ${LOAD_SCHEMA}.insert_rows(target, staged, twin);
+  CALL ${LOAD_SCHEMA}.run_as(owner, format('ALTER TABLE %s %s', twin, keys), ${LOAD_SCHEMA}.reference_grants(oids));
+  RAISE SQLSTATE 'GU000';
+EXCEPTION WHEN SQLSTATE 'GU000' THEN RETURN;
+END $$;`;
