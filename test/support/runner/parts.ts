@@ -220,6 +220,7 @@ const DIFFERENT_ON_EACH_MAJOR = filesIn(
   ...[
     "backup/before-drops",
     "backup/ended-segments",
+    "backup/exact-restore",
     "backup/look-back",
     "failover/control-file",
     "failover/whole-records",
