@@ -3,14 +3,22 @@
  * only through the member's own API, so it can do what a person on this host can do, and no more.
  */
 
-import { fileWithPlaceholderPassphrase, PLACEHOLDER, PLACEHOLDER_SECRET_PROBLEM } from "../config/placeholder.ts";
 import type { ProblemDocument } from "../api/http/problem.ts";
 import type { Api } from "../api/server/create-api.ts";
 import { parseJson } from "../base/nesting.ts";
 import { err, ok } from "../base/result.ts";
 import { Bootstrapper } from "../bootstrap/bootstrapper.ts";
 import type { BootstrapHold, BootstrapperOptions } from "../bootstrap/bootstrapper-options.ts";
-import { holdIfStorageWasUsed, type StorageLocations, storageLocationsOf } from "../bootstrap/former-cluster.ts";
+import {
+  holdIfStorageWasUsed,
+  type StorageLocations,
+  storageLocationsOf,
+} from "../bootstrap/former-cluster.ts";
+import {
+  fileWithPlaceholderPassphrase,
+  PLACEHOLDER,
+  PLACEHOLDER_SECRET_PROBLEM,
+} from "../config/placeholder.ts";
 import { recordBootstrapVerdict } from "../host/kubernetes/bootstrap-verdict.ts";
 import { holdIfServiceWasUsed } from "../host/kubernetes/former-cluster.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
@@ -48,7 +56,7 @@ export function bootstrapperOf(
       const locations = storageLocationsOf(postgres?.backupTool ?? null, plan, bootstrapConfig.clusterName);
       return (
         holdIfStorageWasUsed(bootstrapConfig, storage.findingsIn(locations)) ??
- holdIfPlaceholder(bootstrapConfig.secret, locations) ??
+        holdIfPlaceholder(bootstrapConfig.secret, locations) ??
         (kubernetes === null ? null : holdIfServiceWasUsed(kubernetes))
       );
     },

@@ -5,7 +5,6 @@
  * - Otherwise it starts when a request to form or join a cluster, over the Unix socket, has succeeded.
  */
 
-import { PLACEHOLDER, PLACEHOLDER_SECRET_PROBLEM } from "../config/placeholder.ts";
 import { closeSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
@@ -21,6 +20,7 @@ import { err, type Result } from "../base/result.ts";
 import type { Bootstrapper } from "../bootstrap/bootstrapper.ts";
 import { apiSocketPath } from "../config/config.ts";
 import { formatHostPort } from "../config/host-port.ts";
+import { PLACEHOLDER, PLACEHOLDER_SECRET_PROBLEM } from "../config/placeholder.ts";
 import { wasRemoved, whyRemoved } from "../consensus/removal-record.ts";
 import { EXIT_REMOVED } from "../consensus/worker-protocol.ts";
 import { awaitsHealthPort, patroniPortClaim } from "../host/adopt/patroni-port.ts";
