@@ -99,11 +99,9 @@ async function offersFor(open: OpenCopy, { table, addresses }: Request, database
   const psqlOptions = ["-XAtq", "-v", "ON_ERROR_STOP=1"];
   const copyPsql = shellCommand(clientWords(open.copy, "psql", name, ...psqlOptions));
   const offering: Offering = {
-    ...{
-      copy,
-      live: queriedDatabase(open.live, liveName ?? name),
-      dump: new SchemaDump(copy, open.directory),
-    },
+    copy,
+    live: queriedDatabase(open.live, liveName ?? name),
+    dump: new SchemaDump(copy, open.directory),
     named: named && new Set(named.map((each) => each.oid)),
     context: { major: open.copy.major, encoding, token: randomBytes(6).toString("hex"), copyPsql },
     lineFor(fileName, script, into) {
@@ -131,29 +129,20 @@ async function offerTables(offering: Offering, open: OpenCopy, databaseOid: stri
   ];
   if (load !== null) {
     const transaction = commit && { xid: commit.xid, removedFiles: commit.of("remove") };
+    const line = lineFor("load.sh", loadScript(context, load, transaction), live.name);
+    const what =
+      exact === null ? "the dropped table as it was at the target" : "what the transaction removed";
     lines.push(
-      exact === null
-        ? "To bring the dropped table back as it was at the target (after an error, nothing has changed):"
-        : "To bring back what the transaction removed (after an error, nothing has changed):",
-      ...(await unlessUnsafe(
-        copy,
-        load,
-        lineFor("load.sh", loadScript(context, load, transaction), live.name),
-      )),
-      ...listOf(
-        "It removes nothing, not even rows that the transaction inserted. It brings back:",
-        load.contents,
-      ),
+      `To bring back ${what} (after an error, nothing has changed):`,
+      ...(await unlessUnsafe(copy, load, line)),
+      ...listOf("Rows that the transaction inserted stay. This comes back:", load.contents),
     );
   }
   lines.push(...listOf("Not brought back:", omissions));
   const schema = `guacamole_old_${context.token}`;
+  const dumpWords = clientWords(copy.server, "pg_dump", copy.name, "-t", "TABLE");
   if (oldRows.length === 0)
-    return [
-      ...lines,
-      "To dump a table:",
-      `  ${shellCommand([...SUDO, ...clientWords(copy.server, "pg_dump", copy.name, "-t", "TABLE")])}`,
-    ];
+    return [...lines, "To dump a table:", `  ${shellCommand([...SUDO, ...dumpWords])}`];
   return [
     ...lines,
     `To copy the old rows into side tables in the schema ${schema}, which only a superuser can read:`,

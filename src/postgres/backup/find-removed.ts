@@ -51,6 +51,8 @@ export interface Load {
   /** The statements that create the dropped schemas. */
   readonly schemas: readonly string[];
   readonly definitions: readonly Definitions[];
+  /** The OIDs of the tables at both ends of the dropped foreign keys. */
+  readonly linked: readonly number[];
   /** The OIDs of the dropped relations that do not come back. */
   readonly leftOut: readonly number[];
 }
@@ -204,16 +206,16 @@ async function withDroppedObjects(
     ],
     schemas: schemas.map(({ sql }) => sql),
     definitions: await dump.definitionsOf(chosen, (entry) => objects.get(keyOf(entry))),
+    linked: back.flatMap(({ linked }) => linked ?? []),
     leftOut: leftOut.filter(({ catalog }) => catalog === PG_CLASS).map(({ oid }) => oid),
   };
+  const namesOf = (kind: string) => back.map(({ name }) => name).filter((name) => name.startsWith(kind));
   const omissions = [
     ...leftOut.filter((each) => !each.isPart || dumpedKeys.has(keyOf(each))).map(({ name }) => name),
-    ...back.flatMap(({ name }) =>
-      !isDatabase && name.startsWith("extension ")
-        ? `the privileges in the ${name}: check its REVOKEs, and what default privileges have granted`
-        : [],
+    ...namesOf("extension").flatMap((name) =>
+      isDatabase ? [] : `the privileges in the ${name}: check them`,
     ),
-    ...back.flatMap(({ name }) => (name.startsWith("materialized view ") ? [`the rows of the ${name}`] : [])),
+    ...namesOf("materialized view").map((name) => `the rows of the ${name}`),
     ...rows
       .filter(({ isUnlogged }) => isUnlogged)
       .map(({ name }) => `the rows of the unlogged table ${name}`),

@@ -26,6 +26,8 @@ export interface DroppedObject {
   readonly name: string;
   /** The privileges with which its owner creates the object, as `GRANT` takes them. */
   readonly grants: readonly string[];
+  /** For a foreign key, the OIDs of its two tables. */
+  readonly linked: readonly number[] | null;
   /** Whether the object is a trigger without a condition, which has no expression. */
   readonly isPlainTrigger: boolean;
   /** Whether the object is a part of another dropped one, as a row type is of its table. */
@@ -140,6 +142,7 @@ export const DROPPED_OBJECTS_QUERY = `
   SELECT catalog::int8, object::int8 AS oid, type || ' ' || identity AS name,
     array_remove(ARRAY['USAGE, CREATE ON SCHEMA ' || schema], NULL) || CASE catalog WHEN 'pg_constraint'::regclass THEN ${LOAD_SCHEMA}.reference_grants(ARRAY[object]) END
       || ARRAY(SELECT format('USAGE ON FOREIGN SERVER %I', srvname) FROM pg_foreign_table JOIN pg_foreign_server ON oid = ftserver WHERE ftrelid = object) AS grants,
+    (SELECT ARRAY[conrelid, confrelid]::int8[] FROM pg_constraint WHERE (tableoid, oid, contype) = (catalog, object, 'f')) AS linked,
     catalog = 'pg_trigger'::regclass AND EXISTS (SELECT FROM pg_trigger WHERE oid = object AND tgqual IS NULL) AS "isPlainTrigger", EXISTS (
     SELECT FROM pg_depend JOIN ${DROPPED} AS whole ON (whole.catalog, whole.object) = (refclassid, refobjid)
     WHERE (classid, objid) = (part.catalog, part.object) AND deptype <> 'n') AS "isPart"

@@ -382,6 +382,19 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     expect(m1.sql("SELECT has_function_privilege('tenant', 'both_of.soundex(text)', 'EXECUTE')")).toBe("f");
   });
 
+  test("forced row security hides no row from a foreign key that comes back", async () => {
+    m1.sql(`${table("upper_end")}; CREATE TABLE middle (id int PRIMARY KEY REFERENCES upper_end); INSERT INTO middle VALUES (1);
+      CREATE TABLE lower_end (id int REFERENCES middle); ALTER TABLE middle OWNER TO tenant;
+      ${["upper_end", "lower_end"].map((name) => `ALTER TABLE ${name} OWNER TO tenant, ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;`).join("")}`);
+    const [found] = await changesBy("DROP TABLE middle CASCADE", "INSERT INTO lower_end VALUES (2)");
+    const pipe = pipeOf(await open(found));
+    expect(() => runPipe(pipe)).toThrow("lower_end_id_fkey");
+    m1.sql("DELETE FROM lower_end");
+    runPipe(pipe);
+    await close();
+    expect(m1.sql("SELECT count(*) FROM pg_class WHERE relforcerowsecurity")).toBe("2");
+  });
+
   test("what comes back is listed, and no table comes back without one of its policies", async () => {
     m1.sql(
       table("papers"),
@@ -392,7 +405,7 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     expect((await open(found, { table: "papers" })).at(-1)).toContain("policy strict on public.papers needs");
     await close();
     expect(await bringBack(found)).toMatch(
-      /It brings back:.*function public.outer_check.*table public.papers/s,
+      /This comes back:.*function public.outer_check.*table public.papers/s,
     );
   });
 
