@@ -2,6 +2,7 @@
 
 import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
+import { RUNTIME_SIZES_ENV } from "../../../src/system/runtime-sizes.ts";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 
@@ -27,12 +28,12 @@ for (const installation of postgresMajors()) {
         expect(seen.reign).toMatchObject({ primary: "m1", epoch: 1 });
         expect(seen.members.map(({ role }) => role)).toEqual(["primary", "standby", "standby"]);
         expect(new Set(seen.members.map(({ timeline }) => timeline)).size).toBe(1);
-        // The settings of our runtime are not PostgreSQL's, nor those of its archive_command.
+        // Of our runtime's settings PostgreSQL inherits only the sizes, which its archive_command needs.
         for (const member of life.cluster.members) {
           const environment = readFileSync(`/proc/${life.cluster.postmasterPid(member)}/environ`, "utf8");
           expect(
             environment.split("\0").filter((line) => /^(BUN_(JSC|GC|IDLE)|MIMALLOC)_/.test(line)),
-          ).toEqual([]);
+          ).toEqual(Object.entries(RUNTIME_SIZES_ENV).map(([name, value]) => `${name}=${value}`));
         }
         await life.startWriting();
       });
