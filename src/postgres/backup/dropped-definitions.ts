@@ -5,7 +5,7 @@ import { runProgram } from "../../system/program.ts";
 import { superuserEnvironment } from "../psql.ts";
 import type { QueriedDatabase } from "./ask-catalog.ts";
 import { LOAD_SCHEMA, ROWS_SCHEMA } from "./load-procedures.ts";
-import type { DroppedObject } from "./removed-queries.ts";
+import type { DroppedObject, DroppedSchema } from "./removed-queries.ts";
 
 /** An entry of the dump's table of contents. */
 export interface Entry {
@@ -29,7 +29,7 @@ export interface Definitions {
   readonly sql: string;
 }
 
-export const [PG_CLASS, PG_DATABASE, PG_NAMESPACE, PG_EXTENSION] = [1259, 1262, 2615, 3079];
+export const [PG_CLASS, PG_DATABASE, PG_NAMESPACE] = [1259, 1262, 2615];
 /**
  * The catalogs whose objects can have expressions: relations, types, functions, defaults, constraints, rules,
  * triggers, policies and statistics. PostgreSQL evaluates parts of an expression when it reads it.
@@ -120,22 +120,25 @@ export class SchemaDump {
 /**
  * Returns the wanted entries, with the dropped objects that they need, those that went with them, and the
  * properties of all these.
- * @param schemas the schemas that come back. The dump has no entries for `public` and for the objects of
+ * @param schemas the schemas that come back, with their extensions. The dump has no entries for `public` and for the objects of
  * extensions, so their properties are chosen by the schema.
  */
 export function withDependencies(
   entries: readonly Entry[],
   dropped: readonly Entry[],
   wanted: readonly Entry[],
-  schemas: readonly string[],
+  schemas: readonly DroppedSchema[],
 ): readonly Entry[] {
   const droppedById = new Map(dropped.map((entry) => [entry.id, entry]));
   const [chosen, family] = [new Set(wanted.map(({ id }) => id)), new Set(wanted.map(({ id }) => id))];
+  const extensions = new Set(schemas.flatMap((schema) => schema.extensions));
+  for (const { id, oid, text } of dropped)
+    if (text.startsWith("EXTENSION ") && extensions.has(oid)) chosen.add(id);
   for (const id of chosen)
     for (const need of droppedById.get(id)?.needs ?? []) if (droppedById.has(need)) chosen.add(need);
   const listed = new Set(entries.map(({ id }) => id));
   const isInSchemas = (text: string) =>
-    schemas.some((name) => text.replace(/^(?:ACL|COMMENT) (?:- SCHEMA )?/, "").startsWith(`${name} `));
+    schemas.some(({ name }) => text.replace(/^(?:ACL|COMMENT) (?:- SCHEMA )?/, "").startsWith(`${name} `));
   for (const { id, catalog, needs, text } of entries) {
     const belongs = needs.some((need) =>
       catalog === 0

@@ -6,7 +6,6 @@ import {
   type Entry,
   PG_CLASS,
   PG_DATABASE,
-  PG_EXTENSION,
   PG_NAMESPACE,
   type SchemaDump,
   withDependencies,
@@ -22,6 +21,7 @@ import {
   DROPPED_OBJECTS_QUERY,
   DROPPED_SCHEMAS_QUERY,
   type DroppedObject,
+  type DroppedSchema,
   type OldTable,
   readRowsScript,
   tablesQuery,
@@ -169,15 +169,11 @@ async function withDroppedObjects(
   const isWanted = isDatabase || tables.length > 0 || (named === null && objects.values().some(isSchema));
   const entries = isWanted ? (dumped ?? (await dump.take())) : [];
   const dropped = entries.filter((entry) => objects.has(keyOf(entry)));
-  const schemas = isWanted ? await copy.rows<Record<"name" | "sql", string>>(DROPPED_SCHEMAS_QUERY) : [];
-  const names = schemas.map(({ name }) => name);
-  // A schema comes back with its extensions, because it has the privileges on their objects.
+  const schemas = isWanted ? await copy.rows<DroppedSchema>(DROPPED_SCHEMAS_QUERY) : [];
   const wanted = dropped.filter(
-    ({ catalog, oid }) =>
-      named === null ||
-      (catalog === PG_CLASS ? named.has(oid) : catalog === PG_EXTENSION && names.length > 0),
+    (each) => named === null || (each.catalog === PG_CLASS && named.has(each.oid)),
   );
-  const chosen = isDatabase ? entries : withDependencies(entries, dropped, wanted, names);
+  const chosen = isDatabase ? entries : withDependencies(entries, dropped, wanted, schemas);
   const [chosenKeys, dumpedKeys] = [new Set(chosen.map(keyOf)), new Set(dropped.map(keyOf))];
   const isBack = (each: DroppedObject) =>
     isWanted &&

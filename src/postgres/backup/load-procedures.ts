@@ -51,11 +51,12 @@ CREATE FUNCTION ${LOAD_SCHEMA}.reference_grants(keys oid[]) RETURNS text[] LANGU
   SELECT ARRAY(SELECT unnest(ARRAY['REFERENCES ON ' || confrelid::regclass, 'USAGE ON SCHEMA ' || relnamespace::regnamespace])
   FROM pg_constraint JOIN pg_class ON pg_class.oid = confrelid WHERE pg_constraint.oid = ANY (keys)) $$;
 
--- Locks tables, and those that they refer to, against writes. Suspends forced row security, and the triggers
--- and rules that would fire in spite of session_replication_role. That setting would turn off the check of a
--- deferrable key, so this check is forced. Returns the statements that undo the changes.
-CREATE FUNCTION ${LOAD_SCHEMA}.prepare_tables(targets oid[]) RETURNS text LANGUAGE plpgsql AS $$
-DECLARE tables oid[] := targets || ARRAY(SELECT confrelid FROM pg_constraint WHERE conrelid = ANY (targets));
+-- Locks the targets, what they refer to, and the linked tables against writes, and suspends their forced row security.
+-- Suspends the targets' triggers and rules that would fire in spite of session_replication_role. That setting would
+-- turn off the check of a deferrable key, so this check is forced. Returns the statements that undo the changes.
+CREATE FUNCTION ${LOAD_SCHEMA}.prepare_tables(targets oid[], linked oid[] = '{}') RETURNS text LANGUAGE plpgsql AS $$
+DECLARE tables oid[] := targets || linked || ARRAY(SELECT confrelid FROM pg_constraint WHERE conrelid = ANY (targets)
+    UNION SELECT relid FROM unnest(linked) AS root, pg_partition_tree(root));
   target regclass; change text; reverse text; undo text := 'SELECT';
 BEGIN
   FOR target IN SELECT oid FROM pg_class WHERE oid = ANY (tables) ORDER BY oid LOOP

@@ -73,7 +73,7 @@ export function loadScript(
     "\n-- The rows are transferred before anything is locked.",
     ...load.tables.flatMap((table) => stage(context, table)),
     "\n-- A conflict with a later write ends the transaction.",
-    `SELECT ${LOAD_SCHEMA}.prepare_tables('{${[...existing.map(({ oid }) => oid), ...load.linked]}}') AS undo \\gset`,
+    `SELECT ${LOAD_SCHEMA}.prepare_tables('{${existing.map(({ oid }) => oid)}}', '{${load.linked}}') AS undo \\gset`,
     ...existing.map(({ oid, name, fingerprint, tablespace, isTruncated }) => {
       const mark = `guacamole_restored_${transaction?.xid}_${oid}`;
       return `CALL ${LOAD_SCHEMA}.require_table(${oid}, ${quoteSqlLiteral(name)}, '${fingerprint}', ${isTruncated ? tablespace : "NULL"}, '${mark}');`;

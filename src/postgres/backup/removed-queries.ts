@@ -34,6 +34,9 @@ export interface DroppedObject {
   readonly isPart: boolean;
 }
 
+/** A dropped schema, with the statements that create it and the OIDs of its extensions. */
+export type DroppedSchema = Record<"name" | "sql", string> & { readonly extensions: readonly number[] };
+
 /** Objects with a lower OID were created by `initdb`. */
 const FIRST_NORMAL_OID = 16_384;
 export const [CHANGED, DROPPED] = [`${LOAD_SCHEMA}.changed`, `${LOAD_SCHEMA}.dropped`];
@@ -149,11 +152,11 @@ export const DROPPED_OBJECTS_QUERY = `
   FROM ${DROPPED} AS part, pg_identify_object(catalog, object, 0) WHERE coalesce(schema, '') !~ '^pg_temp' ORDER BY 3`;
 
 /**
- * Returns the statements that create each dropped schema with its privileges. They are not taken from
+ * Returns each `DroppedSchema`. The statements that create it with its privileges are not taken from
  * `pg_dump`, which assumes that `public` exists, and that the others do not.
  */
 export const DROPPED_SCHEMAS_QUERY = `
-  SELECT nspname AS name, format('CALL ${LOAD_SCHEMA}.create_schema(%L, %L, %L);', nspname, pg_get_userbyid(nspowner), coalesce(nspacl, acldefault('n', nspowner)))
+  SELECT nspname AS name, ARRAY(SELECT oid::int8 FROM pg_extension WHERE extnamespace = object) AS extensions, format('CALL ${LOAD_SCHEMA}.create_schema(%L, %L, %L);', nspname, pg_get_userbyid(nspowner), coalesce(nspacl, acldefault('n', nspowner)))
     || array_to_string(ARRAY(SELECT format(E'\\nGRANT %s ON SCHEMA %I TO %s%s;', privilege_type, nspname, coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'),
       CASE WHEN is_grantable THEN ' WITH GRANT OPTION' END) FROM aclexplode(nspacl) WHERE grantor = nspowner), '') AS sql
   FROM pg_namespace JOIN ${DROPPED} ON (catalog, object) = (pg_namespace.tableoid, oid)

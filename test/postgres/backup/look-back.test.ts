@@ -372,6 +372,7 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
 
   test("the tables of a dropped schema can come back one after another", async () => {
     m1.sql(`CREATE SCHEMA both_of; GRANT USAGE ON SCHEMA both_of TO tenant; ${table("both_of.a")}; ${table("both_of.b")};
+      CREATE EXTENSION citext SCHEMA both_of; ALTER TABLE both_of.b ADD mail both_of.citext;
       CREATE EXTENSION fuzzystrmatch SCHEMA both_of; REVOKE EXECUTE ON FUNCTION both_of.soundex FROM PUBLIC`);
     const [found] = await changesBy("DROP SCHEMA both_of CASCADE");
     for (const name of ["both_of.a", "both_of.b"]) {
@@ -393,6 +394,26 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     runPipe(pipe);
     await close();
     expect(m1.sql("SELECT count(*) FROM pg_class WHERE relforcerowsecurity")).toBe("2");
+  });
+
+  test("a partition comes back with its triggers, and a later partition hides no orphan", async () => {
+    m1.sql(`CREATE TABLE top (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE leaf PARTITION OF top DEFAULT;
+      CREATE TABLE referring (id int REFERENCES top) PARTITION BY LIST (id); ALTER TABLE referring OWNER TO tenant;
+      CREATE TRIGGER quiet BEFORE UPDATE ON top FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
+      ALTER TABLE top ENABLE ALWAYS TRIGGER quiet`);
+    const [found] = await changesBy(
+      "DROP TABLE leaf CASCADE",
+      `CREATE TABLE hidden PARTITION OF referring DEFAULT; INSERT INTO referring VALUES (9);
+        ALTER TABLE hidden OWNER TO tenant, ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY`,
+    );
+    const pipe = pipeOf(await open(found));
+    expect(() => runPipe(pipe)).toThrow("referring_id_fkey");
+    m1.sql("DELETE FROM referring");
+    runPipe(pipe);
+    await close();
+    expect(m1.sql("SELECT string_agg(tgenabled::text, '') FROM pg_trigger WHERE tgname = 'quiet'")).toBe(
+      "AA",
+    );
   });
 
   test("what comes back is listed, and no table comes back without one of its policies", async () => {
