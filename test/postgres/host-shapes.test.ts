@@ -84,7 +84,8 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     test("the server has the environment that its archive_command needs, and nothing of libpq's", async () => {
       const environment = readFileSync(`/proc/${await m1.postmasterPid()}/environ`, "utf8").split("\0");
       expect(environment).toContain("WALG_FILE_PREFIX=/backups");
-      expect(environment.filter((line) => /^PG(?!_)/.test(line))).toEqual([
+      expect(environment.filter((line) => /^PG(?!_)/.test(line)).sort()).toEqual([
+        `PGBACKREST_SPOOL_PATH=${m1.paths.stateDirectory}/spool`,
         `PGDATA=${m1.paths.dataDirectory}`,
       ]);
     });
