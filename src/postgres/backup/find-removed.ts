@@ -111,13 +111,13 @@ export async function removedByTransaction(
     ...tables.filter(isTruncated).map((table) => ({ ...allRowsOf(table), isTruncated: true })),
     ...[...deletedRows].map(([table, { source }]) => ({ ...table, sources: [source] })),
   ];
-  const { load, omissions } = await withDroppedObjects(survey, existing, tables);
+  const { load, omissions } = await withDroppedObjects(survey, existing, touched);
   const unlogged = await copy.rows<{ name: string }>(unloggedChildrenQuery(thinned.map(({ oid }) => oid)));
   const otherOmissions = [
     ...updated.map(({ name, updated }) => `the former values of ${updated} updated rows of ${name}`),
     ...lostColumns.map(({ name }) => `the column ${name}`),
     ...unlogged.map(({ name }) => `the rows of the unlogged table ${name}`),
-    ...touched.filter((table) => !isNamedIn(survey, table)).map(({ name }) => `${name} (not in --table)`),
+    ...touched.flatMap((each) => (each.isDropped || isNamedIn(survey, each) ? [] : `rows of ${each.name}`)),
   ];
   return { load, oldRows, omissions: [...otherOmissions, ...omissions] };
 }
@@ -134,8 +134,9 @@ export async function removedSinceTarget(survey: Survey): Promise<Removed> {
   const isAnyDropped = (await missingOf(oids.map((oid) => ({ catalog: PG_CLASS, oid })))).length > 0;
   const entries = isAnyDropped ? await dump.take() : [];
   await markDropped(copy, await missingOf(entries.filter(({ catalog }) => catalog !== 0)));
-  const tables = (await copy.rows<OldTable>(tablesQuery(oids, []))).filter((each) => isNamedIn(survey, each));
-  return { ...(await withDroppedObjects(survey, [], tables, entries)), oldRows: tables.map(allRowsOf) };
+  const tables = await copy.rows<OldTable>(tablesQuery(oids, []));
+  const oldRows = tables.filter((each) => isNamedIn(survey, each)).map(allRowsOf);
+  return { ...(await withDroppedObjects(survey, [], tables, entries)), oldRows };
 }
 
 /** Returns all that a dropped database had. */
@@ -165,8 +166,8 @@ async function withDroppedObjects(
 ): Promise<Pick<Removed, "load" | "omissions">> {
   const { copy, dump, named } = survey;
   const objects = new Map((await copy.rows<DroppedObject>(DROPPED_OBJECTS_QUERY)).map((o) => [keyOf(o), o]));
-  const tables = candidates.filter(({ isDropped }) => isDropped);
-  const isWanted = isDatabase || tables.length > 0 || (named === null && objects.values().some(isSchema));
+  const asked = new Set(candidates.filter((table) => table.isDropped && isNamedIn(survey, table)));
+  const isWanted = isDatabase || asked.size > 0 || (named === null && objects.values().some(isSchema));
   const entries = isWanted ? (dumped ?? (await dump.take())) : [];
   const dropped = entries.filter((entry) => objects.has(keyOf(entry)));
   const schemas = isWanted ? await copy.rows<DroppedSchema>(DROPPED_SCHEMAS_QUERY) : [];
@@ -188,6 +189,8 @@ async function withDroppedObjects(
   );
   if (policy !== undefined)
     throw new Error(`the ${objects.get(keyOf(policy))?.name} needs objects that --table leaves out`);
+  // A table that comes back because of another one, as by inheritance, gets its rows too.
+  const tables = candidates.filter((each) => asked.has(each) || chosenKeys.has(`${PG_CLASS} ${each.oid}`));
   const ofExtensions = tables.filter(({ extensionFilter }) => extensionFilter !== null);
   const settings = await setAside(copy, "configured", ofExtensions, (table) => table.extensionFilter ?? "");
   const rows = [

@@ -416,6 +416,13 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
     );
   });
 
+  test("a table that comes back with the named one has its rows", async () => {
+    m1.sql(table("elder"), "CREATE TABLE heir () INHERITS (elder); INSERT INTO heir (note) VALUES ('x')");
+    runPipe(pipeOf(await open((await changesBy("DROP TABLE elder CASCADE"))[0], { table: "elder" })));
+    await close();
+    expect(m1.sql("SELECT count(*) FROM elder")).toBe("301");
+  });
+
   test("what comes back is listed, and no table comes back without one of its policies", async () => {
     m1.sql(
       table("papers"),
