@@ -70,6 +70,7 @@ export interface Removed {
 
 const keyOf = ({ catalog, oid }: Pick<Entry, "catalog" | "oid">) => `${catalog} ${oid}`;
 const allRowsOf = (table: OldTable): TableRows => ({ ...table, sources: [table.name] });
+const isSchema = ({ catalog }: DroppedObject) => catalog === PG_NAMESPACE;
 const isNamedIn = ({ named }: Survey, { oid }: { readonly oid: number }) => named?.has(oid) ?? true;
 
 /** Returns what the transaction has removed, or null if it has touched none of the named tables. */
@@ -113,11 +114,12 @@ export async function removedByTransaction(
   ];
   const { load, omissions } = await withDroppedObjects(survey, existing, touched);
   const unlogged = await copy.rows<{ name: string }>(unloggedChildrenQuery(thinned.map(({ oid }) => oid)));
+  const covered = new Set([...tables, ...(load?.tables ?? [])].map(({ oid }) => oid));
   const otherOmissions = [
     ...updated.map(({ name, updated }) => `the former values of ${updated} updated rows of ${name}`),
     ...lostColumns.map(({ name }) => `the column ${name}`),
     ...unlogged.map(({ name }) => `the rows of the unlogged table ${name}`),
-    ...touched.flatMap((each) => (each.isDropped || isNamedIn(survey, each) ? [] : `rows of ${each.name}`)),
+    ...touched.flatMap((each) => (covered.has(each.oid) ? [] : `rows of ${each.name}`)),
   ];
   return { load, oldRows, omissions: [...otherOmissions, ...omissions] };
 }
@@ -220,10 +222,6 @@ async function withDroppedObjects(
       .map(({ name }) => `the rows of the unlogged table ${name}`),
   ];
   return { load: rows.length > 0 || isWanted ? load : null, omissions };
-}
-
-function isSchema({ catalog }: DroppedObject): boolean {
-  return catalog === PG_NAMESPACE;
 }
 
 /** Returns the columns that the transaction has altered, and that the cluster no longer has. */

@@ -376,7 +376,9 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
       CREATE EXTENSION fuzzystrmatch SCHEMA both_of; REVOKE EXECUTE ON FUNCTION both_of.soundex FROM PUBLIC`);
     const [found] = await changesBy("DROP SCHEMA both_of CASCADE");
     for (const name of ["both_of.a", "both_of.b"]) {
-      runPipe(pipeOf(await open(found, { table: name })));
+      const lines = await open(found, { table: name });
+      expect(lines.filter((line) => line.startsWith("  - rows of both_of."))).toHaveLength(1);
+      runPipe(pipeOf(lines));
       await close();
       expect(m1.sql(`SELECT count(*) FROM ${name}`)).toBe("300");
     }
