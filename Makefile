@@ -73,7 +73,7 @@ IMAGE ?= guacamole:$(VERSION)
 IMAGE_CONTEXT := dist
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-full test-long test-table test-some simulate simulate-long faults soak record record-release record-pages picture bench bench-failover bench-applications bench-api build build-arm64 majors prepare package site release release-key image clean distclean
+.PHONY: help setup demo check static format test test-full test-long test-table test-some simulate simulate-long mutants faults soak record record-release record-pages picture bench bench-failover bench-applications bench-api build build-arm64 majors prepare package site release release-key image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -150,6 +150,11 @@ simulate: setup ## Simulate many clusters (SEEDS=1000), or repeat one history (S
 
 simulate-long: setup ## Simulate Raft groups (ARGS=cluster: whole clusters) until one violates an invariant
 	@$(BUN) test/simulation/$(if $(filter cluster,$(ARGS)),control-plane,raft)/run-simulation.ts $(filter-out cluster,$(ARGS))
+
+mutants: setup ## Change the core in small ways, and list each change that no quick test notices (AREA=raft, FILES=, AGAIN=1, THOROUGH=1, SAMPLE=200, JOBS=2)
+	@$(BUN) test/mutants/stryker.ts
+	@$(RUN_ENCLOSED) --in-memory test/mutants/run-mutants.ts $(addprefix --area ,$(AREA)) $(if $(AGAIN),--again) $(if $(THOROUGH),--thorough) \
+	  $(addprefix --sample ,$(SAMPLE)) $(addprefix --seed ,$(SEED)) $(addprefix --jobs ,$(JOBS)) $(FILES)
 
 faults: build ## Inject faults into hosts in network namespaces, and check for data loss (root; ARGS="--repeat 10", --help)
 	@$(BUN) test/support/postgres/find-postgres.ts >/dev/null
