@@ -5,8 +5,8 @@
 import type { Observation } from "../cluster/observation.ts";
 import { mayDegradeQuorum } from "../cluster/spec/spec.ts";
 import { type ClusterState, leaseMsOf } from "../cluster/state.ts";
-import { needsLease } from "../decision/failover/quorum.ts";
 import type { Plan, RecheckPace } from "../decision/plan.ts";
+import { needsLease } from "../decision/safety/quorum.ts";
 import type { LocalStatus } from "./local-status.ts";
 
 /**

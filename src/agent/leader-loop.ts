@@ -38,7 +38,6 @@ import { updateFailbackCandidates, whyNoFailback } from "../decision/failover/de
 import { updateWritableSeen } from "../decision/failover/downtime.ts";
 import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/epoch-seen.ts";
 import { type PromotionProgress, updatePromotionProgress } from "../decision/failover/promotion-progress.ts";
-import { needsLease } from "../decision/failover/quorum.ts";
 import { updatePrimariesSeen } from "../decision/failover/record-losses.ts";
 import { isPostgresOutlivingMember, primaryToProbe } from "../decision/failover/suspicion.ts";
 import {
@@ -58,9 +57,10 @@ import {
   type RestartObservation,
 } from "../decision/members/restart-observation.ts";
 import { REASONS, type Reason } from "../decision/reasons.ts";
+import { needsLease } from "../decision/safety/quorum.ts";
 import { ImpactWatch, type ImpactWatchOptions } from "./failover/impact-watch.ts";
-import { type LeaseGrant, LeaseGrants } from "./failover/lease-grants.ts";
 import { PortWatch, type PortWatchOptions } from "./failover/port-watch.ts";
+import { type LeaseGrant, LeaseGrants } from "./safety/lease-grants.ts";
 import { isReadyLeader, propose, type ThisMember } from "./this-member.ts";
 import { type IterationPause, WakeableLoop } from "./wakeable-loop.ts";
 

@@ -29,7 +29,8 @@ import type {
 import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
 import { whyNoSlotSync } from "../cluster/replication/logical-slots.ts";
-import type { ClusterState, TimelineLineage } from "../cluster/state.ts";
+import type { TimelineLineage } from "../cluster/safety/epoch-state.ts";
+import type { ClusterState } from "../cluster/state.ts";
 import type { ProgressReport, WatchedWork } from "../cluster/status/progress-report.ts";
 import { type Refusal, refusesAllClients } from "../cluster/status/refusal.ts";
 import type { MemberView } from "../decision/member-view.ts";
@@ -37,9 +38,9 @@ import { isSynchronousFromStart } from "../postgres/failover/synchronous-from-st
 import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
-import { proveReplay, withoutHarmlessGap, withoutTornRecord } from "./replication/prove-replay.ts";
 import { readReplayObstacle } from "./replication/read-obstacle.ts";
 import type { ReplayStallWatch } from "./replication/replay-stall-watch.ts";
+import { proveReplay, withoutHarmlessGap, withoutTornRecord } from "./safety/prove-replay.ts";
 import { primaryWithoutSession, type ReportedSenders } from "./status/primary-without-session.ts";
 import type { SessionlessStandbyObserver } from "./status/unopened-standby.ts";
 

@@ -14,22 +14,18 @@ import { failureTimeoutsOf, idleCheckIntervalMsOf } from "../cluster/failover/ti
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type { AppliedSpecVersion, FencingState, MemberStatus, Observation } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
+import { newestSyncStandbysId, type SyncStandbysId } from "../cluster/safety/epoch-state.ts";
 import { followedEpochStateOf } from "../cluster/site/source-epoch.ts";
-import {
-  type ClusterState,
-  newestSyncStandbysId,
-  type SyncStandbysId,
-  standbyNameOf,
-} from "../cluster/state.ts";
+import { type ClusterState, standbyNameOf } from "../cluster/state.ts";
 import { decideMember } from "../decision/decide-member.ts";
 import { isReplayAwaited } from "../decision/failover/awaited-replay.ts";
 import { isIsolated, shouldDisconnectClients } from "../decision/failover/cut-off.ts";
 import { type EpochSeen, NO_EPOCH_SEEN, updateEpochSeen } from "../decision/failover/epoch-seen.ts";
 import { primaryChanges } from "../decision/failover/primary-changes.ts";
-import { isOnlyCopy, needsLease } from "../decision/failover/quorum.ts";
 import type { MemberView, WalGapEvidence } from "../decision/member-view.ts";
 import { type Action, type Plan, type RecheckPace, wait } from "../decision/plan.ts";
 import { REASONS } from "../decision/reasons.ts";
+import { isOnlyCopy, needsLease } from "../decision/safety/quorum.ts";
 import { servedRole } from "../decision/served-role.ts";
 import { oldestUpstreamWalOf } from "../decision/site/follow-source.ts";
 import { connectivityFingerprintOf, primaryStatusFingerprintOf } from "./change-keys.ts";
@@ -47,10 +43,8 @@ import { CutOffWatch } from "./failover/cut-off-watch.ts";
 import { ClientDisconnector } from "./failover/disconnect-clients.ts";
 import { PrimaryDowntimeWatch } from "./failover/down-watch.ts";
 import { canPostponeCheck, DowntimeStartWatch } from "./failover/downtime-start-watch.ts";
-import type { LeaseGrant } from "./failover/lease-grants.ts";
 import { PrimaryWatch, standbyGoneAfterMsOf } from "./failover/primary-watch.ts";
 import { StartWatch } from "./failover/start-watch.ts";
-import { SyncStandbyNamesWatch } from "./failover/synchronous-watch.ts";
 import { VoterPorts } from "./failover/voter-ports.ts";
 import {
   accessStatus,
@@ -80,6 +74,8 @@ import {
   stopsServer,
   workToWatch,
 } from "./running-plans.ts";
+import type { LeaseGrant } from "./safety/lease-grants.ts";
+import { SyncStandbyNamesWatch } from "./safety/synchronous-watch.ts";
 import type { Moment } from "./status/blamed-time.ts";
 import { HealthChecks } from "./status/health-checks.ts";
 import { IdleWatch } from "./status/idle-watch.ts";

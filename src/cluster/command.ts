@@ -8,7 +8,6 @@ import type { Lsn, Position } from "../base/lsn.ts";
 import type { RecordedStanza } from "./backup/backup-tool.ts";
 import type { DueRun, Job, RestoreTestResult } from "./backup/job-records.ts";
 import type { HookResult } from "./failover/hooks-status.ts";
-import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { HostOperationKind, OperationKind } from "./history/operation-kind.ts";
 import type { CaRotationTransition, CertificateAuthority } from "./identity/authority-change.ts";
 import type { Scope } from "./identity/identity.ts";
@@ -38,17 +37,11 @@ import type { BreakGlassEnd } from "./roles/break-glass.ts";
 import type { DeclaredChanges, PowerfulRoles } from "./roles/declared.ts";
 import type { DroppedRoles, DropTargets } from "./roles/drop-targets.ts";
 import type { RecordedLocalAccess } from "./roles/local-access.ts";
+import type { SyncStandbys, TimelineLineage } from "./safety/epoch-state.ts";
+import type { Ancestor, TimelineEpoch } from "./safety/timelines.ts";
 import type { SiteChange } from "./site/site-changes.ts";
 import type { ClusterSpec } from "./spec/spec.ts";
-import type {
-  ApiToken,
-  FailoverPhase,
-  FailoverPosition,
-  InitdbOptions,
-  NonCommitLosses,
-  SyncStandbys,
-  TimelineLineage,
-} from "./state.ts";
+import type { ApiToken, FailoverPhase, FailoverPosition, InitdbOptions, NonCommitLosses } from "./state.ts";
 
 /**
  * One entry of the Raft log, which requests a change of the cluster state. `apply()` carries out the change,

@@ -100,7 +100,7 @@ const backupToClone: Reader<BackupToClone> = object({
  * Every action is idempotent. An action that could give PostgreSQL a role carries the epoch, which numbers
  * one primary's term of office. The supervisor stores the newest epoch that it has seen on disk, and refuses
  * older ones with `stale-epoch`. An action that lets in WAL of an epoch also carries that epoch's
- * `timelines`, which the supervisor stores in the fencing state (`cluster/failover/timelines.ts`).
+ * `timelines`, which the supervisor stores in the fencing state (`cluster/safety/timelines.ts`).
  */
 export const MACHINE_MESSAGES = {
   /**

@@ -1,5 +1,5 @@
 import type { LogIndex, MemberId } from "../base/ids.ts";
-import type { EpochPosition } from "./failover/timelines.ts";
+import type { EpochPosition } from "./safety/timelines.ts";
 
 /** The addresses at which a member is reached, each as host:port. */
 export interface MemberAddresses {

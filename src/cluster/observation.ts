@@ -17,7 +17,6 @@ import type { RetentionWarning } from "./backup/expiry.ts";
 import type { ManualRestore } from "./backup/restore.ts";
 import type { HooksStatus } from "./failover/hooks-status.ts";
 import type { FailbackWait } from "./failover/placement.ts";
-import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { SyslogStatus } from "./history/syslog-status.ts";
 import type { CertificatesStatus } from "./identity/certificates-status.ts";
 import type { PodStatus } from "./kubernetes/pod.ts";
@@ -38,10 +37,11 @@ import type { RetainedWalReport } from "./replication/retained-wal.ts";
 import type { NamedSlot } from "./replication/slot-advice.ts";
 import type { SubscriptionProblem } from "./replication/subscriptions.ts";
 import type { BreakGlassStatus } from "./roles/break-glass.ts";
+import type { SyncStandbysId } from "./safety/epoch-state.ts";
+import type { Ancestor, TimelineEpoch } from "./safety/timelines.ts";
 import type { LinkStatus, RivalSite } from "./site/link.ts";
 import type { ReadinessStatus } from "./site/readiness-results.ts";
 import type { SourceStatus } from "./site/standby-cluster.ts";
-import type { SyncStandbysId } from "./state.ts";
 import type { ConnectionShortages } from "./status/connection-shortage.ts";
 import type { DatabasesStatus } from "./status/database-problems.ts";
 import type { LowDisk } from "./status/disk-space.ts";
@@ -579,7 +579,7 @@ export interface FencingState {
   /** The newest epoch in which this data directory received or wrote WAL. */
   readonly walEpoch: Epoch;
   /**
-   * The epochs that wrote the timelines in this data directory's history (`cluster/failover/timelines.ts`).
+   * The epochs that wrote the timelines in this data directory's history (`cluster/safety/timelines.ts`).
    */
   readonly timelines: readonly TimelineEpoch[];
   /**

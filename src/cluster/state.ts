@@ -2,16 +2,15 @@
  * Defines the cluster state, which is the state machine of the Raft log, and the basic queries on it.
  *
  * The state is stored, and shared with members of other releases, so its fields keep their released spelling.
- * `reign` is the state of the present epoch, which is one primary's term of office. A `cohort` is a set of
- * synchronous standbys, together with the number of them that a commit waits for. Comments call such a set a
- * commit rule. An optional field of the type `true` is absent where it would be false.
+ * `reign` is the state of the present epoch (`safety/epoch-state.ts`). An optional field of the type `true` is
+ * absent where it would be false.
  */
+
 import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../base/ids.ts";
-import type { Lsn, Position } from "../base/lsn.ts";
+import type { Position } from "../base/lsn.ts";
 import type { JobRecords } from "./backup/job-records.ts";
 import type { SignedOutSession } from "./console/signed-out.ts";
 import type { FailbackRecord } from "./failover/placement.ts";
-import type { Ancestor, EpochPosition, TimelineEpoch } from "./failover/timelines.ts";
 import { failureTimeoutsOf } from "./failover/timeouts.ts";
 import type { OperationKind } from "./history/operation-kind.ts";
 import type { OperationLine } from "./history/operation-lines.ts";
@@ -34,6 +33,13 @@ import type { PowerfulRoles } from "./roles/declared.ts";
 import type { DropTargets } from "./roles/drop-targets.ts";
 import type { RecordedLocalAccess } from "./roles/local-access.ts";
 import type { RoleCertificate } from "./roles/role-certificate.ts";
+import {
+  type AcceptedLoss,
+  commitRulesOf,
+  type EpochState,
+  type TimelineLineage,
+} from "./safety/epoch-state.ts";
+import type { EpochPosition } from "./safety/timelines.ts";
 import type { Link } from "./site/link.ts";
 import type { StandbyClusterState } from "./site/standby-cluster.ts";
 import type { ClusterSpec } from "./spec/spec.ts";
@@ -294,20 +300,6 @@ export interface FailoverPause {
 }
 
 /**
- * An operator's consent to lose commits in a failover. The consent is valid for a limited time, and only for
- * one epoch, one member and the WAL position that the operator was shown.
- */
-export interface AcceptedLoss {
-  readonly epoch: Epoch;
-  readonly memberId: MemberId;
-  readonly position: Position;
-  readonly expiresAtMs: number;
-  readonly by: string;
-  /** True if the member's data was restored to an earlier time. This is never set below feature level 6. */
-  readonly isRestored?: true;
-}
-
-/**
  * The phases of a change of the primary. `revoked` means that the old primary is fenced off, and is recorded
  * when its successor is appointed. `rejoined` means that all other running data members receive WAL again.
  */
@@ -464,156 +456,6 @@ export interface InitdbOptions {
   readonly formerSlots?: readonly PreAdoptionSlot[];
 }
 
-/**
- * A set of synchronous standbys. `k` of them must have flushed a commit before the commit is acknowledged.
- */
-export interface SyncStandbys {
-  readonly standbyIds: readonly MemberId[];
-  readonly k: number;
-  /**
-   * True for asynchronous replication, in which `k` is 0 and the primary acknowledges commits by itself while
-   * it holds a lease.
-   */
-  readonly isLeased?: boolean;
-  /**
-   * True if this set of synchronous standbys is inherited from an earlier epoch. Any member that has all WAL
-   * up to the start of the present epoch also has the commits that were acknowledged under this set.
-   */
-  readonly isOfBefore?: boolean;
-}
-
-/**
- * Identifies a set of synchronous standbys by its epoch and its number within that epoch. The epoch's first
- * set has the number 0, and each announced change adds one.
- */
-export interface SyncStandbysId {
-  readonly epoch: Epoch;
-  readonly number: number;
-}
-
-/** The state of an epoch, which is one primary's term of office (`roadmap/0002-failover.md`). */
-export interface EpochState {
-  readonly epoch: Epoch;
-  readonly primaryId: MemberId;
-  /** The end of the primary's WAL at the time when it was chosen. Null for the first epoch. */
-  readonly appointedAt: Position | null;
-  readonly appointedAtWallMs: number;
-  readonly reason: string;
-  /**
-   * The synchronous standbys that are recorded as being in effect in this epoch, as opposed to an announced
-   * change of them (`pendingCohort`).
-   */
-  readonly cohort: SyncStandbys;
-  /**
-   * The synchronous standbys that have been announced but are not settled yet. While this is set, the primary
-   * may acknowledge commits under either `cohort` or `pendingCohort`, so a failover must satisfy both.
-   */
-  readonly pendingCohort: SyncStandbys | null;
-  /** How many changes of the synchronous standbys were announced in this epoch. Absent if there were none. */
-  readonly cohortNumber?: number;
-  /**
-   * The earlier sets of synchronous standbys that a failover must still consider, including sets that were
-   * announced in this epoch and then replaced.
-   *
-   * A commit that was acknowledged before the appointment is certainly on the present primary, but perhaps
-   * not yet on its standbys. Until enough standbys have caught up, a failover must satisfy the earlier sets
-   * too, or find a member with all the WAL that the primary had at its appointment.
-   */
-  readonly inheritedRules: readonly SyncStandbys[];
-  /**
-   * The WAL position at which this cluster took over from a remote primary, or from restored data
-   * (`site/promotion-point.ts`). Absent if it never did.
-   */
-  readonly tookOverAt?: EpochPosition & { readonly isRestored?: true };
-  /**
-   * The highest timeline that a previously appointed primary may have started. Absent if that is not above
-   * the timeline of `appointedAt`, or below feature level 7.
-   */
-  readonly takenTimeline?: TimelineId;
-  /** The epochs that wrote the timelines in this epoch's history. */
-  readonly timelines: readonly TimelineEpoch[];
-  /** The epoch's timeline and its ancestors. Null until the leader has seen the promotion. */
-  readonly lineage: TimelineLineage | null;
-  /**
-   * Set once the epoch is ending. Each standby then pledges (records on disk) that it accepts no more WAL of
-   * the epoch, and the next step is to appoint a successor.
-   */
-  readonly fence: Fence | null;
-  /**
-   * The longest lease that was allowed during this epoch. It is set only if the present settings allow only a
-   * shorter lease.
-   */
-  readonly leaseMsMax?: number;
-  /**
-   * True if the Raft group was recovered from a member that may not know everything about this epoch. Only an
-   * operator can then end the epoch.
-   */
-  readonly isAbandoned?: boolean;
-  /**
-   * The last epoch that the state knew before a recovery, in which the surviving member was the primary. It
-   * is set only if the recovery ends this epoch in favour of that member without an operator having asked for
-   * that.
-   */
-  readonly knownEpoch?: Epoch;
-  /**
-   * The epochs in this history that continued under another number after a recovery, oldest first. Absent if
-   * there are none.
-   */
-  readonly renumbered?: readonly EpochRenumbering[];
-  /**
-   * The latest clean shutdown after which the primary may start again in this epoch. Absent if there was
-   * none.
-   */
-  readonly resume?: ResumePermission;
-  /**
-   * Set if WAL segments before this position have vanished from a running primary, so that standbys may have
-   * confirmed zeros instead of WAL. Only a replay up to this position proves that a member has that WAL. The
-   * field needs feature level 8.
-   */
-  readonly doubtedLsn?: Lsn;
-}
-
-/**
- * The permission for one process (`bootId`) of the primary's member to start its server as primary from one
- * shutdown checkpoint (`decision/members/resume.ts`).
- */
-export interface ResumePermission {
-  readonly fromLsn: Lsn;
-  readonly bootId: string;
-  readonly atMs: number;
-  /**
-   * True once the server has been seen running. Data that still ends at `fromLsn` after that must come from a
-   * snapshot.
-   */
-  readonly isUsed: boolean;
-}
-
-/**
- * Records that a primary kept running through a recovery, which changed the number of its epoch. Hosts that
- * missed the recovery still attribute its WAL, up to `timeline`, to the epoch `from`.
- */
-export interface EpochRenumbering {
-  readonly from: Epoch;
-  readonly to: Epoch;
-  readonly timeline: TimelineId;
-}
-
-export interface Fence {
-  readonly reason: string;
-  /**
-   * The preferred successor, such as the target of a switchover. This member is chosen if it has every
-   * commit.
-   */
-  readonly preferredId: MemberId | null;
-  readonly fencedAtWallMs: number;
-}
-
-/** The timeline of an epoch, and the positions at which the earlier timelines ended. */
-export interface TimelineLineage {
-  readonly timeline: TimelineId;
-  readonly ancestors: readonly Ancestor[];
-}
-
 /** A timeline history that the cluster has abandoned, for example in a restore (see `histories.ts`). */
 export interface ReplacedHistory extends TimelineLineage {
   /** The time until which this was the cluster's history, by the leader's wall clock. */
@@ -730,23 +572,6 @@ function removedById(state: NamedMembers, id: MemberId): RemovedMember | undefin
 export function isNeededByEpoch({ reign }: ClusterState, id: MemberId): boolean {
   if (reign === null) return false;
   return reign.primaryId === id || commitRulesOf(reign).some(({ standbyIds }) => standbyIds.includes(id));
-}
-
-/**
- * Returns the id of the epoch's newest set of synchronous standbys. An id is needed because two sets in one
- * epoch can have the same standbys.
- */
-export function newestSyncStandbysId({ epoch, cohortNumber = 0 }: EpochState): SyncStandbysId {
-  return { epoch, number: cohortNumber };
-}
-
-/**
- * Returns every set of synchronous standbys under which a commit may have been acknowledged. A failover must
- * satisfy all of them.
- */
-export function commitRulesOf(reign: EpochState): readonly SyncStandbys[] {
-  const { inheritedRules, cohort, pendingCohort } = reign;
-  return pendingCohort === null ? [...inheritedRules, cohort] : [...inheritedRules, cohort, pendingCohort];
 }
 
 /** Returns the present step of a planned restart if that step concerns this member, and null otherwise. */

@@ -1,9 +1,14 @@
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
-import type { ClustersFile } from "../cli/client/ports.ts";
-import { readTextFile } from "../cli/client/read-text.ts";
+import { readTextFile } from "../disk/text-file.ts";
 import { type Environment, parseToml } from "./config.ts";
+
+interface ClustersFile {
+  readonly path: string;
+  /** The file's content: one table for each cluster. */
+  readonly clusters: Readonly<Record<string, unknown>>;
+}
 
 const GROUP_AND_OTHER_BITS = 0o077;
 

@@ -1,7 +1,7 @@
 import { existsSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
-import { readTextFile } from "../cli/client/read-text.ts";
+import { readTextFile } from "../disk/text-file.ts";
 import { readRecordedName } from "../store/member-name.ts";
 import {
   apiSocketPath,

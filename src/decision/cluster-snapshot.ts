@@ -12,19 +12,20 @@ import {
   type PrimaryStatus,
 } from "../cluster/observation.ts";
 import { withLatestKnownPositions } from "../cluster/replication/standby-progress.ts";
-import { isPausedForUpgrade } from "../cluster/site/exchange.ts";
-import { type ClusterState, type EpochState, longestLeaseMs, memberName } from "../cluster/state.ts";
-import { whyUnfitForSomeClients } from "../cluster/status/fitness.ts";
-import { isAllDataMissing } from "../cluster/status/missing-data.ts";
-import { wraparoundStopsWrites } from "../cluster/status/obstacles.ts";
-import { refusesAllClients } from "../cluster/status/refusal.ts";
+import type { EpochState } from "../cluster/safety/epoch-state.ts";
 import {
   isUnfencedPrimary,
   isWritable,
   STANDBY_STUCK_MS,
   streamingStandbysOf,
   syncStandbysInEffect,
-} from "../cluster/status/writable.ts";
+} from "../cluster/safety/writable.ts";
+import { isPausedForUpgrade } from "../cluster/site/exchange.ts";
+import { type ClusterState, longestLeaseMs, memberName } from "../cluster/state.ts";
+import { whyUnfitForSomeClients } from "../cluster/status/fitness.ts";
+import { isAllDataMissing } from "../cluster/status/missing-data.ts";
+import { wraparoundStopsWrites } from "../cluster/status/obstacles.ts";
+import { refusesAllClients } from "../cluster/status/refusal.ts";
 import type { ClusterView } from "./cluster-view.ts";
 
 /**

@@ -1,5 +1,6 @@
-import { type EpochState, isNeededByEpoch, memberById } from "../cluster/state.ts";
-import { epochFieldsOf } from "./desired-settings.ts";
+import type { EpochState } from "../cluster/safety/epoch-state.ts";
+import { epochFieldsOf } from "../cluster/safety/epoch-state.ts";
+import { isNeededByEpoch, memberById } from "../cluster/state.ts";
 import { divergedWalToSave, planToKeepData } from "./failover/data-gate.ts";
 import type { MemberView } from "./member-view.ts";
 import { type Action, type Plan, wait } from "./plan.ts";

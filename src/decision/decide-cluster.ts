@@ -23,19 +23,19 @@ import { downForMs } from "../cluster/failover/write-downtime.ts";
 import { isHostOperation } from "../cluster/history/operation-kind.ts";
 import { type Member, shouldRun } from "../cluster/member.ts";
 import { type PrimaryStatus, positionOf } from "../cluster/observation.ts";
+import type { EpochState } from "../cluster/safety/epoch-state.ts";
+import { isWritable } from "../cluster/safety/writable.ts";
 import { sourceEpochStateOf } from "../cluster/site/source-epoch.ts";
 import type { StandbyClusterState } from "../cluster/site/standby-cluster.ts";
 import { isAsyncDurability, synchronousStandbysOf } from "../cluster/spec/spec.ts";
 import {
   type ClusterState,
-  type EpochState,
   type FailoverPhase,
   inPlaceRestartStep,
   memberName,
   type Operation,
   type Switchover,
 } from "../cluster/state.ts";
-import { isWritable } from "../cluster/status/writable.ts";
 import { decideAdoptionOutcome } from "./adopt/adoption-outcome.ts";
 import { decideRestoreAdoptionEnd } from "./backup/end-adoption.ts";
 import {
@@ -63,7 +63,6 @@ import { downtimeSoFarMs } from "./failover/downtime.ts";
 import { holdWithoutSuccessor, withholdFailover } from "./failover/holds.ts";
 import { type LostVerdict, lost, type SuspectVerdict } from "./failover/judgement.ts";
 import { decideKeptData, isOldPrimaryEnd } from "./failover/keep-lost-commits.ts";
-import { isLeasedEpoch } from "./failover/quorum.ts";
 import { decideRecordLosses } from "./failover/record-losses.ts";
 import { shouldPreferOldPrimary } from "./failover/restart-first.ts";
 import { isShuttingDown, judgePrimary, PROMOTION_STALL_MS_MAX } from "./failover/suspicion.ts";
@@ -86,6 +85,7 @@ import { holdForReplay } from "./replication/blocked-replay.ts";
 import { decideForgetSlots } from "./replication/decide-slots.ts";
 import { isReceivingWal } from "./replication/receives-wal.ts";
 import { decideGrantEnd } from "./roles/decide-break-glass.ts";
+import { isLeasedEpoch } from "./safety/quorum.ts";
 import {
   decideHandoverStep,
   isHandingOverPrimaryRole,
@@ -244,18 +244,19 @@ function decideUnfencedEpoch(view: ClusterView, reign: EpochState): ClusterDecis
 function decideSuccession(view: ClusterView, reign: EpochState): ClusterDecision {
   const succession = chooseSuccessor(view, reign);
   if (succession.kind !== "chosen") return holdWithoutSuccessor(view, reign, succession);
+  const { memberId, position } = succession.permit.pledge;
   return propose(
     {
       kind: "appoint",
-      memberId: succession.memberId,
+      memberId,
       previousEpoch: reign.epoch,
       cohort: succession.cohort,
-      position: { timeline: succession.position.timeline, lsn: succession.position.lsn },
+      position: { timeline: position.timeline, lsn: position.lsn },
       timelines: succession.timelines,
       reason: reign.fence?.reason ?? "most-advanced-appointed",
       passedOver: succession.passedOver,
       ...describeAppointment(view, reign, succession.loss),
-      ...(isOldPrimaryEnd(view, reign, succession.position) ? { isOldPrimaryEnd: true } : {}),
+      ...(isOldPrimaryEnd(view, reign, position) ? { isOldPrimaryEnd: true } : {}),
     },
     "most-advanced-appointed",
   );

@@ -9,29 +9,17 @@
 
 import { unreachable } from "../base/assert.ts";
 import type { TimelineId } from "../base/ids.ts";
-import { formatLsn, type Position } from "../base/lsn.ts";
+import { formatLsn } from "../base/lsn.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { StandbyStatus } from "../cluster/observation.ts";
-import { type EpochState, memberById } from "../cluster/state.ts";
+import { type EpochState, epochFieldsOf } from "../cluster/safety/epoch-state.ts";
+import { memberById } from "../cluster/state.ts";
 import { decideClone, isPrimaryReadyAsCopySource } from "./decide-clone.ts";
-import { isConfigured } from "./decide-primary.ts";
-import {
-  effectiveDelayOf,
-  epochFieldsOf,
-  followingSettings,
-  standbySettings,
-  upstreamOf,
-} from "./desired-settings.ts";
+import { effectiveDelayOf, followingSettings, standbySettings, upstreamOf } from "./desired-settings.ts";
 import { planToKeepData } from "./failover/data-gate.ts";
-import {
-  mayHaveFollowedUnrecorded,
-  relateToHistory,
-  switchPointOf,
-  type WalRelation,
-} from "./failover/lineage.ts";
 import type { MemberView } from "./member-view.ts";
 import { restartStandby } from "./members/planned-stops.ts";
-import { type Action, act, type Plan, wait } from "./plan.ts";
+import { act, type Plan, wait } from "./plan.ts";
 import { REASONS } from "./reasons.ts";
 import { isReplayBlocked } from "./replication/blocked-replay.ts";
 import { chooseUpstream } from "./replication/choose-upstream.ts";
@@ -50,6 +38,14 @@ import {
   restartIfStuck,
   whyDamageNeedsClone,
 } from "./replication/stuck-standby.ts";
+import {
+  mayHaveFollowedUnrecorded,
+  relateToHistory,
+  switchPointOf,
+  type WalRelation,
+} from "./safety/lineage.ts";
+import { configureAndReload, disconnectFromFormerPrimary } from "./safety/member-fencing.ts";
+import { isConfigured } from "./safety/rule-settings.ts";
 import { whyTimelineDiffersFromSource } from "./site/follow-source.ts";
 import { divergedWalProtectionOf } from "./site/keep-standby-cluster-data.ts";
 
@@ -106,7 +102,9 @@ export function decideFollow(view: MemberView, reign: EpochState, postgres: Stan
       const keepDataPlan = planToKeepData(view, reign, `its WAL diverged at ${formatLsn(relation.atLsn)}`);
       if (keepDataPlan !== null) return keepDataPlan;
       if (!isPrimaryReadyAsCopySource(view, reign)) return wait("waiting-for-primary", REASONS.rewinding);
-      const disconnectPlan = disconnectFromFormerPrimary(view, reign, postgres);
+      const disconnectPlan = disconnectFromFormerPrimary(view, reign, postgres, () =>
+        standbySettings(view, null),
+      );
       if (disconnectPlan !== null) return disconnectPlan;
       const source = upstreamOf(view.state, reign.primaryId);
       const failedRewind = failureThatRulesOutSource(view, "rewind", source);
@@ -136,38 +134,10 @@ export function decideFollow(view: MemberView, reign: EpochState, postgres: Stan
   }
 }
 
-/**
- * Disconnects the standby from an earlier primary before it follows or is rewound. Returns null once no such
- * connection is left.
- *
- * The choice between following and rewinding is based on the present end of the standby's WAL, so that end
- * must not change. A standby that has not pledged may still receive WAL from an earlier primary, on a
- * timeline with the same number as the present one. That WAL would later be mistaken for the present
- * primary's.
- */
-function disconnectFromFormerPrimary(
-  view: MemberView,
-  reign: EpochState,
-  postgres: StandbyStatus,
-): Plan | null {
-  if (view.promises.walEpoch === reign.epoch) return null;
-  const settings = standbySettings(view, null);
-  const isPledged = view.promises.pledgedEpoch >= view.promises.walEpoch;
-  if (!isPledged && !isConfigured(view, settings)) return configureAndReload(reign, settings);
-  // A delayed standby never finishes replaying its own WAL, and receives none meanwhile, so there is no WAL
-  // receiver to wait for.
-  const isDelayedReplay = postgres.late !== undefined && postgres.isReplayingOwnWal === true;
-  if (postgres.walReceiver === null || isDelayedReplay) return null;
-  // The WAL receiver may have connected once more between the reload and its exit, so it needs another
-  // reload.
-  if (!isPledged && postgres.walReceiver.status === "waiting") return act("configuring", { kind: "reload" });
-  return postgres.isReplayingOwnWal === true
-    ? wait("configuring", `it replays its own WAL first, now at ${formatLsn(postgres.replayedLsn)}`, "urgent")
-    : wait("configuring", "the old WAL receiver is still stopping", "urgent");
-}
-
 function decideStream(view: MemberView, reign: EpochState, postgres: StandbyStatus): Plan {
-  const disconnectPlan = disconnectFromFormerPrimary(view, reign, postgres);
+  const disconnectPlan = disconnectFromFormerPrimary(view, reign, postgres, () =>
+    standbySettings(view, null),
+  );
   if (disconnectPlan !== null) return disconnectPlan;
   const damage = whyDamageNeedsClone(view, reign, postgres);
   const repairPlan =
@@ -260,19 +230,6 @@ export function planFollowing(
     settings,
     view.promises.walEpoch === reign.epoch ? null : switchPointOf(reign, timeline),
   );
-}
-
-/**
- * Writes a standby's settings and reloads PostgreSQL. `fork` is the position at which the primary's history
- * left the standby's timeline.
- */
-function configureAndReload(
-  reign: EpochState,
-  settings: ManagedSettings,
-  fork: Position | null = null,
-): Plan {
-  const configure: Action = { kind: "configure", ...epochFieldsOf(reign), settings, ...(fork && { fork }) };
-  return act("configuring", configure, { kind: "reload" });
 }
 
 /**

@@ -14,10 +14,10 @@ import { unreachable } from "../base/assert.ts";
 import { formatLsn, type Lsn } from "../base/lsn.ts";
 import { timelinesToSkip } from "../cluster/backup/histories.ts";
 import { failureTimeoutsOf } from "../cluster/failover/timeouts.ts";
-import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isDataToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
-import { type EpochState, memberById } from "../cluster/state.ts";
+import { type EpochState, epochFieldsOf } from "../cluster/safety/epoch-state.ts";
+import { memberById } from "../cluster/state.ts";
 import { decideForeignData, decidePrimaryAdoption, isAdoptingPrimary } from "./adopt/decide-existing.ts";
 import { decideClone, isPrimaryReadyAsCopySource } from "./decide-clone.ts";
 import {
@@ -29,14 +29,8 @@ import {
   isFollowing,
   planFollowing,
 } from "./decide-follow.ts";
-import { decidePrimary, holdsLease, isConfigured } from "./decide-primary.ts";
-import {
-  effectiveDelayOf,
-  epochFieldsOf,
-  followingSettings,
-  primarySettings,
-  standbySettings,
-} from "./desired-settings.ts";
+import { decidePrimary } from "./decide-primary.ts";
+import { effectiveDelayOf, followingSettings, primarySettings, standbySettings } from "./desired-settings.ts";
 import { decideAwaitedReplay } from "./failover/awaited-replay.ts";
 import {
   awaitOperatorIfDataUnknown,
@@ -46,8 +40,6 @@ import {
   whyLocalDataUnknown,
 } from "./failover/data-gate.ts";
 import { decideRefusingStandby, isNeededForCommits } from "./failover/decide-refusing-server.ts";
-import { relateRecoveringServer, wasPromotedInEpoch } from "./failover/lineage.ts";
-import { isLeasedEpoch, needsLease } from "./failover/quorum.ts";
 import { isRestartFirst } from "./failover/restart-first.ts";
 import { shouldKeepPrimaryAfterUpgrade } from "./major-upgrade/awaited-primary.ts";
 import { decideSystemIdMismatch } from "./major-upgrade/other-system.ts";
@@ -66,7 +58,7 @@ import {
 import { withRemedyBackoff } from "./members/remedy-backoff.ts";
 import { decideOwnResume } from "./members/resume.ts";
 import { decideSurvivingPrimary } from "./members/surviving-primary.ts";
-import { type Action, act, type Plan, wait } from "./plan.ts";
+import { act, type Plan, wait } from "./plan.ts";
 import type { Reason } from "./reasons.ts";
 import { decideBlockedReplay, isReplayBlocked } from "./replication/blocked-replay.ts";
 import { decideAbortBackupClone } from "./replication/clone-from-backup.ts";
@@ -79,6 +71,10 @@ import {
   whyDivergedBeyondGap,
   whyNeverConsistent,
 } from "./replication/stuck-standby.ts";
+import { relateRecoveringServer } from "./safety/lineage.ts";
+import { decideFencing, decideStalledSupervisor, isAppointed } from "./safety/member-fencing.ts";
+import { decidePromotion } from "./safety/promote-member.ts";
+import { isConfigured } from "./safety/rule-settings.ts";
 import { decideFinishedReclone, decideStandbyLeaderReclone } from "./site/decide-major-reclone.ts";
 import { decideDropStaleSlots } from "./site/drop-stale-slots.ts";
 import {
@@ -89,7 +85,6 @@ import {
 } from "./site/follow-source.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
-type UnknownStatus = Extract<PostgresStatus, { kind: "unknown" }>;
 
 export function decideMember(originalView: MemberView): Plan {
   const view = withSourceAsPrimary(originalView);
@@ -130,7 +125,7 @@ function decideServer(view: MemberView): Plan {
   const urgentPlan =
     decideDropStaleSlots(view) ??
     decideSurvivingPrimary(view) ??
-    decideFencing(view) ??
+    decideFencing(view, state.reign !== null && awaitOperatorIfDataUnknown(view, state.reign) !== null) ??
     decideStandbyClusterPledge(view) ??
     decideAbortBackupClone(view);
   if (urgentPlan !== null) return urgentPlan;
@@ -157,105 +152,8 @@ function decideServer(view: MemberView): Plan {
   }
 }
 
-/**
- * Stops a superseded primary while its supervisor is blocked on a disk, which the supervisor can still do in
- * that state. Otherwise a primary whose WAL is on another disk would keep acknowledging commits after its
- * epoch, until its lease expires. The shutdown is immediate, because a checkpoint needs the stalled disk.
- */
-function decideStalledSupervisor(view: MemberView, postgres: UnknownStatus): Plan | null {
-  const { reign } = view.state;
-  if (view.waitsForDisk !== true || reign === null || reign.epoch < view.promises.walEpoch) return null;
-  const isSuperseded =
-    reign.primaryId === view.selfId ? reign.fence !== null : postgres.bySql?.kind === "primary";
-  return isSuperseded
-    ? { ...act("superseded", { kind: "stop", mode: "immediate" }), detail: postgres.detail }
-    : null;
-}
-
 const MISSING_FENCING_STATE_REMEDY =
   "if the data directory was moved, stop guacamole and 'guacamole supervise' here, move that directory beside it too, and start guacamole. If it is lost, 'guacamole member reinit NAME' makes a new clone";
-
-/**
- * Pledges for a fenced epoch, and stops a PostgreSQL that runs as primary without being appointed. This takes
- * precedence over starting, following and promoting.
- */
-function decideFencing(view: MemberView): Plan | null {
-  const { reign } = view.state;
-  const mayBePrimary =
-    view.postgres.kind === "primary" ||
-    isPromoting(view.postgres) ||
-    isUnresponsivePrimary(view) ||
-    isStartingPrimary(view);
-  if (reign?.fence && view.promises.pledgedEpoch < reign.epoch) {
-    const pledge: Action = { kind: "pledge", epoch: reign.epoch };
-    if (mayBePrimary) return act("pledging", stopFencedPrimary(reign), pledge);
-    return shouldDelayPledge(view, reign) ? wait("draining", null, "urgent") : act("pledging", pledge);
-  }
-  if (mayBePrimary && !isAppointed(view)) return act("superseded", { kind: "stop", mode: "immediate" });
-  // If this member is the primary, but its data is not the data with which it served, it pledges because its
-  // epoch is over.
-  const isPrimaryDataReplaced =
-    reign?.primaryId === view.selfId && awaitOperatorIfDataUnknown(view, reign) !== null;
-  if (isPrimaryDataReplaced && view.promises.pledgedEpoch < reign.epoch)
-    return act("pledging", { kind: "pledge", epoch: reign.epoch });
-  return null;
-}
-
-/**
- * Checks whether the standby was signalled to promote. Such a server will become primary for the epoch of
- * that signal, even if it is configured to follow another server afterwards.
- */
-function isPromoting(postgres: PostgresStatus): boolean {
-  return postgres.kind === "standby" && postgres.isPromoting === true;
-}
-
-/** How long a fenced primary gets to send its last WAL, if it acknowledged commits without standbys. */
-const FENCED_WAL_SEND_MS_MAX = 1_500;
-
-/**
- * Returns the action that stops a fenced primary. If standbys have every commit, the stop is immediate. A
- * primary that acknowledged commits without standbys shuts down cleanly, because any WAL that its standbys
- * have not received is lost.
- */
-function stopFencedPrimary(reign: EpochState): Action {
-  return isLeasedEpoch(reign)
-    ? { kind: "stop", mode: "fast", withinMs: FENCED_WAL_SEND_MS_MAX }
-    : { kind: "stop", mode: "immediate" };
-}
-
-/**
- * Checks whether this standby should delay its pledge to accept no more WAL of the fenced epoch. If the
- * primary acknowledges commits under a lease, the epoch ends when the primary stops, and not through the
- * standbys' pledges. So standbys keep receiving WAL until that stop, for a limited time, and fewer commits
- * are lost.
- */
-function shouldDelayPledge({ primary, fenceKnownMs, postgres }: MemberView, reign: EpochState): boolean {
-  if (!isLeasedEpoch(reign) || primary === null) return false;
-  const { promises, postgres: primaryPostgres, disks = [] } = primary.status;
-  // The primary's member also stops PostgreSQL when a stalled disk has blocked Raft on that host, so this
-  // case needs no connection to the member.
-  const waitsForDisk = primaryPostgres.kind === "unknown" && disks.length > 0;
-  const mayWrite = waitsForDisk || (primary.isConnected && primaryPostgres.kind === "primary");
-  const isPrimaryDraining = promises.pledgedEpoch < reign.epoch && mayWrite;
-  const isReceiving = postgres.kind === "standby" && postgres.walReceiver !== null;
-  return isPrimaryDraining && isReceiving && (fenceKnownMs ?? 0) < 2 * FENCED_WAL_SEND_MS_MAX;
-}
-
-/**
- * Checks whether the server was promoted and does not answer. If it is only frozen, it would continue as a
- * primary.
- */
-function isUnresponsivePrimary({ postgres, hasStandbySignal }: MemberView): boolean {
-  return postgres.kind === "unresponsive" && !hasStandbySignal;
-}
-
-/**
- * Checks whether the server is a primary that is restarting in place, and so would accept writes as soon as
- * it runs.
- */
-function isStartingPrimary({ postgres, hasStandbySignal, instance }: MemberView): boolean {
-  return postgres.kind === "starting" && !hasStandbySignal && instance != null;
-}
 
 /**
  * Carries out a switchover, restart or clone that an operator has requested while the server is `starting` or
@@ -291,16 +189,6 @@ function decideUnresponsive(view: MemberView, detail: string): Plan {
   if (!isAnotherMemberPrimary || !isHung || effectiveDelayOf(view) !== null || isNeededForCommits(view))
     return wait("not-answering", detail);
   return { ...act("not-answering", { kind: "stop", mode: "immediate" }), detail };
-}
-
-/**
- * Checks whether this member is the primary of the present epoch, that epoch is not fenced, and its
- * PostgreSQL was promoted in that epoch.
- */
-function isAppointed({ state: { reign }, selfId, promises }: MemberView): boolean {
-  return (
-    reign !== null && reign.primaryId === selfId && reign.fence === null && promises.walEpoch === reign.epoch
-  );
 }
 
 /**
@@ -488,13 +376,13 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   // A standby with lost commits may have been told to follow before the loss was seen.
   if (operatorWait?.reason === "lost-commits-kept") return disconnect(view, reign) ?? operatorWait;
   if (operatorWait !== null) return operatorWait;
-  if (reign.primaryId === view.selfId) {
-    // A member is promoted only once per epoch. After a crash it waits for the leader, which ends the epoch
-    // and appoints a primary for the next one.
-    return wasPromotedInEpoch(postgres, view.promises, reign)
-      ? wait("waiting-for-primary")
-      : decidePromotion(view, reign, postgres);
-  }
+  if (reign.primaryId === view.selfId)
+    return decidePromotion(view, reign, postgres, {
+      settings: primarySettings(view),
+      disconnectedSettings: standbySettings(view, null),
+      isReplayBlocked: isReplayBlocked(postgres),
+      ...timelinesToSkip(view.state, reign),
+    });
   const cloneReason = whyDataNeedsClone(view);
   if (cloneReason !== null) return decideClone(view, cloneReason);
   const isBelowSource = view.state.following != null && view.hasLimitsBelowPrimary === true;
@@ -504,64 +392,4 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   const isSetUp = plan.actions.length === 0 && FOLLOWING_REASONS.includes(plan.reason);
   if (!isSetUp) return plan;
   return decideBlockedReplay(view, reign, postgres) ?? decideLowLimits(view, reign, postgres) ?? plan;
-}
-
-/** After this time the promotion is requested again, because the signal may have been lost. */
-const PROMOTE_RETRY_MS = 1_000;
-
-/**
- * Promotes the appointed member. The member sets `synchronous_standby_names` first, and is promoted
- * afterwards (invariants F1 and F4). That happens once per epoch. If the server has crashed since its
- * promotion, the member waits for the leader to end the epoch.
- */
-function decidePromotion(view: MemberView, reign: EpochState, postgres: StandbyStatus): Plan {
-  if (view.promises.walEpoch === reign.epoch && reign.lineage !== null) return wait("waiting-for-primary");
-  // The WAL was damaged after the appointment. The promote signal cannot be taken back, so it is not sent,
-  // and the leader ends the epoch (invariant F23).
-  const isShort = (postgres.damagedAtLsn ?? Infinity) < (reign.appointedAt?.lsn ?? 0);
-  if (isShort && !isLeasedEpoch(reign)) return wait("wal-damaged");
-  const settings = primarySettings(view);
-  const isLeaseNeeded = needsLease(view.state);
-  const promote: Action = {
-    kind: "promote",
-    ...epochFieldsOf(reign),
-    needsLease: isLeaseNeeded,
-    ...timelinesToSkip(view.state, reign),
-  };
-  const hasLease = holdsLease(view, reign);
-  if (isConfigured(view, settings)) {
-    // If the primary needs a lease, it must hold the lease before the promotion (invariant F6).
-    if (isLeaseNeeded && !hasLease) return wait("waiting-for-lease", null, "urgent");
-    // All writes wait for the promotion, so a query or a pause that blocks its replay is ended.
-    if (isReplayBlocked(postgres) && view.promises.walEpoch === reign.epoch)
-      return act("promoting", { kind: "free-replay", replayedLsn: postgres.replayedLsn });
-    const wasRecentlyRequested =
-      view.promises.walEpoch === reign.epoch && view.reignKnownMs < PROMOTE_RETRY_MS;
-    return wasRecentlyRequested ? wait("promoting", null, "soon") : act("promoting", promote);
-  }
-  const configure: Action = { kind: "configure", ...epochFieldsOf(reign), settings };
-  const reload: Action = { kind: "reload" };
-  // If `synchronous_standby_names` is already non-empty, only the names change. Otherwise a checkpoint must
-  // prove that the checkpointer has read the new setting (see `configurePrimary`).
-  const canSkipCheckpoint =
-    settings.synchronousStandbyNames === null ||
-    view.hasRule === true ||
-    isConfigured(view, standbySettings(view, null));
-  // A server that accepts no session cannot be asked for a checkpoint. It is restarted instead, because a
-  // server that starts with `synchronous_standby_names` set needs no checkpoint.
-  const refusesSessions = postgres.whyShut !== undefined && postgres.isPromoting !== true;
-  if (!canSkipCheckpoint && refusesSessions) return restartForPromotion(reign, settings);
-  const prepare: readonly Action[] = canSkipCheckpoint
-    ? [configure, reload]
-    : [configure, reload, { kind: "checkpoint" }];
-  return act("promoting", ...prepare, ...(isLeaseNeeded && !hasLease ? [] : [promote]));
-}
-
-function restartForPromotion(reign: EpochState, settings: ManagedSettings): Plan {
-  return act(
-    "promoting",
-    { kind: "stop", mode: "fast" },
-    { kind: "configure", ...epochFieldsOf(reign), settings },
-    { kind: "start", epoch: reign.epoch },
-  );
 }

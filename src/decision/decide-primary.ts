@@ -1,14 +1,14 @@
-import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { PrimaryStatus } from "../cluster/observation.ts";
-import type { EpochState } from "../cluster/state.ts";
-import { desiredSynchronousStandbyNames, isWritable } from "../cluster/status/writable.ts";
-import { epochFieldsOf, primarySettings } from "./desired-settings.ts";
+import type { EpochState } from "../cluster/safety/epoch-state.ts";
+import { desiredSynchronousStandbyNames, isWritable } from "../cluster/safety/writable.ts";
+import { primarySettings } from "./desired-settings.ts";
 import { settingsIfCutOff } from "./failover/cut-off.ts";
-import { isLeasedEpoch, needsLease } from "./failover/quorum.ts";
 import type { MemberView } from "./member-view.ts";
 import { isEpochSettled } from "./members/decide-stopped-member.ts";
 import { decideRestartInPlace, decideSwitchoverStop } from "./members/planned-stops.ts";
-import { type Action, act, type Plan, wait } from "./plan.ts";
+import { act, type Plan, wait } from "./plan.ts";
+import { needsLease } from "./safety/quorum.ts";
+import { configurePrimary, isConfigured } from "./safety/rule-settings.ts";
 
 /** Decides the next step of a member whose PostgreSQL runs as the appointed primary. */
 export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
@@ -71,41 +71,4 @@ const FIRST_CHECKPOINT_DELAY_MS_MAX = 1_000;
  */
 function mayRunFirstCheckpoint(view: MemberView, postgres: PrimaryStatus): boolean {
   return view.reignKnownMs > FIRST_CHECKPOINT_DELAY_MS_MAX || isWritable(view.state, view.selfId, postgres);
-}
-
-/**
- * Applies new settings, such as the synchronous standbys, to a running primary. If there were no synchronous
- * standbys before, a checkpoint follows the reload. It is the checkpointer that makes all sessions wait for
- * standbys, and a checkpoint that completes after the reload proves that the checkpointer has read the
- * setting.
- */
-function configurePrimary(
-  view: MemberView,
-  reign: EpochState,
-  settings: ManagedSettings,
-  postgres: PrimaryStatus,
-): Plan {
-  const isAsynchronous = isLeasedEpoch(reign) && settings.synchronousStandbyNames === null;
-  if (isAsynchronous && !holdsLease(view, reign)) return wait("waiting-for-lease", null, "soon");
-  const configure: Action = {
-    kind: "configure",
-    ...epochFieldsOf(reign),
-    settings,
-    ...(isAsynchronous ? { needsLease: isAsynchronous } : {}),
-  };
-  const becomesSynchronous = postgres.synchronous.names === "" && settings.synchronousStandbyNames !== null;
-  const actions: readonly Action[] = becomesSynchronous
-    ? [configure, { kind: "reload" }, { kind: "checkpoint" }]
-    : [configure, { kind: "reload" }];
-  return act("configuring", ...actions);
-}
-
-/** Checks whether PostgreSQL's configuration files have these settings. */
-export function isConfigured(view: MemberView, settings: ManagedSettings): boolean {
-  return view.settingsHash === view.hashSettings(settings);
-}
-
-/** Checks whether the supervisor holds an unexpired lease for this epoch. */
-export function holdsLease({ lease }: MemberView, { epoch }: EpochState): boolean {
-  return lease?.epoch === epoch && lease.remainingMs > 0;
 }

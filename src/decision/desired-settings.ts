@@ -2,6 +2,7 @@
  * Derives the PostgreSQL settings that a member should have, as a standby or as the primary, from the
  * member's view of the cluster.
  */
+
 import { assert } from "../base/assert.ts";
 import type { MemberId } from "../base/ids.ts";
 import { isSameAddress } from "../base/same-address.ts";
@@ -24,7 +25,6 @@ import { SOURCE_ID, sourceOf } from "../cluster/site/source-epoch.ts";
 import type { Source } from "../cluster/site/standby-cluster.ts";
 import {
   type ClusterState,
-  type EpochState,
   isNeededByEpoch,
   memberById,
   memberName,
@@ -38,6 +38,7 @@ import {
   timelineSwitchStepOf,
 } from "./replication/decide-delayed.ts";
 import { slotsToAwait } from "./replication/slots-to-await.ts";
+import { primaryRuleOf, standbyRuleOf } from "./safety/rule-settings.ts";
 import { isSlotSynchronizer, mayCopySlots } from "./site/copy-slots.ts";
 import { mayStreamFromSiteUpstream, observedSourcePrimary, siteUpstreamIdOf } from "./site/follow-source.ts";
 import { awaitsWalComparison } from "./site/same-history.ts";
@@ -51,21 +52,10 @@ export function standbySettings(
   upstream: Upstream | null,
   restoreCommand = "",
 ): ManagedSettings {
-  const k = view.state.reign?.cohort.k ?? 0;
-  const others = dataMembers(view.state).filter(({ id }) => id !== view.selfId);
-  // A standby already has a non-empty `synchronous_standby_names`, with which it could start as primary.
-  // PostgreSQL's checkpointer publishes to all sessions that commits must wait, and it may notice a change
-  // late. If the setting were empty until the promotion, the new primary could acknowledge commits without
-  // standbys for that moment (invariant F1 in `roadmap/0002-failover.md`).
-  const names = others.map(({ id }) => standbyNameOf(view.state, id)).sort();
-  // After a recovery the cluster may have no other data member, and `ANY 1 ()` would keep PostgreSQL from
-  // starting.
-  const cappedK = Math.min(k, names.length);
-  const syncStandbyNames = cappedK === 0 ? null : { k: cappedK, names };
   const delay = effectiveDelayOf(view);
   const awaitedSlots = slotsAwaitedAtPromotion(view);
   return {
-    ...commonSettings(view, "standby", upstream, syncStandbyNames),
+    ...commonSettings(view, "standby", upstream, standbyRuleOf(view)),
     ...(delay === null ? {} : { late: delayedReplaySettingsOf(view, delay, restoreCommand) }),
     ...(synchronizesLogicalSlots(view) ? { logical: { slotName: null, awaitedSlots } } : {}),
   };
@@ -205,17 +195,14 @@ export function effectiveDelayOf(view: MemberView): EffectiveDelay | null {
 }
 
 /**
- * Returns the settings of this member's PostgreSQL as the primary of the present epoch. They use the pending
- * synchronous standbys while a change of them is announced.
+ * Returns the settings of this member's PostgreSQL as the primary of the present epoch.
  */
 export function primarySettings(view: MemberView): ManagedSettings {
   const { reign } = view.state;
   assert(reign !== null, "a primary has a reign");
-  const { k, standbyIds } = reign.pendingCohort ?? reign.cohort;
-  const names = standbyIds.map((id) => standbyNameOf(view.state, id)).sort();
   const awaitedSlots = synchronizesLogicalSlots(view) ? slotsToAwait(view.state, reign, view.postgres) : null;
   return {
-    ...commonSettings(view, "primary", null, k === 0 ? null : { k, names }),
+    ...commonSettings(view, "primary", null, primaryRuleOf(view, reign)),
     ...(awaitedSlots === null ? {} : { logical: { slotName: null, awaitedSlots } }),
     ...(awaitsSubscriptionPause(view) ? { holdsWorkers: true } : {}),
   };
@@ -355,9 +342,4 @@ export function parseHostAndPort(address: string): Pick<Upstream, "host" | "port
     host: address.slice(0, colonIndex).replace(/^\[(.*)\]$/, "$1"),
     port: Number(address.slice(colonIndex + 1)),
   };
-}
-
-/** Returns the fields of an epoch that the supervisor stores before it accepts WAL of that epoch. */
-export function epochFieldsOf({ epoch, timelines }: EpochState): Pick<EpochState, "epoch" | "timelines"> {
-  return { epoch, timelines };
 }

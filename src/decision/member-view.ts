@@ -1,6 +1,5 @@
 import type { Epoch, MemberId } from "../base/ids.ts";
 import type { Lsn, Position } from "../base/lsn.ts";
-import type { ReportedData } from "../cluster/failover/known-data.ts";
 import type { VanishedWal } from "../cluster/failover/vanished-wal.ts";
 import type { UpgradeReport } from "../cluster/major-upgrade/major-upgrade.ts";
 import type { ManagedSettings, Upstream } from "../cluster/managed-settings.ts";
@@ -8,6 +7,7 @@ import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { BackupCloneProgress, BackupListing } from "../cluster/replication/backup-clone.ts";
 import type { FailedCopy } from "../cluster/replication/copy-status.ts";
 import type { LastingObstacle } from "../cluster/replication/replay-obstacle.ts";
+import type { ReportedData } from "../cluster/safety/data-trust.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { Obstacles } from "../cluster/status/obstacles.ts";
 import type { LastingRefusal } from "../cluster/status/refusal.ts";

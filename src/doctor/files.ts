@@ -9,12 +9,12 @@ import { whyDeferClientCas, whyDeferServerCertificate } from "../agent/identity/
 import { messageOf } from "../base/message-of.ts";
 import { certificatesIn } from "../base/pem.ts";
 import type { Result } from "../base/result.ts";
-import { readTextFile } from "../cli/client/read-text.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import { NO_CUSTOM_TLS } from "../cluster/identity/custom-tls.ts";
 import type { HooksConfig, MemberConfig } from "../config/config.ts";
 import type { CertificateFiles, CustomTlsConfig } from "../config/custom-tls-config.ts";
 import type { WebhookConfig } from "../config/notify-config.ts";
+import { readTextFile } from "../disk/text-file.ts";
 import { readClientCas, readServerCertificate } from "../host/custom-tls/files.ts";
 import { readCertificateAndKey } from "../host/identity/custom-certificate.ts";
 import { hookUserOf } from "../host/monitoring/event-hook.ts";

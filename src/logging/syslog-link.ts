@@ -10,8 +10,8 @@ import { withLengthPrefix } from "../agent/history/syslog-message.ts";
 import type { Clock } from "../base/clock.ts";
 import { certificatesIn } from "../base/pem.ts";
 import { within } from "../base/within.ts";
-import { readTextFile } from "../cli/client/read-text.ts";
 import type { SyslogConfig, SyslogTarget } from "../config/syslog-target.ts";
+import { readTextFile } from "../disk/text-file.ts";
 import { openDatagram, sendDatagram } from "../supervisor/process/libc.ts";
 
 const CONNECT_TIMEOUT_MS = 5_000;

@@ -5,7 +5,6 @@
 
 import { readlinkSync } from "node:fs";
 import { join } from "node:path";
-import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/failover/lease-grants.ts";
 import { EventLog } from "../agent/history/event-log.ts";
 import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
 import { CustomTlsManager } from "../agent/identity/custom-tls-manager.ts";
@@ -15,6 +14,7 @@ import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
 import { addressLoop, REPORT_ADDRESSES_METHOD } from "../agent/members/address-loop.ts";
 import { logCloneSource, recordErasure, recordFact } from "../agent/members/record-facts.ts";
 import { type DrainAction, drainPoolers } from "../agent/pooler/drain-poolers.ts";
+import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/safety/lease-grants.ts";
 import type { SideLoop, SideLoops } from "../agent/side-loops.ts";
 import { DiskSpaceWatch } from "../agent/status/disk-space-watch.ts";
 import type { ThisMember } from "../agent/this-member.ts";

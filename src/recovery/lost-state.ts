@@ -10,7 +10,8 @@ import { encodeCommand } from "../cluster/command-codec.ts";
 import { commonNameOf } from "../cluster/identity/common-name.ts";
 import { recoveryChanges } from "../cluster/members/recover-group.ts";
 import { countDeclared } from "../cluster/roles/declared.ts";
-import type { ClusterState, TimelineLineage } from "../cluster/state.ts";
+import type { TimelineLineage } from "../cluster/safety/epoch-state.ts";
+import type { ClusterState } from "../cluster/state.ts";
 import type { MemberProcessOptions } from "../host/member-options.ts";
 import {
   certificateHostsOf,

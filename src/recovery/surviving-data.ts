@@ -8,14 +8,15 @@ import { EPOCH_ZERO } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { MemberPaths, SurvivingWal } from "../cli/members/recover-ports.ts";
-import { epochOfTimeline } from "../cluster/failover/timelines.ts";
 import type { FencingState } from "../cluster/observation.ts";
+import { epochOfTimeline } from "../cluster/safety/timelines.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
 import { isStandby, majorOfData, readSystemIdentifier } from "../postgres/data-directory.ts";
 import { readAncestors } from "../postgres/wal/timeline-history.ts";
 import { endOfWal } from "../postgres/wal/wal-end.ts";
-import { INITIAL_FENCING_STATE, parseFencingState } from "../supervisor/failover/fencing-state.ts";
+import { INITIAL_FENCING_STATE } from "../supervisor/safety/fencing-state.ts";
+import { parseFencingState } from "../supervisor/safety/fencing-store.ts";
 import { defaultSocketPath, type StatePaths, statePaths } from "../supervisor/state-directory.ts";
 import { allPostgresIn, directoryId } from "../system/own-processes.ts";
 

@@ -2,11 +2,11 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import type { Configuration } from "./configuration.ts";
 import type { CurrentTask } from "./current-task.ts";
-import type { FencingStore } from "./failover/fencing-state.ts";
 import type { HostJobs } from "./host-jobs.ts";
 import type { LocalData } from "./local-data.ts";
 import type { Postmaster } from "./postmaster.ts";
 import type { SelectedInstallation } from "./programs.ts";
+import type { FencingStore } from "./safety/fencing-store.ts";
 import type { StatePaths } from "./state-directory.ts";
 
 /** The supervisor's components, which it passes to each job and to each message handler. */

@@ -6,6 +6,7 @@
  * has pledged, in a record on disk, to reject. So they are rendered from the *effective* settings, which lack
  * every WAL source once the settings' epoch is pledged. The WAL receiver's key is removed at a pledge too.
  */
+
 import {
   existsSync,
   lstatSync,
@@ -26,7 +27,6 @@ import type { CustomTlsInUse } from "../cluster/identity/custom-tls.ts";
 import {
   type AccessLines,
   type ManagedSettings,
-  receivesWal,
   type Upstream,
   withoutWalSources,
 } from "../cluster/managed-settings.ts";
@@ -64,22 +64,17 @@ import {
 import { testConfiguration, testOnUnconfiguredHost } from "../postgres/parameters/validate-config.ts";
 import { createDecoyLibrary, LIBRARY_PATH } from "../postgres/replication/hold-workers.ts";
 import type { Installation } from "../postgres/versions.ts";
-import {
-  type FencingStore,
-  mayUseSettingsBeforeFsync,
-  refusePledged,
-  refuseStale,
-  withSettings,
-} from "./failover/fencing-state.ts";
 import { StartGuardManager } from "./former-service/start-guard-manager.ts";
 import type { AccessRules } from "./hba/access-rules.ts";
 import { TlsFiles } from "./identity/tls-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
 import { ManagedFiles } from "./managed-files.ts";
 import { BaseFile } from "./parameters/base-file.ts";
+import { effectiveSettings, mayUseSettingsBeforeFsync } from "./safety/fencing-state.ts";
+import type { FencingStore } from "./safety/fencing-store.ts";
 import { SourceLogins, withoutPassword } from "./site/source-logins.ts";
 import type { SupervisorReport, SupervisorRequest } from "./socket/protocol.ts";
-import { RequestRefused, refuseIf, unavailable } from "./socket/refused.ts";
+import { RequestRefused, unavailable } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
 
 /**
@@ -198,14 +193,6 @@ export class Configuration {
     throw unavailable(`certificates are not installed yet: ${missing.join(", ")} missing`);
   }
 
-  configure(request: SupervisorRequest<"configure">): void {
-    const { epoch, settings } = request;
-    const state = this.#fencing.current;
-    refuseIf(receivesWal(settings) ? refusePledged(state, epoch) : refuseStale(state, epoch));
-    this.#fencing.save(withSettings(state, request));
-    this.#storeAndApply(settings, epoch);
-  }
-
   /**
    * Erases passwords and keys from the stored settings and the files, after the member was removed. The
    * remaining settings start a server that replicates from nobody and archives nothing.
@@ -220,7 +207,7 @@ export class Configuration {
     const nonSecretParameters = Object.entries(parameters).filter(
       ([name]) => !defaultHidingRule({ fromFiles })(name),
     );
-    this.#storeAndApply(
+    this.store(
       {
         ...settings,
         ...(inForce !== null && { access: inForce }),
@@ -230,7 +217,8 @@ export class Configuration {
     );
   }
 
-  #storeAndApply(settings: ManagedSettings, epoch: Epoch): void {
+  /** Stores the settings of an epoch, and writes the files. `HostFence` decides whether they are allowed. */
+  store(settings: ManagedSettings, epoch: Epoch): void {
     this.#isWritten = false;
     const isSyncedLater = mayUseSettingsBeforeFsync(
       this.#fencing.current,
@@ -255,7 +243,7 @@ export class Configuration {
   get effective(): ManagedSettings | null {
     if (this.#storedSettings === null) return null;
     const { settings, epoch } = this.#storedSettings;
-    return epoch > this.#fencing.current.pledgedEpoch ? settings : withoutWalSources(settings);
+    return effectiveSettings(this.#fencing.current, settings, epoch);
   }
 
   /**

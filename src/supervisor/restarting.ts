@@ -7,8 +7,8 @@ import { isSynchronousFromStart } from "../postgres/failover/synchronous-from-st
 import { hasUnlogged } from "../postgres/failover/unlogged-files.ts";
 import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import type { SupervisorComponents } from "./components.ts";
-import { refusePledged, refuseStale } from "./failover/fencing-state.ts";
-import type { LeaseManager } from "./failover/lease-manager.ts";
+import { refusePledged } from "./safety/fencing-state.ts";
+import type { LeaseManager } from "./safety/lease-manager.ts";
 import type { SupervisorReport } from "./socket/protocol.ts";
 import { notRunning, RequestRefused, refuseIf, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
@@ -165,8 +165,7 @@ export class InPlaceRestarter {
     if (needsLease) await leases.beginAsPrimary(epoch);
     else leases.endAsPrimary();
     const isWanted = () => {
-      const { current } = fencing;
-      const isEpochCurrent = refusePledged(current, epoch) === null && refuseStale(current, epoch) === null;
+      const isEpochCurrent = refusePledged(fencing.current, epoch) === null;
       const isLeaseSatisfied = !needsLease || leases.validLease?.epoch === epoch;
       return isEpochCurrent && isLeaseSatisfied && isUnchanged();
     };

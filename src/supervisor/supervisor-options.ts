@@ -4,12 +4,12 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
 import type { StartedProcess } from "../system/own-processes.ts";
-import type { Lease } from "./failover/lease.ts";
 import type { Watchdog } from "./failover/watchdog.ts";
 import type { HostTime } from "./process/host-time.ts";
 import type { MemberGuard } from "./process/member-guard.ts";
 import type { SupervisorStartSettings } from "./process/started-with.ts";
 import type { SelectedInstallation } from "./programs.ts";
+import type { Lease } from "./safety/lease.ts";
 import type { SupervisorEvent } from "./socket/protocol.ts";
 import type { StatePaths } from "./state-directory.ts";
 

@@ -2,13 +2,7 @@
  * The core of the supervisor, which runs on the disk thread. It carries out the member's requests on one data
  * directory: configure, start, stop, pledge and promote. It never chooses a primary.
  *
- * The supervisor enforces fencing locally, whatever the member asks (`roadmap/0002-failover.md`). A *pledge*
- * is the promise to accept no more WAL of an *epoch*, which is one primary's term of office. A pledge is on
- * disk before it is reported (F3). After a pledge, PostgreSQL neither receives WAL of that epoch nor is
- * promoted in it. A primary that needs a lease is promoted only while the lease is valid (F6).
- *
- * Another request, such as a pledge, can run at every `await`. So no `await` may stand between the last check
- * of the fencing state and the action that relies on that check.
+ * This file joins the components. `safety/host-fence.ts` has the requests on which a failover's safety rests.
  */
 
 import { join } from "node:path";
@@ -30,16 +24,6 @@ import type { SupervisorComponents } from "./components.ts";
 import { Configuration } from "./configuration.ts";
 import { CurrentTask } from "./current-task.ts";
 import { DataWatch } from "./failover/data-watch.ts";
-import {
-  FencingStore,
-  refusePledged,
-  refuseStale,
-  withNewestEpoch,
-  withPledge,
-  withWalEpoch,
-} from "./failover/fencing-state.ts";
-import { LeaseManager } from "./failover/lease-manager.ts";
-import { PromotionRecord } from "./failover/promotion-record.ts";
 import { SpareWal } from "./failover/spare-wal.ts";
 import { VanishedWalWatch } from "./failover/vanished-wal.ts";
 import { AccessRules } from "./hba/access-rules.ts";
@@ -48,7 +32,7 @@ import { LocalData } from "./local-data.ts";
 import type { DiskFacts } from "./main-thread/thread-protocol.ts";
 import { HostUpgrade } from "./major-upgrade/host-upgrade.ts";
 import { PoolerManager } from "./pooler/pooler-manager.ts";
-import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
+import { Postmaster, type PostmasterExit } from "./postmaster.ts";
 import type { StopLimit } from "./process/fast-stop.ts";
 import { LOG_BYTES_MAX, LogRotation } from "./process/log-rotation.ts";
 import type { SelectedInstallation } from "./programs.ts";
@@ -60,6 +44,11 @@ import { recordWalDisk } from "./replication/wal-disk.ts";
 import { type ObservationRequest, WalExtent } from "./replication/wal-extent.ts";
 import { InPlaceRestarter } from "./restarting.ts";
 import { BreakGlassEnforcer } from "./roles/break-glass-access.ts";
+import { refuseStale, withNewestEpoch } from "./safety/fencing-state.ts";
+import { FencingStore } from "./safety/fencing-store.ts";
+import { HostFence, type OtherWork } from "./safety/host-fence.ts";
+import { LeaseManager } from "./safety/lease-manager.ts";
+import { PromotionRecord } from "./safety/promotion-record.ts";
 import { type DiskThreadKind, HANDLERS, type HandlerComponents, type Handlers } from "./socket/handlers.ts";
 import { MESSAGES } from "./socket/messages.ts";
 import type {
@@ -68,7 +57,7 @@ import type {
   SupervisorRequest,
   SupervisorResponse,
 } from "./socket/protocol.ts";
-import { notRunning, RequestRefused, refuseIf, refuseSuperseded, unavailable } from "./socket/refused.ts";
+import { RequestRefused, refuseIf, refuseSuperseded, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
 import { PostgresStarter } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
@@ -137,16 +126,16 @@ export class Supervisor {
   readonly #promotionRecord: PromotionRecord;
   readonly #starter: PostgresStarter;
   readonly #replayStops: ReplayStopFinder;
-  #configureQueue: Promise<unknown> = Promise.resolve();
+  readonly #fence: HostFence;
   #lastExit: Promise<SupervisorReport["lastExit"]> | null = null;
   readonly #handlers: Handlers = {
     ...HANDLERS,
-    configure: (_, request, { isCurrentMember }) => this.#enqueueConfigure(request, isCurrentMember),
-    reload: () => this.#reload(),
+    configure: (_, request, { isCurrentMember }) => this.#fence.configure(request, isCurrentMember),
+    reload: () => this.#fence.reload(),
     start: (_, request, { stopCount }) => this.#start(request, stopCount),
     stop: (_, request) => this.#stop(request.mode, request),
-    pledge: (_, { epoch }) => this.#pledge(epoch),
-    promote: (_, request) => this.#promote(request),
+    pledge: (_, { epoch }) => this.#fence.pledge(epoch),
+    promote: (_, request) => this.#fence.promote(request),
   };
 
   /**
@@ -240,7 +229,7 @@ export class Supervisor {
     this.#inheritedWal = new InheritedWal(parts);
     const rewinding = new Rewinding(parts, this.#spareWal, this.#inheritedWal.unarchived);
     this.#backups = new Backups(parts);
-    this.#restoring = new RestoreManager({ ...parts, pledge: (epoch) => this.#pledge(epoch) });
+    this.#restoring = new RestoreManager({ ...parts, pledge: (epoch) => this.#fence.pledge(epoch) });
     const expiring = new ExpiryRunner(parts);
     const restoreTestParts = { ...parts, rehearsalCommand: options.rehearsalCommand };
     const restoreTests: HandlerComponents["restoreTests"] = new RestoreTestManager(
@@ -298,6 +287,15 @@ export class Supervisor {
       onPrimaryTick: ({ durationMs }, restedMs) => options.memberGuard?.check(durationMs, restedMs),
       onLease: options.mainThread.onLease,
       onExpired: (epoch) => options.onEvent({ kind: "lease-ended", epoch }),
+    });
+    this.#fence = new HostFence({
+      ...parts,
+      store: fencing,
+      promotionRecord: this.#promotionRecord,
+      leases: this.#leases,
+      hasStandbySignal: () => isStandby(paths.dataDirectory),
+      signalPromotion: (epoch) => this.#signalPromotion(epoch),
+      work: this.#workAroundFence(),
     });
     this.#breakGlass.start();
     this.#restarter = new InPlaceRestarter({
@@ -419,67 +417,44 @@ export class Supervisor {
     }
   }
 
-  #reload(): void {
-    if (!this.#postmaster.reload()) throw notRunning();
-    // Files that `postgresql.conf` includes are not watched, and an error in one may have made PostgreSQL
-    // ignore this reload. So the configuration is checked now.
-    void this.#configuration.baseFile.check();
-    const settings = this.#configuration.effective;
-    // After its upstream is removed, PostgreSQL does not stop the WAL receiver while replay waits at a
-    // commit, or while the receiver waits at the end of a timeline. So the supervisor terminates the
-    // receiver.
-    if (settings?.upstream === null) this.#postmaster.terminateWalReceiver(settings.memberName);
-  }
-
-  /**
-   * Records on disk that this server accepts no more WAL of `epoch` or of earlier epochs, and then cuts off
-   * such WAL.
-   */
-  async #pledge(epoch: Epoch): Promise<void> {
-    this.#fencing.save(withPledge(this.#fencing.current, epoch));
-    this.#task.abortUpToEpoch(epoch);
-    this.#configuration.removePledgedUpstreamKeys();
-    try {
-      this.#configuration.apply();
-    } catch (error) {
-      // This happens on a full disk, and the pledge still holds: a WAL receiver cannot log in without the key
-      // that was removed above, and the files are written before PostgreSQL follows any upstream again.
-      this.#options.log.warn("supervisor.pledge.files-not-written", { epoch, error: String(error) });
-    }
-    this.#postmaster.adopt();
-    const { running } = this.#postmaster;
-    if (running === null) this.#data.refuseForeignServer();
-    // A server that is the primary, or was signalled to promote, must be stopped. A promotion cannot be
-    // cancelled, so as soon as recovery finished the server would accept writes in the epoch that was just
-    // fenced.
-    if (running !== null && this.#mayBePrimary(running)) {
-      this.#options.log.warn("supervisor.pledge.ends-promotion", { epoch });
-      await this.#stop("immediate", PLEDGE_STOP_TIMEOUT_MS);
-      return;
-    }
-    const settings = this.#configuration.effective;
-    // Without stored settings the server's upstream is unknown, so only stopping the server keeps WAL out.
-    if (running !== null && settings === null) {
-      await this.#stop("immediate", PLEDGE_STOP_TIMEOUT_MS);
-      return;
-    }
-    // The reload is not postponed, because PostgreSQL may run with WAL sources that need no key and that no
-    // settings name any more, as after `ALTER SYSTEM`.
-    if (!this.#postmaster.reload() || settings === null) return;
-    if (settings.upstream !== null) return;
-    this.#postmaster.terminateWalReceiver(settings.memberName);
-    // This standby changes its timeline next, whether it is promoted or follows. So its spare WAL segments
-    // are moved aside now, while the leader chooses the successor.
-    void this.#spareWal.putAside();
+  /** Returns what the components do around a pledge, new settings and a promotion. */
+  #workAroundFence(): OtherWork {
+    return {
+      abortUpTo: (epoch) => this.#task.abortUpToEpoch(epoch),
+      refuseForeignServer: () => this.#data.refuseForeignServer(),
+      // Files that `postgresql.conf` includes are not watched, and an error in one may have made PostgreSQL
+      // ignore this reload. So the configuration is checked now.
+      onReload: () => void this.#configuration.baseFile.check(),
+      // This standby changes its timeline next, whether it is promoted or follows. So its spare WAL segments
+      // are moved aside now, while the leader chooses the successor.
+      onCutOff: () => void this.#spareWal.putAside(),
+      prepareToFollow: (fork) => this.#prepareToFollow(fork),
+      // Access rules that PostgreSQL rejects are not installed, but all other settings are, so that a bad rule
+      // cannot hold up a promotion.
+      prepareSettings: ({ access }) => this.#access.applyIfAccepted(access ?? null),
+      isRestarting: () => this.#restarter.isUnderWay,
+      refuseUnfitData: (settings) => {
+        // Configuring records which epoch's history the data belongs to. While a clone or a rewind replaces
+        // the data, only that task may record this (F1).
+        if (this.#task.isReplacingData) throw unavailable("the data directory is being cloned or rewound");
+        if (receivesWal(settings)) this.#data.refuseUnexpectedData("it cannot replicate");
+      },
+      preparePromotion: async () => {
+        await this.#data.completeFirstWalSegment();
+        await this.#spareWal.putAside();
+        if (isStandby(this.#paths.dataDirectory))
+          await this.#inheritedWal.clearDoneStatuses(this.#restoring.isUnchangedSinceRecovery);
+      },
+      onPromotionBegun: ({ takenTimeline }) => this.#restoring.beforePromotion(takenTimeline),
+    };
   }
 
   /**
    * Whether PostgreSQL runs as a standby without any source of WAL, and no task or upgrade works on its data.
    */
   get #isDisconnectedStandby(): boolean {
-    const { running } = this.#postmaster;
     const isIdle = this.#task.work === null && this.#hostUpgrade.lent === null;
-    return isIdle && running !== null && !this.#mayBePrimary(running) && !this.#isConfiguredToReceiveWal;
+    return isIdle && this.hasServer && !this.#fence.mayBePrimary && !this.#isConfiguredToReceiveWal;
   }
 
   get #isConfiguredToReceiveWal(): boolean {
@@ -487,99 +462,22 @@ export class Supervisor {
     return effective !== null && receivesWal(effective);
   }
 
-  #mayBePrimary(running: RunningPostmaster): boolean {
-    return this.#promotionRecord.isOn(running) || !isStandby(this.#paths.dataDirectory);
-  }
-
   /**
-   * Runs `configure` requests one after the other, because an earlier request may take longer than a later
-   * one, and the last one must win (F1).
-   *
-   * A promotion that is part of the request runs before the next request, too. Until the promotion has
-   * recorded its epoch, settings of an older epoch would not be refused.
+   * Replaying WAL of a new epoch changes the timeline, so the spare WAL segments are moved aside first. A
+   * pledge usually does that, but a former primary did not pledge while it ran as a standby.
    */
-  #enqueueConfigure(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean) {
-    const { epoch, timelines, reloads, promotes } = request;
-    const configured = this.#configureQueue.then(async () => {
-      await this.#configure(request, isCurrentMember);
-      if (reloads !== true) return {};
-      try {
-        this.#reload();
-        if (promotes !== undefined) await this.#promote({ kind: "promote", epoch, timelines, ...promotes });
-      } finally {
-        // This writes to disk only if the reload or the promotion has failed. Otherwise the epoch is recorded
-        // already.
-        this.#fencing.save(withNewestEpoch(this.#fencing.current, epoch));
-      }
-      return { wentOn: true } as const;
-    });
-    this.#configureQueue = configured.catch(() => undefined);
-    return configured;
-  }
-
-  async #configure(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean): Promise<void> {
-    // Replaying WAL of a new epoch changes the timeline, so the spare WAL segments are moved aside first. A
-    // pledge usually does that, but a former primary did not pledge while it ran as a standby.
-    if (receivesWal(request.settings) && request.epoch > this.#fencing.current.walEpoch) {
-      await this.#spareWal.putAside();
-      if (request.fork !== undefined && !this.#isConfiguredToReceiveWal) {
-        // The WAL is examined only beside a running server, and a standby must not follow without that.
-        if (this.#postmaster.running === null || this.#task.work !== null)
-          throw unavailable("PostgreSQL has not finished starting");
-        if (this.#isDisconnectedStandby) {
-          await this.#standbyFiles.refuseDivergedBeyondGap(request.fork);
-          await this.#standbyFiles.endTornRecord(request.fork);
-        }
-      }
-    }
-    if (this.#restarter.isUnderWay) throw unavailable("PostgreSQL is being restarted in place right now");
-    const { running } = this.#postmaster;
-    // A server that is or becomes the primary must not get an upstream: the WAL that it writes would be
-    // attributed to the epoch that it was asked to follow (F2).
-    if (request.settings.upstream !== null && running !== null && this.#mayBePrimary(running))
-      throw new RequestRefused(
-        "running",
-        "PostgreSQL is the primary or is being promoted, and must be stopped before it can become a standby",
-      );
-    // The epoch may have ended long ago without this host knowing. Only a valid lease proves that it has not
-    // (F6).
-    if (request.needsLease === true) await this.#leases.beginAsPrimary(request.epoch);
-    // Access rules that PostgreSQL rejects are not installed, but all other settings are, so that a bad rule
-    // cannot hold up a promotion.
-    await this.#access.applyIfAccepted(request.settings.access ?? null);
-    // The steps above took time, and a new member process may have replaced the requesting one. The new
-    // process relies on the `synchronous_standby_names` that it has seen, so the old process must not change
-    // that setting (F1).
-    refuseSuperseded(isCurrentMember);
-    // Configuring records which epoch's history the data belongs to. While a clone or a rewind replaces the
-    // data, only that task may record this (F1).
-    if (this.#task.isReplacingData) throw unavailable("the data directory is being cloned or rewound");
-    if (receivesWal(request.settings)) this.#data.refuseUnexpectedData("it cannot replicate");
-    this.#configuration.configure(request);
-  }
-
-  async #promote(request: SupervisorRequest<"promote">): Promise<void> {
-    const { epoch } = request;
-    refuseIf(refusePledged(this.#fencing.current, epoch));
-    if (request.needsLease) {
-      await this.#leases.beginAsPrimary(epoch);
-      // A pledge may have arrived while the lease was being written.
-      refuseIf(refusePledged(this.#fencing.current, epoch));
-    }
-    await this.#data.completeFirstWalSegment();
+  async #prepareToFollow(fork: SupervisorRequest<"configure">["fork"]): Promise<void> {
     await this.#spareWal.putAside();
-    if (isStandby(this.#paths.dataDirectory))
-      await this.#inheritedWal.clearDoneStatuses(this.#restoring.isUnchangedSinceRecovery);
-    // A pledge may have arrived during the steps above, too. No `await` follows, so this check and the
-    // promotion are one step.
-    refuseIf(refusePledged(this.#fencing.current, epoch));
-    this.#postmaster.adopt();
-    const { running } = this.#postmaster;
-    if (running === null) throw notRunning();
-    this.#promotionRecord.recordAskedToPromote(running);
-    this.#restoring.beforePromotion(request.takenTimeline);
-    this.#fencing.save(withWalEpoch(this.#fencing.current, request));
-    if (!isStandby(this.#paths.dataDirectory)) return;
+    if (fork === undefined || this.#isConfiguredToReceiveWal) return;
+    // The WAL is examined only beside a running server, and a standby must not follow without that.
+    if (!this.hasServer || this.#task.work !== null)
+      throw unavailable("PostgreSQL has not finished starting");
+    if (!this.#isDisconnectedStandby) return;
+    await this.#standbyFiles.refuseDivergedBeyondGap(fork);
+    await this.#standbyFiles.endTornRecord(fork);
+  }
+
+  #signalPromotion(epoch: Epoch): void {
     // The server crashed during its first promotion in this epoch, and its data has been recorded as a
     // standby's since. With that record, the data would not be recognized once it is a primary's.
     if (this.#data.noted?.walEpoch === epoch) this.#data.removeDataRecord();
@@ -656,9 +554,8 @@ export class Supervisor {
   }
 
   async #stopStandby(): Promise<void> {
-    const { running } = this.#postmaster;
-    if (running === null) return;
-    if (this.#mayBePrimary(running))
+    if (!this.hasServer) return;
+    if (this.#fence.mayBePrimary)
       throw new RequestRefused("running", "PostgreSQL is or becomes the primary: its data is kept");
     if (await this.#postmaster.stop("fast", STANDBY_STOP_TIMEOUT_MS)) return;
     throw unavailable(STOP_FAILED_MESSAGE);

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import postgres from "postgres";
 import { parse } from "yaml";
-import { compareWal, type EpochPosition } from "../../src/cluster/failover/timelines.ts";
+import { compareWal, type EpochPosition } from "../../src/cluster/safety/timelines.ts";
 import { blocksOf } from "../manual/runner/blocks.ts";
 import { describeStory, LOGIN } from "../support/cluster-story.ts";
 import { DOCUMENTS } from "../support/documents.ts";

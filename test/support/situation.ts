@@ -1,7 +1,6 @@
 /** Builders for decisions' tests: a whole small cluster in a line or two. No assertions here. */
 import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
-import { renderSynchronousStandbyNames } from "../../src/cluster/failover/synchronous-standby-names.ts";
 import type { Member } from "../../src/cluster/member.ts";
 import { DEFAULT_TAGS } from "../../src/cluster/member.ts";
 import type {
@@ -12,13 +11,14 @@ import type {
   PrimaryStatus,
   StandbyStatus,
 } from "../../src/cluster/observation.ts";
-import { DEFAULT_SPEC } from "../../src/cluster/spec/spec.ts";
 import {
-  type ClusterState,
   type EpochState,
   newestSyncStandbysId,
   type SyncStandbys,
-} from "../../src/cluster/state.ts";
+} from "../../src/cluster/safety/epoch-state.ts";
+import { renderSynchronousStandbyNames } from "../../src/cluster/safety/synchronous-standby-names.ts";
+import { DEFAULT_SPEC } from "../../src/cluster/spec/spec.ts";
+import type { ClusterState } from "../../src/cluster/state.ts";
 import type { ClusterView } from "../../src/decision/cluster-view.ts";
 import type { MemberView } from "../../src/decision/member-view.ts";
 

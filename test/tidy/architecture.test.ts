@@ -5,7 +5,16 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT, readTypeScript, type SourceFile } from "../support/source-tree.ts";
 import { type Import, readImports } from "./imports.ts";
-import { FIRST_IN_ENTRY, LAYERS, type Layer, PURE, SHARED, TOO_HEAVY_FOR_SUPERVISOR } from "./layers.ts";
+import {
+  BESIDE_SAFETY,
+  FIRST_IN_ENTRY,
+  KEPT_OUT_OF_SAFETY,
+  LAYERS,
+  type Layer,
+  PURE,
+  SHARED,
+  TOO_HEAVY_FOR_SUPERVISOR,
+} from "./layers.ts";
 
 const LEAST_FILES = 15;
 const LEAST_IMPORTS = 30;
@@ -18,6 +27,12 @@ function scan({ path, text }: SourceFile) {
   const scanner = new Bun.Transpiler({ loader: path.endsWith(".tsx") ? "tsx" : "ts" });
   return scanner.scanImports(text).filter((each) => !/^react(\/jsx-|$)/.test(each.path));
 }
+
+/** The imports without those of types, which Bun's scanner leaves out. */
+const loaded = files.flatMap((file) => {
+  const specifiers = scan(file).map(({ path }) => path);
+  return readImports(file).filter(({ specifier }) => specifiers.includes(specifier));
+});
 
 describe("the scan", () => {
   test("found the sources and their imports", () => {
@@ -52,11 +67,6 @@ describe("the layers", () => {
   test("no files import each other in a circle, nor for types", () => expect(circles(imports)).toEqual([]));
 
   test("shared folders load no subject, and neither the command line nor the console loads a server", () => {
-    // Bun's scanner leaves out imports of types.
-    const loaded = files.flatMap((file) => {
-      const specifiers = scan(file).map(({ path }) => path);
-      return readImports(file).filter(({ specifier }) => specifiers.includes(specifier));
-    });
     const ofSubjects = SHARED.flatMap((shared) =>
       loaded.filter(
         ({ from, target }) =>
@@ -88,6 +98,33 @@ describe("the layers", () => {
     const dependencies = Object.keys((manifest as { dependencies: Record<string, string> }).dependencies);
     const owned = LAYERS.flatMap(({ owns }) => owns).filter((name) => !/^(node|bun):/.test(name));
     expect(owned.toSorted()).toEqual(dependencies.toSorted());
+  });
+});
+
+describe("the safety core", () => {
+  const core = files.filter(({ path }) => isOfSafety(path));
+
+  test("imports only itself and the listed definitions, and all of those", () => {
+    const targets = imports.flatMap(({ from, target }) => (isOfSafety(from) ? (target ?? []) : []));
+    const beside = targets.filter((target) => !target.startsWith("base/") && !isOfSafety(`src/${target}`));
+    expect(new Set(beside)).toEqual(new Set(BESIDE_SAFETY));
+  });
+
+  test("loads no feature, not even indirectly", () => {
+    const reached = [
+      ...reachedFrom(
+        core.map(({ path }) => path),
+        loaded,
+      ),
+    ];
+    expect(reached.length).toBeGreaterThan(core.length);
+    expect(reached.filter((path) => KEPT_OUT_OF_SAFETY.includes(path.split("/")[2] ?? ""))).toEqual([]);
+  });
+
+  test("is listed, file by file, at the beginning of its design", () => {
+    const design = readFileSync(join(ROOT, "roadmap/0002-failover.md"), "utf8");
+    const listed = [...design.matchAll(/^\| \d+ \| `([^`]+)` \|/gm)].map(([, path]) => `src/${path}`);
+    expect(listed.toSorted()).toEqual(core.map(({ path }) => path).toSorted());
   });
 });
 
@@ -241,16 +278,24 @@ function impureImports(all: readonly Import[]): readonly string[] {
     .map(say);
 }
 
+function isOfSafety(path: string): boolean {
+  return path.split("/")[2] === "safety";
+}
+
+/** These files, and all that they import directly or indirectly. */
+function reachedFrom(paths: readonly string[], all: readonly Import[]): ReadonlySet<string> {
+  const reached = new Set(paths);
+  const byFile = Map.groupBy(all, ({ from }) => from);
+  for (const from of reached)
+    for (const { target } of byFile.get(from) ?? []) if (target !== null) reached.add(`src/${target}`);
+  return reached;
+}
+
 function heavyBehind(prefix: string, all: readonly Import[]): readonly string[] {
-  const reached = new Set<string>();
-  const waiting = [...new Set(all.map(({ from }) => from))].filter((from) =>
-    from.startsWith(`src/${prefix}`),
+  const reached = reachedFrom(
+    all.map(({ from }) => from).filter((from) => from.startsWith(`src/${prefix}`)),
+    all,
   );
-  for (let from = waiting.pop(); from !== undefined; from = waiting.pop()) {
-    if (reached.has(from)) continue;
-    reached.add(from);
-    for (const one of all) if (one.from === from && one.target !== null) waiting.push(`src/${one.target}`);
-  }
   return all
     .filter(
       ({ from, packageName }) => reached.has(from) && TOO_HEAVY_FOR_SUPERVISOR.includes(packageName ?? ""),

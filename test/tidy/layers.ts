@@ -22,7 +22,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: "base", mayImport: [], owns: [] },
   { folder: "cluster", mayImport: ["base"], owns: [] },
   { folder: "decision", mayImport: ["cluster", "base"], owns: [] },
-  { folder: "disk", mayImport: [], owns: [] },
+  { folder: "disk", mayImport: ["base"], owns: [] },
   { folder: "system", mayImport: ["base"], owns: [] },
   { folder: "raft", mayImport: ["base"], owns: [] },
   {
@@ -77,7 +77,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: "bootstrap", mayImport: ["system/http.ts", "cluster", "base"], owns: [] },
   {
     folder: "cli",
-    mayImport: ["api", "system/http.ts", "system/runtime-sizes.ts", "cluster", "base"],
+    mayImport: ["api", "system/http.ts", "system/runtime-sizes.ts", "disk/text-file.ts", "cluster", "base"],
     owns: ["commander", "@commander-js/extra-typings", "yaml"],
   },
   // A client like any other: of the API it knows the documents that come back, and nothing of how they are made.
@@ -101,13 +101,13 @@ export const LAYERS: readonly Layer[] = [
   // The host's file and environment, read and checked.
   {
     folder: "config",
-    mayImport: ["cli", "bootstrap", "api", "supervisor", "store", "system", "cluster", "base"],
+    mayImport: ["bootstrap", "api", "supervisor", "store", "system", "disk", "cluster", "base"],
     owns: ["smol-toml"],
   },
   // A process's own log, and the forwarding of logs to a container's output and to syslog.
   {
     folder: "logging",
-    mayImport: ["config", "cli", "agent", "supervisor", "postgres", "cluster", "base"],
+    mayImport: ["config", "agent", "supervisor", "postgres", "disk", "cluster", "base"],
     owns: ["pino"],
   },
   // What the loops and the API need of their host: its supervisor, certificates, hooks, notifications and Kubernetes.
@@ -212,6 +212,36 @@ export const FIRST_IN_ENTRY = { from: "src/main/run-command.ts", packageName: "r
 
 /** Under these paths nothing but words and arithmetic: no runtime module at all. */
 export const PURE: readonly string[] = ["base/", "cluster/", "decision/", "raft/engine/"];
+
+/**
+ * The safety core (`roadmap/0002-failover.md`) is the folder `safety` of each layer. Beside itself and `base` it may import only these files, which
+ * define what it gets and returns. So no feature can change a proof, except through the facts that its callers pass.
+ */
+export const BESIDE_SAFETY: readonly string[] = [
+  ...["applied", "consensus", "managed-settings", "observation", "probed-server", "state"].map(
+    (name) => `cluster/${name}.ts`,
+  ),
+  "cluster/failover/timeouts.ts",
+  "cluster/spec/spec.ts",
+  ...["cluster-decision", "member-view", "plan"].map((name) => `decision/${name}.ts`),
+  "disk/durable-file.ts",
+  ...["configuration", "json-file", "postmaster", "failover/watchdog"].map((name) => `supervisor/${name}.ts`),
+  ...["process/host-alarm", "process/host-time", "socket/protocol", "socket/refused"].map(
+    (name) => `supervisor/${name}.ts`,
+  ),
+];
+
+/** The core loads no code of these subjects, however far away it is imported. */
+export const KEPT_OUT_OF_SAFETY: readonly string[] = [
+  "adopt",
+  "backup",
+  "kubernetes",
+  "major-upgrade",
+  "members",
+  "pooler",
+  "replication",
+  "site",
+];
 
 /** What the supervisor must stay free of, however far away it is imported: it has to stay small. */
 export const TOO_HEAVY_FOR_SUPERVISOR: readonly string[] = ["elysia", "drizzle-orm", "postgres"];

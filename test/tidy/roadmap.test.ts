@@ -72,6 +72,18 @@ describe("the designs", () => {
     expect(INVARIANTS.flatMap((id) => unheld(id, failover.text, testTexts, scenarioNames))).toEqual([]);
   });
 
+  test("name, for each invariant of the failover, functions that exist", () => {
+    const text = designs.find(({ path }) => path === INVARIANTS_FILE)?.text ?? "";
+    const rows = text.split("\n").filter((line) => /^\| F\d+ /.test(line));
+    const keepers = rows.map((row) => row.split(" | ").at(-2)?.match(/\w+/g) ?? []);
+    const source = readTypeScript("src")
+      .map((file) => file.text)
+      .join("");
+    const declared = new Set(source.match(/(?<=function |class |^ {2}(?:async )?)\w+/gm));
+    expect(keepers.filter((names) => names.length > 0).length).toBe(rows.length);
+    expect(keepers.flat().filter((name) => !declared.has(name))).toEqual([]);
+  });
+
   test("name only existing tests in their invariants", () => {
     expect(designs.flatMap((design) => missingTests(design, testTexts, allFiles))).toEqual([]);
   });

@@ -8,7 +8,7 @@ import type { TimelineId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type ArchiverReport, historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
-import type { TimelineLineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/safety/epoch-state.ts";
 
 export interface TimelineGapsOptions {
   readonly isInArchive: (wal: string, restoreCommand: string) => Promise<boolean>;

@@ -1,6 +1,6 @@
 import { SITE_APPLICATION_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
-import { STANDBY_STUCK_MS } from "../../cluster/status/writable.ts";
+import { STANDBY_STUCK_MS } from "../../cluster/safety/writable.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 
 /**

@@ -1,6 +1,6 @@
 import type { MemberId } from "../../base/ids.ts";
 import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
-import type { EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 import { chooseUpstream } from "../../decision/replication/choose-upstream.ts";
 

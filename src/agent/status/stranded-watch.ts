@@ -13,7 +13,7 @@
 import { messageOf } from "../../base/message-of.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
 import { judgeDisks } from "../../decision/failover/disk-problems.ts";
-import { isLeasedEpoch } from "../../decision/failover/quorum.ts";
+import { isLeasedEpoch } from "../../decision/safety/quorum.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";

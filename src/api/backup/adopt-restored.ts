@@ -8,7 +8,7 @@ import { highestTimeline } from "../../cluster/backup/histories.ts";
 import type { RestoreQuestion, RestoreReport } from "../../cluster/backup/restore.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
-import type { EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
 import { archiveNow } from "../../job-launch/archive-now.ts";
 import type { ApiPorts } from "../http/ports.ts";

@@ -7,7 +7,8 @@ import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { describeForecast } from "../../cluster/failover/replay-forecast.ts";
-import { commitRulesOf, type EpochState, memberName } from "../../cluster/state.ts";
+import { commitRulesOf, type EpochState } from "../../cluster/safety/epoch-state.ts";
+import { memberName } from "../../cluster/state.ts";
 import { isAllDataMissing } from "../../cluster/status/missing-data.ts";
 import {
   adviceWithoutPrimary,

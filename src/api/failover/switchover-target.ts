@@ -2,7 +2,8 @@
 import type { MemberId } from "../../base/ids.ts";
 import { switchoverRequestOf } from "../../cluster/failover/apply-switchover.ts";
 import type { Member } from "../../cluster/member.ts";
-import { type ClusterState, type EpochState, memberById } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { type ClusterState, memberById } from "../../cluster/state.ts";
 import { type ClusterSnapshot, leaderViewOf } from "../../decision/cluster-snapshot.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { chooseTarget, type TargetRequest } from "../../decision/failover/choose-target.ts";

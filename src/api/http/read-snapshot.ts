@@ -4,8 +4,9 @@
  */
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { Member } from "../../cluster/member.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
-import { type ClusterState, type EpochState, memberByName } from "../../cluster/state.ts";
+import { type ClusterState, memberByName } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { refusedWithoutPrimary } from "../../decision/refused.ts";
 import type { JobLaunchPorts } from "../../job-launch/dispatcher.ts";

@@ -7,7 +7,7 @@ import { RELOAD } from "../../cluster/members/calls.ts";
 import { RESTART_TIMEOUT_MS, type RestartStrategy } from "../../cluster/members/restart.ts";
 import { whyCommitsWouldStall } from "../../cluster/members/restart-stall.ts";
 import { whyRestartIsUseless } from "../../cluster/parameters/prepared-limit.ts";
-import type { EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,

@@ -5,6 +5,7 @@
 
 import { parseMemberName } from "../../base/ids.ts";
 import { OTHER_SITE_PREFIX } from "../../cluster/hba/hba-rule.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import {
   type PositionedSlot,
   positionedSlotsOf,
@@ -17,7 +18,7 @@ import {
   type HandoverRequirements,
   type Readiness,
 } from "../../cluster/site/readiness.ts";
-import type { ClusterState, EpochState } from "../../cluster/state.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { decideSlotTransfer, type SlotTransfer } from "../../decision/site/copy-slots.ts";
 import { lookUpImpact } from "../failover/look-up-impact.ts";

@@ -5,8 +5,8 @@
 import { renderBytes } from "../../base/byte-size.ts";
 import type { Epoch, TimelineId } from "../../base/ids.ts";
 import { formatPosition, type Lsn, type Position } from "../../base/lsn.ts";
-import { compareWal, type EpochPosition, epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
+import { compareWal, type EpochPosition, epochOfTimeline } from "../../cluster/safety/timelines.ts";
 import { SURVEY_SOURCE, WAL_END } from "../../cluster/site/calls.ts";
 import { differingSiteDataOf, hasSiteData } from "../../cluster/site/site-major.ts";
 import { sourceOf } from "../../cluster/site/source-epoch.ts";

@@ -1,7 +1,8 @@
 /** Builds the document of `GET /v1/cluster`. */
 
 import type { MemberId } from "../../base/ids.ts";
-import { type ClusterState, memberName, type SyncStandbys } from "../../cluster/state.ts";
+import type { SyncStandbys } from "../../cluster/safety/epoch-state.ts";
+import { type ClusterState, memberName } from "../../cluster/state.ts";
 import {
   adviceWithoutPrimary,
   type ClusterSnapshot,

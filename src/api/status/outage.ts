@@ -2,8 +2,8 @@
 import type { Epoch } from "../../base/ids.ts";
 import { hasPhase } from "../../cluster/failover/failover-history.ts";
 import { downForMs, downtimeBeforeFenceMs } from "../../cluster/failover/write-downtime.ts";
+import type { Outage } from "../../cluster/safety/writable.ts";
 import { refusesAllClients } from "../../cluster/status/refusal.ts";
-import type { Outage } from "../../cluster/status/writable.ts";
 import { type ClusterSnapshot, isUnreachable, writability } from "../../decision/cluster-snapshot.ts";
 
 /** What a member remembers about the cluster's writability from one check to the next. */

@@ -2,7 +2,7 @@
  * Decides from which surviving member a recovery should start. That member's PostgreSQL data becomes the data
  * of all members, so its WAL matters more than its Raft log.
  */
-import { compareWal } from "../../cluster/failover/timelines.ts";
+import { compareWal } from "../../cluster/safety/timelines.ts";
 import type { Inspection } from "./recover-ports.ts";
 
 export interface Comparison {

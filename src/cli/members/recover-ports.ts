@@ -1,5 +1,5 @@
 import type { Result } from "../../base/result.ts";
-import type { Ancestor, EpochPosition } from "../../cluster/failover/timelines.ts";
+import type { Ancestor, EpochPosition } from "../../cluster/safety/timelines.ts";
 
 /**
  * The offline recovery tools, which work on the data directory of a stopped member. `main` supplies them,

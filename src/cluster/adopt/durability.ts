@@ -4,8 +4,8 @@
  */
 import { renderBytes } from "../../base/byte-size.ts";
 import { isSameJson } from "../../base/json-hash.ts";
-import { renderSynchronousStandbyNames } from "../failover/synchronous-standby-names.ts";
 import { delayOf } from "../replication/delays.ts";
+import { renderSynchronousStandbyNames } from "../safety/synchronous-standby-names.ts";
 import { DEFAULT_ASYNC, DEFAULT_QUORUM, type Durability, type QuorumDurability } from "../spec/spec.ts";
 import { standbyNameOf } from "../state.ts";
 import { type AdoptionHost, type AdoptionInput, standbyHosts } from "./host.ts";

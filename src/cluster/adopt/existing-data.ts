@@ -5,8 +5,8 @@
 import type { Epoch, TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn, type Position } from "../../base/lsn.ts";
 import type { FoundData } from "../failover/recorded-data.ts";
-import type { Ancestor, TimelineEpoch } from "../failover/timelines.ts";
 import type { Upstream } from "../managed-settings.ts";
+import type { Ancestor, TimelineEpoch } from "../safety/timelines.ts";
 import type { LoadBalancerTags } from "../status/balancing.ts";
 
 export interface ExistingData {

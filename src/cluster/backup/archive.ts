@@ -4,7 +4,7 @@
  */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { Ancestor } from "../failover/timelines.ts";
+import type { Ancestor } from "../safety/timelines.ts";
 import type { ArchiveCheckStatus } from "./checked-wal.ts";
 
 /** The state of PostgreSQL's archiver, mostly from `pg_stat_archiver` and the archive status files. */

@@ -1,6 +1,7 @@
 /** Declares the calls between hosts that concern backups, the WAL archive and restores. */
-import type { Ancestor } from "../failover/timelines.ts";
+
 import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
+import type { Ancestor } from "../safety/timelines.ts";
 import type { ArchiveAttemptResult } from "./archive.ts";
 import type { ArchiveSetting, PgBackRestInvocation } from "./archive-setting.ts";
 import type { BackupReport, WalEnd, WalPreparation } from "./backup.ts";

@@ -8,9 +8,10 @@
  */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
-import type { Ancestor } from "../failover/timelines.ts";
 import { restoreCommandOf } from "../parameters/parameters.ts";
-import type { ClusterState, EpochState, ReplacedHistory, TimelineLineage } from "../state.ts";
+import type { EpochState, TimelineLineage } from "../safety/epoch-state.ts";
+import type { Ancestor } from "../safety/timelines.ts";
+import type { ClusterState, ReplacedHistory } from "../state.ts";
 import { timelineOfWal } from "./archive.ts";
 import type { Backup } from "./backup.ts";
 

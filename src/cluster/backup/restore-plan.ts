@@ -4,7 +4,8 @@
  */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { ClusterState, TimelineLineage } from "../state.ts";
+import type { TimelineLineage } from "../safety/epoch-state.ts";
+import type { ClusterState } from "../state.ts";
 import { timelineOfWal } from "./archive.ts";
 import type { Backup } from "./backup.ts";
 import {

@@ -4,7 +4,7 @@
  */
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, formatPosition, LSN_ZERO } from "../../base/lsn.ts";
-import type { Ancestor } from "../failover/timelines.ts";
+import type { Ancestor } from "../safety/timelines.ts";
 import { timelineOfWal } from "./archive.ts";
 import { isOnHistory } from "./histories.ts";
 import type { RestoreExpectation } from "./restore.ts";

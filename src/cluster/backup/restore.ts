@@ -6,7 +6,7 @@
 import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { Parameters } from "../parameters/parameters.ts";
-import type { TimelineLineage } from "../state.ts";
+import type { TimelineLineage } from "../safety/epoch-state.ts";
 import type { BackupTool } from "./backup-tool.ts";
 
 /**

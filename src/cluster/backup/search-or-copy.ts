@@ -4,7 +4,7 @@
  * host runs one search or copy at a time, in the same way as a restore test. In messages, `look-back` stands
  * for either step.
  */
-import type { TimelineLineage } from "../state.ts";
+import type { TimelineLineage } from "../safety/epoch-state.ts";
 import type { RestoreRequest } from "./restore.ts";
 import type { RestoreTestReport } from "./restore-test.ts";
 

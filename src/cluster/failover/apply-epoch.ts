@@ -1,22 +1,12 @@
 /**
- * Applies the commands that change the primary and its synchronous standbys (`roadmap/0002-failover.md`). An
- * *epoch* is one primary's term of office, and a *pledge* is a standby's promise to accept no more WAL of an
- * epoch.
- *
- * A failover takes three commands: `fence` starts to end an epoch, `appoint` starts the next epoch with its
- * primary, and `recordLineage` records the promotion. Each command names the epoch on which it was decided,
- * and is refused if that is no longer the current one. So each epoch is given out once, to one primary (F2).
- *
- * The synchronous standbys change in two steps: `changeSyncStandbys` announces the new set, and
- * `settleSyncStandbys` confirms it. In between, and after an appointment, commits may have been acknowledged
- * under several rules (values of `synchronous_standby_names`). The state retains each of those rules, because
- * a failover needs enough pledges under all of them (F1).
+ * Applies the commands that change the primary and its synchronous standbys. `safety/epoch-transitions.ts`
+ * computes the next state of the epoch. This file adds the events, the failover history, and what a change of
+ * the primary means for the other features.
  */
 
-import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";
+import type { Epoch } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
-import type { ApplyResult, ChangeOf } from "../applied.ts";
-import { accept, event, refuse } from "../applied.ts";
+import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import { takenTimelineForSuccessor, withReplacedHistory } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
 import type { SyncStandbysFields } from "../history/event-fields.ts";
@@ -24,11 +14,19 @@ import { blocksPromotion } from "../major-upgrade/major-upgrade.ts";
 import { cancelRemovalOrStop } from "../members/apply-removal.ts";
 import { createRestorePause } from "../replication/paused-subscriptions.ts";
 import { slotsBeforeLossAtPromotion } from "../replication/slots-before-loss.ts";
+import { commitRulesOf, type EpochState, type SyncStandbys } from "../safety/epoch-state.ts";
+import {
+  appointedEpoch,
+  carrySuspectLsn,
+  unfencedEpoch,
+  withAnnouncedRule,
+  withSettledRule,
+} from "../safety/epoch-transitions.ts";
+import { listedEpoch } from "../safety/timelines.ts";
 import { updateSiteAfterAppointment, withOwnTimelineFingerprint } from "../site/apply-following.ts";
 import { changesAfterForcedPromotion } from "../site/apply-mirror.ts";
 import { correctedPromotionPoint, promotionPointForNextEpoch } from "../site/promotion-point.ts";
-import type { ClusterState, EpochState, FailoverRecord, SyncStandbys } from "../state.ts";
-import { commitRulesOf, memberById, memberName, newestSyncStandbysId } from "../state.ts";
+import { type ClusterState, type FailoverRecord, memberById, memberName } from "../state.ts";
 import { endSwitchover } from "./apply-switchover.ts";
 import {
   beginFailover,
@@ -38,17 +36,14 @@ import {
   withUnreplayedLossRecorded,
 } from "./failover-history.ts";
 import { withShortTimelinesRecorded } from "./lost-commits.ts";
-import { nextUnusedEpoch } from "./next-unused-epoch.ts";
-import { listedEpoch } from "./timelines.ts";
 
 /**
  * Fences the epoch, which starts to end it. The standbys answer with pledges, after which they acknowledge no
  * more commits of this epoch.
  */
 export function fence(state: ClusterState, command: Command, change: ChangeOf<"fence">): ApplyResult {
-  const reign = state.reign;
-  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
-    return refuse(state, "stale-epoch");
+  const reign = unfencedEpoch(state, change.epoch);
+  if (reign === null) return refuse(state, "stale-epoch");
   const fenced: EpochState = {
     ...reign,
     fence: { reason: change.reason, preferredId: change.preferredId, fencedAtWallMs: command.atMs },
@@ -67,9 +62,9 @@ export function fence(state: ClusterState, command: Command, change: ChangeOf<"f
 export function appoint(state: ClusterState, command: Command, change: ChangeOf<"appoint">): ApplyResult {
   const previous = state.reign;
   const { following = null, link } = state;
-  if (((previous ?? following)?.epoch ?? EPOCH_ZERO) !== change.previousEpoch)
-    return refuse(state, "stale-epoch");
-  if (previous?.fence === null || following?.ending === null) return refuse(state, "stale-epoch");
+  const source = following && { epoch: following.epoch, isFenced: following.ending !== null };
+  const begun = appointedEpoch(state, change, command.atMs, source);
+  if (begun === null) return refuse(state, "stale-epoch");
   if (link?.own.offer != null) return refuse(state, "site-ceded");
   if (blocksPromotion(state.upgrade)) return refuse(state, "operation-running");
   if (previous === null && following === null && state.initialization?.memberId !== change.memberId) {
@@ -79,38 +74,16 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
   const member = memberById(state, change.memberId);
   if (member === undefined || member.kind !== "data") return refuse(state, "member-unsuitable");
 
-  const epoch = nextUnusedEpoch(state, change.previousEpoch);
+  const { epoch } = begun;
   const { continues } = change;
   const renumbered = [
     ...(previous?.renumbered ?? []),
     ...(continues === undefined ? [] : [{ from: continues.epoch, to: epoch, timeline: continues.timeline }]),
   ];
-  // Inherited rules are normally flagged `isOfBefore`, so that a member with the WAL up to the appointment
-  // satisfies them. A primary that keeps running into the new epoch has acknowledged commits beyond that
-  // position, so its rules are inherited without the flag.
-  const inheritRules = continues === undefined ? rulesFromEarlierEpoch : commitRulesOf;
   const reign: EpochState = {
-    epoch,
-    primaryId: change.memberId,
-    appointedAt: change.position,
-    appointedAtWallMs: command.atMs,
-    reason: change.reason,
-    cohort: change.cohort,
-    pendingCohort: null,
-    // When a standby cluster is promoted, none of its rules covers the commits of the remote primary. So a
-    // rule is added that requires the next primary to have all WAL that this one starts with.
-    inheritedRules:
-      previous !== null
-        ? inheritRules(previous)
-        : following === null
-          ? []
-          : [{ standbyIds: [member.id], k: 1, isOfBefore: true }],
+    ...begun,
     ...promotionPointForNextEpoch(state, change, epoch),
     ...takenTimelineForSuccessor(state, change.position),
-    ...carrySuspectLsn(previous, change.position?.lsn),
-    timelines: change.timelines,
-    lineage: null,
-    fence: null,
     ...(renumbered.length === 0 ? {} : { renumbered }),
   };
   const wasPlanned = state.switchover !== null && previous?.fence?.preferredId === change.memberId;
@@ -190,20 +163,14 @@ function pauseSubscriptionsAtLoss(
   return { restorePause: { ...pause, reason: "accepted-loss", ...(slots && { slots, slotsSinceMs }) } };
 }
 
-function rulesFromEarlierEpoch(reign: EpochState): readonly SyncStandbys[] {
-  const rules = commitRulesOf(reign);
-  return rules.map((rule) => ({ ...rule, isOfBefore: true }));
-}
-
 /** Records that the primary has left recovery, with its new timeline and that timeline's history. */
 export function recordLineage(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"record-lineage">,
 ): ApplyResult {
-  const { reign } = state;
-  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
-    return refuse(state, "stale-epoch");
+  const reign = unfencedEpoch(state, change.epoch);
+  if (reign === null) return refuse(state, "stale-epoch");
   // The timeline's fingerprint may arrive in a later command, because the first check of a new primary can
   // precede its first WAL record.
   if (change.mark !== undefined && reign.lineage?.timeline === change.timeline)
@@ -246,9 +213,9 @@ export function allowPrimaryResume(
   command: Command,
   change: ChangeOf<"allow-resume">,
 ): ApplyResult {
-  const { reign } = state;
   const { epoch, fromLsn, bootId } = change;
-  if (reign?.epoch !== epoch || reign.fence !== null) return refuse(state, "stale-epoch");
+  const reign = unfencedEpoch(state, epoch);
+  if (reign === null) return refuse(state, "stale-epoch");
   const previousResume = reign.resume;
   if (
     previousResume !== undefined &&
@@ -287,15 +254,6 @@ export function recordSuspectWal(
   return accept({ ...state, reign: { ...reign, doubtedLsn: lsn } });
 }
 
-/**
- * Carries `doubtedLsn` over to the new history, because other standbys may still have zeros ahead of their
- * replay. It is dropped if the new history diverges before that position.
- */
-function carrySuspectLsn(reign: EpochState | null, divergenceLsn = 0): Pick<EpochState, "doubtedLsn"> {
-  const doubtedLsn = reign?.doubtedLsn;
-  return doubtedLsn !== undefined && doubtedLsn <= divergenceLsn ? { doubtedLsn } : {};
-}
-
 /** Adds a phase that a failover has reached to its record in the history. */
 export function recordPhase(
   state: ClusterState,
@@ -316,25 +274,12 @@ export function changeSyncStandbys(
   command: Command,
   change: ChangeOf<"change-cohort">,
 ): ApplyResult {
-  const { reign } = state;
-  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
-    return refuse(state, "stale-epoch");
-  // A pending set that is replaced may already have acknowledged commits, so it remains a rule until the next
-  // set is settled.
-  const { pendingCohort } = reign;
-  const inheritedRules =
-    pendingCohort === null ? reign.inheritedRules : [...reign.inheritedRules, pendingCohort];
+  const reign = withAnnouncedRule(state, change);
+  if (reign === null) return refuse(state, "stale-epoch");
   return accept(
-    {
-      ...state,
-      reign: { ...reign, pendingCohort: change.cohort, inheritedRules, ...nextSyncStandbysNumber(reign) },
-    },
+    { ...state, reign },
     event(command, "cohort.changing", { epoch: change.epoch, ...syncStandbysFields(state, change.cohort) }),
   );
-}
-
-function nextSyncStandbysNumber(reign: EpochState): Pick<EpochState, "cohortNumber"> {
-  return { cohortNumber: newestSyncStandbysId(reign).number + 1 };
 }
 
 /**
@@ -346,29 +291,11 @@ export function settleSyncStandbys(
   command: Command,
   change: ChangeOf<"settle-cohort">,
 ): ApplyResult {
-  const { reign } = state;
-  if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
-    return refuse(state, "stale-epoch");
-  if (!isSameSyncStandbys(reign.pendingCohort ?? reign.cohort, change.cohort))
-    return refuse(state, "stale-epoch");
-  // An equal set may have been announced since this command was decided. The observation behind the command
-  // was then about the earlier announcement, and does not settle the new one.
-  if (change.number !== undefined && change.number !== newestSyncStandbysId(reign).number)
-    return refuse(state, "stale-epoch");
+  const reign = withSettledRule(state, change);
+  if (reign === null) return refuse(state, "stale-epoch");
   return accept(
-    { ...state, reign: { ...reign, cohort: change.cohort, pendingCohort: null, inheritedRules: [] } },
+    { ...state, reign },
     event(command, "cohort.changed", { epoch: change.epoch, ...syncStandbysFields(state, change.cohort) }),
-  );
-}
-
-/** Checks whether both have the same standbys, in any order, the same `k`, and the same `isLeased`. */
-export function isSameSyncStandbys(a: SyncStandbys, b: SyncStandbys): boolean {
-  const isSameSize = a.standbyIds.length === b.standbyIds.length;
-  return (
-    a.k === b.k &&
-    (a.isLeased ?? false) === (b.isLeased ?? false) &&
-    isSameSize &&
-    a.standbyIds.every((id) => b.standbyIds.includes(id))
   );
 }
 

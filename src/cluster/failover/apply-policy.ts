@@ -5,7 +5,7 @@
 
 import type { Generation } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
-import { comparePositions, formatPosition } from "../../base/lsn.ts";
+import { formatPosition } from "../../base/lsn.ts";
 import { type ApplyResult, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { refuseAsBlockedBy } from "../history/admit.ts";
@@ -17,16 +17,10 @@ import { droppedSlotsAfterSpecChange } from "../replication/apply-slots.ts";
 import { updatedRestorePause } from "../replication/paused-subscriptions.ts";
 import { slotsBeforeLossAfterSpecChange } from "../replication/slots-before-loss.ts";
 import { changedDeclaration, countDeclared, DECLARATIONS_MAX } from "../roles/declared.ts";
+import type { AcceptedLoss, EpochState } from "../safety/epoch-state.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import { changesBetween } from "../spec/spec-history.ts";
-import {
-  type AcceptedLoss,
-  type ClusterState,
-  type EpochState,
-  leaseMsOf,
-  longestLeaseMs,
-  memberById,
-} from "../state.ts";
+import { type ClusterState, leaseMsOf, longestLeaseMs, memberById } from "../state.ts";
 import { beginFailover } from "./failover-history.ts";
 
 const PAUSES_MAX = 20;
@@ -189,19 +183,4 @@ export function acceptLoss(
       position: formatPosition(position),
     }),
   );
-}
-
-/**
- * Checks whether the accepted loss applies to this candidate: it is the member that was named, it has at
- * least the WAL that the operator was shown, and the acceptance has not expired.
- */
-export function isLossAccepted(
-  { acceptedLoss, reign }: ClusterState,
-  candidate: { readonly memberId: AcceptedLoss["memberId"]; readonly position: AcceptedLoss["position"] },
-  nowWallMs: number,
-): boolean {
-  if (acceptedLoss == null || reign === null || acceptedLoss.epoch !== reign.epoch) return false;
-  const isNamedMember = acceptedLoss.memberId === candidate.memberId;
-  const hasEnoughWal = comparePositions(candidate.position, acceptedLoss.position) >= 0;
-  return isNamedMember && hasEnoughWal && nowWallMs <= acceptedLoss.expiresAtMs;
 }

@@ -5,14 +5,8 @@
 import { mayBeInsideRecord } from "../../base/lsn.ts";
 import { type ApplyResult, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import {
-  type ClusterState,
-  type EpochState,
-  type FailoverPhase,
-  type FailoverRecord,
-  memberName,
-  type TimelineLineage,
-} from "../state.ts";
+import type { EpochState, TimelineLineage } from "../safety/epoch-state.ts";
+import { type ClusterState, type FailoverPhase, type FailoverRecord, memberName } from "../state.ts";
 import { describeShortTimeline } from "./lost-commits.ts";
 
 const FAILOVER_RECORDS_MAX = 50;

@@ -15,9 +15,9 @@ import { type ApplyResult, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { KeptData, Member } from "../member.ts";
 import type { MemberStatus } from "../observation.ts";
+import { epochOfTimeline } from "../safety/timelines.ts";
 import { followedEpochStateOf } from "../site/source-epoch.ts";
 import { type ClusterState, type FailoverRecord, memberById } from "../state.ts";
-import { epochOfTimeline } from "./timelines.ts";
 
 type MemberData = Pick<MemberStatus, "memberId" | "postgres" | "promises">;
 

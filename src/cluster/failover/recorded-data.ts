@@ -8,7 +8,7 @@
  */
 import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import { formatLsn, formatPosition, type Lsn, type Position } from "../../base/lsn.ts";
-import type { Ancestor } from "./timelines.ts";
+import type { Ancestor } from "../safety/timelines.ts";
 
 /**
  * The contents of the marker file `guacamole.json`. The file is in the data directory, so that it is copied

@@ -1,6 +1,7 @@
 /** Determines which standbys an operator can name as the target of an immediate or scheduled switchover. */
 import type { MemberId } from "../../base/ids.ts";
-import { type ClusterState, type EpochState, memberById } from "../state.ts";
+import type { EpochState } from "../safety/epoch-state.ts";
+import { type ClusterState, memberById } from "../state.ts";
 import { type FitnessView, whyUnfitForSomeClients } from "../status/fitness.ts";
 import { whyNotSynchronous } from "./non-synchronous-standbys.ts";
 

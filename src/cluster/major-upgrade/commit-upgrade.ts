@@ -9,8 +9,6 @@
 
 import { FIRST_TIMELINE, type Generation, type MemberId } from "../../base/ids.ts";
 import type { Command } from "../command.ts";
-import { nextUnusedEpoch } from "../failover/next-unused-epoch.ts";
-import { withTimeline } from "../failover/timelines.ts";
 import { type StoppedMember, withoutRecordedData } from "../member.ts";
 import { withDataState } from "../members/apply-members.ts";
 import { withStoppedFlagCleared } from "../members/apply-stop.ts";
@@ -23,11 +21,14 @@ import {
 } from "../parameters/parameters.ts";
 import { createRestorePause } from "../replication/paused-subscriptions.ts";
 import { declaredLogicalSlots } from "../roles/declared.ts";
+import type { EpochState } from "../safety/epoch-state.ts";
+import { nextUnusedEpoch } from "../safety/epoch-transitions.ts";
+import { withTimeline } from "../safety/timelines.ts";
 import type { SiteData } from "../site/link.ts";
 import { withReplacedData } from "../site/site-major.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import { isAsyncDurability, synchronousStandbysOf } from "../spec/spec.ts";
-import { type ClusterState, type EpochState, memberById } from "../state.ts";
+import { type ClusterState, memberById } from "../state.ts";
 import { updatedFormerArchiveHashes } from "./former-archives.ts";
 import { KEEPS_REPLICATION_FROM_MAJOR, type MajorUpgrade, type RollbackWindow } from "./major-upgrade.ts";
 

@@ -10,8 +10,8 @@
  */
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { Ancestor, TimelineEpoch } from "../failover/timelines.ts";
 import type { ParameterChanges, Parameters } from "../parameters/parameters.ts";
+import type { Ancestor, TimelineEpoch } from "../safety/timelines.ts";
 
 /**
  * What the operation does. `check` only runs the checks, and `rehearse` also upgrades a temporary copy of the

@@ -10,8 +10,9 @@ import { admitOperation, type RequestedOperation, refusalIfBlocked } from "../hi
 import { line } from "../history/operation-lines.ts";
 import { NEXT_STEP_PHASE } from "../history/operation-table.ts";
 import { closeOperation, isRunning, logOperation } from "../history/operations.ts";
+import type { EpochState } from "../safety/epoch-state.ts";
 import { followedEpochStateOf } from "../site/source-epoch.ts";
-import { type ClusterState, type EpochState, memberById, memberName } from "../state.ts";
+import { type ClusterState, memberById, memberName } from "../state.ts";
 import type { PlannedRestart, RestartTarget } from "./restart.ts";
 
 /** Records the request for a restart. The leader decides in which order and when the members restart. */

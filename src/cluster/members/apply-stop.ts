@@ -9,10 +9,11 @@ import type { Command } from "../command.ts";
 import { admitOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { type Member, shouldRun } from "../member.ts";
+import type { EpochState } from "../safety/epoch-state.ts";
 import { followedEpochStateOf } from "../site/source-epoch.ts";
 import { isOnlyPossibleStandbyLeader } from "../site/standby-leader.ts";
 import { wouldCommitsWait } from "../spec/spec.ts";
-import { type ClusterState, type EpochState, memberById } from "../state.ts";
+import { type ClusterState, memberById } from "../state.ts";
 
 /** Records that the member is to be stopped, unless commits would block without it. */
 export function stopMember(

@@ -30,9 +30,10 @@ import { beginOperation, closeOperation, failOperations, logOperation } from "..
 import { withoutNonSigningAuthority } from "../identity/trusted-authorities.ts";
 import { type Member, withoutRecordedData } from "../member.ts";
 import { withUnconfirmed } from "../monitoring/apply-unconfirmed.ts";
+import type { EpochState } from "../safety/epoch-state.ts";
 import { recoverStandbyCluster } from "../site/apply-following.ts";
 import type { Link } from "../site/link.ts";
-import { type ApiToken, type ClusterState, type EpochState, memberById } from "../state.ts";
+import { type ApiToken, type ClusterState, memberById } from "../state.ts";
 import { formerClustersAfterRecovery } from "./apply-former.ts";
 import { withUniqueStandbyName } from "./apply-members.ts";
 import { withoutMembers } from "./apply-removal.ts";

@@ -4,8 +4,9 @@ import type { MemberId } from "../../base/ids.ts";
 import { isNeverSynchronous } from "../failover/non-synchronous-standbys.ts";
 import { type Member, shouldRun } from "../member.ts";
 import { preferredUpstreams } from "../replication/upstreams.ts";
+import type { EpochState } from "../safety/epoch-state.ts";
 import { wouldCommitsWait } from "../spec/spec.ts";
-import type { ClusterState, EpochState } from "../state.ts";
+import type { ClusterState } from "../state.ts";
 
 interface StandbyAvailability {
   /** The standbys that stream from the primary and can acknowledge commits. */

@@ -7,11 +7,11 @@ import { type ClusterId, type Epoch, parseClusterId, type TimelineId } from "../
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { isRecord } from "../../base/records.ts";
 import { WAL_FILE } from "../backup/archive.ts";
-import type { Ancestor } from "../failover/timelines.ts";
 import type { CustomTls } from "../identity/custom-tls.ts";
 import type { AccessLines, Upstream } from "../managed-settings.ts";
 import { type Parameters, parseParameterName } from "../parameters/parameters.ts";
 import { SLOT_NAME_PATTERN } from "../replication/replication-slots.ts";
+import type { Ancestor } from "../safety/timelines.ts";
 
 export type Fields = Readonly<Record<string, unknown>>;
 

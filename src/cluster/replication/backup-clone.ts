@@ -3,7 +3,8 @@ import type { MemberId } from "../../base/ids.ts";
 import type { BackupReport } from "../backup/backup.ts";
 import type { RestoreRequest } from "../backup/restore.ts";
 import type { Parameters } from "../parameters/parameters.ts";
-import { type ClusterState, memberById, type TimelineLineage } from "../state.ts";
+import type { TimelineLineage } from "../safety/epoch-state.ts";
+import { type ClusterState, memberById } from "../state.ts";
 
 /** The prefix of each phase of a clone from a backup. The backup's name follows the prefix. */
 export const BACKUP_PHASE_PREFIX = "from backup ";

@@ -12,11 +12,11 @@
 import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type Generation, type TimelineId } from "../../base/ids.ts";
 import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { nextUnusedEpoch } from "../failover/next-unused-epoch.ts";
-import { epochOfTimeline, withTimeline } from "../failover/timelines.ts";
 import { admitOperation, refuseAsBlockedBy } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { closeOperation, logOperation } from "../history/operations.ts";
+import { nextUnusedEpoch } from "../safety/epoch-transitions.ts";
+import { epochOfTimeline, withTimeline } from "../safety/timelines.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
 import { branchPointOf, type Link, NO_SITE_DECISIONS, nextSiteTerm, unansweredOfferOf } from "./link.ts";
 import { withSpentSecrets } from "./shared-secret.ts";

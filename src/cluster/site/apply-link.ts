@@ -17,16 +17,17 @@ import type { TimelineId } from "../../base/ids.ts";
 import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import { withAbandonedHistory } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
-import { nextUnusedEpoch } from "../failover/next-unused-epoch.ts";
-import { epochOfTimeline } from "../failover/timelines.ts";
 import { admitOperation, refuseAsBlockedBy } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { OPERATION_RULES } from "../history/operation-table.ts";
 import { closeOperation, failOperations, isRunning, logOperation } from "../history/operations.ts";
 import { withStoppedFlagCleared } from "../members/apply-stop.ts";
 import { createRestorePause } from "../replication/paused-subscriptions.ts";
+import { commitRulesOf, type EpochState } from "../safety/epoch-state.ts";
+import { nextUnusedEpoch } from "../safety/epoch-transitions.ts";
+import { epochOfTimeline } from "../safety/timelines.ts";
 import { refusesStaleReads } from "../spec/spec.ts";
-import { type ClusterState, commitRulesOf, type EpochState, memberName } from "../state.ts";
+import { type ClusterState, memberName } from "../state.ts";
 import { fenceStandbyCluster, inNextEpochWithoutSource } from "./apply-following.ts";
 import {
   branchPointOf,

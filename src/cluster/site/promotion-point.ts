@@ -8,24 +8,15 @@
  * Restored data gets a promotion point too. No replication rule covers restored data, and the data that it
  * replaces would satisfy every rule.
  */
+
 import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { ChangeOf } from "../applied.ts";
-import { type EpochPosition, listedEpoch } from "../failover/timelines.ts";
 import { isRecoveryPromoting } from "../members/recover-group.ts";
-import type { ClusterState, EpochState, TimelineLineage } from "../state.ts";
+import { type EpochState, hasPromotionPoint, type TimelineLineage } from "../safety/epoch-state.ts";
+import { listedEpoch } from "../safety/timelines.ts";
+import type { ClusterState } from "../state.ts";
 
 type PromotionPointField = Pick<EpochState, "tookOverAt">;
-
-/**
- * Checks whether WAL that ends at the given position includes the promotion point. Every later epoch started
- * with that point, but a member may have received only an earlier part of the WAL.
- */
-export function hasPromotionPoint(
-  { tookOverAt: point }: PromotionPointField,
-  { epoch, lsn }: EpochPosition,
-): boolean {
-  return point === undefined || (epoch >= point.epoch && lsn >= point.lsn);
-}
 
 /**
  * From this feature level on, a restore sets a promotion point, and a recovery of the Raft group overrides

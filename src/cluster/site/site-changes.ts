@@ -1,9 +1,9 @@
 /** Declares the Raft commands of standby clusters, of the link between two sites, and of site switchovers. */
 import type { Epoch, Generation, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { EpochPosition } from "../failover/timelines.ts";
 import type { AccessSpec } from "../hba/hba-rule.ts";
 import type { DeclaredChanges, PowerfulRoles } from "../roles/declared.ts";
+import type { EpochPosition } from "../safety/timelines.ts";
 import type { OtherSite, SiteReport } from "./link.ts";
 import type { MajorReclone, Source, SourceHistory } from "./standby-cluster.ts";
 

@@ -3,8 +3,9 @@
  * ordinary standbys can be reused.
  */
 import type { MemberId } from "../../base/ids.ts";
+import type { EpochState } from "../safety/epoch-state.ts";
 import { synchronousStandbysOf } from "../spec/spec.ts";
-import type { ClusterState, EpochState } from "../state.ts";
+import type { ClusterState } from "../state.ts";
 import { LINK_ROLE, type SiteReport } from "./link.ts";
 import type { Source, StandbyClusterState } from "./standby-cluster.ts";
 

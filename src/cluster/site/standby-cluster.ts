@@ -12,7 +12,7 @@
  */
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
-import type { Ancestor, EpochPosition, TimelineEpoch } from "../failover/timelines.ts";
+import type { Ancestor, EpochPosition, TimelineEpoch } from "../safety/timelines.ts";
 
 /** The login with which members connect to the source. */
 export interface SourceLogin {

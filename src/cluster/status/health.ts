@@ -12,10 +12,11 @@ import type { Member } from "../member.ts";
 import { asSeenByClients, type MemberStatus, type PostgresStatus } from "../observation.ts";
 import { type PortClosedReason, WHY_CLOSED } from "../pooler/listening.ts";
 import type { PoolerState } from "../pooler/pooler.ts";
+import { commitRulesOf } from "../safety/epoch-state.ts";
+import { isUnfencedPrimary, isWritable, type WritabilityState } from "../safety/writable.ts";
 import { type ClusterSpec, refusesStaleReads } from "../spec/spec.ts";
-import { type ClusterState, commitRulesOf } from "../state.ts";
+import type { ClusterState } from "../state.ts";
 import type { LoadBalancerTags } from "./balancing.ts";
-import { isUnfencedPrimary, isWritable, type WritabilityState } from "./writable.ts";
 
 /** The answer to one health check, with its reason. */
 export interface Verdict {

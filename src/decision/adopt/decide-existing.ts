@@ -5,7 +5,8 @@
 
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
-import { type EpochState, memberById } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { memberById } from "../../cluster/state.ts";
 import { upstreamOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";

@@ -15,7 +15,7 @@ import type { Backup } from "../../cluster/backup/backup.ts";
 import type { ArchiveCheckProgress, NeededFile, TimedWalPosition } from "../../cluster/backup/checked-wal.ts";
 import { isOnHistory } from "../../cluster/backup/histories.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import type { TimelineLineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/safety/epoch-state.ts";
 
 /** A backup with its position on the current timeline history. */
 export interface PositionedBackup {

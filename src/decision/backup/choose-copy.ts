@@ -17,7 +17,8 @@ import { chooseBackup, type ParsedTarget, restoreExpectationOf } from "../../clu
 import type { Member } from "../../cluster/member.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import type { ClusterState, EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 import { stayingDataMembers } from "../cluster-view.ts";
 import { type ChoiceOrRefusal, refused } from "../refused.ts";

@@ -27,12 +27,8 @@ import { isUnconfirmed } from "../../cluster/monitoring/apply-unconfirmed.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import {
-  type ClusterState,
-  memberName,
-  type ReplacedHistory,
-  type TimelineLineage,
-} from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/safety/epoch-state.ts";
+import { type ClusterState, memberName, type ReplacedHistory } from "../../cluster/state.ts";
 import {
   oldestRestorable,
   positionOnHistory,

@@ -4,7 +4,7 @@
  * former primary archives only the files that the current primary had already removed.
  */
 import type { ArchiveStatus, UnarchivedWal } from "../../cluster/backup/archive.ts";
-import type { TimelineLineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/safety/epoch-state.ts";
 
 export interface UnarchivedView {
   /** The unarchived segments, oldest first. */

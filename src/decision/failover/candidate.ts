@@ -1,28 +1,38 @@
-/** Describes a candidate for promotion, and explains why each other member was passed over. */
+/**
+ * Finds the candidates for a promotion, ranks them, and explains why each other member was passed over.
+ *
+ * Among members with equal WAL, the order is:
+ * 1. A member that is not being removed or stopped.
+ * 2. The named target.
+ * 3. Any member other than a primary that an operator wants replaced.
+ * 4. The order of `preference.ts`.
+ * 5. The member with the least WAL to replay.
+ */
+
 import type { MemberId } from "../../base/ids.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
-import type { PrimaryPreference } from "../../cluster/failover/preference.ts";
-import { compareWal, type EpochPosition, type TimelineEpoch } from "../../cluster/failover/timelines.ts";
-import { type ClusterView, dataMembers, hasRecentContact, responsiveStandbyOf } from "../cluster-view.ts";
+import { byPreference, type PrimaryPreference, preferenceOf } from "../../cluster/failover/preference.ts";
+import { shouldRun } from "../../cluster/member.ts";
+import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import { commitRulesOf, type EpochState } from "../../cluster/safety/epoch-state.ts";
+import { compareWal, type EpochPosition } from "../../cluster/safety/timelines.ts";
+import { isNeededByEpoch, memberById } from "../../cluster/state.ts";
+import { whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
+import {
+  type ClusterView,
+  dataMembers,
+  hasRecentContact,
+  recentStatusOf,
+  responsiveStandbyOf,
+  stayingDataMembers,
+} from "../cluster-view.ts";
+import { pledgeOf, shutdownRecordOf } from "../safety/pledges.ts";
+import type { KnownPledge } from "../safety/promotable.ts";
+import { isLeasedEpoch } from "../safety/quorum.ts";
+import { isRestartFirst } from "./restart-first.ts";
 
-/**
- * A member that has pledged (promised to accept no more WAL of the old primary's epoch), and whose WAL is
- * completely known and cannot grow in that epoch.
- */
-export interface Candidate extends PrimaryPreference {
-  readonly memberId: MemberId;
-  readonly position: EpochPosition;
-  /**
-   * The position up to which the member has acknowledged WAL, if damage keeps it from replaying that far.
-   * Null if `position` covers everything that it has acknowledged.
-   */
-  readonly confirmed: EpochPosition | null;
-  readonly timelines: readonly TimelineEpoch[];
-  readonly replayLeftBytes: number;
-  /** Whether the member has yet to show that a promotion would reach `position`. */
-  readonly isReplayUnproven: boolean;
-  /** Whether the member may be promoted. */
-  readonly isEligible: boolean;
+/** A pledged member, with what makes it a better or worse primary. */
+export interface Candidate extends KnownPledge, PrimaryPreference {
   /** The reason for `isUnfit`, as the end of a sentence. Null if the member is fit. */
   readonly whyUnfit: string | null;
   /** Whether the member is the named target, or the old primary that is to be restarted first. */
@@ -41,6 +51,121 @@ export interface Candidate extends PrimaryPreference {
  * to wait for that replay.
  */
 export const ZONE_PREFERENCE_BACKLOG_BYTES_MAX = 16 * 1024 * 1024;
+
+/**
+ * Returns those of the given members that have pledged, and whose data is trusted
+ * (`cluster/failover/known-data.ts`).
+ */
+export function pledgedCandidates(
+  view: ClusterView,
+  reign: EpochState,
+  ids: readonly MemberId[],
+): readonly Candidate[] {
+  return pledgedMembers(view, reign, ids).filter(
+    ({ memberId }) => whyMemberDataUnknown(view, memberId) === null,
+  );
+}
+
+/** Returns those of the given members that respond and have pledged, whatever their data is. */
+export function pledgedMembers(
+  view: ClusterView,
+  reign: EpochState,
+  ids: readonly MemberId[],
+): readonly Candidate[] {
+  return ids.flatMap((memberId) => {
+    const status = recentStatusOf(view, memberId);
+    const member = memberById(view.state, memberId);
+    const pledge = status === undefined ? null : pledgeOf(view.state, reign, status);
+    if (pledge === null || member === undefined) return [];
+    const preference = preferenceOf(view, member);
+    return {
+      ...pledge,
+      ...preference,
+      isInPreferredZone:
+        preference.isInPreferredZone && pledge.replayLeftBytes <= ZONE_PREFERENCE_BACKLOG_BYTES_MAX,
+      isEligible:
+        whyNeverPrimary(view.state.spec, member) === null ||
+        // A switchover that would lose commits is undone by appointing the old primary again, whatever tags
+        // that primary has.
+        (isSwitchover(reign) && memberId === reign.primaryId) ||
+        // A standby with a configured delay is still eligible while a rule names it: the delay is not in
+        // effect yet, and a commit may depend on that standby.
+        (!member.tags.isNoFailover && isNeededByEpoch(view.state, memberId)),
+      whyUnfit: whyUnfitForSomeClients(view, status),
+      isPreferred: preferredIdOf(view, reign) === memberId,
+      isUnwanted: reign.fence?.reason === "operator" && memberId === reign.primaryId,
+      isLeaving: !shouldRun(member),
+    };
+  });
+}
+
+/** Returns the old primary's last record, if its data is known and it has stopped cleanly and pledged. */
+export function cleanShutdownPosition(view: ClusterView, reign: EpochState): EpochPosition | null {
+  const isKnown = whyMemberDataUnknown(view, reign.primaryId) === null;
+  return isKnown ? shutdownRecordOf(reign, view.observations.get(reign.primaryId)?.status) : null;
+}
+
+/**
+ * Returns the members whose pledges the choice asks for: the old primary, and all standbys that may have
+ * acknowledged commits. Under a lease, every member with PostgreSQL that is not being removed is included.
+ */
+export function pledgeParticipantIds(view: ClusterView, reign: EpochState): readonly MemberId[] {
+  const acknowledging = commitRulesOf(reign).flatMap(({ standbyIds }) => standbyIds);
+  const others = isLeasedEpoch(reign) ? stayingDataMembers(view.state).map(({ id }) => id) : [];
+  return [...new Set([reign.primaryId, ...acknowledging, ...others])];
+}
+
+export function nonSyncMemberIds(
+  view: ClusterView,
+  participantIds: readonly MemberId[],
+): readonly MemberId[] {
+  return stayingDataMembers(view.state)
+    .map(({ id }) => id)
+    .filter((id) => !participantIds.includes(id));
+}
+
+export function isNonSyncStandbyOfEpoch(view: ClusterView, reign: EpochState, id: MemberId): boolean {
+  // The member must have recorded this epoch. WAL that it receives with the settings of an earlier epoch is
+  // taken for older than it is, so its position would prove nothing.
+  const isFollowing = view.observations.get(id)?.status.promises.walEpoch === reign.epoch;
+  return isFollowing && !pledgeParticipantIds(view, reign).includes(id);
+}
+
+export function isSwitchover({ fence }: EpochState): boolean {
+  return fence?.reason === "switchover";
+}
+
+/**
+ * Returns the member that is preferred among those with every commit: the named target, or an old primary
+ * that is to be restarted first.
+ */
+export function preferredIdOf(view: ClusterView, reign: EpochState): MemberId | null {
+  return reign.fence?.preferredId ?? (shouldRestartPrimaryFirst(view, reign) ? reign.primaryId : null);
+}
+
+/**
+ * Checks whether the old primary should get the chance to restart first. The policy must ask for that, and
+ * either its member is responsive or the fence names it as preferred.
+ */
+export function shouldRestartPrimaryFirst(view: ClusterView, { primaryId, fence }: EpochState): boolean {
+  return (
+    isRestartFirst(view.state.spec, fence) &&
+    (hasRecentContact(view, primaryId) || fence?.preferredId === primaryId)
+  );
+}
+
+/** Sorts the best successor first. */
+export function byBestSuccessor(a: Candidate, b: Candidate): number {
+  return (
+    compareWal(b.position, a.position) ||
+    Number(a.isLeaving) - Number(b.isLeaving) ||
+    Number(b.isPreferred) - Number(a.isPreferred) ||
+    Number(a.isUnwanted) - Number(b.isUnwanted) ||
+    byPreference(a, b) ||
+    a.replayLeftBytes - b.replayLeftBytes ||
+    (a.memberId < b.memberId ? -1 : 1)
+  );
+}
 
 /** Returns, for each other member with PostgreSQL, why it was passed over. */
 export function describePassedOver(view: ClusterView, chosen: Candidate, candidates: readonly Candidate[]) {

@@ -19,7 +19,8 @@ import { describeBlockingOperation, findBlockingOperation } from "../../cluster/
 import { type Member, shouldRun, unconfirmedDamageOf } from "../../cluster/member.ts";
 import { positionOf } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import type { ClusterState, EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import { whyUnfitForAllClients, whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
 import { type ClusterView, dataMembers, responsiveStandbyOf } from "../cluster-view.ts";

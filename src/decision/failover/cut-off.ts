@@ -25,7 +25,7 @@ import {
 } from "../../cluster/status/read-only.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Plan } from "../plan.ts";
-import { needsLease } from "./quorum.ts";
+import { needsLease } from "../safety/quorum.ts";
 
 /**
  * However short the heartbeat timeout is, the primary waits for the time of two Raft elections before it

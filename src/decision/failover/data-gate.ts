@@ -8,18 +8,20 @@
 
 import type { TimelineId } from "../../base/ids.ts";
 import { comparePositions, LSN_ZERO, type Position } from "../../base/lsn.ts";
-import { type UnknownDataReason, whyDataUnknown } from "../../cluster/failover/known-data.ts";
+import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import { isTimelineShort, lostWalIn, missingWalOn } from "../../cluster/failover/lost-commits.ts";
 import { positionOf } from "../../cluster/observation.ts";
+import type { UnknownDataReason } from "../../cluster/safety/data-trust.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { isAsyncDurability } from "../../cluster/spec/spec.ts";
-import { type EpochState, memberById } from "../../cluster/state.ts";
+import { memberById } from "../../cluster/state.ts";
 import { effectiveDelayOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
+import { beganWithRestoredData, relateToHistory } from "../safety/lineage.ts";
+import { mayLackCommits } from "../safety/quorum.ts";
 import { whyTimelineDiffersFromSource } from "../site/follow-source.ts";
 import { keepStandbyClusterData } from "../site/keep-standby-cluster-data.ts";
-import { beganWithRestoredData, relateToHistory } from "./lineage.ts";
-import { mayLackCommits } from "./quorum.ts";
 
 /** Applies the test of `known-data.ts` to this member's own data. Returns null if the data is known. */
 export function whyLocalDataUnknown(view: MemberView): UnknownDataReason | null {

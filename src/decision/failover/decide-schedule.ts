@@ -10,8 +10,8 @@
 
 import { FAILBACK_AUTHOR } from "../../cluster/failover/placement.ts";
 import { whyRisky } from "../../cluster/failover/risks.ts";
+import { isWritable } from "../../cluster/safety/writable.ts";
 import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../../cluster/state.ts";
-import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { REASONS } from "../reasons.ts";

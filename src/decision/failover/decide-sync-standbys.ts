@@ -3,14 +3,7 @@
  * is one value of `synchronous_standby_names`: a set of standbys, and the number k of them that must flush
  * each commit.
  *
- * Each step has three parts:
- * 1. The leader commits the new rule to the Raft log, where it is *pending*.
- * 2. The primary changes its setting.
- * 3. The leader *settles* the rule, once enough of its standbys have all WAL that the old rule may have
- *    acknowledged.
- *
- * Until the rule is settled, a failover needs enough pledges under both the old and the new rule. So it does
- * not matter when the primary's sessions notice the change.
+ * This file chooses the next rule. `safety/settle-rule.ts` decides when it may replace the earlier ones.
  */
 
 import type { MemberId } from "../../base/ids.ts";
@@ -19,26 +12,22 @@ import {
   isInOtherZone,
   isNeverSynchronous,
 } from "../../cluster/failover/non-synchronous-standbys.ts";
-import { isNamedIn } from "../../cluster/failover/synchronous-standby-names.ts";
 import { idleHeartbeatExtraMsOf } from "../../cluster/failover/timeouts.ts";
 import type { Member } from "../../cluster/member.ts";
-import type { PrimaryStatus, StandbyConnection } from "../../cluster/observation.ts";
+import type { PrimaryStatus } from "../../cluster/observation.ts";
+import {
+  type EpochState,
+  LEASED_SYNC_STANDBYS,
+  type SyncStandbys,
+} from "../../cluster/safety/epoch-state.ts";
 import {
   isAsyncDurability,
   mayDegradeQuorum,
   prefersCrossZoneStandbys,
   synchronousStandbysOf,
 } from "../../cluster/spec/spec.ts";
-import {
-  type ClusterState,
-  type EpochState,
-  memberById,
-  newestSyncStandbysId,
-  type SyncStandbys,
-  standbyNameOf,
-} from "../../cluster/state.ts";
+import { type ClusterState, memberById } from "../../cluster/state.ts";
 import { whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
-import { formatSyncStandbys } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
@@ -52,7 +41,13 @@ import {
   stayingDataMembers,
 } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
-import { LEASED_SYNC_STANDBYS } from "./choose-successor.ts";
+import {
+  connectionOf,
+  connectionsOf,
+  hasDuplicateApplicationName,
+  hasRecordedEpoch,
+  settleRule,
+} from "../safety/settle-rule.ts";
 
 /** Returns the leader's next decision about the synchronous standbys, or null if they need no change. */
 export function decideSyncStandbys(
@@ -72,63 +67,6 @@ export function decideSyncStandbys(
   if (step === null) return null;
   if (step.cohort === null) return hold(step.reason);
   return propose({ kind: "change-cohort", epoch: reign.epoch, cohort: step.cohort }, step.reason);
-}
-
-/**
- * Checks whether all WAL senders of the primary use the pending rule, by the `sync_state` that each shows for
- * its standby. The setting itself is no evidence, because the session that reads it may have reloaded it
- * before the WAL senders did.
- */
-function isUsedByWalSenders(view: ClusterView, primary: PrimaryStatus, pendingRule: SyncStandbys): boolean {
-  const names = formatSyncStandbys(view.state, pendingRule);
-  return primary.standbys.every(
-    ({ name, state, syncState }) =>
-      state !== "streaming" || (syncState === "quorum") === isNamedIn(names, name),
-  );
-}
-
-/**
- * Settles the pending rule once it is in effect on the primary, and k of its standbys have flushed all WAL
- * from before that moment. Holds until then.
- */
-function settleRule(
-  view: ClusterView,
-  reign: EpochState,
-  primary: PrimaryStatus,
-  pendingRule: SyncStandbys,
-): ClusterDecision {
-  const isSettingShown = primary.synchronous.names === formatSyncStandbys(view.state, pendingRule);
-  const isInEffect =
-    isSettingShown && knowsNewestRule(view, reign) && isUsedByWalSenders(view, primary, pendingRule);
-  const sinceLsn = primary.synchronous.sinceLsn;
-  const caughtUpIds = pendingRule.standbyIds.filter((id) => {
-    const connection = connectionOf(view, primary, id);
-    return (
-      connection?.flushedLsn !== undefined &&
-      connection.flushedLsn !== null &&
-      connection.flushedLsn >= sinceLsn
-    );
-  });
-  // The primary's supervisor must hold a lease before the primary acknowledges commits without standbys (F6).
-  const lease = view.observations.get(reign.primaryId)?.status.lease;
-  const lacksLease = pendingRule.isLeased === true && lease?.epoch !== reign.epoch;
-  if (!isInEffect || lacksLease || caughtUpIds.length < pendingRule.k) return hold("cohort-settling");
-  const { number } = newestSyncStandbysId(reign);
-  return propose(
-    { kind: "settle-cohort", epoch: reign.epoch, cohort: pendingRule, number },
-    "cohort-settled",
-  );
-}
-
-/**
- * Checks whether the primary's member knew the newest rule when it made its status. The primary may have had
- * an equal rule before, and a delayed status about that earlier rule says nothing about the newest one.
- * (Found by the simulation, seed 155.)
- */
-function knowsNewestRule(view: ClusterView, reign: EpochState): boolean {
-  const knownRule = view.observations.get(reign.primaryId)?.status.cohortKnown;
-  const newest = newestSyncStandbysId(reign);
-  return knownRule?.epoch === newest.epoch && knownRule.number === newest.number;
 }
 
 /** One change of the synchronous standbys. If `cohort` is null, the leader holds with `reason` instead. */
@@ -266,15 +204,6 @@ function canHelpFailover(view: ClusterView, id: MemberId): boolean {
   return couldPledge(view, id) && !disks.some(({ isFull }) => isFull);
 }
 
-/**
- * Checks whether the standby has recorded this epoch on disk. A standby whose member is frozen or cut off may
- * receive WAL with the settings of an earlier epoch. It must not acknowledge commits, because later nobody
- * would know that its WAL is of this epoch.
- */
-function hasRecordedEpoch(view: ClusterView, { epoch }: EpochState, id: MemberId): boolean {
-  return view.observations.get(id)?.status.promises.walEpoch === epoch;
-}
-
 /** How long a commit may wait, or a standby may make no progress, before k is reduced. */
 export const COMMIT_STALL_MS = 400;
 
@@ -408,27 +337,4 @@ function stayingStandbyIds(view: ClusterView, reign: EpochState): readonly Membe
   return stayingDataMembers(view.state)
     .map(({ id }) => id)
     .filter((id) => id !== reign.primaryId);
-}
-
-/**
- * Returns the primary's replication connection from this member. Returns undefined if there is none, or if a
- * rival connection uses the member's name, because the connections then say nothing about the member.
- */
-function connectionOf(
-  view: ClusterView,
-  primary: PrimaryStatus,
-  id: MemberId,
-): StandbyConnection | undefined {
-  const connections = connectionsOf(view, primary, id);
-  return connections.some(hasDuplicateApplicationName) ? undefined : connections[0];
-}
-
-function connectionsOf(view: ClusterView, { standbys }: PrimaryStatus, id: MemberId) {
-  const name = standbyNameOf(view.state, id).toLowerCase();
-  return standbys.filter((standby) => standby.name.toLowerCase() === name);
-}
-
-/** Checks whether another connection uses the same `application_name` as this one. */
-function hasDuplicateApplicationName({ rivals }: StandbyConnection): boolean {
-  return rivals !== undefined;
 }

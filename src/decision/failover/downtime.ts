@@ -7,8 +7,8 @@ import { electionMsOf } from "../../cluster/failover/timeouts.ts";
 import { downForMs } from "../../cluster/failover/write-downtime.ts";
 import { respondedAtMs } from "../../cluster/monitoring/current-status.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import type { EpochState } from "../../cluster/state.ts";
-import { isWritable } from "../../cluster/status/writable.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { isWritable } from "../../cluster/safety/writable.ts";
 import type { ClusterView, WritableSince } from "../cluster-view.ts";
 import type { LostVerdict } from "./judgement.ts";
 

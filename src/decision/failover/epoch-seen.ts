@@ -1,5 +1,5 @@
 import type { Epoch } from "../../base/ids.ts";
-import type { EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 
 /** When a member first saw the present epoch and its fence, by the member's monotonic clock. */
 export interface EpochSeen {

@@ -9,22 +9,17 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
 import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
 import { electionMsOf } from "../../cluster/failover/timeouts.ts";
+import type { EpochState, SyncStandbys } from "../../cluster/safety/epoch-state.ts";
+import { streamingStandbysOf } from "../../cluster/safety/writable.ts";
 import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
-import {
-  type EpochState,
-  type FailoverRecord,
-  leaseMsOf,
-  memberName,
-  type SyncStandbys,
-} from "../../cluster/state.ts";
-import { streamingStandbysOf } from "../../cluster/status/writable.ts";
+import { type FailoverRecord, leaseMsOf, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, leaderViewOf } from "../cluster-snapshot.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { couldPledge, hasRecentContact, responsiveStandbyOf } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
+import { needsLease } from "../safety/quorum.ts";
 import { chooseSuccessor } from "./choose-successor.ts";
 import { holdWithoutSuccessor, withholdFailover } from "./holds.ts";
-import { needsLease } from "./quorum.ts";
 
 export interface ExplainedLoss {
   readonly outcome: /** There is no primary. */

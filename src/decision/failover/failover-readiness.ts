@@ -1,7 +1,8 @@
 /** Checks whether the cluster could fail over automatically if its primary were lost now. */
 import type { MemberId } from "../../base/ids.ts";
+import type { SyncStandbys } from "../../cluster/safety/epoch-state.ts";
 import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
-import { memberName, type SyncStandbys } from "../../cluster/state.ts";
+import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 import { REASONS } from "../reasons.ts";
 import { explain } from "./explain.ts";

@@ -3,7 +3,8 @@
  * the same ones.
  */
 import type { MemberId } from "../../base/ids.ts";
-import { type EpochState, memberName } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { memberName } from "../../cluster/state.ts";
 import { type Hold, hold } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import type { Succession } from "./choose-successor.ts";

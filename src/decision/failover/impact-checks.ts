@@ -7,7 +7,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { describeKnownLosses, describeUnknownLosses } from "../../cluster/failover/impact.ts";
 import type { ImpactFacts } from "../../cluster/failover/impact-facts.ts";
-import type { EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { impactOf } from "./impact.ts";
 

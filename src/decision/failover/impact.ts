@@ -14,9 +14,10 @@ import { KEEPS_REPLICATION_FROM_MAJOR } from "../../cluster/major-upgrade/major-
 import { acceptsSessions } from "../../cluster/observation.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { streamingStandbysOf } from "../../cluster/safety/writable.ts";
 import { syncsSlotsBetweenSites } from "../../cluster/site/carried-slots.ts";
-import { type EpochState, memberById, memberName } from "../../cluster/state.ts";
-import { streamingStandbysOf } from "../../cluster/status/writable.ts";
+import { memberById, memberName } from "../../cluster/state.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
 import { type ClusterView, dataMembers, stayingDataMembers } from "../cluster-view.ts";
 import { voterOfPair } from "../members/pair.ts";

@@ -7,13 +7,13 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import { keptDataOf, lostWalIn } from "../../cluster/failover/lost-commits.ts";
-import { compareWal, type EpochPosition } from "../../cluster/failover/timelines.ts";
 import { type KeptData, type Member, unconfirmedDamageOf } from "../../cluster/member.ts";
 import { acceptsSessions } from "../../cluster/observation.ts";
-import type { EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { compareWal, type EpochPosition } from "../../cluster/safety/timelines.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type ClusterView, recentStatusOf } from "../cluster-view.ts";
-import { cleanShutdownPosition, pledgedCandidates } from "./choose-successor.ts";
+import { cleanShutdownPosition, pledgedCandidates } from "./candidate.ts";
 
 /** A running standby that has lost WAL. */
 interface Copy {

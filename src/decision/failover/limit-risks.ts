@@ -7,7 +7,7 @@ import type { Member } from "../../cluster/member.ts";
 import { adviseOneValue } from "../../cluster/parameters/low-limit.ts";
 import { STANDBY_LIMITS, type StandbyLimit } from "../../cluster/parameters/parameter-rules.ts";
 import { namesOf } from "../../cluster/parameters/parameters.ts";
-import type { EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { type ClusterView, dataMembersThatShouldRun } from "../cluster-view.ts";
 
 /**

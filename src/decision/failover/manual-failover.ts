@@ -5,7 +5,7 @@ import type { Change } from "../../cluster/command.ts";
 import { downForMs } from "../../cluster/failover/write-downtime.ts";
 import type { Member } from "../../cluster/member.ts";
 import { isReceivingFrom } from "../../cluster/observation.ts";
-import type { EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,

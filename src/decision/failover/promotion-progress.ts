@@ -5,7 +5,7 @@
 import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Observation } from "../../cluster/observation.ts";
-import type { EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { lastProgressAtMs } from "../../cluster/status/progress-report.ts";
 
 /**

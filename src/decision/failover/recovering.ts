@@ -5,7 +5,7 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
-import { commitRulesOf, type EpochState } from "../../cluster/state.ts";
+import { commitRulesOf, type EpochState } from "../../cluster/safety/epoch-state.ts";
 import { type ClusterView, hasRecentContact } from "../cluster-view.ts";
 
 /**

@@ -1,6 +1,7 @@
 /** Decides whether a failed primary gets time to come back before another member is appointed. */
+
+import type { Fence } from "../../cluster/safety/epoch-state.ts";
 import { type ClusterSpec, failoverOf, isAsyncDurability } from "../../cluster/spec/spec.ts";
-import type { Fence } from "../../cluster/state.ts";
 import type { Reason } from "../reasons.ts";
 import type { LostVerdict } from "./judgement.ts";
 

@@ -3,8 +3,9 @@ import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { MemberStatus, PrimaryStatus, StandbyStatus } from "../../cluster/observation.ts";
-import { type EpochState, memberById, memberName, standbyNameOf } from "../../cluster/state.ts";
-import { STANDBY_STUCK_MS, syncStandbysInEffect } from "../../cluster/status/writable.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { STANDBY_STUCK_MS, syncStandbysInEffect } from "../../cluster/safety/writable.ts";
+import { memberById, memberName, standbyNameOf } from "../../cluster/state.ts";
 import { type ClusterView, recentStatusOf, responsiveStandbyOf } from "../cluster-view.ts";
 import { type LostVerdict, lost } from "./judgement.ts";
 

@@ -5,7 +5,8 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { isExcludedOnlyAsUnfit } from "../../cluster/failover/unfit-target.ts";
-import { type EpochState, memberName } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { memberName } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";

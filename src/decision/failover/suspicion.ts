@@ -24,8 +24,9 @@ import {
   type PrimaryStatus,
 } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
-import { type EpochState, leaseMsOf, memberById, memberName } from "../../cluster/state.ts";
+import { leaseMsOf, memberById, memberName } from "../../cluster/state.ts";
 import { whyUnfitForAllClients, whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
 import { isCuredByRestart } from "../../cluster/status/refusal.ts";
 import type { ClusterView } from "../cluster-view.ts";
@@ -36,12 +37,12 @@ import {
   postgresAddress,
   responsiveStandbyOf,
 } from "../cluster-view.ts";
+import { wasPromotedInEpoch } from "../safety/lineage.ts";
+import { areEnoughPledged, isLeasedEpoch } from "../safety/quorum.ts";
 import { isUnaffectedByRefusal } from "./decide-refusing-server.ts";
 import { judgeDisks, suspectStalledDisk } from "./disk-problems.ts";
 import { judgeChecks } from "./failed-checks.ts";
 import { HEALTHY, type Judgement, type LostVerdict, lost, suspect } from "./judgement.ts";
-import { wasPromotedInEpoch } from "./lineage.ts";
-import { areEnoughPledged, isLeasedEpoch } from "./quorum.ts";
 import { judgeCommits } from "./stalled-commits.ts";
 
 /** How long a promotion may make no progress before another member is tried. */

@@ -1,4 +1,5 @@
-import type { ClusterState, EpochState } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 
 /**
  * Checks whether the primary of the fenced epoch should become primary again, in preference to any standby.

@@ -20,17 +20,19 @@ import {
 } from "../../cluster/major-upgrade/major-upgrade.ts";
 import type { UpgradeAdvance } from "../../cluster/major-upgrade/upgrade-changes.ts";
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { isWritable } from "../../cluster/safety/writable.ts";
 import { differingSiteDataOf, upgradedSiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
-import { type EpochState, memberById, memberName } from "../../cluster/state.ts";
+import { memberById, memberName } from "../../cluster/state.ts";
 import { hasChecksums } from "../../cluster/status/checksums.ts";
-import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, finishOperation, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, hasRecentContact, msSinceContact, responsiveStandbyOf } from "../cluster-view.ts";
-import { cleanShutdownPosition, hasPrimaryStopped } from "../failover/choose-successor.ts";
-import { areEnoughPledged, needsLease } from "../failover/quorum.ts";
+import { cleanShutdownPosition } from "../failover/candidate.ts";
 import { describeMemberReason } from "../members/decide-overdue.ts";
 import { msWithoutProgress } from "../members/operation-waits.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
+import { hasPrimaryStopped } from "../safety/pledges.ts";
+import { areEnoughPledged, needsLease } from "../safety/quorum.ts";
 import { shouldKeepPrimaryAfterUpgrade } from "./awaited-primary.ts";
 
 /**

@@ -10,9 +10,9 @@ import { replayObjection } from "../../cluster/failover/replay-objection.ts";
 import type { UpgradePlan } from "../../cluster/major-upgrade/major-upgrade.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { LINKED_UPGRADE_LEVEL } from "../../cluster/site/site-major.ts";
 import { isAsyncDurability, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
-import type { EpochState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf, writability } from "../cluster-snapshot.ts";
 import { dataMembers } from "../cluster-view.ts";
 

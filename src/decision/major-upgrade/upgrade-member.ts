@@ -3,7 +3,6 @@
  * to switch to the new data or to discard it.
  */
 import type { TimelineId } from "../../base/ids.ts";
-import { epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import {
   locksData,
   type MajorUpgrade,
@@ -11,6 +10,7 @@ import {
   type UpgradeReport,
   type UpgradeStep,
 } from "../../cluster/major-upgrade/major-upgrade.ts";
+import { epochOfTimeline } from "../../cluster/safety/timelines.ts";
 import type { MemberView } from "../member-view.ts";
 import { stopStandby } from "../members/planned-stops.ts";
 import { type Action, act, type Plan, wait } from "../plan.ts";

@@ -9,7 +9,8 @@ import {
   type HostShutdownStep,
   REFUSED_DURING_SHUTDOWN,
 } from "../../cluster/members/host-shutdown.ts";
-import { type EpochState, memberName } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, leaderViewOf, statusOf } from "../cluster-snapshot.ts";
 import { dataMembers } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";

@@ -26,17 +26,12 @@ import { isStandbyLimit, STANDBY_LIMITS } from "../../cluster/parameters/paramet
 import { whyPreparedLimitCannotApply, whyRestartIsUseless } from "../../cluster/parameters/prepared-limit.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { withLatestKnownPositions } from "../../cluster/replication/standby-progress.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { isWritable, streamingStandbysOf } from "../../cluster/safety/writable.ts";
 import { unansweredOfferOf } from "../../cluster/site/link.ts";
 import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import { wouldCommitsWait } from "../../cluster/spec/spec.ts";
-import {
-  type EpochState,
-  inPlaceRestartStep,
-  memberById,
-  memberName,
-  standbyNameOf,
-} from "../../cluster/state.ts";
-import { isWritable, streamingStandbysOf } from "../../cluster/status/writable.ts";
+import { inPlaceRestartStep, memberById, memberName, standbyNameOf } from "../../cluster/state.ts";
 import {
   advanceOperation,
   type ClusterDecision,

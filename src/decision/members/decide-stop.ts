@@ -7,15 +7,10 @@
 import { childSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
 import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { isWritable } from "../../cluster/safety/writable.ts";
 import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
-import {
-  type EpochState,
-  isNeededByEpoch,
-  memberById,
-  memberName,
-  type Operation,
-} from "../../cluster/state.ts";
-import { isWritable } from "../../cluster/status/writable.ts";
+import { isNeededByEpoch, memberById, memberName, type Operation } from "../../cluster/state.ts";
 import { type ClusterDecision, finishOperation, hold } from "../cluster-decision.ts";
 import {
   type ClusterView,

@@ -1,5 +1,7 @@
 /** Plans what a member does when an operator has stopped its PostgreSQL (`roadmap/0017-upstreams.md`). */
-import { type EpochState, isNeededByEpoch, memberById } from "../../cluster/state.ts";
+
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { isNeededByEpoch, memberById } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 import { planPoolerDrain } from "../pooler/planned-stop.ts";

@@ -19,8 +19,8 @@ import {
 } from "../../cluster/members/window.ts";
 import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import { whyRestartIsUseless } from "../../cluster/parameters/prepared-limit.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
-import type { EpochState } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type ClusterView, dataMembersThatShouldRun, recentStatusOf } from "../cluster-view.ts";
 import { limitRisksOf } from "../failover/limit-risks.ts";

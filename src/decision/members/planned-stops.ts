@@ -4,12 +4,14 @@
  * signals, and the preceding checkpoint is only an attempt.
  */
 import { acceptsSessions } from "../../cluster/observation.ts";
-import { type EpochState, restartStepOf } from "../../cluster/state.ts";
-import { epochFieldsOf, followingSettings, standbySettings } from "../desired-settings.ts";
-import { needsLease } from "../failover/quorum.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { epochFieldsOf } from "../../cluster/safety/epoch-state.ts";
+import { restartStepOf } from "../../cluster/state.ts";
+import { followingSettings, standbySettings } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Action, act, type Plan } from "../plan.ts";
 import { planPoolerDrain } from "../pooler/planned-stop.ts";
+import { needsLease } from "../safety/quorum.ts";
 
 /**
  * How long a clean shutdown may make no progress before it becomes an immediate shutdown. A switchover then

@@ -15,8 +15,9 @@ import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type MemberStatus, type PrimaryStatus, positionOf } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import { commitRulesOf, type EpochState, memberName } from "../../cluster/state.ts";
-import { isUnfencedPrimary, isWritable } from "../../cluster/status/writable.ts";
+import { commitRulesOf, type EpochState, epochFieldsOf } from "../../cluster/safety/epoch-state.ts";
+import { isUnfencedPrimary, isWritable } from "../../cluster/safety/writable.ts";
+import { memberName } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
@@ -26,13 +27,13 @@ import {
   recentStatusOf,
   responsiveStandbyOf,
 } from "../cluster-view.ts";
-import { holdsLease } from "../decide-primary.ts";
-import { epochFieldsOf, primarySettings } from "../desired-settings.ts";
+import { primarySettings } from "../desired-settings.ts";
 import type { LostVerdict } from "../failover/judgement.ts";
-import { needsLease } from "../failover/quorum.ts";
 import { STANDBY_RECOVERY_MS_MAX, STANDBY_START_MS_MAX } from "../failover/recovering.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
+import { needsLease } from "../safety/quorum.ts";
+import { holdsLease } from "../safety/rule-settings.ts";
 
 /** How long the leader waits for a shutdown or a start that is under way but shows no progress. */
 const NO_PROGRESS_MS_MAX = 30_000;

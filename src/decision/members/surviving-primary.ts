@@ -10,11 +10,12 @@
 
 import { isRecoveryPromoting } from "../../cluster/members/recover-group.ts";
 import type { FencingState } from "../../cluster/observation.ts";
+import type { EpochState, SyncStandbys } from "../../cluster/safety/epoch-state.ts";
+import { LEASED_SYNC_STANDBYS } from "../../cluster/safety/epoch-state.ts";
 import { isAsyncDurability } from "../../cluster/spec/spec.ts";
-import { type EpochState, memberName, type SyncStandbys } from "../../cluster/state.ts";
+import { memberName } from "../../cluster/state.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, hasRecentContact } from "../cluster-view.ts";
-import { LEASED_SYNC_STANDBYS } from "../failover/choose-successor.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 

@@ -13,9 +13,10 @@ import type { Observation } from "../../cluster/observation.ts";
 import type { PauseRequest } from "../../cluster/pooler/calls.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { isWritable } from "../../cluster/safety/writable.ts";
 import type { StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
-import { type ClusterState, type EpochState, inPlaceRestartStep, memberById } from "../../cluster/state.ts";
-import { isWritable } from "../../cluster/status/writable.ts";
+import { type ClusterState, inPlaceRestartStep, memberById } from "../../cluster/state.ts";
 import { isMemberUnresponsive, servesReaders } from "../replication/serves-readers.ts";
 import { plannedStopOf } from "./planned-stop.ts";
 

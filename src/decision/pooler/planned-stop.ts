@@ -7,8 +7,8 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { PooledTransaction } from "../../cluster/pooler/pooler.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import { isWritable } from "../../cluster/safety/writable.ts";
 import { type ClusterState, inPlaceRestartStep } from "../../cluster/state.ts";
-import { isWritable } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Action } from "../plan.ts";
 

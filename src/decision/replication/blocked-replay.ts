@@ -11,8 +11,9 @@ import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-stand
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { isReceivingFrom, type PostgresStatus, type StandbyStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { type EpochState, isNeededByEpoch, memberById } from "../../cluster/state.ts";
-import { isWritable } from "../../cluster/status/writable.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { isWritable } from "../../cluster/safety/writable.ts";
+import { isNeededByEpoch, memberById } from "../../cluster/state.ts";
 import { type ClusterDecision, hold } from "../cluster-decision.ts";
 import { type ClusterView, dataMembers, postgresAddress, recentStatusOf } from "../cluster-view.ts";
 import type { MemberView } from "../member-view.ts";

@@ -1,9 +1,10 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
 import { preferredUpstreams } from "../../cluster/replication/upstreams.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { streamingStandbysOf } from "../../cluster/safety/writable.ts";
 import { synchronousStandbysOf } from "../../cluster/spec/spec.ts";
-import { type EpochState, isNeededByEpoch, memberById } from "../../cluster/state.ts";
-import { streamingStandbysOf } from "../../cluster/status/writable.ts";
+import { isNeededByEpoch, memberById } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 
 /**

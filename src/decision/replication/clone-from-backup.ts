@@ -17,13 +17,9 @@ import {
   type BackupToClone,
   shouldCloneFromBackup,
 } from "../../cluster/replication/backup-clone.ts";
-import {
-  type ClusterState,
-  type EpochState,
-  isNeededByEpoch,
-  type TimelineLineage,
-} from "../../cluster/state.ts";
-import { isWritable } from "../../cluster/status/writable.ts";
+import type { EpochState, TimelineLineage } from "../../cluster/safety/epoch-state.ts";
+import { isWritable } from "../../cluster/safety/writable.ts";
+import { type ClusterState, isNeededByEpoch } from "../../cluster/state.ts";
 import { standbySettings, upstreamOf } from "../desired-settings.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Action, act, type Plan, wait } from "../plan.ts";

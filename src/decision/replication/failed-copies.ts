@@ -13,8 +13,8 @@ import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import { copyRemedyOf, type FailedCopy, NO_SPACE_FOR_REWIND } from "../../cluster/replication/copy-status.ts";
+import { isWritable } from "../../cluster/safety/writable.ts";
 import { type ClusterState, isNeededByEpoch, memberName, type Operation } from "../../cluster/state.ts";
-import { isWritable } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 

@@ -4,10 +4,10 @@
  */
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
-import type { EpochState } from "../../cluster/state.ts";
-import { switchPointOf } from "../failover/lineage.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import type { MemberView, WalGapEvidence } from "../member-view.ts";
 import type { Action } from "../plan.ts";
+import { switchPointOf } from "../safety/lineage.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
 
 /** WAL that a standby needs and that the primary no longer has. */

@@ -2,7 +2,8 @@ import { isCascaded } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { type EpochState, standbyNameOf } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { standbyNameOf } from "../../cluster/state.ts";
 import { type ClusterView, hasRecentContact, responsiveStandbyOf } from "../cluster-view.ts";
 import { streamingStandbyOf } from "./choose-upstream.ts";
 

@@ -1,7 +1,8 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { memberSlotOf, NONEXISTENT_SLOT } from "../../cluster/replication/logical-slots.ts";
-import { type ClusterState, type EpochState, standbyNameOf } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { type ClusterState, standbyNameOf } from "../../cluster/state.ts";
 
 /**
  * Returns the slots for `synchronized_standby_slots`: those of the standbys that must have a change before a

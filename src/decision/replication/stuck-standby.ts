@@ -11,11 +11,11 @@ import type {
   RecoveryToConsistency,
   StandbyStatus,
 } from "../../cluster/observation.ts";
-import type { EpochState } from "../../cluster/state.ts";
-import { switchPointOf } from "../failover/lineage.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import type { MemberView } from "../member-view.ts";
 import { stopStandby } from "../members/planned-stops.ts";
 import { act, type Plan } from "../plan.ts";
+import { switchPointOf } from "../safety/lineage.ts";
 import { isReplayBlocked } from "./blocked-replay.ts";
 import { CLONE_REASONS } from "./clone-reasons.ts";
 

@@ -12,10 +12,11 @@ import { isRunning } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { type HandoverOffer, unansweredOfferOf } from "../../cluster/site/link.ts";
 import { isSameHistory, type StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
 import { isAsyncDurability, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
-import type { ClusterState, EpochState } from "../../cluster/state.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import { whyUnfitForAllClients, whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
@@ -24,7 +25,7 @@ import {
   hasRecentContact,
   responsiveStandbyOf,
 } from "../cluster-view.ts";
-import { cleanShutdownPosition } from "../failover/choose-successor.ts";
+import { cleanShutdownPosition } from "../failover/candidate.ts";
 import { hasSlotCopy } from "../failover/impact.ts";
 
 /**

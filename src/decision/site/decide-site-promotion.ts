@@ -7,7 +7,8 @@
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
-import { compareWal } from "../../cluster/failover/timelines.ts";
+import { LEASED_SYNC_STANDBYS } from "../../cluster/safety/epoch-state.ts";
+import { compareWal } from "../../cluster/safety/timelines.ts";
 import { slotsOfTakenOffer, syncsSlotsBetweenSites } from "../../cluster/site/carried-slots.ts";
 import { sourceEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import type { PendingPromotion, StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
@@ -20,12 +21,8 @@ import {
   hasRecentContact,
   responsiveStandbyOf,
 } from "../cluster-view.ts";
-import {
-  byBestSuccessor,
-  LEASED_SYNC_STANDBYS,
-  pledgedCandidates,
-  SYNC_STANDBY_PLEDGE_WAIT_MS_MAX,
-} from "../failover/choose-successor.ts";
+import { byBestSuccessor, pledgedCandidates } from "../failover/candidate.ts";
+import { SYNC_STANDBY_PLEDGE_WAIT_MS_MAX } from "../failover/grace-periods.ts";
 import { awaitReplayOf } from "../failover/holds.ts";
 import { hasSlotsToDrop } from "./copy-slots.ts";
 

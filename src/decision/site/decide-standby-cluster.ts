@@ -10,10 +10,10 @@
 
 import { formatLsn } from "../../base/lsn.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
-import { compareWal, epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
+import { compareWal, epochOfTimeline } from "../../cluster/safety/timelines.ts";
 import { differingSiteDataOf, standbySiteRollbackWindowOf } from "../../cluster/site/site-major.ts";
 import { sourceEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import {

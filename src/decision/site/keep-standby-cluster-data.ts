@@ -4,7 +4,8 @@
  */
 import { formatLsn, type Position } from "../../base/lsn.ts";
 import type { DivergedWalProtection } from "../../cluster/machine-request.ts";
-import { type EpochState, memberById, memberName } from "../../cluster/state.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { memberById, memberName } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 import { CLONE_REASONS } from "../replication/clone-reasons.ts";

@@ -12,8 +12,8 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import { sourceEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import { isSameHistory, type WalComparison } from "../../cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { relateToHistory } from "../failover/lineage.ts";
 import type { MemberView } from "../member-view.ts";
+import { relateToHistory } from "../safety/lineage.ts";
 
 /**
  * How long a server tries to start without an upstream if it is not known whether it has the WAL that it

@@ -5,13 +5,13 @@
 
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { readTextFile } from "../../cli/client/read-text.ts";
 import type { CustomClientCas, CustomServerCertificate } from "../../cluster/identity/custom-tls-files.ts";
 import type {
   CertificateFiles,
   ClientAuthorityFiles,
   CustomTlsConfig,
 } from "../../config/custom-tls-config.ts";
+import { readTextFile } from "../../disk/text-file.ts";
 import { certificatesIn } from "../../peer/certificates.ts";
 import {
   doCaNamesFitHandshake,

@@ -5,8 +5,8 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { certificatesIn } from "../../base/pem.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { readTextFile } from "../../cli/client/read-text.ts";
 import type { CertificateFiles } from "../../config/custom-tls-config.ts";
+import { readTextFile } from "../../disk/text-file.ts";
 
 /** A certificate chain, and the private key that belongs to it. */
 export interface CustomCertificate {

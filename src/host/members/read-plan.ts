@@ -13,10 +13,10 @@ import { isRecord, mapValues } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ResolvedSiteSpec, SpecReadScope } from "../../bootstrap/bootstrapper-options.ts";
 import { CliError, EXIT } from "../../cli/client/exit-code.ts";
-import { readTextFile } from "../../cli/client/read-text.ts";
 import { parseSpecFile, type SpecFile, type SpecSections } from "../../cli/spec/read-spec.ts";
 import { requireValidSites, type SiteSpec, specOfSite } from "../../cli/spec/spec-of-site.ts";
 import type { MemberConfig } from "../../config/config.ts";
+import { readTextFile } from "../../disk/text-file.ts";
 import { kubernetesApi } from "../kubernetes/kubernetes-api.ts";
 
 const CHART_SPEC_NAME = "the chart's spec";

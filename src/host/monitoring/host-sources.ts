@@ -7,7 +7,6 @@ import type { Clock } from "../../base/clock.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { ok, type Result } from "../../base/result.ts";
 import { RELEASE } from "../../base/version.ts";
-import { readTextFile } from "../../cli/client/read-text.ts";
 import { maskPoolerLog } from "../../cluster/monitoring/pooler-messages.ts";
 import { filterServerLog } from "../../cluster/monitoring/server-messages.ts";
 import { FILE_BYTES_MAX, type MemberFiles } from "../../cluster/monitoring/support-files.ts";
@@ -21,6 +20,7 @@ import {
 } from "../../config/config.ts";
 import { DEFAULT_CONFIG_PATH, instanceOf, loadMemberConfig } from "../../config/config-file.ts";
 import { KEYS } from "../../config/config-keys.ts";
+import { readTextFile } from "../../disk/text-file.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import {
   collectorFiles,

@@ -8,9 +8,9 @@ import { type DeliveryResult, type Receiver, receiverId } from "../../agent/moni
 import type { Clock } from "../../base/clock.ts";
 import { certificatesIn } from "../../base/pem.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { readTextFile } from "../../cli/client/read-text.ts";
 import type { Notification } from "../../cluster/monitoring/notification.ts";
 import type { WebhookConfig } from "../../config/notify-config.ts";
+import { readTextFile } from "../../disk/text-file.ts";
 import { http } from "../../system/http.ts";
 
 const TIMEOUT_MS = 10_000;

@@ -6,7 +6,7 @@
 import { LoopBase, type SideLoop } from "../../agent/side-loops.ts";
 import { snapshotOf } from "../../agent/this-member.ts";
 import { observeWritability, type WritabilityObservation } from "../../api/status/outage.ts";
-import type { Outage } from "../../cluster/status/writable.ts";
+import type { Outage } from "../../cluster/safety/writable.ts";
 
 export class OutageWatch extends LoopBase implements SideLoop {
   readonly name = "outage";

@@ -14,7 +14,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
-import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import type { Ancestor } from "../../cluster/safety/timelines.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import { touchDataFile } from "../data-files.ts";
 import { parseWalSegment, segmentName } from "../wal/wal-segments.ts";

@@ -6,7 +6,7 @@ import { closeSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import type { Ancestor } from "../../cluster/safety/timelines.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { RecoveryPages } from "../wal/recovery-pages.ts";
 import { firstRecordFrom, readRecordChain } from "../wal/replay-end.ts";

@@ -5,7 +5,7 @@
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
-import type { TimelineLineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/safety/epoch-state.ts";
 import { parseWalSegment, segmentName } from "../wal/wal-segments.ts";
 import { restoredWalIn } from "./recovery-log.ts";
 

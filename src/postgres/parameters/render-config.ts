@@ -1,5 +1,4 @@
 import { createHash } from "node:crypto";
-import { renderSynchronousStandbyNames } from "../../cluster/failover/synchronous-standby-names.ts";
 import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import type {
   AccessLines,
@@ -7,6 +6,7 @@ import type {
   ManagedSettings,
   Upstream,
 } from "../../cluster/managed-settings.ts";
+import { renderSynchronousStandbyNames } from "../../cluster/safety/synchronous-standby-names.ts";
 import { type CredentialFiles, renderStreamConninfo, STREAM_TIMEOUT_S } from "../conninfo.ts";
 import { decoyLibraryPath, LIBRARY_PATH } from "../replication/hold-workers.ts";
 

@@ -2,8 +2,8 @@
 
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, type Position, parseLsn } from "../../base/lsn.ts";
-import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
+import type { Ancestor } from "../../cluster/safety/timelines.ts";
 import { SITE_SLOT } from "../../cluster/site/carried-slots.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
 import { SOURCE_PROBE_MS_MAX, type SourceProbeResult } from "../../cluster/site/source-facts.ts";

@@ -6,7 +6,7 @@ import { endianness } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import type { Ancestor } from "../../cluster/safety/timelines.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { segmentName, type WalSizes } from "./wal-segments.ts";
 

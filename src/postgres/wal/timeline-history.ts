@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { parseLsn } from "../../base/lsn.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
-import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import type { Ancestor } from "../../cluster/safety/timelines.ts";
 
 /**
  * Parses a timeline's `.history` file: its ancestor timelines, oldest first, each with the LSN at which the

@@ -19,11 +19,11 @@ import {
 } from "../../postgres/adopt/existing-standby.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
 import type { SupervisorComponents } from "../components.ts";
-import { refusePledged, withWalEpoch } from "../failover/fencing-state.ts";
 import {
   disableFormerStartMethods,
   recordFormerStartMethods,
 } from "../former-service/disable-start-methods.ts";
+import { refusePledged, withWalEpoch } from "../safety/fencing-state.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 import { findOtherHaManager } from "./other-manager.ts";
 

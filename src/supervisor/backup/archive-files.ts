@@ -13,8 +13,8 @@ import {
   timelineOfWal,
 } from "../../cluster/backup/archive.ts";
 import { directoryArchiveCommands } from "../../cluster/backup/archive-setting.ts";
-import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { directoryOfPlainCopy } from "../../cluster/parameters/judge-commands.ts";
+import type { Ancestor } from "../../cluster/safety/timelines.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { whyFetchedSegmentIsInvalid } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";

@@ -26,7 +26,7 @@ import { tablespacesOf } from "../../postgres/tablespaces.ts";
 import { parseWalSegment, type WalSegment, type WalSizes } from "../../postgres/wal/wal-segments.ts";
 import type { JobProgramOptions } from "../../system/program.ts";
 import type { SupervisorComponents } from "../components.ts";
-import { refusePledged } from "../failover/fencing-state.ts";
+import { refusePledged } from "../safety/fencing-state.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 
 export type FetchRequest = Extract<MachineRequest, { kind: "fetch-wal" }>;

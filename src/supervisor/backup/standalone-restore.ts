@@ -15,7 +15,7 @@ import type {
   StandaloneRecoveryPlan,
   StandaloneRecoveryResult,
 } from "../../cluster/backup/restore.ts";
-import type { TimelineLineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/safety/epoch-state.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { runRestoreCommand } from "../../postgres/backup/fetch-from-archive.ts";
 import { archiveInInfo, withWorkingPg1Path } from "../../postgres/backup/pgbackrest.ts";

@@ -29,8 +29,8 @@ import { createResetSentinel, hasResetSentinel } from "../../postgres/failover/r
 import type { Installation } from "../../postgres/versions.ts";
 import { hashWalTailAfter } from "../../postgres/wal/wal-tail.ts";
 import type { LocalData } from "../local-data.ts";
+import type { FencingStore } from "../safety/fencing-store.ts";
 import type { StatePaths } from "../state-directory.ts";
-import type { FencingStore } from "./fencing-state.ts";
 import { PresenceStore } from "./presence.ts";
 import { syncLiveFile } from "./sync-or-stop.ts";
 

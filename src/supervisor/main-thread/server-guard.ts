@@ -9,11 +9,11 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { childrenOf, type StartedProcess, signalProcess } from "../../system/own-processes.ts";
-import { type Lease, shutdownTimeouts, stopsAtMs } from "../failover/lease.ts";
 import { HostAlarm } from "../process/host-alarm.ts";
 import type { HostTime } from "../process/host-time.ts";
 import { onProcessExit } from "../process/process-exit.ts";
 import { isSameProcess, killProcess, processState, processTitle } from "../process/process-table.ts";
+import { type Lease, shutdownTimeouts, stopsAtMs } from "../safety/lease.ts";
 import { IMMEDIATE_SHUTDOWN_DEADLINE_MS, type SupervisorRequest } from "../socket/protocol.ts";
 
 export interface ServerGuardOptions {

@@ -5,8 +5,8 @@
 import type { LogFields } from "../../base/log.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
 import type { StartedProcess } from "../../system/own-processes.ts";
-import type { Lease } from "../failover/lease.ts";
 import type { SupervisorStartSettings } from "../process/started-with.ts";
+import type { Lease } from "../safety/lease.ts";
 import type { SupervisorEvent, SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { SupervisorFacts } from "../status/view-without-member.ts";

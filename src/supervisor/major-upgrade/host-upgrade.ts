@@ -23,9 +23,9 @@ import { removeCarriedOverLinks, requireMovable } from "../../postgres/major-upg
 import { removeConfigurations } from "../../postgres/major-upgrade/pg-upgrade.ts";
 import { analyzePartitioned, superuserEnvironmentOf } from "../../postgres/major-upgrade/survey-server.ts";
 import { runProgram } from "../../system/program.ts";
-import { withNewData, withPledge, withWalEpoch } from "../failover/fencing-state.ts";
 import { CANCELLED, type HostJob } from "../host-jobs.ts";
 import { killServersIn } from "../process/leftover-program.ts";
+import { withNewData, withPledge, withWalEpoch } from "../safety/fencing-state.ts";
 import type { DataDirectory, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { checkHost } from "./check-step.ts";

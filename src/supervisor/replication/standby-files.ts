@@ -11,9 +11,9 @@ import { formatLsn, formatPosition, LSN_ZERO, type Lsn, type Position } from "..
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
-import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { type ManagedSettings, receivesWal } from "../../cluster/managed-settings.ts";
 import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
+import type { Ancestor } from "../../cluster/safety/timelines.ts";
 import { type ControlData, walSizesOf } from "../../postgres/control-data.ts";
 import { endOfPagesAcrossGaps, findWalBeyondGap, type WalBeyondGap } from "../../postgres/wal/beyond-gap.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";

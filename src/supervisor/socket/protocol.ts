@@ -3,7 +3,6 @@ import type { Lsn, Position } from "../../base/lsn.ts";
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import type { HostHazard } from "../../cluster/adopt/former-starts.ts";
 import type { ManualRestore } from "../../cluster/backup/restore.ts";
-import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
 import type { CustomTlsInUse } from "../../cluster/identity/custom-tls.ts";
 import type { UpgradeReport } from "../../cluster/major-upgrade/major-upgrade.ts";
@@ -22,6 +21,7 @@ import type {
 } from "../../cluster/observation.ts";
 import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 import type { SupervisedGrantStatus } from "../../cluster/roles/break-glass.ts";
+import type { Ancestor } from "../../cluster/safety/timelines.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import type { ProgressReport } from "../../cluster/status/progress-report.ts";
 import type { Refusal } from "../../cluster/status/refusal.ts";

@@ -1,4 +1,4 @@
-import type { Refusal } from "../failover/fencing-state.ts";
+import type { Refusal } from "../safety/fencing-state.ts";
 import type { SupervisorErrorCode } from "./protocol.ts";
 
 /** The error with which a handler refuses a request. Its code and its message become the response. */

@@ -1,11 +1,11 @@
 /** Creates the part of the supervisor's report that describes the running PostgreSQL. */
 import type { WalReceiver } from "../../cluster/observation.ts";
 import type { Configuration } from "../configuration.ts";
-import type { PromotionRecord } from "../failover/promotion-record.ts";
 import { detectLostSocket } from "../lost-socket.ts";
 import type { Postmaster } from "../postmaster.ts";
 import { processState } from "../process/process-table.ts";
 import type { ObservationRequest } from "../replication/wal-extent.ts";
+import type { PromotionRecord } from "../safety/promotion-record.ts";
 import type { SupervisorReport } from "../socket/protocol.ts";
 
 export function reportPostmaster(

@@ -8,8 +8,8 @@ import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
 import { asSeenByClients, type FencingState, type PostgresStatus } from "../../cluster/observation.ts";
 import type { PortClosedReason } from "../../cluster/pooler/listening.ts";
 import type { PoolerState } from "../../cluster/pooler/pooler.ts";
+import { isWritable } from "../../cluster/safety/writable.ts";
 import { type HealthView, primaryNeedsLease } from "../../cluster/status/health.ts";
-import { isWritable } from "../../cluster/status/writable.ts";
 
 /** What the supervisor knows without its member. */
 export interface SupervisorFacts {

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import type { TimelineEpoch } from "../../../src/cluster/failover/timelines.ts";
+import type { TimelineEpoch } from "../../../src/cluster/safety/timelines.ts";
 import { processTitle } from "../../../src/supervisor/process/process-table.ts";
 import {
   allPostgresIn,

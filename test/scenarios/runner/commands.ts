@@ -1,6 +1,6 @@
 /** What a scenario may say after `> `. */
 import type { RestartStrategy } from "../../../src/cluster/members/restart.ts";
-import type { EpochState } from "../../../src/cluster/state.ts";
+import type { EpochState } from "../../../src/cluster/safety/epoch-state.ts";
 import { endMember, type Host } from "../../simulation/control-plane/host.ts";
 import type { Story } from "./story.ts";
 

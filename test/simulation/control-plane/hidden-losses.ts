@@ -1,6 +1,6 @@
 /** Ambushes in which a failover cannot help losing acknowledged commits, and only another member's WAL shows that afterwards (F24). */
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
-import { commitRulesOf } from "../../../src/cluster/state.ts";
+import { commitRulesOf } from "../../../src/cluster/safety/epoch-state.ts";
 import type { Scene } from "./ambushes.ts";
 import { losePower } from "./host.ts";
 

@@ -7,19 +7,15 @@ import { RESTORE_LOSS_TEXT } from "../../../src/cluster/backup/restore.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { whyDataUnknown } from "../../../src/cluster/failover/known-data.ts";
 import { lostWalIn } from "../../../src/cluster/failover/lost-commits.ts";
-import { epochOfTimeline } from "../../../src/cluster/failover/timelines.ts";
 import { isRunning, OPERATION_CLAIMS_LEVEL } from "../../../src/cluster/history/operations.ts";
 import { isRecoveryPromoting } from "../../../src/cluster/members/recover-group.ts";
 import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
+import { commitRulesOf, type EpochState } from "../../../src/cluster/safety/epoch-state.ts";
+import { epochOfTimeline } from "../../../src/cluster/safety/timelines.ts";
 import { refusesStaleReads } from "../../../src/cluster/spec/spec.ts";
-import {
-  type ClusterState,
-  commitRulesOf,
-  type EpochState,
-  isNeededByEpoch,
-} from "../../../src/cluster/state.ts";
-import { areEnoughPledged, isLeasedEpoch, needsLease } from "../../../src/decision/failover/quorum.ts";
+import { type ClusterState, isNeededByEpoch } from "../../../src/cluster/state.ts";
 import { REASONS } from "../../../src/decision/reasons.ts";
+import { areEnoughPledged, isLeasedEpoch, needsLease } from "../../../src/decision/safety/quorum.ts";
 import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import type { Host } from "./host.ts";
 import type { MemberProcess } from "./member-process.ts";

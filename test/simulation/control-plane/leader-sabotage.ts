@@ -1,5 +1,5 @@
 /** What a leader does that is broken on purpose. */
-import type { LeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
+import type { LeaseGrant } from "../../../src/agent/safety/lease-grants.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";

@@ -6,12 +6,12 @@
  */
 
 import { drainMicrotasks } from "bun:jsc";
-import type { LeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
 import { LeaderLoop } from "../../../src/agent/leader-loop.ts";
 import { MemberLoop } from "../../../src/agent/member-loop.ts";
 import { addressLoop } from "../../../src/agent/members/address-loop.ts";
 import { LogicalSlotLoop } from "../../../src/agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../../../src/agent/replication/slot-loop.ts";
+import type { LeaseGrant } from "../../../src/agent/safety/lease-grants.ts";
 import { type SideLoop, SideLoops } from "../../../src/agent/side-loops.ts";
 import { SourceWatch } from "../../../src/agent/site/source-watch.ts";
 import type { HostNameWatch } from "../../../src/agent/status/name-watch.ts";

@@ -3,8 +3,8 @@
  * leads, and what it has heard of the others.
  */
 
-import { LEASE_METHOD, type LeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
 import { REPORT_ADDRESSES_METHOD } from "../../../src/agent/members/address-loop.ts";
+import { LEASE_METHOD, type LeaseGrant } from "../../../src/agent/safety/lease-grants.ts";
 import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
 import type { Command } from "../../../src/cluster/command.ts";
 import type {

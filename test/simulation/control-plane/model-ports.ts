@@ -5,7 +5,6 @@
 import type { ProbePort, SupervisorPort } from "../../../src/agent/ports.ts";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { renderSynchronousStandbyNames } from "../../../src/cluster/failover/synchronous-standby-names.ts";
 import { REPLAYING_OWN_WAL, type SharedLimitValues } from "../../../src/cluster/observation.ts";
 import type {
   ChangeIndicators,
@@ -14,6 +13,7 @@ import type {
   ProbedStatus,
   ReplicationProbeResult,
 } from "../../../src/cluster/probed-server.ts";
+import { renderSynchronousStandbyNames } from "../../../src/cluster/safety/synchronous-standby-names.ts";
 import { deadlineMsOf, type MessageKind } from "../../../src/supervisor/socket/messages.ts";
 import type {
   RequestOfKind,

@@ -6,10 +6,10 @@
 
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import type { Ancestor } from "../../../src/cluster/failover/timelines.ts";
 import { REPLICATION_ROLE } from "../../../src/cluster/hba/hba-own.ts";
 import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
 import type { WalReceiver, WalSender } from "../../../src/cluster/observation.ts";
+import type { Ancestor } from "../../../src/cluster/safety/timelines.ts";
 import { ModelReplay } from "./model-replay.ts";
 import type { ModelSlot } from "./model-slots.ts";
 

@@ -20,6 +20,7 @@ import type {
 } from "../../../src/cluster/observation.ts";
 import type { WatchedWork } from "../../../src/cluster/status/progress-report.ts";
 import { neededLimits } from "../../../src/postgres/parameters/standby-limits.ts";
+import { withAbsenceRecorded, withSeenAt } from "../../../src/supervisor/failover/presence.ts";
 import {
   INITIAL_FENCING_STATE,
   mayUseSettingsBeforeFsync,
@@ -30,15 +31,14 @@ import {
   withPledge,
   withSettings,
   withWalEpoch,
-} from "../../../src/supervisor/failover/fencing-state.ts";
+} from "../../../src/supervisor/safety/fencing-state.ts";
 import {
   extendedLease,
   isLeaseValid,
   type Lease,
   type LeaseExtension,
   stopsAtMs,
-} from "../../../src/supervisor/failover/lease.ts";
-import { withAbsenceRecorded, withSeenAt } from "../../../src/supervisor/failover/presence.ts";
+} from "../../../src/supervisor/safety/lease.ts";
 import type {
   DataDirectory,
   SupervisorReport,

@@ -10,7 +10,7 @@ import {
   type UpgradeStep,
 } from "../../../src/cluster/major-upgrade/major-upgrade.ts";
 import type { Action } from "../../../src/decision/plan.ts";
-import { withNewData, withPledge, withWalEpoch } from "../../../src/supervisor/failover/fencing-state.ts";
+import { withNewData, withPledge, withWalEpoch } from "../../../src/supervisor/safety/fencing-state.ts";
 import type {
   DataDirectory,
   SupervisorReport,

@@ -5,7 +5,7 @@
  * One seed decides everything that happens. After every event the safety invariants are checked.
  */
 import type { Change } from "../../../src/cluster/command.ts";
-import { isWritable } from "../../../src/cluster/status/writable.ts";
+import { isWritable } from "../../../src/cluster/safety/writable.ts";
 import type { CleanStops } from "./faults/clean-stops.ts";
 import { Faults } from "./faults/faults.ts";
 import { People } from "./faults/people.ts";

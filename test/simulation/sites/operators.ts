@@ -1,7 +1,7 @@
 /** What people do to two sites, as the API turns it into changes. */
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import { compareWal, epochOfTimeline } from "../../../src/cluster/failover/timelines.ts";
+import { compareWal, epochOfTimeline } from "../../../src/cluster/safety/timelines.ts";
 import { siteReportOf } from "../../../src/cluster/site/source-epoch.ts";
 import { historyWithFingerprints } from "../../../src/cluster/site/standby-cluster.ts";
 import { isAlive } from "../control-plane/host.ts";

@@ -2,9 +2,9 @@
 import type { ClusterId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
+import { isWritable } from "../../../src/cluster/safety/writable.ts";
 import type { OtherSite } from "../../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { isWritable } from "../../../src/cluster/status/writable.ts";
 import { Faults } from "../control-plane/faults/faults.ts";
 import { People } from "../control-plane/faults/people.ts";
 import { Group } from "../control-plane/group.ts";

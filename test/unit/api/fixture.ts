@@ -31,8 +31,9 @@ import type {
 } from "../../../src/cluster/observation.ts";
 import type { MachineFacts } from "../../../src/cluster/parameters/machine-facts.ts";
 import type { ServerSetting } from "../../../src/cluster/parameters/server-settings.ts";
+import type { EpochState } from "../../../src/cluster/safety/epoch-state.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
-import type { ClusterState, EpochState } from "../../../src/cluster/state.ts";
+import type { ClusterState } from "../../../src/cluster/state.ts";
 import { hostFactsOf } from "../../support/adopt/host-facts.ts";
 import { AnswerCheck } from "../../support/openapi-answers.ts";
 import type { OpenApi } from "../../support/openapi-requests.ts";

@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import { type PrimaryStatus, REPLAYING_OWN_WAL } from "../../../src/cluster/observation.ts";
+import type { Fence } from "../../../src/cluster/safety/epoch-state.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
-import type { Fence, Operation } from "../../../src/cluster/state.ts";
+import type { Operation } from "../../../src/cluster/state.ts";
 import type { ClusterDecision } from "../../../src/decision/cluster-decision.ts";
 import type { ClusterView } from "../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../src/decision/decide-cluster.ts";

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { err, ok, type Result } from "../../../src/base/result.ts";
 import { SupervisorReplacer } from "../../../src/host/members/supervisor-release.ts";
-import { INITIAL_FENCING_STATE } from "../../../src/supervisor/failover/fencing-state.ts";
 import { environmentId, type SupervisorStartSettings } from "../../../src/supervisor/process/started-with.ts";
+import { INITIAL_FENCING_STATE } from "../../../src/supervisor/safety/fencing-state.ts";
 import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { wording } from "../../support/wording/wording.ts";

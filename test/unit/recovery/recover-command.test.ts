@@ -21,8 +21,8 @@ import { forceNewGroup, inspect, plan, restore } from "../../../src/recovery/rec
 import { createStoreForNewCluster, loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
 import { readMemberTls } from "../../../src/store/member-files.ts";
-import { INITIAL_FENCING_STATE } from "../../../src/supervisor/failover/fencing-state.ts";
 import { tryLock } from "../../../src/supervisor/process/libc.ts";
+import { INITIAL_FENCING_STATE } from "../../../src/supervisor/safety/fencing-state.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import { wording } from "../../support/wording/wording.ts";
 import {

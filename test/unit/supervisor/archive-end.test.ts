@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
-import type { TimelineLineage } from "../../../src/cluster/state.ts";
+import type { TimelineLineage } from "../../../src/cluster/safety/epoch-state.ts";
 import type { FetchFailure } from "../../../src/postgres/backup/fetch-from-archive.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import {

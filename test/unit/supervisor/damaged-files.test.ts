@@ -5,10 +5,10 @@ import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
 import { UNCONFIGURED_SETTINGS } from "../../../src/postgres/adopt/planned-settings.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
-import { PromotionRecord } from "../../../src/supervisor/failover/promotion-record.ts";
 import { Watchdog } from "../../../src/supervisor/failover/watchdog.ts";
 import { hostTime } from "../../../src/supervisor/process/host-time.ts";
 import { SelectedInstallation } from "../../../src/supervisor/programs.ts";
+import { PromotionRecord } from "../../../src/supervisor/safety/promotion-record.ts";
 import {
   createStateDirectory,
   type StatePaths,

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { ArchiverReport } from "../../../src/cluster/backup/archive.ts";
 import { recordedAncestors } from "../../../src/cluster/backup/histories.ts";
-import type { Ancestor } from "../../../src/cluster/failover/timelines.ts";
+import type { Ancestor } from "../../../src/cluster/safety/timelines.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideInheritedWalSteps } from "../../../src/decision/backup/decide-archive.ts";
 import { setArchiveStatusFile, type WalArchiveStatus } from "../../../src/postgres/backup/archive-status.ts";

@@ -6,7 +6,7 @@ import { filesOf } from "../../support/runner/parts.ts";
 const chosenFor = (...changed: string[]) => runsForChanges(changed).flatMap(filesOf);
 
 test.each([
-  ["src/decision/failover/quorum.ts", "test/unit/decision/failover/risks.test.ts"],
+  ["src/decision/failover/candidate.ts", "test/unit/decision/failover/risks.test.ts"],
   ["src/cluster/hba/choose-rules.ts", "test/unit/supervisor/access-rules.test.ts"],
   ["src/cluster/identity/identity.ts", "test/unit/api/server/authorization.test.ts"],
   ["src/api/replication/replication-section.ts", "test/unit/api/spec/wiring.test.ts"],

@@ -1,7 +1,7 @@
 /** What befalls hosts, processes, disks, clocks and the network between them. */
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import { memberById } from "../../../../src/cluster/state.ts";
-import { needsLease } from "../../../../src/decision/failover/quorum.ts";
+import { needsLease } from "../../../../src/decision/safety/quorum.ts";
 import type { Group } from "../group.ts";
 import { endMember, type Host, losePower } from "../host.ts";
 import type { Invariants } from "../invariants.ts";

@@ -4,9 +4,10 @@
  */
 
 import { whyMemberDataUnknown } from "../../../../src/cluster/failover/known-data.ts";
-import { epochOfTimeline } from "../../../../src/cluster/failover/timelines.ts";
-import { commitRulesOf, memberById } from "../../../../src/cluster/state.ts";
-import { areEnoughPledged } from "../../../../src/decision/failover/quorum.ts";
+import { commitRulesOf } from "../../../../src/cluster/safety/epoch-state.ts";
+import { epochOfTimeline } from "../../../../src/cluster/safety/timelines.ts";
+import { memberById } from "../../../../src/cluster/state.ts";
+import { areEnoughPledged } from "../../../../src/decision/safety/quorum.ts";
 import type { Group } from "../group.ts";
 import type { Host } from "../host.ts";
 import type { Volume } from "../model-supervisor.ts";

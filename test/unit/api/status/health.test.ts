@@ -4,7 +4,7 @@ import { parseByteSize } from "../../../../src/base/byte-size.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
 import type { PrimaryStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
-import type { EpochState } from "../../../../src/cluster/state.ts";
+import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
 import { HEALTH_CHECKS, HEALTH_MEANINGS } from "../../../../src/cluster/status/health.ts";
 import {
   checkedApi,

@@ -1,6 +1,6 @@
 /** What programs that were made for Patroni ask, and how they judge the answers. */
 import { describe, expect, test } from "bun:test";
-import type { Ancestor } from "../../../../src/cluster/failover/timelines.ts";
+import type { Ancestor } from "../../../../src/cluster/safety/timelines.ts";
 import {
   checkedApi,
   createFake,

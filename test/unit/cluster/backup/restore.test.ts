@@ -6,7 +6,7 @@ import {
   restoreExpectationOf,
 } from "../../../../src/cluster/backup/restore-plan.ts";
 import { whyIncompleteRecovery, whyWrongRecovery } from "../../../../src/cluster/backup/restore-result.ts";
-import type { TimelineLineage } from "../../../../src/cluster/state.ts";
+import type { TimelineLineage } from "../../../../src/cluster/safety/epoch-state.ts";
 import {
   commandOutputIn,
   describeRecoveryFailure,

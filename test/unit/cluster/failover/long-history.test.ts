@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { skippedHistories } from "../../../../src/agent/backup/timeline-gaps.ts";
 import type { Command } from "../../../../src/cluster/command.ts";
-import { epochOfTimeline, epochsOfTimelines } from "../../../../src/cluster/failover/timelines.ts";
+import { epochOfTimeline, epochsOfTimelines } from "../../../../src/cluster/safety/timelines.ts";
 import { ProposalQueue } from "../../../../src/consensus/proposals/proposal-queue.ts";
 import { ANCESTOR_FILES_MAX, recreateHistoryFiles } from "../../../../src/postgres/backup/taken-timelines.ts";
 import { clusterState, cohort, epoch, id, lsn, timeline } from "../../../support/situation.ts";

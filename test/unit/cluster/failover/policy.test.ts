@@ -1,7 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { isLossAccepted } from "../../../../src/cluster/failover/apply-policy.ts";
 import {
   type ClusterSpec,
   DEFAULT_FAILOVER,
@@ -84,12 +83,12 @@ describe("an accepted loss", () => {
     const taken = accepted(STATE, taking, "ann");
     expect(taken.reign?.fence).toMatchObject({ reason: "loss-accepted", preferredId: id("m2") });
     expect(taken.failovers?.[0]).toMatchObject({ kind: "manual", by: "ann", from: "m1", to: null });
-    const candidate = { memberId: id("m2"), position: shown };
-    expect(isLossAccepted(taken, candidate, 4_000)).toBe(true);
-    expect(isLossAccepted(taken, candidate, 5_001)).toBe(false);
-    expect(isLossAccepted(taken, { ...candidate, memberId: id("m3") }, 4_000)).toBe(false);
-    const shorter = { timeline: timeline(2), lsn: lsn(79) };
-    expect(isLossAccepted(taken, { ...candidate, position: shorter }, 4_000)).toBe(false);
+    expect(taken.acceptedLoss).toMatchObject({
+      epoch: 1,
+      memberId: id("m2"),
+      position: shown,
+      expiresAtMs: 5_000,
+    });
   });
 
   test("is refused if it is late, for another epoch, or for the primary itself", () => {

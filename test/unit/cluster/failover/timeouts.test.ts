@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { electionMsOf, failureTimeoutsOf } from "../../../../src/cluster/failover/timeouts.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import { stopBudgetMs } from "../../../../src/supervisor/failover/lease.ts";
+import { stopBudgetMs } from "../../../../src/supervisor/safety/lease.ts";
 
 test("lan has the times that were released", () => {
   expect(failureTimeoutsOf(DEFAULT_SPEC)).toMatchObject({

@@ -11,7 +11,8 @@ import {
   type ReplacementNotice,
 } from "../../../../src/cluster/members/former-clusters.ts";
 import { type RecoveryRequest, recoveryChanges } from "../../../../src/cluster/members/recover-group.ts";
-import type { ClusterState, TimelineLineage } from "../../../../src/cluster/state.ts";
+import type { TimelineLineage } from "../../../../src/cluster/safety/epoch-state.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState, id, timeline } from "../../../support/situation.ts";
 
 const OLD = clusterState({ featureLevel: 6 });

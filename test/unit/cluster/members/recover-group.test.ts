@@ -6,8 +6,8 @@ import { describe, expect, test } from "bun:test";
 import type { ClusterId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
+import { formatSyncStandbys } from "../../../../src/cluster/safety/writable.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { formatSyncStandbys } from "../../../../src/cluster/status/writable.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import {
   clusterState,

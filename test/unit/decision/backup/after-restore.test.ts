@@ -4,7 +4,8 @@ import { highestTimeline, timelinesToSkip } from "../../../../src/cluster/backup
 import type { Change } from "../../../../src/cluster/command.ts";
 import { ONLY_COPY_PHASE } from "../../../../src/cluster/history/operation-table.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
-import type { ClusterState, EpochState, Operation } from "../../../../src/cluster/state.ts";
+import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
+import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
 import { decideRestoreAdoptionEnd } from "../../../../src/decision/backup/end-adoption.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { changed } from "../../../support/site/site-situation.ts";

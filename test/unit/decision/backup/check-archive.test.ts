@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { ArchiveCheckProgress } from "../../../../src/cluster/backup/checked-wal.ts";
-import type { TimelineLineage } from "../../../../src/cluster/state.ts";
+import type { TimelineLineage } from "../../../../src/cluster/safety/epoch-state.ts";
 import {
   type ArchiveCheckView,
   decideNextFetch,

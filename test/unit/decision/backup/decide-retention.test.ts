@@ -7,7 +7,8 @@ import type { Backup } from "../../../../src/cluster/backup/backup.ts";
 import type { RestoreTestSpec, Retention } from "../../../../src/cluster/backup/backups-spec.ts";
 import type { HostStorage } from "../../../../src/cluster/backup/expiry.ts";
 import { chooseBackup, restoreExpectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
-import type { Operation, ReplacedHistory, TimelineLineage } from "../../../../src/cluster/state.ts";
+import type { TimelineLineage } from "../../../../src/cluster/safety/epoch-state.ts";
+import type { Operation, ReplacedHistory } from "../../../../src/cluster/state.ts";
 import { decideRetention, type RetentionView } from "../../../../src/decision/backup/decide-retention.ts";
 import { updateSteadyClock } from "../../../../src/decision/backup/steady-clock.ts";
 import {

@@ -4,8 +4,8 @@ import type { ManualRestore } from "../../../../src/cluster/backup/restore.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
-import { relateToHistory } from "../../../../src/decision/failover/lineage.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
+import { relateToHistory } from "../../../../src/decision/safety/lineage.ts";
 import {
   clusterState,
   clusterView,

@@ -4,15 +4,16 @@ import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
 import { whyMemberDataUnknown } from "../../../../src/cluster/failover/known-data.ts";
 import type { Member, RecordedData } from "../../../../src/cluster/member.ts";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { chooseSuccessor, LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
+import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import type { RaftGroupView } from "../../../../src/decision/members/decide-config.ts";
 import { decideMembership } from "../../../../src/decision/members/decide-membership.ts";
-import { INITIAL_FENCING_STATE, withNewData } from "../../../../src/supervisor/failover/fencing-state.ts";
 import { withAbsenceRecorded, withSeenAt } from "../../../../src/supervisor/failover/presence.ts";
+import { INITIAL_FENCING_STATE, withNewData } from "../../../../src/supervisor/safety/fencing-state.ts";
 import {
   clusterState,
   clusterView,

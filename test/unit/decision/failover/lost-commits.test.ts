@@ -6,10 +6,10 @@ import type { Change } from "../../../../src/cluster/command.ts";
 import { keptDataOf } from "../../../../src/cluster/failover/lost-commits.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
 import { REPLAYING_OWN_WAL, type StandbyStatus } from "../../../../src/cluster/observation.ts";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
 import { decideKeptData } from "../../../../src/decision/failover/keep-lost-commits.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import {

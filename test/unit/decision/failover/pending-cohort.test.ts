@@ -1,7 +1,7 @@
 /** m3 is being released, the primary waits for m2 alone already, and m2 receives nothing. */
 import { expect, test } from "bun:test";
 import type { PrimaryStatus } from "../../../../src/cluster/observation.ts";
-import { formatSyncStandbys, isWritable } from "../../../../src/cluster/status/writable.ts";
+import { formatSyncStandbys, isWritable } from "../../../../src/cluster/safety/writable.ts";
 import { decideSyncStandbys } from "../../../../src/decision/failover/decide-sync-standbys.ts";
 import {
   clusterState,

@@ -1,10 +1,10 @@
 /** A failover that could end waits for members that may have more, and are on their way. */
 import { describe, expect, test } from "bun:test";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, FailoverRecord, Operation } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
 import { explainLoss } from "../../../../src/decision/failover/explain.ts";
 import {
   clusterState,

@@ -2,16 +2,14 @@
 import { describe, expect, test } from "bun:test";
 import { FAILBACK_AUTHOR } from "../../../../src/cluster/failover/placement.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { DatabaseProblem } from "../../../../src/cluster/status/database-problems.ts";
 import { refusesSomeReaders } from "../../../../src/cluster/status/fitness.ts";
 import type { RefusalCause } from "../../../../src/cluster/status/refusal.ts";
 import { hold } from "../../../../src/decision/cluster-decision.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import {
-  FIT_MEMBER_WAIT_MS_MAX,
-  LEASED_SYNC_STANDBYS,
-} from "../../../../src/decision/failover/choose-successor.ts";
+import { FIT_MEMBER_WAIT_MS_MAX } from "../../../../src/decision/failover/choose-successor.ts";
 import { chooseTarget, type TargetRequest } from "../../../../src/decision/failover/choose-target.ts";
 import { decideSchedule } from "../../../../src/decision/failover/decide-schedule.ts";
 import {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
-import type { EpochState, Fence } from "../../../../src/cluster/state.ts";
+import type { EpochState, Fence } from "../../../../src/cluster/safety/epoch-state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { clusterState, id, memberView, primary, reign, standby } from "../../../support/situation.ts";

@@ -1,14 +1,15 @@
 /** What the leader does about a primary in trouble, beyond a crash and silence: each line a situation and its decision. */
 import { describe, expect, test } from "bun:test";
 import type { DiskStatus, HealthCheckStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import type { Fence } from "../../../../src/cluster/safety/epoch-state.ts";
 import { type ClusterSpec, DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import type { ClusterState, FailoverRecord, Fence } from "../../../../src/cluster/state.ts";
+import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import type { ClusterDecision } from "../../../../src/decision/cluster-decision.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { crashLoop } from "../../../../src/decision/failover/crash-loop.ts";
-import { leaseEndMs } from "../../../../src/decision/failover/lease.ts";
 import { REASONS, type Reason } from "../../../../src/decision/reasons.ts";
+import { leaseEndMs } from "../../../../src/decision/safety/lease.ts";
 import {
   clusterState,
   clusterView,

@@ -3,12 +3,13 @@ import { describe, expect, test } from "bun:test";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import type { ResumePermission } from "../../../../src/cluster/safety/epoch-state.ts";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
 import { NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import type { ClusterState, ResumePermission } from "../../../../src/cluster/state.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import {
   clusterState,

@@ -9,8 +9,8 @@ import { type RecoveryRequest, recoveryChanges } from "../../../../src/cluster/m
 import type { FencingState, PostgresStatus } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { relateToHistory } from "../../../../src/decision/failover/lineage.ts";
 import { decideSurvivingPrimary } from "../../../../src/decision/members/surviving-primary.ts";
+import { relateToHistory } from "../../../../src/decision/safety/lineage.ts";
 import {
   clusterState,
   clusterView,

@@ -7,7 +7,7 @@ import {
   type ObservedMemberSlot,
   whyNoSlotSync,
 } from "../../../../src/cluster/replication/logical-slots.ts";
-import type { EpochState } from "../../../../src/cluster/state.ts";
+import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
 import {
   describeLogicalSlots,
   planLogicalSlots,

@@ -7,19 +7,16 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { withUnreplayedLossRecorded } from "../../../../src/cluster/failover/failover-history.ts";
 import { dataRecordOf } from "../../../../src/cluster/failover/known-data.ts";
-import type { Ancestor } from "../../../../src/cluster/failover/timelines.ts";
 import type { ManagedSettings } from "../../../../src/cluster/managed-settings.ts";
 import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { ReplayObstacle } from "../../../../src/cluster/replication/replay-obstacle.ts";
-import type {
-  ClusterState,
-  EpochState,
-  FailoverRecord,
-  TimelineLineage,
-} from "../../../../src/cluster/state.ts";
+import type { EpochState, TimelineLineage } from "../../../../src/cluster/safety/epoch-state.ts";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
+import type { Ancestor } from "../../../../src/cluster/safety/timelines.ts";
+import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { chooseSuccessor, LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
+import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import { divergedWalToSave } from "../../../../src/decision/failover/data-gate.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { whyDamageNeedsClone } from "../../../../src/decision/replication/stuck-standby.ts";
@@ -444,7 +441,10 @@ describe("a failover with such a standby", () => {
 
   test("goes on under a lease, with a loss", () => {
     const chosen = succession({ m2: standby(DAMAGED) }, reign({ fence, cohort: LEASED_SYNC_STANDBYS }));
-    expect(chosen).toMatchObject({ kind: "chosen", position: { lsn: 100 }, loss: expect.any(String) });
+    expect(chosen).toMatchObject({
+      permit: { pledge: { position: { lsn: 100 } } },
+      loss: expect.any(String),
+    });
   });
 
   test("has a possible loss if some commits waited for no standby", () => {

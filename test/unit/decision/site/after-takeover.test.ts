@@ -8,9 +8,10 @@ import {
 import { restoreExpectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { StandbyStatus } from "../../../../src/cluster/observation.ts";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
-import { chooseSuccessor, LEASED_SYNC_STANDBYS } from "../../../../src/decision/failover/choose-successor.ts";
+import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import { planStandbyClusterSlots } from "../../../../src/decision/replication/plan-logical-slots.ts";
 import {
   appointment,

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
-import type { EpochState } from "../../../../src/cluster/state.ts";
+import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
 import { HEALTH_CHECKS, type HealthView, healthStateOf } from "../../../../src/cluster/status/health.ts";
 import {
   type SupervisorFacts,

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { isWritable } from "../../../../src/cluster/status/writable.ts";
+import { isWritable } from "../../../../src/cluster/safety/writable.ts";
 import { clusterState, id, lsn, primary } from "../../../support/situation.ts";
 
 test("F11: a primary that was restarted in place is writable once a standby has its shutdown checkpoint", () => {

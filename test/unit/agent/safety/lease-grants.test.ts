@@ -1,13 +1,13 @@
 /** A leader hands a primary's stamp back only after a quorum confirmed, since the stamp came in, that it leads (F6). */
 import { expect, test } from "bun:test";
-import { LEASE_METHOD, LeaseGrants, parseLeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
-import type { Clock } from "../../../src/base/clock.ts";
-import type { MemberId } from "../../../src/base/ids.ts";
-import type { BarrierResult, Consensus } from "../../../src/cluster/consensus.ts";
-import type { Observation } from "../../../src/cluster/observation.ts";
-import type { ClusterState } from "../../../src/cluster/state.ts";
-import { clusterState, epoch, id, observation, primary, reign } from "../../support/situation.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { LEASE_METHOD, LeaseGrants, parseLeaseGrant } from "../../../../src/agent/safety/lease-grants.ts";
+import type { Clock } from "../../../../src/base/clock.ts";
+import type { MemberId } from "../../../../src/base/ids.ts";
+import type { BarrierResult, Consensus } from "../../../../src/cluster/consensus.ts";
+import type { Observation } from "../../../../src/cluster/observation.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { clusterState, epoch, id, observation, primary, reign } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const LEASED = { standbyIds: [], k: 0, isLeased: true } as const;
 const QUIET = { error: () => {}, warn: () => {}, info: () => {}, debug: () => {} };

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import type { EpochState } from "../../../../src/cluster/state.ts";
+import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
 import {
   type MemberWal,
   mayHaveFollowedUnrecorded,
   relateToHistory,
-} from "../../../../src/decision/failover/lineage.ts";
+} from "../../../../src/decision/safety/lineage.ts";
 import { epoch, lsn, reign, timeline } from "../../../support/situation.ts";
 
 /** Epoch 5 writes timeline 4, which grew out of 1 (left at 50), 2 (left at 100) and 3 (left at 150). */

@@ -1,6 +1,6 @@
-import { isNamedIn } from "../../cluster/failover/synchronous-standby-names.ts";
 import type { SynchronousStatus } from "../../cluster/observation.ts";
 import type { ProbedStatus } from "../../cluster/probed-server.ts";
+import { isNamedIn } from "../../cluster/safety/synchronous-standby-names.ts";
 
 /**
  * Tracks from which WAL position on the present value of `synchronous_standby_names` is in effect on this

@@ -16,8 +16,9 @@
  * has expired or the primary has stopped.
  */
 import type { MemberId } from "../../base/ids.ts";
+import { commitRulesOf, type EpochState, type SyncStandbys } from "../../cluster/safety/epoch-state.ts";
 import { refusesStaleReads } from "../../cluster/spec/spec.ts";
-import { type ClusterState, commitRulesOf, type EpochState, type SyncStandbys } from "../../cluster/state.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 
 /** Checks whether a member is the primary of an epoch in which no commit had to reach a standby. */
 export function isOnlyCopy(reign: EpochState | null, memberId: MemberId): boolean {

@@ -11,9 +11,9 @@
  */
 import { type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
-import { epochOfTimeline, epochsOfTimelines, listedEpoch } from "../../cluster/failover/timelines.ts";
 import type { FencingState, RecoveryToConsistency, StandbyStatus } from "../../cluster/observation.ts";
-import type { EpochState, TimelineLineage } from "../../cluster/state.ts";
+import type { EpochState, TimelineLineage } from "../../cluster/safety/epoch-state.ts";
+import { epochOfTimeline, epochsOfTimelines, listedEpoch } from "../../cluster/safety/timelines.ts";
 
 /** How a member's WAL relates to the primary's history. */
 export type WalRelation =

@@ -1,15 +1,10 @@
 /** Decides whether a primary accepts writes, and which synchronous standbys its commits wait for. */
 import type { MemberId } from "../../base/ids.ts";
 import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
-import { renderSynchronousStandbyNames } from "../failover/synchronous-standby-names.ts";
 import type { MemberStatus, PostgresStatus, PrimaryStatus } from "../observation.ts";
-import {
-  type ClusterState,
-  type EpochState,
-  type NamedMembers,
-  type SyncStandbys,
-  standbyNameOf,
-} from "../state.ts";
+import { type ClusterState, type NamedMembers, standbyNameOf } from "../state.ts";
+import type { EpochState, SyncStandbys } from "./epoch-state.ts";
+import { renderSynchronousStandbyNames } from "./synchronous-standby-names.ts";
 
 /**
  * A standby that lacks WAL and has flushed nothing for this long is taken as unresponsive. Its open

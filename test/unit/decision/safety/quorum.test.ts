@@ -9,13 +9,14 @@ import type { MemberId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
-import type { ClusterState, EpochState, SyncStandbys } from "../../../../src/cluster/state.ts";
+import type { EpochState, SyncStandbys } from "../../../../src/cluster/safety/epoch-state.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
 import {
   areEnoughPledged,
   isLeasedEpoch,
   mayLackCommits,
   pledgesNeeded,
-} from "../../../../src/decision/failover/quorum.ts";
+} from "../../../../src/decision/safety/quorum.ts";
 import { clusterState, cohort, epoch, id, member, reign } from "../../../support/situation.ts";
 
 const MEMBERS_MAX = 7;

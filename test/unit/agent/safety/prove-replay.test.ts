@@ -4,10 +4,10 @@ import {
   proveReplay,
   withoutHarmlessGap,
   withoutTornRecord,
-} from "../../../src/agent/replication/prove-replay.ts";
-import type { StandbyStatus } from "../../../src/cluster/observation.ts";
-import type { SupervisorReport, SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
-import { lsn, pledgedStandby } from "../../support/situation.ts";
+} from "../../../../src/agent/safety/prove-replay.ts";
+import type { StandbyStatus } from "../../../../src/cluster/observation.ts";
+import type { SupervisorReport, SupervisorRequest } from "../../../../src/supervisor/socket/protocol.ts";
+import { lsn, pledgedStandby } from "../../../support/situation.ts";
 
 const PAGE = 8_192;
 const DAMAGE = { obstacle: { kind: "damaged-wal", atLsn: lsn(0) } } as const;

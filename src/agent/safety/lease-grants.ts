@@ -15,8 +15,8 @@ import type { Lsn } from "../../base/lsn.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { quorumTimeoutMsOf } from "../../cluster/failover/timeouts.ts";
 import { leaseMsOf, longestLeaseMs } from "../../cluster/state.ts";
-import { leaseEndMs } from "../../decision/failover/lease.ts";
-import { needsLease } from "../../decision/failover/quorum.ts";
+import { leaseEndMs } from "../../decision/safety/lease.ts";
+import { needsLease } from "../../decision/safety/quorum.ts";
 
 /**
  * The message that grants a lease to a primary, sent with `LEASE_METHOD`. The lease lasts for `durationMs`

@@ -8,13 +8,10 @@
  * The state also records the newest epoch that the supervisor has seen, and the epochs that wrote the WAL in
  * its data directory.
  */
-import { existsSync, readFileSync } from "node:fs";
-import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
-import { parseJson } from "../../base/nesting.ts";
-import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
-import { receivesWal } from "../../cluster/managed-settings.ts";
+import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";
+import { type ManagedSettings, receivesWal, withoutWalSources } from "../../cluster/managed-settings.ts";
 import type { FencingState } from "../../cluster/observation.ts";
-import { reserveSpace, writeIntoReservedSpace } from "../../disk/durable-file.ts";
+import type { TimelineEpoch } from "../../cluster/safety/timelines.ts";
 import type { SupervisorErrorCode, SupervisorRequest } from "../socket/protocol.ts";
 
 /** The reason why the fencing state forbids a request. */
@@ -73,6 +70,15 @@ export function withSettings(
   return isRecordedByPromotion ? state : withNewestEpoch(state, request.epoch);
 }
 
+/** Returns stored settings as they may be used: without any source of WAL, once their epoch is pledged. */
+export function effectiveSettings(
+  state: FencingState,
+  settings: ManagedSettings,
+  epoch: Epoch,
+): ManagedSettings {
+  return epoch > state.pledgedEpoch ? settings : withoutWalSources(settings);
+}
+
 /**
  * Checks whether new settings may be used before they are synced to disk. That is safe if the previous
  * settings, which a power failure may bring back, are of a pledged epoch, because they then let no WAL in. A
@@ -121,90 +127,4 @@ const FORMER_DATA_IDS_MAX = 4;
 
 function laterEpoch(a: Epoch, b: Epoch): Epoch {
   return a > b ? a : b;
-}
-
-/** Holds the fencing state in memory, and stores each change on disk. */
-export class FencingStore {
-  readonly #file: string;
-  #state: FencingState;
-
-  /**
-   * Reads the state from `file`.
-   * @throws {Error} if the file is damaged, because a supervisor must not act without knowing its pledges.
-   */
-  constructor(file: string) {
-    this.#file = file;
-    this.#state = existsSync(file)
-      ? parseFencingState(readFileSync(file, "utf8"), file)
-      : INITIAL_FENCING_STATE;
-    this.#reserveSpace();
-  }
-
-  get current(): FencingState {
-    return this.#state;
-  }
-
-  /** Stores the state durably. When this method returns, the pledges survive any crash. */
-  save(state: FencingState): void {
-    if (JSON.stringify(state) === JSON.stringify(this.#state)) return;
-    writeIntoReservedSpace(this.#file, `${JSON.stringify(state)}\n`, 0o600);
-    this.#state = state;
-    this.#reserveSpace();
-  }
-
-  /**
-   * Reserves disk space for the next write. A pledge must be possible on a full disk too, because a failover
-   * may be waiting for this member.
-   */
-  #reserveSpace(): void {
-    reserveSpace(this.#file, JSON.stringify(this.#state).length, 0o600);
-  }
-}
-
-/**
- * Parses the contents of the fencing state's file.
- * @throws {Error} that names the file, if the contents are damaged.
- */
-export function parseFencingState(text: string, file: string): FencingState {
-  const damagedError = new Error(
-    `${file} is damaged. It holds this member's fencing state, so guacamole cannot manage PostgreSQL without it. ` +
-      "Restore it, or remove the data directory and the file, and let the member be cloned again",
-  );
-  let value: unknown;
-  try {
-    value = parseJson(text);
-  } catch {
-    throw damagedError;
-  }
-  if (typeof value !== "object" || value === null) throw damagedError;
-  if (!("newestEpoch" in value) || !("pledgedEpoch" in value)) throw damagedError;
-  if (!("walEpoch" in value) || !("timelines" in value)) throw damagedError;
-  const { newestEpoch, pledgedEpoch, walEpoch, timelines } = value;
-  if (!isEpoch(newestEpoch) || !isEpoch(pledgedEpoch) || !isEpoch(walEpoch)) throw damagedError;
-  if (!Array.isArray(timelines) || !timelines.every(isTimelineEpoch)) throw damagedError;
-  const { dataId, formerDataIds } = value as Pick<FencingState, "dataId" | "formerDataIds">;
-  if (dataId !== undefined && typeof dataId !== "string") throw damagedError;
-  if (formerDataIds !== undefined && !Array.isArray(formerDataIds)) throw damagedError;
-  return {
-    newestEpoch,
-    pledgedEpoch,
-    walEpoch,
-    timelines,
-    ...(dataId === undefined ? {} : { dataId }),
-    ...(formerDataIds === undefined ? {} : { formerDataIds }),
-  };
-}
-
-function isEpoch(value: unknown): value is Epoch {
-  return Number.isSafeInteger(value) && Number(value) >= 0;
-}
-
-function isTimelineEpoch(value: unknown): value is TimelineEpoch {
-  if (typeof value !== "object" || value === null || !("timeline" in value) || !("epoch" in value))
-    return false;
-  return isTimeline(value.timeline) && isEpoch(value.epoch);
-}
-
-function isTimeline(value: unknown): value is TimelineId {
-  return Number.isSafeInteger(value) && Number(value) >= 1;
 }

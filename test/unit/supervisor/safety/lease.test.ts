@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import type { Epoch } from "../../../src/base/ids.ts";
+import type { Epoch } from "../../../../src/base/ids.ts";
+import { bootOffsetMs, hostTime } from "../../../../src/supervisor/process/host-time.ts";
 import {
   extendedLease,
   isLeaseValid,
@@ -7,8 +8,7 @@ import {
   shutdownTimeouts,
   stopBudgetMs,
   stopsAtMs,
-} from "../../../src/supervisor/failover/lease.ts";
-import { bootOffsetMs, hostTime } from "../../../src/supervisor/process/host-time.ts";
+} from "../../../../src/supervisor/safety/lease.ts";
 
 const epoch = (value: number): Epoch => value as Epoch;
 const extension = (stampMs: number, changes: { epoch?: number; durationMs?: number } = {}) => ({

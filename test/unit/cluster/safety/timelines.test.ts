@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { compareWal, epochOfTimeline, withTimeline } from "../../../../src/cluster/failover/timelines.ts";
+import { compareWal, epochOfTimeline, withTimeline } from "../../../../src/cluster/safety/timelines.ts";
 import { epoch, lsn, timeline } from "../../../support/situation.ts";
 
 const known = {

@@ -2,10 +2,9 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
-import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
+import type { Epoch, TimelineId } from "../../../../src/base/ids.ts";
+import type { ManagedSettings } from "../../../../src/cluster/managed-settings.ts";
 import {
-  FencingStore,
   INITIAL_FENCING_STATE,
   mayUseSettingsBeforeFsync,
   refusePledged,
@@ -14,9 +13,10 @@ import {
   withPledge,
   withSettings,
   withWalEpoch,
-} from "../../../src/supervisor/failover/fencing-state.ts";
-import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
-import { wording } from "../../support/wording/wording.ts";
+} from "../../../../src/supervisor/safety/fencing-state.ts";
+import { FencingStore } from "../../../../src/supervisor/safety/fencing-store.ts";
+import { mountRefusal, TinyDisk } from "../../../support/hosts/small-disk.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const epoch = (value: number): Epoch => value as Epoch;
 

@@ -10,6 +10,7 @@
  */
 import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
+import type { Watchdog } from "../failover/watchdog.ts";
 import type { Postmaster } from "../postmaster.ts";
 import { HostAlarm } from "../process/host-alarm.ts";
 import type { HostTime } from "../process/host-time.ts";
@@ -24,7 +25,6 @@ import {
   stopsAtMs,
 } from "./lease.ts";
 import { LeaseFile } from "./lease-file.ts";
-import type { Watchdog } from "./watchdog.ts";
 
 export interface LeaseManagerOptions {
   readonly leaseFile: string;
@@ -168,13 +168,13 @@ export class LeaseManager {
    * required and does not work.
    */
   async beginAsPrimary(epoch: Epoch): Promise<void> {
-    const lease = this.#requireValidLease(epoch);
+    const lease = this.requireValidLease(epoch);
     if (!this.#options.watchdog.arm(lease.durationMs))
       throw new RequestRefused("no-watchdog", "a watchdog device is required here, and none works");
     this.#isPrimaryUnderLease = true;
     this.#reportLease();
     await this.#file.save(this.#leaseToStore());
-    this.#requireValidLease(epoch);
+    this.requireValidLease(epoch);
   }
 
   /**
@@ -254,7 +254,8 @@ export class LeaseManager {
     this.tick();
   }
 
-  #requireValidLease(epoch: Epoch): Lease {
+  /** @throws {RequestRefused} `no-lease` unless PostgreSQL may be primary under a lease of `epoch` now. */
+  requireValidLease(epoch: Epoch): Lease {
     const lease = this.#lease;
     const nowMs = this.#options.hostTime.nowMs();
     if (lease?.epoch === epoch && !this.#isStoppingServer && isLeaseValid(lease, nowMs)) return lease;

@@ -1,0 +1,87 @@
+/** Decides how the appointed member's standby becomes the primary. */
+
+import { assert } from "../../base/assert.ts";
+import type { ManagedSettings } from "../../cluster/managed-settings.ts";
+import type { StandbyStatus } from "../../cluster/observation.ts";
+import { type EpochState, epochFieldsOf } from "../../cluster/safety/epoch-state.ts";
+import type { MemberView } from "../member-view.ts";
+import { type Action, act, type Plan, wait } from "../plan.ts";
+import { wasPromotedInEpoch } from "./lineage.ts";
+import { isLeasedEpoch, needsLease } from "./quorum.ts";
+import { holdsLease, isConfigured } from "./rule-settings.ts";
+
+/** What the promotion needs to know beyond the member's view. */
+export interface PromotionFacts extends Pick<EpochState, "takenTimeline"> {
+  /** The member's settings as the primary, with the rule of `primaryRuleOf`. */
+  readonly settings: ManagedSettings;
+  /** The member's settings as a standby without an upstream, with the rule of `standbyRuleOf`. */
+  readonly disconnectedSettings: ManagedSettings;
+  /** Whether a query or a pause blocks the replay. */
+  readonly isReplayBlocked: boolean;
+}
+
+/** After this time the promotion is requested again, because the signal may have been lost. */
+const PROMOTE_RETRY_MS = 1_000;
+
+/**
+ * Promotes the appointed member. The member sets `synchronous_standby_names` first, and is promoted
+ * afterwards (invariants F1 and F4). That happens once per epoch. If the server has crashed since its
+ * promotion, the member waits for the leader to end the epoch.
+ */
+export function decidePromotion(
+  view: MemberView,
+  reign: EpochState,
+  postgres: StandbyStatus,
+  { settings, disconnectedSettings, isReplayBlocked, ...skippedTimelines }: PromotionFacts,
+): Plan {
+  assert(reign.primaryId === view.selfId && reign.fence === null, "only the appointed member is promoted");
+  if (wasPromotedInEpoch(postgres, view.promises, reign)) return wait("waiting-for-primary");
+  if (view.promises.walEpoch === reign.epoch && reign.lineage !== null) return wait("waiting-for-primary");
+  // The WAL was damaged after the appointment. The promote signal cannot be taken back, so it is not sent,
+  // and the leader ends the epoch (invariant F23).
+  const isShort = (postgres.damagedAtLsn ?? Infinity) < (reign.appointedAt?.lsn ?? 0);
+  if (isShort && !isLeasedEpoch(reign)) return wait("wal-damaged");
+  const isLeaseNeeded = needsLease(view.state);
+  const promote: Action = {
+    kind: "promote",
+    ...epochFieldsOf(reign),
+    needsLease: isLeaseNeeded,
+    ...skippedTimelines,
+  };
+  const hasLease = holdsLease(view, reign);
+  if (isConfigured(view, settings)) {
+    // If the primary needs a lease, it must hold the lease before the promotion (invariant F6).
+    if (isLeaseNeeded && !hasLease) return wait("waiting-for-lease", null, "urgent");
+    // All writes wait for the promotion, so a query or a pause that blocks its replay is ended.
+    if (isReplayBlocked && view.promises.walEpoch === reign.epoch)
+      return act("promoting", { kind: "free-replay", replayedLsn: postgres.replayedLsn });
+    const wasRecentlyRequested =
+      view.promises.walEpoch === reign.epoch && view.reignKnownMs < PROMOTE_RETRY_MS;
+    return wasRecentlyRequested ? wait("promoting", null, "soon") : act("promoting", promote);
+  }
+  const configure: Action = { kind: "configure", ...epochFieldsOf(reign), settings };
+  const reload: Action = { kind: "reload" };
+  // If `synchronous_standby_names` is already non-empty, only the names change. Otherwise a checkpoint must
+  // prove that the checkpointer has read the new setting (see `configurePrimary`).
+  const canSkipCheckpoint =
+    settings.synchronousStandbyNames === null ||
+    view.hasRule === true ||
+    isConfigured(view, disconnectedSettings);
+  // A server that accepts no session cannot be asked for a checkpoint. It is restarted instead, because a
+  // server that starts with `synchronous_standby_names` set needs no checkpoint.
+  const refusesSessions = postgres.whyShut !== undefined && postgres.isPromoting !== true;
+  if (!canSkipCheckpoint && refusesSessions) return restartForPromotion(reign, settings);
+  const prepare: readonly Action[] = canSkipCheckpoint
+    ? [configure, reload]
+    : [configure, reload, { kind: "checkpoint" }];
+  return act("promoting", ...prepare, ...(isLeaseNeeded && !hasLease ? [] : [promote]));
+}
+
+function restartForPromotion(reign: EpochState, settings: ManagedSettings): Plan {
+  return act(
+    "promoting",
+    { kind: "stop", mode: "fast" },
+    { kind: "configure", ...epochFieldsOf(reign), settings },
+    { kind: "start", epoch: reign.epoch },
+  );
+}

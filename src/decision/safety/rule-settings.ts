@@ -1,0 +1,67 @@
+/** Brings the epoch's rule into PostgreSQL's `synchronous_standby_names`, before any commit needs it (F1). */
+
+import type { ManagedSettings } from "../../cluster/managed-settings.ts";
+import type { PrimaryStatus } from "../../cluster/observation.ts";
+import { type EpochState, epochFieldsOf } from "../../cluster/safety/epoch-state.ts";
+import { standbyNameOf } from "../../cluster/state.ts";
+import type { MemberView } from "../member-view.ts";
+import { type Action, act, type Plan, wait } from "../plan.ts";
+import { isLeasedEpoch } from "./quorum.ts";
+
+type RuleSetting = ManagedSettings["synchronousStandbyNames"];
+
+/** Returns the primary's rule, which is the pending one while a change is announced. */
+export function primaryRuleOf({ state }: MemberView, reign: EpochState): RuleSetting {
+  const { k, standbyIds } = reign.pendingCohort ?? reign.cohort;
+  return k === 0 ? null : { k, names: standbyIds.map((id) => standbyNameOf(state, id)).sort() };
+}
+
+/**
+ * Returns the rule that a standby has long before it is promoted. PostgreSQL's checkpointer publishes to all
+ * sessions that commits must wait, and it may notice a change late. If the setting were empty until the
+ * promotion, the new primary could acknowledge commits without standbys for that moment.
+ */
+export function standbyRuleOf({ state, selfId }: MemberView): RuleSetting {
+  const others = state.members.filter(({ id, kind }) => kind === "data" && id !== selfId);
+  // After a recovery the cluster may have no other data member, and `ANY 1 ()` would keep PostgreSQL from
+  // starting.
+  const k = Math.min(state.reign?.cohort.k ?? 0, others.length);
+  return k === 0 ? null : { k, names: others.map(({ id }) => standbyNameOf(state, id)).sort() };
+}
+
+/**
+ * Applies new settings, such as the synchronous standbys, to a running primary. If there were no synchronous
+ * standbys before, a checkpoint follows the reload. It is the checkpointer that makes all sessions wait for
+ * standbys, and a checkpoint that completes after the reload proves that the checkpointer has read the
+ * setting.
+ */
+export function configurePrimary(
+  view: MemberView,
+  reign: EpochState,
+  settings: ManagedSettings,
+  postgres: PrimaryStatus,
+): Plan {
+  const isAsynchronous = isLeasedEpoch(reign) && settings.synchronousStandbyNames === null;
+  if (isAsynchronous && !holdsLease(view, reign)) return wait("waiting-for-lease", null, "soon");
+  const configure: Action = {
+    kind: "configure",
+    ...epochFieldsOf(reign),
+    settings,
+    ...(isAsynchronous ? { needsLease: isAsynchronous } : {}),
+  };
+  const becomesSynchronous = postgres.synchronous.names === "" && settings.synchronousStandbyNames !== null;
+  const actions: readonly Action[] = becomesSynchronous
+    ? [configure, { kind: "reload" }, { kind: "checkpoint" }]
+    : [configure, { kind: "reload" }];
+  return act("configuring", ...actions);
+}
+
+/** Checks whether PostgreSQL's configuration files have these settings. */
+export function isConfigured(view: MemberView, settings: ManagedSettings): boolean {
+  return view.settingsHash === view.hashSettings(settings);
+}
+
+/** Checks whether the supervisor holds an unexpired lease for this epoch. */
+export function holdsLease({ lease }: MemberView, { epoch }: EpochState): boolean {
+  return lease?.epoch === epoch && lease.remainingMs > 0;
+}
