@@ -172,6 +172,8 @@ export class HostFence {
     if (request.needsLease === true) await leases.beginAsPrimary(epoch);
     await work.prepareSettings(settings);
     // No `await` follows, so these checks and the change are one step.
+    this.#refuseWrongRole(settings);
+    if (request.needsLease === true) leases.requireValidLease(epoch);
     // A new member process relies on the `synchronous_standby_names` that it has seen, so the process that it
     // has replaced must not change that setting (F1).
     refuseSuperseded(isCurrentMember);
@@ -207,6 +209,7 @@ export class HostFence {
     await work.preparePromotion();
     // No `await` follows, so these checks and the promotion are one step.
     refuseIf(refusePledged(store.current, epoch));
+    if (needsLease) leases.requireValidLease(epoch);
     postmaster.adopt();
     const { running } = postmaster;
     if (running === null) throw notRunning();
