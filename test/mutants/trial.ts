@@ -7,8 +7,10 @@ import { type Ending, namesIn, type Sandbox, type Selection } from "./sandbox.ts
 
 export type Fate = "killed" | "timed out" | "survived";
 
-/** Each round is one process, with tests that take this long together. The last one takes the rest, and runs only in a thorough trial. */
-const ROUNDS_MS: readonly number[] = [150, 2500, Number.POSITIVE_INFINITY];
+/** Each round is one process. Most mutants fall in the first one, whose tests take this long together. */
+const FIRST_ROUND_MS = 150;
+/** The processor time after which a mutant has survived, unless the trial is thorough. */
+const BUDGET_MS = 3000;
 /** Linux limits an argument to 128 KiB. */
 const NAME_BYTES_MAX = 60_000;
 const SIMULATION_MS = 120_000;
@@ -31,14 +33,19 @@ export class Trials {
     const hits = reaches.reduce((sum, each) => sum + each.hits, 0);
     const active = { __STRYKER_ACTIVE_MUTANT__: mutant.id };
     let left = this.#byPromise(reaches);
-    for (let round = 0; left.length > 0; round += 1) {
-      if (round === ROUNDS_MS.length - 1 && this.#simulations === null) break;
-      const tests = firstWithin(left, ROUNDS_MS[round] ?? Number.POSITIVE_INFINITY);
+    const budgetMs = this.#simulations === null ? BUDGET_MS : Number.POSITIVE_INFINITY;
+    let [expectedMs, spentMs] = [0, 0];
+    while (left.length > 0 && spentMs < budgetMs) {
+      // The tests were timed with counters, and perhaps on a busy machine, so they may be much faster now.
+      const speedUp = Math.max(1, expectedMs / spentMs);
+      const tests = firstWithin(left, spentMs === 0 ? FIRST_ROUND_MS : (budgetMs - spentMs) * speedUp);
       left = left.slice(tests.length);
       const ending = await this.#sandbox.run(selectionOf(tests), {
         ...active,
         MUTANT_HITS_MAX: String(10_000 + 100 * hits),
       });
+      expectedMs += tests.reduce((sum, { ms }) => sum + ms, 0);
+      spentMs += ending.cpuMs;
       if (ending.verdict === "passed") continue;
       if (await this.#isDueToMutant(ending, tests)) return fateOf(ending);
       // The test may need those before it in its file.
