@@ -24,7 +24,7 @@ export const adoptionCompletionRoutes = [
     group: "cluster",
     summary: "Show what the takeover of this cluster's PostgreSQL has left undone",
     description:
-      "Only reads. Release 0.3.0 left settings out of the spec, and the former ways to start the servers open.",
+      "Changes nothing. A takeover by release 0.3.0 left some settings out of the spec, and did not disable the former ways to start the servers.",
     answers: { 200: AdoptionCompletionSchema },
     show: async ({ ports }) => documentOf(await readCompletionPlan(ports)),
   }),
@@ -33,7 +33,7 @@ export const adoptionCompletionRoutes = [
     group: "cluster",
     summary: "Complete the takeover of this cluster's PostgreSQL",
     description:
-      "Restarts nothing, and can be repeated. `changes` are those that a second check confirms; `obstacles` is what stays undone.",
+      "Restarts nothing, and can be repeated. `changes` lists what was done and verified, and `obstacles` what is still undone.",
     body: EmptyRequestSchema,
     answers: { 200: AdoptionCompletionSchema },
     takesKey: false,

@@ -46,19 +46,19 @@ export const ExistingServerSchema = t.Object(
         address: orNull(t.String({ description: "null: it is on the same host" })),
         state: t.String({ examples: ["streaming"] }),
       }),
-      { description: "What receives WAL from it" },
+      { description: "The servers and programs that stream WAL from it" },
     ),
     extensions: t.Array(t.String(), {
-      description: "Of all databases. Their packages are needed on all hosts",
+      description: "The extensions of all databases, which every host needs",
     }),
     refusedWal: orNull(
       t.String({
-        description: "The WAL file that its archive refuses; null: it takes all, or there is none",
+        description: "The WAL file that it fails to archive. Null if none fails, or it has no archive",
       }),
     ),
     kept: t.Array(t.Object(settingFields), { description: "Settings that are kept unchanged" }),
     replaced: t.Array(t.Object({ ...settingFields, by: t.String() }), {
-      description: "Settings that guacamole sets itself; `by`: what decides them then",
+      description: "Settings that guacamole will manage. `by` says what will determine each",
     }),
     others: t.Array(t.String(), { description: "What becomes of the other members" }),
     changes: changesSchema,

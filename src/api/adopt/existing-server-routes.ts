@@ -25,7 +25,7 @@ export const existingServerRoutes = [
     group: "members",
     summary:
       "Show the PostgreSQL that runs on a member's host without guacamole, and what a takeover would change",
-    description: "Only reads. `POST /v1/cluster/initialize` with `method: existing` takes it over.",
+    description: "Changes nothing. `POST /v1/cluster/initialize` with `method: existing` takes it over.",
     params: MEMBER_PARAM,
     query: { durability: t.Optional(DurabilityChoiceSchema), emptyUnlogged: t.Optional(EmptyUnloggedSchema) },
     answers: { 200: ExistingServerSchema },

@@ -11,7 +11,7 @@ export const RestorableSchema = t.Object(
     }),
     until: t.String({
       format: "date-time",
-      description: "What was committed by then is in the WAL that was checked",
+      description: "The verified WAL has every commit up to this time",
     }),
   },
   {
@@ -34,7 +34,7 @@ export const ArchiveSchema = t.Object(
     restorable: orNull(RestorableSchema),
     restorableNote: RestorableNoteSchema,
   },
-  { title: "Archive", description: "How far the archive has all WAL (`archive_mode`, `archive_command`)" },
+  { title: "Archive", description: "The progress of WAL archiving (`archive_mode`, `archive_command`)" },
 );
 
 export type ArchiveDocument = Static<typeof ArchiveSchema>;

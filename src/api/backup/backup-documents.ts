@@ -24,7 +24,7 @@ export const BackupSchema = t.Object(
     failedRehearsal: t.Optional(
       orNull(
         t.String({
-          description: "The operation that failed with it, with its set, or with WAL that it needs",
+          description: "The last restore test that failed on this backup, or on backups or WAL that it needs",
         }),
       ),
     ),
@@ -41,7 +41,7 @@ export const BackupSchema = t.Object(
       }),
     ),
     seenBy: t.Array(t.String(), { description: "The members whose hosts have it" }),
-    path: t.String({ description: "Its directory there, or pgBackRest's stanza" }),
+    path: t.String({ description: "Its directory on those hosts, or pgBackRest's stanza" }),
   },
   { title: "Backup" },
 );
@@ -75,7 +75,7 @@ export const BegunBackupSchema = t.Object(
     name: t.Optional(
       t.String({
         description:
-          "Of the backup that has begun; pgBackRest gives it another at its end. Absent if the request is a repetition",
+          "The backup's name, which pgBackRest replaces when the backup ends. Absent if the request was a retry",
       }),
     ),
     operation: t.Optional(

@@ -14,10 +14,10 @@ export const FromBackupRequestSchema = t.Object(
       maxItems: KEYS_MAX,
       description: "Secret keys of `guacamole backup key create`. They are not stored",
     }),
-    backup: t.Optional(singleLine("Its name. Default: the newest that ended before the target")),
+    backup: t.Optional(singleLine("The backup's name. Default: the newest that ended before the target")),
     to: RestoreRequestSchema.properties.to,
     timeline: t.Optional(
-      t.Integer({ minimum: 1, maximum: 2 ** 32 - 1, description: "Default: the newest of the archive" }),
+      t.Integer({ minimum: 1, maximum: 2 ** 32 - 1, description: "Default: the archive's newest timeline" }),
     ),
     restoreCommand: t.Optional(singleLine("For this recovery, in place of the spec's `restore_command`")),
     archiveDirectory: t.Optional(singleLine("For this recovery, the archive is read from this directory")),
@@ -48,17 +48,17 @@ export const FromBackupRequestSchema = t.Object(
 
 const NewClusterSchema = t.Object({
   cluster: t.String(),
-  member: t.String({ description: "It was seen to accept writes" }),
+  member: t.String({ description: "The new primary, which was verified to accept writes" }),
   backup: t.String(),
   stateAt: instant,
   caFingerprint: t.String(),
   timeline: t.Number({ description: "The timeline of the archive that recovery followed" }),
   reached: t.String({ description: "Where recovery ended, in PostgreSQL's words" }),
   endLsn: t.String(),
-  missing: orNull(t.String({ description: "What was seen to be missing, and accepted" })),
+  missing: orNull(t.String({ description: "The missing WAL, whose loss was accepted" })),
   notes: t.Array(t.String(), { description: "What cannot be known, and what is left to do" }),
   formerMembers: t.Array(t.String()),
-  joinsByItself: t.Boolean({ description: 'This host has `init = "auto"`' }),
+  joinsByItself: t.Boolean({ description: 'True if this host has `init = "auto"`' }),
   isDrill: t.Optional(t.Literal(true)),
 });
 
@@ -73,11 +73,11 @@ export const FromBackupSchema = t.Object(
       }),
     ),
     question: t.Optional(
-      t.String({ description: "Why it waits. Send the request again: with `drill`, or without the header" }),
+      t.String({ description: "Why it waits. Retry with `drill`, or without X-Keep-Protections" }),
     ),
     result: orNull(NewClusterSchema),
   },
-  { title: "FromBackup", description: "It runs while `failure` and `result` are null" },
+  { title: "FromBackup", description: "The recovery runs until `failure` or `result` is set" },
 );
 
 export type FromBackupBody = Static<typeof FromBackupRequestSchema>;

@@ -22,7 +22,7 @@ export const fromBackupRoutes = [
     takesKey: false,
     headers: {
       [KEEP_PROTECTIONS_HEADER]: t.Optional(
-        t.String({ description: "`true`: wait with a `question` if another server is seen to archive" }),
+        t.String({ description: "With `true`, it waits with a `question` if another server still archives" }),
       ),
     },
     async run({ ports, body, request }) {

@@ -23,7 +23,7 @@ export const JobSchema = t.Object(
   {
     title: "Job",
     description:
-      "The last run that succeeded, and the last one since that failed. Null: none has run, and there is no schedule",
+      "The last successful run, and the last failure after it. Null if none has run and there is no schedule",
   },
 );
 

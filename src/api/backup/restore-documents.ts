@@ -20,7 +20,7 @@ export const RestoreRequestSchema = t.Object(
         minimum: 1,
         maximum: 2 ** 32 - 1,
         description:
-          "The timeline to follow. Default: for a time the one that was the cluster's then, otherwise the present one",
+          "The timeline to follow. Default: the cluster's timeline at the target time, or its present one for other targets",
       }),
     ),
     acceptShorter: t.Optional(
@@ -65,7 +65,7 @@ export const RestoreSchema = t.Object(
       ],
       {
         description:
-          "ready: recovered beside the member's data; the cluster is unchanged. in-place: the member has it. adopted: the cluster has it. open: a temporary copy runs",
+          "`ready`: the data is recovered into a separate directory, and the cluster is unchanged. `in-place`: it has replaced the member's data. `adopted`: the cluster has switched to it. `open`: a temporary copy runs",
       },
     ),
     target: t.String(),
@@ -75,10 +75,10 @@ export const RestoreSchema = t.Object(
     keptIn: orNull(t.String({ description: "Directory of the data that the member had before" })),
     operation: t.Optional(t.String({ description: "The operation that recovers the backup" })),
     backup: t.Optional(
-      t.String({ description: "Directory of the backup. Absent: a command or a person brought it" }),
+      t.String({ description: "The backup's directory. Absent if a command or a person restored it" }),
     ),
     timeline: t.Optional(t.Number({ description: "The timeline that recovery follows" })),
-    progress: t.Optional(t.String({ description: "How far it is, and for how long it has not moved" })),
+    progress: t.Optional(t.String({ description: "The progress, and how long it has been stalled" })),
     missing: t.Optional(t.String({ description: "What recovery did not reach, or why that is not known" })),
     output: t.Optional(
       t.String({ description: "What the failed command printed. Only for the scope `admin`" }),
@@ -86,7 +86,7 @@ export const RestoreSchema = t.Object(
     copyIn: t.Optional(
       t.String({ description: "Directory of the backup's copy, until it is adopted or removed" }),
     ),
-    isTemporary: t.Optional(t.Literal(true, { description: "A copy of `POST /v1/restore/copies`" })),
+    isTemporary: t.Optional(t.Literal(true, { description: "It is a temporary copy of the data" })),
     instructions: t.Optional(t.Array(t.String(), { description: "How an `admin` uses an open copy" })),
   },
   { title: "Restore" },

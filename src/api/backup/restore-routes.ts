@@ -75,7 +75,7 @@ export const restoreRoutes = [
     group: "backups",
     summary: "Switch the cluster to the recovered data",
     description:
-      "**Everything written after the target is lost.** The member becomes primary, and the others are cloned from it, whatever data they have. Its previous data is kept until it is removed with `DELETE /v1/restore/{member}`. Also for data that was restored manually into the member's data directory.",
+      "**Everything written after the target is lost.** The member becomes primary, and the others are cloned from it, whatever data they have. Its previous data is kept until it is removed with `DELETE /v1/restore/{member}`. It also accepts data that was restored manually into the member's data directory.",
     body: AdoptRestoreSchema,
     answers: { 202: RestoreSchema },
     operationKind: "restore-adopt",
@@ -97,7 +97,7 @@ export const restoreRoutes = [
     scope: "admin",
     group: "backups",
     summary: "Remove the data that a restore has kept on a member",
-    description: "The data from before the restore, or data that was recovered and not used.",
+    description: "This is the data from before the restore, or recovered data that was never used.",
     params: { member: MEMBER_PARAM.name },
     body: EmptyRequestSchema,
     answers: { 200: t.Array(RestoreSchema) },

@@ -13,8 +13,8 @@ const optionalName = (description: string) =>
 
 const RestoreTestRequestSchema = t.Object(
   {
-    member: optionalName("On whose host the copy is made. Default: a standby's"),
-    backup: optionalName("As `GET /v1/backups` names it. Default: the newest"),
+    member: optionalName("The member whose host runs the test. Default: a standby"),
+    backup: optionalName("A name from `GET /v1/backups`. Default: the newest backup"),
   },
   { ...NO_EXTRA_PROPERTIES, title: "RehearsalRequest" },
 );

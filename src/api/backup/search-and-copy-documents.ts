@@ -8,7 +8,9 @@ export const SearchRequestSchema = t.Object(
   {
     since: singleLine("The beginning of the period, like `2027-01-31 14:00`. Without a zone: UTC"),
     until: t.Optional(singleLine("Its end. Default: now")),
-    minRows: t.Optional(t.Integer({ minimum: 1, maximum: 2 ** 40, description: "Default: 1000" })),
+    minRows: t.Optional(
+      t.Integer({ minimum: 1, maximum: 2 ** 40, description: "Row threshold. Default: 1000" }),
+    ),
     table: t.Optional(singleLine("Leaves out the changes that are known to concern only other tables")),
     kind: t.Optional(
       t.Union(
@@ -24,10 +26,10 @@ export const SearchRequestSchema = t.Object(
 const FoundChangeSchema = t.Object({
   at: instant,
   kind: t.String({ description: "drop-database, drop, truncate, rewrite, delete or update" }),
-  isUncertain: t.Boolean({ description: "The WAL does not tell this change from a harmless one" }),
+  isUncertain: t.Boolean({ description: "The change may be harmless: the WAL does not show which it is" }),
   database: t.String({ description: "Its name, or its OID if it no longer exists" }),
   tables: t.Array(t.String(), { description: "The present names of up to 20 tables" }),
-  relations: t.Array(t.Number(), { description: "For `table` of a copy. Empty if there are over 200" }),
+  relations: t.Array(t.Number(), { description: "Pass these as `table` of a copy. Empty if over 200" }),
   rows: orNull(t.Number({ description: "Only deleted and updated rows are counted" })),
   toLsn: t.String({ description: "The recovery target just before the transaction" }),
 });
@@ -43,11 +45,17 @@ export const SearchSchema = t.Object(
 export const CopyRequestSchema = t.Object(
   {
     ...RestoreRequestSchema.properties,
-    forSeconds: t.Optional(t.Integer({ minimum: 1, maximum: 7 * 86_400, description: "Default: 4 hours" })),
-    database: t.Optional(
-      singleLine("The name or OID of the database that is to come back, or has the table"),
+    forSeconds: t.Optional(
+      t.Integer({
+        minimum: 1,
+        maximum: 7 * 86_400,
+        description: "How long the copy stays open. Default: 4 hours",
+      }),
     ),
-    table: t.Optional(singleLine("A table's name, or the `relations` of a search with commas between them")),
+    database: t.Optional(
+      singleLine("The name or OID of the database to restore, or of the one with the table"),
+    ),
+    table: t.Optional(singleLine("A table's name, or a search's `relations`, separated by commas")),
   },
   {
     ...NO_EXTRA_PROPERTIES,

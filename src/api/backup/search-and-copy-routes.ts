@@ -37,7 +37,7 @@ const STARTS_OPERATION = { ...ADMIN_ROUTE, needsBody: true, answers: { 202: Oper
 export const searchAndCopyRoutes = [
   onHost("POST /v1/restore/searches", {
     ...STARTS_OPERATION,
-    summary: "Search the WAL for transactions that dropped, truncated, deleted or updated much",
+    summary: "Search the WAL for drops, truncations, and large deletes or updates",
     body: SearchRequestSchema,
     operationKind: "restore-find",
     async plan({ ports, snapshot, state, body, reply }) {

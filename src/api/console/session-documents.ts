@@ -47,8 +47,7 @@ export type SessionDocument = Static<typeof SessionSchema>;
 export const SignOutSchema = t.Object(
   {
     isKnownToAll: t.Boolean({
-      description:
-        "It is in the cluster state. False: only this member is known to have it, until it restarts",
+      description: "The sign-out applies on all members. If false, it may apply only here, until a restart",
     }),
   },
   { title: "ConsoleSignOut" },

@@ -49,7 +49,7 @@ export const FailoverSchema = t.Object(
     phases: t.Array(
       t.Object({
         phase: t.String({ description: "revoked, promoted, writable or rejoined" }),
-        afterMs: t.Number({ description: "Since the decision" }),
+        afterMs: t.Number({ description: "The time since the decision" }),
       }),
     ),
     positions: t.Array(
@@ -146,13 +146,13 @@ export const ExplanationSchema = t.Object(
           member: t.String(),
           leftBytes: t.Number(),
           bytesPerSecond: orNull(
-            t.Number({ description: "As measured. Null: not known, and `ms` assumes 64 MB/s" }),
+            t.Number({ description: "The measured replay rate. If null, `ms` assumes 64 MB/s" }),
           ),
           ms: t.Number(),
         }),
         {
           description:
-            "WAL that the successor and the standbys that must acknowledge replay first, the slowest first. It is part of `writableAfterMs`",
+            "The WAL that the new primary and its synchronous standbys must replay before writes resume, slowest member first. That time is part of `writableAfterMs`",
         },
       ),
     ),
@@ -167,7 +167,7 @@ export const ExplanationSchema = t.Object(
     archive: orNull(t.String({ description: "What becomes of WAL that is not archived yet" })),
     consumersLost: t.Array(t.Object({ member: t.String(), slots: t.Array(t.String()) }), {
       description:
-        "Consumers of logical replication that could not continue if this standby became primary, by their slots. Standbys on which all could are left out",
+        "For each standby, the logical slots whose consumers could not continue if it became primary. Standbys without such slots are omitted",
     }),
     unlogged: t.Optional(
       orNull(
@@ -189,7 +189,7 @@ export const ExplanationSchema = t.Object(
       t.Object({ by: t.String(), reason: t.String(), text: t.String(), wayOut: orNull(t.String()) }),
     ),
     ifLost: t.Array(t.Object({ member: t.String(), outcome: t.String(), sentence: t.String() }), {
-      description: "The loss of each single member, if the request names none",
+      description: "The prediction for losing each member, if the request names none",
     }),
     seenAgoMs: t.Record(t.String(), t.Number(), {
       description: "The age of the information about each member",

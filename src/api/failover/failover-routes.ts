@@ -65,8 +65,8 @@ export function failoverRoutes() {
       description:
         "Whether a failover would happen, to which member, the downtime (RTO), and the possible data loss (RPO). If none is possible: why, and what to do. `?lost=m1,m2` or `?zone=a`.",
       query: {
-        lost: t.Optional(t.String({ maxLength: 1_000, description: "Names of members, with commas" })),
-        zone: t.Optional(t.String({ maxLength: 60, description: "All members of this zone" })),
+        lost: t.Optional(t.String({ maxLength: 1_000, description: "Lost members, separated by commas" })),
+        zone: t.Optional(t.String({ maxLength: 60, description: "A zone whose members are all lost" })),
       },
       answers: { 200: ExplanationSchema },
       show: async ({ ports, snapshot, query }) => ({
@@ -79,7 +79,7 @@ export function failoverRoutes() {
       group: "failover",
       summary: "Manual failover: replace a failed primary",
       description:
-        "For a primary that no longer works; otherwise use a switchover. No acknowledged commit is lost, unless `acceptLoss` accepts a loss that was shown: it is valid for five minutes, and for that epoch, member and position only. If a loss could be accepted, the refusal (409) has it as `lossOffer`.",
+        "For a primary that no longer works; otherwise use a switchover. No acknowledged commit is lost, unless you accept that. If a failover is possible only with data loss, the refusal (409) describes it in `lossOffer`. Send that offer's token as `acceptLoss`. It is valid for five minutes, and only for that epoch, member and WAL position.",
       body: FailoverRequestSchema,
       answers: { 202: ExplanationSchema },
       repeatAs: "failover",

@@ -231,7 +231,7 @@ export const delaysSchemaOf = <S extends TSchema>(delay: S) =>
 
 export const TopologySchema = t.Object(
   {
-    generation: t.Number({ description: "Send it as If-Match to change only this version" }),
+    generation: t.Number({ description: "The version of the spec, for use in If-Match" }),
     durability: DurabilitySchema,
     failover: FailoverPolicySchema,
     placement: t.Optional(PlacementSchema),
@@ -252,7 +252,7 @@ export const TopologySchema = t.Object(
     isChanging: t.Optional(
       t.Boolean({
         description:
-          "Commits may still be acknowledged by a previous rule: other synchronous standbys, or a lease that is about to end",
+          "A change is in progress: commits may still be acknowledged with the previous synchronous standbys, or under a lease that is about to end",
       }),
     ),
     members: t.Array(

@@ -79,18 +79,18 @@ export const switchoverRoutes = [
     query: {
       change: t.Optional(
         t.UnionEnum(REQUESTED_CHANGE_KINDS, {
-          description: "Absent: `switchover`. `stop` is also maintenance",
+          description: "The planned change. `stop` also covers maintenance mode. Default: `switchover`",
         }),
       ),
       members: t.Optional(
         t.String({
           maxLength: 4_100,
           description:
-            "The next primary, or those that stop, are removed or restart, with commas. Absent: the best standby, or all",
+            "The next primary, or the members to stop, remove or restart, separated by commas. Default: the best standby for a switchover, and all members for a restart",
         }),
       ),
-      strategy: t.Optional(t.UnionEnum(["auto", "in-place", "switchover"], { description: "Of a restart" })),
-      onlyIfPending: queryFlag("Of a restart"),
+      strategy: t.Optional(t.UnionEnum(["auto", "in-place", "switchover"], { description: "For a restart" })),
+      onlyIfPending: queryFlag("For a restart: only the members with a pending restart"),
     },
     answers: { 200: ImpactSchema },
     show: ({ ports, snapshot, state, query: { change = "switchover", members, strategy, onlyIfPending } }) =>
@@ -109,7 +109,7 @@ export const switchoverRoutes = [
     group: "failover",
     summary: "List the hook programs of all hosts, with their latest results",
     description:
-      "Each host names them in its guacamole.toml, under [hooks]. The API cannot: it would run any program.",
+      "Each host sets them in its guacamole.toml, under [hooks]. The API cannot set them, because a caller could then run any program.",
     answers: { 200: HooksSchema },
     show: ({ snapshot }) => describeAllHooks(snapshot),
   }),

@@ -129,7 +129,7 @@ export type HbaRequest = Static<typeof HbaRequestSchema>;
 const itemReference = t.Union([itemName, t.Integer({ minimum: 1, maximum: RULES_MAX })]);
 /** The fields that give a rule or map entry its position in the list. */
 const positionFields = {
-  at: t.Optional(t.Integer({ minimum: 1, maximum: RULES_MAX, description: "The number of its new place" })),
+  at: t.Optional(t.Integer({ minimum: 1, maximum: RULES_MAX, description: "Its new position in the list" })),
   before: t.Optional(itemReference),
   after: t.Optional(itemReference),
 };
@@ -226,7 +226,7 @@ const NumberedRuleSchema = t.Object(
 
 export const HbaRuleShownSchema = t.Object(
   {
-    generation: t.Number({ description: "Send it as If-Match to change only this version" }),
+    generation: t.Number({ description: "The version of the spec, for use in If-Match" }),
     rule: NumberedRuleSchema,
   },
   { title: "HbaRuleShown" },
@@ -239,7 +239,7 @@ const NumberedIdentMapSchema = t.Object(
 
 export const IdentMapShownSchema = t.Object(
   {
-    generation: t.Number({ description: "Send it as If-Match to change only this version" }),
+    generation: t.Number({ description: "The version of the spec, for use in If-Match" }),
     identMap: NumberedIdentMapSchema,
   },
   { title: "IdentMapShown" },
@@ -247,7 +247,7 @@ export const IdentMapShownSchema = t.Object(
 
 export const HbaSchema = t.Object(
   {
-    generation: t.Number({ description: "Send it as If-Match to change only this version" }),
+    generation: t.Number({ description: "The version of the spec, for use in If-Match" }),
     isDefault: t.Boolean({
       description:
         "The default rules apply: applications connect with a password, and only members can replicate",
@@ -314,7 +314,7 @@ export const HbaExplainRequestSchema = t.Object(
         description: "Check these rules instead of the present ones",
       }),
     ),
-    text: t.Optional(t.String({ maxLength: 500_000, description: "The same as the text of a pg_hba.conf" })),
+    text: t.Optional(t.String({ maxLength: 500_000, description: "Like `rules`, but as pg_hba.conf text" })),
   },
   {
     ...NO_EXTRA_PROPERTIES,

@@ -15,7 +15,7 @@ import {
 } from "./edit-access-list.ts";
 
 const VALIDATION_DESCRIPTION =
-  "Every PostgreSQL that answers reads the whole list before it changes, and `warnings` lists likely mistakes. Without If-Match the change is made again if somebody else was faster; a number keeps meaning the item that it stood for when the request came.";
+  "Every reachable PostgreSQL validates the whole list first, and `warnings` lists likely mistakes. Without If-Match, the change is retried after a concurrent change, and a number still means the entry that had it when the request arrived.";
 
 type RouteText = readonly [summary: string, description?: string];
 

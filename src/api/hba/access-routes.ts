@@ -46,7 +46,7 @@ export const accessRoutes = [
     group: "connections",
     summary: "Show which rule a connection would match",
     description:
-      "The first matching rule decides; without one, PostgreSQL refuses the connection. Also for rules that are not applied yet.",
+      "The first matching rule decides; without one, PostgreSQL refuses the connection. It can also test rules that are not applied yet.",
     body: HbaExplainRequestSchema,
     answers: { 200: HbaExplanationSchema },
     show({ snapshot, body }) {

@@ -20,7 +20,7 @@ export function auditRoutes(rememberedAttempts: LocalAuditEntries) {
       group: "operations",
       summary: "Show who changed what, and which requests were refused, oldest first",
       description:
-        "Every member has the same changes, as far back as `/v1/events`. Refusals (401, 403, rejected changes and client certificates) and backups are those of the answering member: the latest thousand since its start. Its log has them all. `next` is the cursor of the next page; a page that is not full is the last one for now.",
+        "Every member lists the same changes, as far back as `/v1/events`. Refusals (401, 403, rejected changes and client certificates) and backups of the cluster state are listed only by the member that got the request. It keeps the latest thousand since its start, and its log has them all. `next` is the cursor of the next page; a page that is not full is the last one for now.",
       query: {
         after: t.Optional(
           t.String({ pattern: "^[0-9]{1,15}\\.[0-9]{1,15}$", description: "`next` of the previous page" }),

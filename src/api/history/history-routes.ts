@@ -38,7 +38,7 @@ export const historyRoutes = [
     summary: "List events, oldest first",
     description: "With `Accept: text/event-stream` new events follow as Server-Sent Events.",
     query: {
-      after: t.Optional(t.Integer({ minimum: 0, default: 0, description: "Events with a greater id" })),
+      after: t.Optional(t.Integer({ minimum: 0, default: 0, description: "Only events after this id" })),
       limit: t.Optional(t.Integer({ minimum: 1, maximum: EVENTS_PER_PAGE_MAX, default: 100 })),
     },
     headers: { "last-event-id": t.Optional(t.String({ description: "Resume a stream after this event" })) },

@@ -38,14 +38,14 @@ export const ImpactSchema = t.Object(
       t.Object(
         { clients: t.Number(), fate: t.Union([t.Literal("held"), t.Literal("cut"), t.Literal("by-role")]) },
         {
-          description: "The clients of all poolers: transaction pooling holds them. Null: there is no pooler",
+          description: "The clients of all poolers, and whether they stay connected. Null without a pooler",
         },
       ),
     ),
     slots: t.Array(t.Object({ name: t.String(), isLogical: t.Boolean(), lostOn: t.Array(t.String()) }), {
       description: "The primary's slots that are lost. `lostOn`: only if one of these members takes over",
     }),
-    areSlotsKnown: t.Boolean({ description: "False: more slots may be lost" }),
+    areSlotsKnown: t.Boolean({ description: "If false, more slots may be lost than `slots` lists" }),
     pause: t.Object(
       {
         ms: orNull(t.Number()),
@@ -58,7 +58,7 @@ export const ImpactSchema = t.Object(
         ),
         endsWait: t.Optional(
           t.Boolean({
-            description: "Of a removal while commits wait for standbys already: whether it ends that",
+            description: "Whether a removal unblocks commits that already wait for standbys",
           }),
         ),
       },
@@ -73,9 +73,9 @@ export const ImpactSchema = t.Object(
     siteToCopy: t.Optional(
       t.String({ description: "The linked site, which is not current until it has cloned all data again" }),
     ),
-    sentences: t.Array(t.String(), { description: "All of this, in words" }),
+    sentences: t.Array(t.String(), { description: "The impact, described in sentences" }),
     losses: t.Array(t.String(), {
-      description: "Those sentences that tell of lost rows and slots, known or not",
+      description: "The sentences about rows and slots that are lost, or may be",
     }),
   },
   {
@@ -90,7 +90,7 @@ export type ImpactDocument = Static<typeof ImpactSchema>;
 /** The query parameter of a route whose change has an impact that can be previewed. */
 export const DRY_RUN_QUERY = {
   dryRun: queryFlag(
-    "Check it, and answer as the change would, with its `price`. Nothing is changed, and no operation begins",
+    "Check the request, and return its impact (`price`). Nothing is changed, and no operation begins",
   ),
 };
 

@@ -44,14 +44,14 @@ export const OperationSchema = t.Object(
             }),
           ),
         },
-        { description: "Of a rolling restart: the progress of each member" },
+        { description: "Each member's progress in a rolling restart" },
       ),
     ),
     price: t.Optional(ImpactSchema),
     isErased: t.Optional(
       t.Boolean({
         description:
-          "Of a finished removal: whether the member has reported that it has erased the cluster's secrets from its disk. Absent until an upgrade from 0.4.0 is finished",
+          "Whether a removed member has reported erasing the cluster's secrets from its disk. Absent until an upgrade from 0.4.0 is finished",
       }),
     ),
     work: t.Array(t.Object({ member: t.String(), work: WorkSchema }), {

@@ -11,7 +11,7 @@ export const authorityRoutes = [
     scope: "viewer",
     group: "certificates",
     summary: "Show the cluster's certificate authority, and the progress of its replacement",
-    description: "During a replacement there are two: clients that trust both keep working.",
+    description: "During a replacement there are two authorities, and clients that trust both keep working.",
     answers: { 200: AuthoritySchema },
     show: ({ ports, snapshot }) => describeAuthority(snapshot, ports.clock.wallMs()),
   }),

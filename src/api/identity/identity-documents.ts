@@ -23,7 +23,7 @@ const LIST_ITEMS_MAX = 100;
 
 const providerFields = {
   name: t.String({ pattern: "^[a-z0-9][a-z0-9-]{0,62}$", description: "A unique name, shown to people" }),
-  issuer: urlSchema("As its tokens name it (`iss`), to the letter"),
+  issuer: urlSchema("The issuer, exactly as in its tokens (`iss`)"),
   audiences: t.Array(t.String({ minLength: 1, maxLength: 200 }), {
     minItems: 1,
     maxItems: 10,

@@ -50,7 +50,7 @@ export function identityRoutes(gate: IdentityAuthenticator) {
       scope: "admin",
       group: "api-access",
       summary: "Show why a signed token is accepted or refused, and its scopes",
-      description: "Other routes tell clients less. It changes nothing.",
+      description: "It changes nothing. Other routes give less detail when they refuse a token.",
       body: ExplainTokenRequestSchema,
       answers: { 200: TokenExplanationSchema },
       async show({ body }) {

@@ -50,7 +50,7 @@ export const TokenSchema = t.Object(
     lastUsedAt: orNull(
       t.String({
         format: "date-time",
-        description: "Up to an hour old if another member got the request. Null: never, as far as is known",
+        description: "Its last use, up to an hour behind if another member got the request. Null if unknown",
       }),
     ),
   },

@@ -62,7 +62,7 @@ export function tokenRoutes(tokenUse: TokenUseTracker) {
       scope: "admin",
       group: "api-access",
       summary: "Revoke an API token, and list the others",
-      description: "Even the last one: on a member's own host the Unix socket needs none.",
+      description: "Even the last token can be revoked, because a member's Unix socket needs none.",
       params: { id: t.String({ maxLength: 64, description: "The token's id" }) },
       answers: { 200: t.Array(TokenSchema) },
       repeatAs: ({ params }) => `revoke ${params.id}`,

@@ -7,8 +7,8 @@ export const kubernetesRoutes = [
   read("GET /v1/kubernetes/pod", {
     scope: "operator",
     group: "members",
-    summary: "Show whether the Helm chart still asks for this member",
-    description: "The member asks Kubernetes now. The Raft leader removes a member that is surplus.",
+    summary: "Show whether the Helm chart has been scaled down below this member's pod",
+    description: "The member asks Kubernetes now. If `isSurplus` is true, the Raft leader removes it.",
     answers: { 200: t.Object({ member: t.String(), isSurplus: t.Boolean() }) },
     async show({ ports }) {
       const desiredPods = await ports.readDesiredPods();

@@ -41,7 +41,7 @@ export const majorRoutes = [
     group: "postgres",
     summary: "List the roles whose code an upgrade may run as the superuser",
     description:
-      "They are not superusers, and own immutable functions or domains with a check. `pg_upgrade` may run these, also in a trial upgrade (`rehearse`). Request this list before either.",
+      "These roles are not superusers, but own immutable functions or domains with a check constraint. `pg_upgrade` may run these, also in a trial upgrade (`rehearse`). Request this list before either.",
     answers: { 200: CodeAuthorsSchema },
     async show({ ports, snapshot }) {
       const { reign } = snapshot.state;

@@ -36,9 +36,9 @@ export const UpgradeRequestSchema = t.Object(
       ),
     ),
     archiveCommand: shellCommandField(
-      "`archive_command` for the new major, with an empty place. Not for pgBackRest",
+      "The new version's `archive_command`, which must write to an empty location. Not for pgBackRest",
     ),
-    restoreCommand: shellCommandField("`restore_command` that reads from there"),
+    restoreCommand: shellCommandField("The `restore_command` that reads the new version's archive"),
     giveUpReplication: flagField(
       "Continue even if slots, replication origins or the positions of subscriptions are lost, which the checks name",
     ),
@@ -61,7 +61,7 @@ export const RollbackRequestSchema = t.Object(
 
 export const CodeAuthorsSchema = t.Object(
   {
-    roles: orNull(t.Array(t.String(), { description: "The first 20. Null: the primary has not answered" })),
+    roles: orNull(t.Array(t.String(), { description: "Up to 20 roles. Null if the primary is unreachable" })),
   },
   { title: "CodeAuthors" },
 );
@@ -71,7 +71,7 @@ export const MajorSchema = t.Object(
     members: t.Array(
       t.Object({
         name: memberName,
-        major: orNull(t.Integer({ description: "Of its programs. Null: not known" })),
+        major: orNull(t.Integer({ description: "The major version of its binaries. Null if unknown" })),
       }),
     ),
     upgrade: orNull(
@@ -79,7 +79,7 @@ export const MajorSchema = t.Object(
     ),
     wayBack: orNull(
       t.Object({
-        member: t.String({ description: "It stays stopped with the data from before the upgrade" }),
+        member: t.String({ description: "The standby that stays stopped with the old version's data" }),
         major: t.Integer(),
         until: instant,
         wouldLose: t.String(),

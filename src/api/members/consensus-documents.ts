@@ -33,7 +33,7 @@ export const ConsensusSchema = t.Object(
     group: GroupSchema,
     isChanging: t.Boolean({ description: "The group is being changed" }),
     refusal: orNull(t.String({ description: "Why a change of the voters is not done yet" })),
-    reason: orNull(t.String({ description: "The leader's reason for the present group" })),
+    reason: orNull(t.String({ description: "Why the leader chose the present voters" })),
     followers: t.Array(
       t.Object({
         name: t.String(),
@@ -42,7 +42,7 @@ export const ConsensusSchema = t.Object(
         isActive: t.Boolean(),
         isCaughtUp: t.Boolean(),
       }),
-      { description: "The leader's view. Empty on other members" },
+      { description: "The followers as the leader sees them. Empty on other members" },
     ),
     featureLevel: t.Number({ description: "The feature level of the log entries that members may write" }),
     stateHash: orNull(

@@ -15,7 +15,7 @@ export const consensusRoutes = [
     scope: "viewer",
     group: "cluster",
     summary: "Show the Raft group: leader, log, voters, learners",
-    description: "As the answering member knows it. Only the leader knows how far the others have caught up.",
+    description: "This is the answering member's view. Only the leader knows the followers' progress.",
     answers: { 200: ConsensusSchema },
     show: ({ ports, snapshot, query }) =>
       describeConsensus(snapshot, ports.name, query.consistency ?? "local"),

@@ -10,7 +10,7 @@ const ConfirmationRequestSchema = t.Object(
 );
 
 const ConfirmationSchema = t.Object(
-  { formerMembers: t.Array(t.String(), { description: "They stop when they are reached" }) },
+  { formerMembers: t.Array(t.String(), { description: "The former members, which stop once reached" }) },
   { title: "Confirmation" },
 );
 export type ConfirmationDocument = Static<typeof ConfirmationSchema>;
@@ -22,7 +22,7 @@ export const formerClusterRoutes = [
     group: "members",
     summary: "Confirm that this cluster replaces the one that it was recovered from",
     description:
-      "Each member of that cluster stops its PostgreSQL when it is reached, also if that cluster is healthy. Its data is kept. A cluster with `isDrill` refuses it. Never send it to any other drill.",
+      "Each member of that cluster stops its PostgreSQL when it is reached, also if that cluster is healthy. Its data is kept. A cluster that was recovered as a drill (`isDrill`) refuses this request. Never send it to any other test copy.",
     body: ConfirmationRequestSchema,
     answers: { 200: ConfirmationSchema },
     change({ snapshot: { state }, body }) {

@@ -60,7 +60,7 @@ export const MemberSchema = t.Object(
     name: t.String(),
     kind: t.Union([t.Literal("data"), t.Literal("witness")]),
     role: t.Union([t.Literal("primary"), t.Literal("standby"), t.Literal("witness"), t.Literal("none")], {
-      description: "Whether the member has the cluster's data. `none`: the cluster is not initialized yet",
+      description: "The member's role. It is `none` until the cluster is initialized",
     }),
     state: t.String({
       description:
@@ -87,7 +87,7 @@ export const MemberSchema = t.Object(
       description: "Its present role in the Raft group. `none`: it is not in the group yet, or no longer",
     }),
     voting: t.Union([t.Literal("auto"), t.Literal("voter"), t.Literal("learner")], {
-      description: "The configured vote",
+      description: "Whether the member is configured to vote",
     }),
     isLeaving: t.Boolean({ description: "The member is being removed" }),
     stopped: orNull(
@@ -106,7 +106,7 @@ export const MemberSchema = t.Object(
     ),
     isCaughtUp: orNull(
       t.Boolean({
-        description: "Its log is complete, or nearly. Null: the answering member does not know",
+        description: "Its Raft log is complete, or nearly. Null if this member cannot tell",
       }),
     ),
     matchLag: orNull(
@@ -143,7 +143,7 @@ export const MemberSchema = t.Object(
         },
         {
           description:
-            "The host owner's programs, which run when the member's role or the primary changes. Null: there are none",
+            "The hook programs that run when the member's role or the primary changes. Null if there are none",
         },
       ),
     ),
@@ -193,10 +193,10 @@ export const MemberSchema = t.Object(
         {
           listedAt: t.String({ description: "When the primary listed its hot blocks" }),
           wantedBytes: t.Number({ description: "The listed blocks that this standby has, and has room for" }),
-          cachedBytes: t.Number({ description: "Those of them that it last found in the kernel's cache" }),
-          isMemoryShort: t.Boolean({ description: "The coldest blocks of the list are left out" }),
+          cachedBytes: t.Number({ description: "How much of `wantedBytes` was in the kernel's cache" }),
+          isMemoryShort: t.Boolean({ description: "Memory is short, so the coldest blocks are left out" }),
         },
-        { description: "How warm this standby is (`warmStandbys`). Absent: it has no list to read" },
+        { description: "This standby's cache (`warmStandbys`). Absent without a list of hot blocks" },
       ),
     ),
     postgresVersion: orNull(
@@ -268,7 +268,7 @@ export const MemberChangeSchema = t.Object(
     ...TAG_CHANGES,
     voting: t.Optional(
       t.Union([t.Literal("auto"), t.Literal("voter"), t.Literal("learner")], {
-        description: "The configured vote",
+        description: "Whether the member is configured to vote",
       }),
     ),
   } satisfies Record<keyof MemberTags | "voting", TSchema>,
@@ -327,7 +327,7 @@ export const StopRequestSchema = t.Object(
     isHostAway: t.Optional(
       t.Boolean({
         description:
-          "The whole host goes out of service: another member also leads the Raft group, and votes in its place if one is free",
+          "Maintenance mode: the Raft leadership also moves to another member, and so does the vote if a non-voting member exists",
       }),
     ),
   },

@@ -85,7 +85,7 @@ export const memberRoutes = [
     group: "members",
     summary: "List the transactions in a former primary's diverged WAL",
     description:
-      "Before a data directory is rewound, its diverged WAL is kept: the last three times, newest first. With synchronous replication none of these transactions was acknowledged, unless an operator accepted a loss. After a forced recovery or promotion, the list can include transactions that the primary has too.",
+      "Before a data directory is rewound, its diverged WAL is saved. The last three rewinds are listed, newest first. With synchronous replication none of these transactions was acknowledged, unless an operator accepted a loss. After a forced recovery or promotion, the list can include transactions that the primary has too.",
     params: MEMBER_PARAM,
     answers: { 200: t.Array(DivergedWalSchema) },
     async show({ ports, state, params }) {
@@ -105,7 +105,7 @@ export const memberRoutes = [
     group: "members",
     summary: "Change a member's settings (tags)",
     description:
-      "The fields that are sent change: failover priority, whether it can be promoted or synchronous, whether others are cloned from it, its zone, its vote.",
+      "Only the fields that are sent change: failover priority, whether it can be promoted or synchronous, whether others are cloned from it, its zone, its vote.",
     params: MEMBER_PARAM,
     body: MemberChangeSchema,
     answers: { 200: MemberSchema },
@@ -173,7 +173,7 @@ export const memberRoutes = [
     group: "members",
     summary: "Rebuild a standby as a new clone",
     description:
-      "The contents of its data directory are replaced. Refused for the primary, for foreign data, and if no other member has data.",
+      "The contents of its data directory are replaced. Refused for the primary, for data of another cluster, and if no other member has data.",
     params: MEMBER_PARAM,
     body: ReinitializeRequestSchema,
     repeatAs: ({ params }) => `reinitialize ${params.name}`,

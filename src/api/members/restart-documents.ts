@@ -5,7 +5,7 @@ import { memberName, NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 
 const strategy = t.Union([t.Literal("auto"), t.Literal("in-place"), t.Literal("switchover")], {
   description:
-    "How the primary is restarted: `auto` by a switchover if a standby can take over, no shared limit is lowered, and no rows of unlogged tables or slots would be lost; otherwise in place",
+    "How the primary is restarted: `auto` by a switchover if a standby can take over, no limit such as `max_connections` is lowered, and no rows of unlogged tables or slots would be lost; otherwise in place",
 });
 const commonRestartFields = {
   onlyIfPending: t.Optional(

@@ -43,7 +43,7 @@ export const restartRoutes = [
     group: "postgres",
     summary: "Rolling restart of PostgreSQL",
     description:
-      "Standbys first, one at a time: each must stream again before the next. The primary comes last, after a switchover if another member can take over and that loses nothing. If a limit that standbys share is lowered, the primary comes first. An unhealthy member comes first. Otherwise it waits while the cluster is unhealthy, for at most `timeoutSeconds`, and stops at the first member that does not come back. It fails if a value is not in effect afterwards. Refused if commits would have to wait.",
+      "The standbys restart first, one at a time, and each must stream again before the next. The primary comes last, after a switchover if another member can take over and that loses nothing. If a limit such as `max_connections` is lowered, the primary comes first. An unhealthy member comes first. Otherwise the restart waits while the cluster is unhealthy, for at most `timeoutSeconds`, and stops at the first member that does not come back. It fails if a value is not in effect afterwards. Refused if commits would have to wait.",
     query: DRY_RUN_QUERY,
     body: RestartRequestSchema,
     price: ({ state, body }) => ({
@@ -86,7 +86,7 @@ export const restartRoutes = [
     group: "members",
     summary: "Reload a member's PostgreSQL",
     description:
-      "For files that you edited, and that postgresql.conf includes. Changes made with guacamole are reloaded automatically.",
+      "Use it after editing a file that postgresql.conf includes. Changes made with guacamole are reloaded automatically.",
     params: MEMBER_PARAM,
     body: EmptyRequestSchema,
     answers: { 200: MemberSchema },
@@ -108,13 +108,13 @@ export const restartRoutes = [
   operationControlRoute(
     "pause",
     "Pause a rolling restart: no further member is restarted",
-    "The member that is restarting comes back first.",
+    "The member that is restarting finishes its restart.",
   ),
   operationControlRoute("resume", "Resume a paused rolling restart"),
   operationControlRoute(
     "cancel",
     "Cancel a rolling restart, a switchover, a major upgrade, a new clone, a backup, a restore or a restore test",
-    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down, and a major upgrade until the new data is the cluster's. After a new clone is cancelled, its member goes on with the data that it has. A backup, a restore test and a restore that copies or recovers are stopped by their member, which then ends the operation. Cancelling a temporary copy needs the scope admin.",
+    "A rolling restart ends once the member that is restarting is back. A switchover can be cancelled until its primary begins to shut down, and a major upgrade until the cluster switches to the new data. After a new clone is cancelled, its member goes on with the data that it has. A running backup, restore test or restore is stopped on its host, and then the operation ends. Cancelling a temporary copy needs the scope admin.",
   ),
 ];
 

@@ -12,7 +12,7 @@ export const JoinTokenRequestSchema = t.Object(
         minimum: 60,
         maximum: 7 * 24 * 3600,
         default: 3600,
-        description: "How long it may be used",
+        description: "How long the token is valid",
       }),
     ),
     replaces: t.Optional(
@@ -29,7 +29,7 @@ export const JoinTokenRequestSchema = t.Object(
 export const JoinTokenSchema = t.Object(
   {
     id: t.String(),
-    token: t.String({ description: "Shown once, kept nowhere" }),
+    token: t.String({ description: "The token is shown once, and not stored" }),
     expiresAt: instant,
     command: t.String({ description: "What to run on the new member's host" }),
   },
@@ -62,11 +62,11 @@ export const FormedSchema = t.Object(
   {
     clusterId: t.String(),
     memberId: t.String(),
-    token: t.String({ description: "The first admin token. Shown once, kept nowhere" }),
+    token: t.String({ description: "The first admin token. It is shown once, and not stored" }),
     caPem: t.String(),
     advice: t.Optional(
       t.Array(t.Object({ text: t.String(), hint: t.String() }), {
-        description: "What could be safer, as in the cluster's status",
+        description: "Suggestions for a safer setup, as in the status",
       }),
     ),
   },
@@ -124,7 +124,7 @@ export const AdmitRequestSchema = t.Object(
 export type AdmitRequestDocument = Static<typeof AdmitRequestSchema>;
 
 export const DiscoveryAnswerSchema = t.Object(
-  { answer: t.String({ description: "Sealed" }) },
+  { answer: t.String({ description: "Encrypted" }) },
   { title: "Meeting" },
 );
 

@@ -75,7 +75,7 @@ export const setupRoutes = [
     group: "setup",
     summary: 'Answer a member that looks for its cluster (`init = "auto"`)',
     description: "Question and answer are encrypted with the secret that the files of all hosts share.",
-    query: { question: t.String({ maxLength: 2_000, description: "Sealed" }) },
+    query: { question: t.String({ maxLength: 2_000, description: "Encrypted" }) },
     answers: { 200: DiscoveryAnswerSchema },
     async handle({ ports, query }) {
       const answer = await ports.answerDiscovery(query.question);

@@ -20,7 +20,7 @@ export const windowRoutes = [
     group: "postgres",
     summary: "Set the maintenance window",
     description:
-      "The fields that are sent change. A new window needs `schedule` and `duration`, and has `restartPending` unless that is sent as false. A window that is open at the time of a change begins no restart.",
+      "Only the fields that are sent change. A new window needs `schedule` and `duration`, and has `restartPending` unless that is sent as false. If the window is open at the time of the change, restarts wait for the next one.",
     body: WindowChangeSchema,
     answers: { 200: WindowSchema },
     repeatAs: "maintenance-window",

@@ -13,14 +13,14 @@ export const confirmationRoutes = [
     group: "cluster",
     summary: "Acknowledge a warning whose cause is intended, such as turning off archiving",
     description:
-      "The warning's hint names its subject. A subject without a warning changes nothing: nothing is confirmed in advance.",
+      "The warning's hint names the subject to send. If that subject has no warning now, nothing changes: a future warning cannot be acknowledged.",
     body: t.Object(
       { subjects: t.Array(SubjectSchema, { minItems: 1, maxItems: CONFIRMABLE_SUBJECTS.length }) },
       { ...NO_EXTRA_PROPERTIES, title: "ConfirmSubjects", examples: [{ subjects: ["retention"] }] },
     ),
     answers: {
       200: t.Object(
-        { unconfirmed: t.Array(t.String(), { description: "The subjects that still have a warning" }) },
+        { unconfirmed: t.Array(t.String(), { description: "The subjects whose warnings are unconfirmed" }) },
         { title: "Unconfirmed" },
       ),
     },

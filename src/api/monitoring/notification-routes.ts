@@ -21,7 +21,7 @@ const TestResultsSchema = t.Object(
       { description: "One for each receiver of each host" },
     ),
     sendsEvents: t.Boolean({
-      description: "False until an upgrade is finished: only a lost majority is sent",
+      description: "Until an upgrade is finished this is false, and only a lost majority is notified",
     }),
   },
   { title: "NotificationTrials" },
@@ -33,7 +33,7 @@ export const notificationRoutes = [
     group: "operations",
     summary: "Send a test notification from each host",
     description:
-      "To the webhook and the hook on-event that the host's guacamole.toml names. It is sent once, whatever [notify] chooses.",
+      "It goes to the webhook and the hook `on-event` in each host's guacamole.toml. It is sent once, even if [notify] filters events.",
     body: t.Object({ member: t.Optional(memberName) }, NO_EXTRA_PROPERTIES),
     answers: { 200: TestResultsSchema },
     takesKey: false,

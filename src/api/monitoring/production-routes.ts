@@ -9,8 +9,8 @@ const ProductionSchema = t.Object({
     t.Object({
       code: t.String({ description: `One of ${PRODUCTION_GAP_CODES.join(", ")}` }),
       text: t.String(),
-      command: t.String({ description: "A line for the shell. Words in capitals are to be replaced" }),
-      note: orNull(t.String({ description: "What else it takes" })),
+      command: t.String({ description: "The shell command that fixes it. Replace the words in capitals" }),
+      note: orNull(t.String({ description: "What must be done besides running the command" })),
     }),
   ),
 });

@@ -12,7 +12,7 @@ const MemberFilesSchema = t.Object({
     t.Object({
       name: t.String(),
       state: t.Union([t.Literal("included"), t.Literal("missing"), t.Literal("none")], {
-        description: "`missing`: it could not be had. `none`: that host has no such thing",
+        description: "`missing`: it could not be collected. `none`: that host has no such file",
       }),
       text: t.String(),
       note: t.Union([t.String(), t.Null()], { description: "Why it is not included, or what it lacks" }),

@@ -30,7 +30,7 @@ export const ParametersChangeSchema = t.Object(
     declare: t.Optional(
       t.Boolean({
         description:
-          "The library of a parameter with a dot in its name need not exist: the parameter is a setting of your own (`current_setting('app.tenant')`). Otherwise an unknown library is refused as a typing error",
+          "Accept custom parameters such as `app.tenant`. By default, a name with a dot is refused as a typing error unless its library exists",
       }),
     ),
   },
@@ -96,7 +96,7 @@ const MemberParameterSchema = t.Object(
 
 export const ParametersSchema = t.Object(
   {
-    generation: t.Number({ description: "Send it as If-Match to change only this version" }),
+    generation: t.Number({ description: "The version of the spec, for use in If-Match" }),
     desired: ParameterLayersSchema,
     drift: DriftSchema,
     parameters: t.Array(

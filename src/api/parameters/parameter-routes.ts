@@ -35,12 +35,12 @@ export const parameterRoutes = [
     group: "postgres",
     summary: "Show PostgreSQL's parameters: configured and active values, on each member",
     description:
-      "Secrets are shown to `admin`, and commands and connection strings to those who can set them. `pendingRestart`: the configured value needs a restart. `isDrifting`: another value is active, and guacamole will not change it.",
+      "Secrets are shown only to the scope `admin`, and commands and connection strings only to callers who may set them. `pendingRestart`: the configured value needs a restart. `isDrifting`: another value is active, and guacamole will not change it.",
     query: {
       name: t.Optional(
         t.String({ maxLength: 4_000, description: "Only these parameters, separated by commas" }),
       ),
-      all: t.Optional(t.Boolean({ description: "Also parameters with PostgreSQL's default" })),
+      all: t.Optional(t.Boolean({ description: "Include parameters that have their default value" })),
     },
     answers: { 200: ParametersSchema },
     show(call) {
@@ -59,7 +59,7 @@ export const parameterRoutes = [
     group: "postgres",
     summary: "Set PostgreSQL's parameters for the cluster, a role or a member",
     description:
-      "The fields that are sent change. Every reachable server checks them first, and whether it would start with them. Parameters of the archive, and those that run programs or load code, need the scope `admin`. `notices` names those that need a restart.",
+      "Only the fields that are sent change. Every reachable server checks them first, and whether it would start with them. Parameters of the archive, and those that run programs or load code, need the scope `admin`. `notices` names those that need a restart.",
     query: { dryRun: queryFlag("Check them, and change nothing") },
     body: ParametersChangeSchema,
     answers: { 200: ParametersSchema },

@@ -30,8 +30,8 @@ const NOTHING_CHANGED = "Nothing was changed.";
 const ClosedConnectionsSchema = t.Object(
   {
     member: t.String(),
-    ended: orNull(t.Integer({ description: "Connections that are gone. Null, here and below: not known" })),
-    left: orNull(t.Integer({ description: "Connections that were told to end, and are still there" })),
+    ended: orNull(t.Integer({ description: "How many connections have ended. Null if unknown" })),
+    left: orNull(t.Integer({ description: "How many were told to end, but are still open" })),
     problem: orNull(t.String({ description: "Why the host has not answered" })),
   },
   { title: "EndedConnections" },
@@ -42,7 +42,7 @@ const ReconnectedSchema = t.Object(
   {
     poolers: t.Array(ClosedConnectionsSchema, {
       description:
-        "Their server connections. Those that are `left` close when their transaction or session ends",
+        "Each pooler's server connections. Those in `left` close when their transaction or session ends",
     }),
   },
   { title: "Reconnected" },
@@ -51,8 +51,8 @@ const ReconnectedSchema = t.Object(
 const DisconnectedSchema = t.Object(
   {
     logins: t.Array(t.String(), { description: "The role, and its two logins if its password is rotated" }),
-    poolers: t.Array(ClosedConnectionsSchema, { description: "Their clients" }),
-    servers: t.Array(ClosedConnectionsSchema, { description: "Their sessions, also those of poolers" }),
+    poolers: t.Array(ClosedConnectionsSchema, { description: "The clients that each pooler disconnected" }),
+    servers: t.Array(ClosedConnectionsSchema, { description: "The sessions that each server ended" }),
   },
   { title: "Disconnected" },
 );
@@ -65,7 +65,7 @@ export const connectionRoutes = [
     description:
       "Clients stay connected, and no transaction is interrupted. A host with a `problem` may still use its old connections.",
     body: t.Object(
-      { database: t.Optional(t.String({ maxLength: 200, description: "Only this one, with `NAME_ro`" })) },
+      { database: t.Optional(t.String({ maxLength: 200, description: "This database, with `NAME_ro`" })) },
       NO_EXTRA_PROPERTIES,
     ),
     answers: { 200: ReconnectedSchema },
@@ -84,7 +84,7 @@ export const connectionRoutes = [
     group: "roles",
     summary: "Terminate a role's connections to all poolers and servers",
     description:
-      "Its open transactions are rolled back. It need not be managed by guacamole, and can log in again. A role with the rights of a superuser needs the scope `admin`. A host with a `problem` may still have connections.",
+      "Its open transactions are rolled back. The role need not be managed by guacamole, and can log in again. A role with the rights of a superuser needs the scope `admin`. A host with a `problem` may still have connections.",
     params: ROLE_PARAM,
     body: EmptyRequestSchema,
     answers: { 200: DisconnectedSchema },

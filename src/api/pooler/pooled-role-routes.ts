@@ -16,10 +16,10 @@ const PooledRoleSchema = t.Object(
     admit: t.Boolean({ description: "As in the spec's `pooler.roles`" }),
     state: t.String({
       description:
-        "`comes`: the poolers let it log in. `refused`. `pending`: the primary does not have the last change of `admit` yet. `unknown`: the primary does not say",
+        "`comes`: the poolers let it log in. `refused`: they do not. `pending`: the primary does not have the last change of `admit` yet. `unknown`: the primary does not answer",
     }),
     refusal: orNull(
-      t.String({ description: "For `refused`, as a word: `powerful`, `no-login`, `missing`, …" }),
+      t.String({ description: "Why it is refused: `powerful` (privileged), `no-login`, `missing`, …" }),
     ),
     detail: orNull(t.String({ description: "The reason, and the fix" })),
   },

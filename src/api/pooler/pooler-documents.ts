@@ -101,7 +101,7 @@ export const MemberPoolerSchema = t.Object(
     }),
     address: t.String({ description: "host:port for clients" }),
     problem: orNull(t.String({ description: "What is wrong, or what it waits for" })),
-    version: orNull(t.String({ description: "PgBouncer's. Null, here and below: not known" })),
+    version: orNull(t.String({ description: "PgBouncer's version. Null means unknown, also below" })),
     primary: orNull(t.String({ description: "The member that a database's name is routed to" })),
     standby: orNull(t.String({ description: "The member that `NAME_ro` is routed to" })),
     clients: orNull(t.Integer({ description: "Connected clients" })),
@@ -119,7 +119,7 @@ const PoolSchema = t.Object(
     waitingClients: t.Integer(),
     activeServers: t.Integer(),
     idleServers: t.Integer(),
-    longestWaitMs: t.Number({ description: "Of the clients that wait now" }),
+    longestWaitMs: t.Number({ description: "The longest wait among the waiting clients" }),
   },
   { title: "Pool" },
 );
@@ -127,19 +127,19 @@ const PoolSchema = t.Object(
 const BudgetSchema = t.Object(
   {
     connections: t.Integer({
-      description: "For the clients of all poolers: `maxConnections` less the next three",
+      description: "What all pooled clients share: `maxConnections` minus `privileged`, `reserve` and `own`",
     }),
-    maxConnections: t.Integer({ description: "The value in effect" }),
+    maxConnections: t.Integer({ description: "The primary's active `max_connections`" }),
     privileged: t.Integer({ description: "`superuser_reserved_connections` and `reserved_connections`" }),
-    reserve: t.Integer({ description: "For direct clients and members" }),
-    own: t.Integer({ description: "For the poolers' checks and logins" }),
+    reserve: t.Integer({ description: "Connections reserved for direct clients and members" }),
+    own: t.Integer({ description: "Connections for the poolers' checks and logins" }),
     available: t.Integer({
-      description: "Less than `connections` while direct clients have more than the reserve",
+      description: "`connections`, minus what direct clients now use beyond the reserve",
     }),
-    used: t.Integer({ description: "By the clients of all poolers, as PostgreSQL counts them" }),
-    waiting: t.Integer({ description: "Clients of poolers where some have waited for the budget for 3 s" }),
+    used: t.Integer({ description: "Connections that pooled clients use, as PostgreSQL counts them" }),
+    waiting: t.Integer({ description: "Clients waiting at poolers that have lacked budget for 3 s" }),
   },
-  { title: "PoolerBudget", description: "Of the primary. Null: no pooler has counted its connections" },
+  { title: "PoolerBudget", description: "The primary's connection budget. Null until a pooler counts it" },
 );
 
 const {
@@ -169,12 +169,12 @@ export const PoolerSchema = t.Object(
         member: t.String(),
         ...MemberPoolerSchema.properties,
         hasSettings: t.Boolean({ description: "Its PgBouncer has shown that it read these settings" }),
-        pools: orNull(t.Array(PoolSchema, { description: "The first 200. Null: not known" })),
+        pools: orNull(t.Array(PoolSchema, { description: "Up to 200 pools. Null if unknown" })),
       }),
       { description: "The members with `[pooler]` in their files" },
     ),
-    unheard: t.Array(t.String(), { description: "Members of which it is not known whether they have one" }),
-    notices: t.Array(t.String(), { description: "What does not fit, and what a change does" }),
+    unheard: t.Array(t.String(), { description: "Members that have not reported if they run a pooler" }),
+    notices: t.Array(t.String(), { description: "Problems with the settings, and a change's effects" }),
   },
   { title: "Pooler" },
 );
@@ -188,7 +188,7 @@ export const PoolerChangeSchema = t.Object(
     ),
     roles: byRole(
       orNull(t.Object({ mode: t.Optional(orNull(roleMode)), admit: t.Optional(admit) }, NO_EXTRA_PROPERTIES)),
-      "Only the roles and fields that are sent change. Null takes back a role's mode, or all its settings",
+      "Only the roles and fields that are sent change. Null removes a role's mode, or all its settings",
     ),
   },
   {

@@ -18,7 +18,7 @@ export const poolerRoutes = [
     group: "pooler",
     summary: "Change the pool modes and sizes of all poolers",
     description:
-      "The fields that are sent change. The answer comes when that is committed. Each pooler reads it within seconds, without a restart: `hasSettings` shows which have. `notices` says whom another mode disconnects, and what transaction pooling breaks.",
+      "Only the fields that are sent change. The response comes once the change is committed. Each pooler applies it within seconds, without a restart, which `hasSettings` shows. `notices` says which clients a new mode disconnects, and what transaction pooling breaks.",
     body: PoolerChangeSchema,
     answers: { 200: PoolerSchema },
     repeatAs: "pooler",

@@ -167,7 +167,7 @@ export const SubscriptionSchema = t.Object(
     ...declarationStateFields,
     wish: orNull(SubscriptionRequestSchema),
     isPausedByRestore: t.Optional(
-      t.Boolean({ description: "It waits for an operator, whatever `wish` says. Absent: it does not" }),
+      t.Boolean({ description: "A restore has paused it until it is resumed, whatever `wish` says" }),
     ),
     now: orNull(
       t.Object(
@@ -191,13 +191,12 @@ export const SubscriptionSchema = t.Object(
           }),
           conflicts: orNull(
             t.Number({
-              description:
-                "Changes that met other rows than they expected. Null: PostgreSQL counts them since 18",
+              description: "The number of replication conflicts. Null before PostgreSQL 18",
             }),
           ),
         },
         {
-          description: "As the primary shows it. Null: it does not exist yet, or the primary does not answer",
+          description: "Its state on the primary. Null if it is missing, or the primary does not answer",
         },
       ),
     ),

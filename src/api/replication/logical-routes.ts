@@ -99,7 +99,7 @@ export const publicationRoutes = [
   specChange("DELETE /v1/replication/publications/:database/:name", {
     scope: "access",
     group: "replication",
-    summary: "Drop a publication, and keep it dropped",
+    summary: "Drop a publication, and declare it absent",
     params: ENTRY_PARAMS,
     answers: { 200: t.Array(PublicationSchema) },
     ...entryChangeEndpoint("publications", "drop"),
@@ -149,9 +149,9 @@ export const subscriptionRoutes = [
   specChange("DELETE /v1/replication/subscriptions/:database/:name", {
     scope: "admin",
     group: "replication",
-    summary: "Drop a subscription, and keep it dropped",
+    summary: "Drop a subscription, and declare it absent",
     description:
-      "The tables and their rows stay. If the publisher does not answer, its replication slot is dropped later, and is the warning `publisher-keeps-slot` until then.",
+      "The tables and their rows stay. If the publisher does not answer, its replication slot is dropped later, and the warning `publisher-keeps-slot` is shown until then.",
     params: ENTRY_PARAMS,
     answers: { 200: t.Array(SubscriptionSchema) },
     ...entryChangeEndpoint("subscriptions", "drop"),

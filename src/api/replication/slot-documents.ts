@@ -20,7 +20,7 @@ export const SlotsSchema = t.Array(
     {
       name: t.String(),
       owner: orNull(
-        t.String({ description: "The member that it keeps WAL for. Null: it is for somebody else" }),
+        t.String({ description: "The member that it keeps WAL for. Null for an external consumer" }),
       ),
       isDeclared: t.Boolean({ description: "False: it is being dropped" }),
       members: t.Array(

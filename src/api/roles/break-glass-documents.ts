@@ -59,7 +59,7 @@ export const BreakGlassSchema = t.Object(
     byName: orNull(t.String({ description: "The name of that token" })),
     address: t.String({ description: "The only address that is accepted, as CIDR" }),
     requestedAt: instant,
-    durationSeconds: t.Number({ description: "From the opening, including extensions" }),
+    durationSeconds: t.Number({ description: "How long the access lasts, including extensions" }),
     approvalsNeeded: t.Number(),
     approvals: t.Array(t.Object(authorAndTime)),
     extensions: t.Array(t.Object({ ...authorAndTime, durationSeconds: t.Number() })),
@@ -80,7 +80,7 @@ export const BreakGlassSchema = t.Object(
         state: t.Union([t.Literal("open"), t.Literal("over"), t.Literal("pending"), t.Literal("unknown")], {
           description: "open: the role can log in there",
         }),
-        remainingSeconds: orNull(t.Number({ description: "By the clock of that member" })),
+        remainingSeconds: orNull(t.Number({ description: "The time left, by that member's clock" })),
         problem: orNull(t.String({ description: "What is wrong on that member" })),
       }),
     ),

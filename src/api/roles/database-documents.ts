@@ -19,7 +19,7 @@ const optionalName = (description: string) =>
 
 const ExtensionSpecSchema = t.Object(
   {
-    schema: optionalName("The schema of its objects"),
+    schema: optionalName("The schema for the extension's objects"),
     version: optionalName("Absent: the host's default version. An installed extension keeps its version"),
   },
   { ...NO_EXTRA_PROPERTIES, title: "ExtensionWish" },

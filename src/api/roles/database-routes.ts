@@ -31,7 +31,7 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
     ],
     patchMany: [
       "Change several managed databases at once",
-      "The fields that are sent replace those before; maps are merged entry by entry. Null stops managing a database.",
+      "The fields that are sent replace their previous values, and maps are merged entry by entry. Null stops managing a database.",
     ],
     putMany: [
       "Manage exactly these databases",
@@ -44,7 +44,7 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
     ],
     patch: [
       "Change a managed database",
-      "The fields that are sent replace those before; maps are merged entry by entry. The databases postgres and template1, and extensions that are not trusted, need the scope `admin`.",
+      "The fields that are sent replace their previous values, and maps are merged entry by entry. The databases postgres and template1, and extensions that are not trusted, need the scope `admin`.",
     ],
     delete: [
       "Stop managing a database, or drop it",

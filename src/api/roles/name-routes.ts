@@ -13,8 +13,8 @@ export const nameRoutes = [
     group: "roles",
     summary: "List the names of the primary's roles and databases, managed or not",
     description:
-      "The kinds are `role`, `database` and `available extension`, and with an existing `database` also its `schema` and `extension`. `names` is null if the primary does not say.",
-    query: { database: t.Optional(t.String({ maxLength: 200, description: "Also look into this one" })) },
+      "`names` has the keys `role`, `database` and `available extension`. If `database` names an existing database, it also has `schema` and `extension`. It is null if the primary does not answer.",
+    query: { database: t.Optional(t.String({ maxLength: 200, description: "A database to include" })) },
     answers: { 200: t.Object({ names: orNull(t.Record(t.String(), t.Array(t.String()))) }) },
     async show({ ports, snapshot, query: { database = null } }) {
       const answer = await askPrimary(ports, snapshot, OBJECT_NAMES, { database });

@@ -50,7 +50,7 @@ export const passwordRoutes = [
     scope: "access",
     group: "roles",
     summary: "Show the salt of a role's password",
-    description: "PostgreSQL tells the same to whoever tries to log in. The verifier is never shown.",
+    description: "PostgreSQL reveals the salt at each login attempt. The verifier is never shown.",
     params: ROLE_PARAM,
     answers: { 200: SaltSchema },
     async show(call) {
@@ -64,7 +64,7 @@ export const passwordRoutes = [
     group: "roles",
     summary: "Set a role's password by its verifier, and keep the present one if the password is the same",
     description:
-      "Another verifier disconnects the role's pooled clients, also if it is of the same password. The other routes keep the present one if they are sent the password itself.",
+      "A new verifier disconnects the role's pooled clients, even if the password is the same. The other routes keep the present verifier if they are sent the same password in plain text.",
     params: ROLE_PARAM,
     body: PasswordRequestSchema,
     answers: { 200: RoleSchema },

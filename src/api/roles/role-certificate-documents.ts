@@ -56,7 +56,7 @@ export const RoleCertificateSchema = t.Object(
     serverIssuers: t.Optional(
       t.Array(t.String(), {
         description:
-          "Where PostgreSQL shows certificates of your own: their issuers, whose root `sslrootcert` needs",
+          "If PostgreSQL uses your own certificates, their issuers. `sslrootcert` needs their root",
       }),
     ),
     notices: t.Array(t.String(), { description: "Why the certificate may not work yet" }),

@@ -20,7 +20,7 @@ const FLAG_DESCRIPTIONS: Readonly<Record<(typeof ROLE_FLAGS)[number], string>> =
 };
 
 export const SettingsSchema = t.Record(t.String(), t.Union([t.String(), t.Number(), t.Boolean(), t.Null()]), {
-  description: "By parameter. Null: no value of its own",
+  description: "Settings, by parameter name. Null resets the parameter",
 });
 
 const roleFields = {
@@ -160,7 +160,7 @@ export const RoleSchema = t.Object(
       ),
     }),
     logins: t.Optional(LoginsSchema),
-    isOnce: t.Optional(t.Boolean({ description: "The drop leaves a later role of this name" })),
+    isOnce: t.Optional(t.Boolean({ description: "The drop spares a later role of this name" })),
   },
   { title: "Role" },
 );
@@ -197,7 +197,7 @@ export const RotationRequestSchema = t.Object(
     replacesNewest: t.Optional(
       t.Boolean({
         description:
-          "The newest password was lost. The same login gets this one, and the previous password keeps its time",
+          "Replace the newest password, such as after losing it. The login stays the same, and the previous password keeps its expiry",
       }),
     ),
   },
@@ -213,7 +213,7 @@ export const OverlapRequestSchema = t.Object(
     overlapSeconds: t.Integer({
       minimum: 0,
       maximum: OVERLAP_SECONDS_MAX,
-      description: "From now on. 0: the previous password ends at once",
+      description: "How much longer the previous password works. 0 ends it at once",
     }),
   },
   { ...NO_EXTRA_PROPERTIES, title: "OverlapRequest", examples: [{ overlapSeconds: 43_200 }] },

@@ -32,7 +32,7 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
     ],
     patchMany: [
       "Change several managed roles at once",
-      "The fields that are sent replace those before; maps are merged entry by entry. Null stops managing a role.",
+      "The fields that are sent replace their previous values, and maps are merged entry by entry. Null stops managing a role.",
     ],
     putMany: [
       "Manage exactly these roles",
@@ -45,14 +45,14 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
     ],
     patch: [
       "Change a managed role",
-      "The fields that are sent replace those before; maps are merged entry by entry. Attributes that give a role the rights of a superuser need the scope `admin`.",
+      "The fields that are sent replace their previous values, and maps are merged entry by entry. Attributes that give a role the rights of a superuser need the scope `admin`.",
     ],
     delete: [
       "Stop managing a role, or drop it",
       "Without `drop` the role stays as it is on the server. A role that owns objects is not dropped: its `reason` says what to do.",
     ],
   },
-  dropDescription: "Drop the role once: a later role of this name stays. `state: absent` drops that one too",
+  dropDescription: "Drop the role. Unlike `state: absent`, this spares a later role of the same name",
   specsOf: roleSpecsFromRequests,
   describe: describeRole,
 };

@@ -22,12 +22,12 @@ const ProblemSchema = t.Object(
     type: t.String(),
     title: t.String(),
     status: t.Integer(),
-    code: t.String({ description: "For programs. It never changes" }),
+    code: t.String({ description: "A stable error code for programs" }),
     detail: t.String(),
     hint: t.Optional(t.String()),
     errors: t.Optional(t.Array(t.Object({ field: t.String(), message: t.String() }))),
     lossOffer: t.Optional(LossOfferSchema),
-    ends: t.Optional(t.Array(t.String(), { description: "The protections that the change would end" })),
+    ends: t.Optional(t.Array(t.String(), { description: "Data protections that the change turns off" })),
     isPartlyDone: t.Optional(
       t.Boolean({ description: "An earlier step of the request was carried out, and stays" }),
     ),
@@ -52,12 +52,12 @@ const IDEMPOTENCY_KEY_HEADER = {
 const SPEC_CHANGE_HEADERS = {
   "if-match": optionalText("The ETag of the version that you want to change"),
   [KEEP_PROTECTIONS_HEADER]: optionalText(
-    "`true`: refuse a change that ends archiving, or another protection of the data, or that locks a role out of the poolers",
+    "With `true`, a change is refused if it turns off archiving or another data protection, or locks a role out of the poolers",
   ),
 };
 
 const answerHeader = (description: string) => ({ description, required: true, schema: { type: "string" } });
-const ETAG = { ETag: answerHeader("The version of the spec. Send it as If-Match to change only this one") };
+const ETAG = { ETag: answerHeader("The version of the spec, for optimistic locking with If-Match") };
 const LOCATION = { Location: answerHeader("The path of the operation, which shows the progress") };
 
 const STATUS_DESCRIPTIONS: Readonly<Record<string, string>> = {

@@ -36,7 +36,7 @@ export const LinkRequestSchema = t.Object(
     sharedHash: t.Optional(
       t.String({
         pattern: "^[0-9a-f]{64}$",
-        description: "Members send it when they link by a spec file's secret. Each value makes one link",
+        description: "Sent by members that link with a spec file's secret. Each value works for one link",
       }),
     ),
   },
@@ -45,7 +45,7 @@ export const LinkRequestSchema = t.Object(
 
 export const LinkTokenSchema = t.Object(
   {
-    token: t.String({ description: "For one cluster. It is shown only now" }),
+    token: t.String({ description: "The token links one cluster, and is shown only once" }),
     address: t.String({ description: "host:port of the API of the member that answered" }),
     expiresAt: instant,
   },
@@ -86,13 +86,13 @@ export const HandoverRequestSchema = t.Object(
   { ...NO_EXTRA_PROPERTIES, title: "HandoverRequest", examples: [{}] },
 );
 
-const notices = t.Array(t.String(), { description: "What would work less well, a sentence each" });
+const notices = t.Array(t.String(), { description: "What would be degraded after a site switchover" });
 
 export const HandoverCheckSchema = t.Object(
   {
     site: t.String({ description: "The name of the site that would take over" }),
     objections: t.Array(t.String(), {
-      description: "Why it could not now, a clause each. Empty: it can",
+      description: "The reasons why it cannot take over now. Empty if it can",
     }),
     notices,
     slots: t.Optional(t.Array(t.String(), { description: "The logical slots that would continue there" })),

@@ -20,7 +20,7 @@ export const linkRoutes = [
     group: "site",
     summary: "Create a token that links a standby cluster to this one",
     description:
-      "The token works once, and replaces an unused one. Whoever has it can copy all data. A cluster has one link, and only one with a primary of its own makes it.",
+      "The token works once, and replaces an unused one. Whoever has it can copy all data. A cluster can have one link, and a standby cluster cannot create one.",
     body: LinkRequestSchema,
     answers: { 201: LinkTokenSchema },
     takesKey: false,
@@ -55,7 +55,7 @@ export const linkRoutes = [
     group: "site",
     summary: "Remove the link to the standby cluster",
     description:
-      "Send it to the primary cluster. The standby cluster receives no more WAL, keeps its data, and loses all rights here. If it comes back with its former primary, it is still told to stop. If it is promoted, both accept writes (split brain), and this site warns until `unlinked-site` is confirmed.",
+      "Send it to the primary cluster. The standby cluster receives no more WAL, keeps its data, and loses all rights here. If it is a former primary site and comes back with its old primary, it is still told to stop. If it is promoted, both accept writes (split brain), and this site warns until `unlinked-site` is confirmed.",
     answers: { 200: UnlinkedSchema },
     change: async ({ ports, state }) => ({
       kind: "remove-link",

@@ -37,7 +37,7 @@ export const promotionRoutes = [
     group: "site",
     summary: "Promote this standby cluster",
     description:
-      "Without `acceptLoss` only if this site has the source's shutdown checkpoint as its last record, and no host of the source can accept writes. With it, also on a site that waits for the answer to a handover.",
+      "Without `acceptLoss`, it is refused unless this site's last WAL record is the source's shutdown checkpoint, and no host of the source can accept writes. With `acceptLoss`, it also works on a site whose site switchover has an unknown result.",
     body: PromotionRequestSchema,
     async change({ ports, snapshot, state, body: { acceptLoss } }, operationId) {
       const plan = await planPromotion(ports, snapshot);

@@ -64,15 +64,15 @@ export const SourceChangeSchema = t.Object(
 
 const checkState = t.Union([t.Literal("ready"), t.Literal("lacking"), t.Literal("untried")], {
   description:
-    "`ready` and `lacking` are results of a trial. `untried`: there is none, or it is older than ten minutes",
+    "`ready` has passed, and `lacking` has failed. `untried` has no result from the last ten minutes",
 });
 
 export const ReadinessSchema = t.Object(
   {
     state: checkState,
-    triedAgoMs: orNull(t.Number({ description: "Since the oldest of the checks" })),
+    triedAgoMs: orNull(t.Number({ description: "The age of the oldest check's result" })),
     checks: t.Array(t.Object({ subject: t.String(), state: checkState, text: t.String() }), {
-      description: "There is none of what neither site has",
+      description: "The readiness checks. Features that neither site uses are not checked",
     }),
     text: t.String({ description: "The result in a sentence" }),
   },
@@ -98,10 +98,10 @@ export const SiteSchema = t.Object(
     isStreaming: orNull(t.Boolean({ description: "The standby cluster receives WAL. Null: not known" })),
     lagBytes: orNull(t.Number({ description: "WAL that it has not received. Null: not known" })),
     heardAgoMs: orNull(
-      t.Number({ description: "Since the other site, or the source's primary, last answered" }),
+      t.Number({ description: "The time since the other site or the source's primary answered" }),
     ),
     problem: orNull(t.String()),
-    text: t.String({ description: "All of this in a sentence" }),
+    text: t.String({ description: "The site's state in one sentence" }),
     readiness: t.Optional(ReadinessSchema),
   },
   { title: "Site", description: "Absent: the cluster follows nobody, and has no link" },
@@ -112,9 +112,9 @@ export type SiteDocument = Static<typeof SiteSchema>;
 export const PromotionSchema = t.Object(
   {
     position: t.String({ description: "How far this site's WAL reaches" }),
-    findings: t.Array(t.String(), { description: "What was seen just now, a sentence each" }),
+    findings: t.Array(t.String(), { description: "The results of the checks, one sentence each" }),
     wouldLose: orNull(
-      t.String({ description: "Null: the source was seen to have ended, and this site has its last record" }),
+      t.String({ description: "The possible data loss. Null if the source ended and all WAL is here" }),
     ),
     token: orNull(t.String({ description: "Send it as `acceptLoss` to accept that loss" })),
     expiresAt: orNull(instant),

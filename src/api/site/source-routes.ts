@@ -31,7 +31,7 @@ export const sourceRoutes = [
     group: "site",
     summary: "Create a standby cluster of a remote primary",
     description:
-      "Instead of `POST /v1/cluster/initialize`. Every member that answers tries the source first.",
+      "Instead of `POST /v1/cluster/initialize`. Each reachable member first tests its connection to the source.",
     body: FollowRequestSchema,
     async change({ ports, snapshot, state, body }, operationId) {
       if (state.initialization !== null) throw outcomeProblem({ ok: false, code: "already-initialized" });

@@ -20,14 +20,14 @@ const stringList = (description: string) => t.Array(t.String(), { description })
 
 const FullSpecSchema = t.Object(
   {
-    name: t.String({ description: "The cluster's" }),
+    name: t.String({ description: "The cluster's name" }),
     spec: SpecBodySchema,
     initialize: orNull(
       t.Object(
         { encoding: t.String(), locale: t.String(), walSegmentMb: t.Integer(), tune: t.Optional(t.String()) },
         {
           description:
-            "As a server reports it, with the workload that it was tuned for. Null: the cluster has no data",
+            "How the data was initialized, and the workload that it was tuned for. Null if there is no data",
         },
       ),
     ),
@@ -63,7 +63,7 @@ export const fullSpecRoutes = [
     group: "spec",
     summary: "Show everything needed to rebuild the cluster",
     description:
-      "The spec with the members' tags, how the data was initialized, and the source of a standby cluster. Secrets are masked for every scope, and only `admin` gets the commands and connection strings that seem to hold none. With a link, the pg_hba.conf rules are those of the primary cluster.",
+      "The spec with the members' tags, how the data was initialized, and the source of a standby cluster. Secrets are masked for every scope, and commands and connection strings are shown only to `admin`, if they seem to contain no secret. With a link, the pg_hba.conf rules are those of the primary cluster.",
     answers: { 200: FullSpecSchema },
     async show({ ports, snapshot, state, caller }) {
       const origin = await fetchDataOrigin(ports, snapshot);

@@ -41,7 +41,7 @@ export const SpecHistorySchema = t.Object(
     ),
     notices: t.Optional(
       t.Array(t.String(), {
-        description: "After a rollback: ended protections, and what else to know of it",
+        description: "After a rollback: data protections that it turned off, and other notes",
       }),
     ),
   },
@@ -59,7 +59,7 @@ export const SpecAtSchema = t.Object(
 export type SpecAtDocument = Static<typeof SpecAtSchema>;
 
 export const SpecSchema = t.Object({
-  generation: t.Integer({ description: "Send it as If-Match to change only this version" }),
+  generation: t.Integer({ description: "The version of the spec, for use in If-Match" }),
   spec: SpecBodySchema,
   checksum: orNull(
     t.String({ description: "Checksum of the newest version (`/v1/spec/history`). Null: none is stored" }),
@@ -86,12 +86,12 @@ export type SpecDocument = Static<typeof SpecSchema>;
 export const SpecAppliedSchema = t.Object(
   {
     generation: t.Integer({
-      description: "After the change. In a dry run: the version that was checked",
+      description: "The spec's new version, or in a dry run the one that was checked",
     }),
     isDryRun: t.Boolean(),
-    changes: t.Array(SpecChangeSchema, { description: "Empty: nothing would change" }),
+    changes: t.Array(SpecChangeSchema, { description: "The differences. Empty if nothing changes" }),
     notices: t.Array(t.String(), {
-      description: "Which protections the change ends, and which of its effects come later",
+      description: "The data protections that the change turns off, and its delayed effects",
     }),
     tried: t.Array(t.Object({ member: t.String(), isGood: t.Boolean(), detail: t.String() }), {
       description:

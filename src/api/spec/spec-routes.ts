@@ -70,11 +70,9 @@ export const specRoutes = [
     description: `A section that is missing stays as it is; a section that is sent replaces all that was set there. Each difference is checked like on its own route, and needs the same scope: ${sectionsByScope.join("; ")}. A linked standby cluster skips access and declared.`,
     query: {
       dryRun: queryFlag("Check everything and show the changes, but change nothing"),
-      declare: queryFlag(
-        "A parameter with a dot in its name need not belong to a library: it is a setting of your own",
-      ),
+      declare: queryFlag("Accept custom parameters, whose names have a dot but belong to no library"),
       passwords: queryFlag(
-        "Take passwords in plain text. Without it they are refused, so that none is kept in a file of settings. Sending the present one changes nothing",
+        "Accept passwords in plain text. By default they are refused, so that none is kept in a spec file. Sending the present password changes nothing",
       ),
       fromFiles: t.Optional(t.String({ maxLength: 8_000, description: FROM_FILES_DESCRIPTION })),
       keepArchive: queryFlag(
@@ -199,7 +197,7 @@ export const specRoutes = [
     group: "spec",
     summary: "Roll back to an earlier version",
     description:
-      "As a new version, with the checks of every change. Roles that were added since then are no longer managed, and stay on the server.",
+      "The rollback creates a new version, and is checked like any change. Roles that were added since then are no longer managed, and stay on the server.",
     params: { generation: generationSchema("The version to restore") },
     answers: { 200: SpecHistorySchema },
     repeatAs: ({ params }) => `spec-rollback ${params.generation}`,

@@ -50,8 +50,8 @@ export const WarningSchema = t.Object(
 
 export const ScheduledSwitchoverSchema = t.Object(
   {
-    id: t.String({ description: "Of the operation that it becomes" }),
-    at: t.String({ format: "date-time", description: "When, by the leader's clock" }),
+    id: t.String({ description: "The id of the operation that will run it" }),
+    at: t.String({ format: "date-time", description: "The scheduled time, by the leader's clock" }),
     from: t.String({ description: "The primary that is to hand over" }),
     to: orNull(t.String({ description: "Null: the best standby at that time" })),
     by: t.String({ description: "Who asked for it" }),
@@ -60,7 +60,7 @@ export const ScheduledSwitchoverSchema = t.Object(
   },
   {
     title: "ScheduledSwitchover",
-    description: "Run once, or cancelled with a reason; never retried indefinitely",
+    description: "A scheduled switchover. It runs once, or is cancelled with a reason",
   },
 );
 
@@ -74,17 +74,17 @@ export const ClusterSchema = t.Object(
     isInitialized: t.Boolean(),
     systemIdentifier: orNull(t.String()),
     isWritable: t.Boolean({
-      description: "The primary is out of recovery, not fenced, and k standbys stream",
+      description: "The primary is out of recovery and not fenced, and enough synchronous standbys stream",
     }),
     isReadOnlyByDefault: t.Optional(
       t.Literal(true, { description: "default_transaction_read_only is on for the whole primary" }),
     ),
-    writableReason: t.String({ description: "Why it is or is not" }),
+    writableReason: t.String({ description: "Why the cluster is writable or not" }),
     unwritableSince: t.Optional(
       orNull(
         t.Object(
-          { at: instant, isExact: t.Boolean({ description: "False: it may have begun earlier" }) },
-          { description: "As the answering member has observed it. Null: writable, or not initialized" },
+          { at: instant, isExact: t.Boolean({ description: "False if the outage may have begun earlier" }) },
+          { description: "When writes stopped, as this member saw it. Null: writable, or not initialized" },
         ),
       ),
     ),
@@ -129,7 +129,7 @@ export const ClusterSchema = t.Object(
     backup: orNull(JobSchema),
     rehearsal: orNull(JobSchema),
     isDrill: t.Optional(
-      t.Literal(true, { description: "It came from a backup as a drill, and has no archive and no backups" }),
+      t.Literal(true, { description: "This is a disaster recovery drill, without archive or backups" }),
     ),
     warnings: t.Array(WarningSchema, { description: "Everything that needs attention, the worst first" }),
     recentFailover: t.Optional(
@@ -141,7 +141,7 @@ export const ClusterSchema = t.Object(
       ),
     ),
     advice: t.Array(t.Object({ text: t.String(), hint: t.String() }), {
-      description: "What could be safer, and stays as it is until somebody changes it",
+      description: "Suggestions for a safer setup, which guacamole does not apply itself",
     }),
     upgradeFinishesAt: orNull(
       t.String({ format: "date-time", description: "As `finishesAt` of GET /v1/upgrade" }),
@@ -167,12 +167,12 @@ export const WAL_SEGMENT_SIZES_MB = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024
 export const DEFAULT_WAL_SEGMENT_MB = 4;
 
 export const EmptyUnloggedSchema = t.Boolean({
-  description: "For a takeover: the contents of unlogged tables may be lost",
+  description: "Accept that a takeover may empty unlogged tables",
 });
 
 export const DurabilityChoiceSchema = t.Union([t.Literal("quorum"), t.Literal("async")], {
   description:
-    "For a takeover: the replication mode afterwards. Left out: as on the server now, if that has standbys; else as the cluster has it",
+    "The replication mode after a takeover. Default: the server's present mode if it has standbys, otherwise the cluster's",
 });
 
 export const InitializeRequestSchema = t.Object(
@@ -195,7 +195,7 @@ export const InitializeRequestSchema = t.Object(
         {
           default: DEFAULT_WAL_SEGMENT_MB,
           description:
-            "Size of a WAL file in MB. A promotion copies one, and standbys receive it again. Larger ones are fewer to archive, and fewer to rename as spare at a failover",
+            "The WAL segment size in MB. A promotion copies one segment, which the standbys receive again. Larger segments mean fewer files to archive, and fewer spare files to rename in a failover",
         },
       ),
     ),
@@ -223,7 +223,7 @@ export const SwitchoverRequestSchema = t.Object(
     at: t.Optional(
       t.String({
         maxLength: 60,
-        description: "When, as in RFC 3339 with a zone; left out: now",
+        description: "When to switch over, in RFC 3339 with a time zone. Default: now",
       }),
     ),
     interrupt: t.Optional(

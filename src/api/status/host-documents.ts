@@ -13,14 +13,14 @@ export const HostSchema = t.Object(
     problem: orNull(t.String({ description: "Why this host gave no answer. The lists are empty then" })),
     disks: t.Array(
       t.Object({
-        path: t.String({ description: "The directory of the first place" }),
+        path: t.String({ description: "The directory of the first entry in `places`" }),
         places: t.Array(t.String(), {
           description: "What is kept there: data, wal, tablespace, backups; guacamole's own: state, member",
         }),
         freeBytes: t.Number(),
         usedBytes: t.Number(),
         room: t.Union([t.Literal("enough"), t.Literal("low"), t.Literal("full")], {
-          description: "As in the warnings `disk-low` and `disk-full`, which count inodes too",
+          description: "The free space and inodes, rated as for the warnings `disk-low` and `disk-full`",
         }),
       }),
       { description: "One for each file system, as seen some seconds ago" },
@@ -43,7 +43,7 @@ export const UsageSchema = t.Object(
     member: t.String(),
     connections: t.Number({ description: "Client connections, including guacamole's and the poolers'" }),
     maxConnections: t.Number(),
-    sizeBytes: orNull(t.Number({ description: "Of all databases, without WAL. Null: not measured in time" })),
+    sizeBytes: orNull(t.Number({ description: "All databases' size, without WAL. Null after a timeout" })),
   },
   { title: "Usage" },
 );

@@ -20,7 +20,7 @@ const PATRONI_SCHEMA_OPTIONS = {
   description: "With the field names of Patroni's answer",
 };
 const MEMBER_FIELDS = {
-  state: t.String({ description: "Of PostgreSQL, like `running`" }),
+  state: t.String({ description: "PostgreSQL's state, such as `running`" }),
   role: t.String({ description: "`primary`, `replica` or `uninitialized`" }),
 };
 const HealthSchema = t.Object(
@@ -61,7 +61,7 @@ const PATRONI_ENDPOINTS: Readonly<Record<string, PatroniEndpoint>> = {
     summary: "The timeline history, in Patroni's format",
     schema: t.Array(
       t.Array(t.Union([t.Number(), t.String()]), {
-        description: "Timeline, last position, reason; in the newest entry also the time and the new primary",
+        description: "Each entry has timeline, last LSN and reason. The newest adds time and new primary",
       }),
     ),
     read: describeHistoryForMonitoring,
