@@ -92,5 +92,7 @@ export function namesIn(output: string, result: "pass" | "fail"): readonly strin
 
 /** Bun prints " > " between a group's name and a test's, but matches a pattern against a blank there. */
 function patternOf(name: string): string {
-  return name.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&").replaceAll(" > ", " (?:> )?");
+  const pattern = name.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&").replaceAll(" > ", " (?:> )?");
+  // A name that shows an object has several lines, of which only the first is known.
+  return /[{[]$/.test(name) ? `${pattern}[\\s\\S]*` : pattern;
 }

@@ -63,5 +63,4 @@ export function confirmReads(state: EngineState, leader: LeaderRole): void {
 /** Fails all waiting reads, because this member has lost the leadership. */
 export function failReads(state: EngineState, leader: LeaderRole): void {
   for (const { id } of leader.reads) state.readStates.push({ id, index: null });
-  leader.reads.length = 0;
 }

@@ -469,3 +469,23 @@ function pathTo(current: ClusterConfig, target: ConfigTarget): readonly ClusterC
   const { voters, learners, learnersNext } = planned;
   return [planned, { voters, outgoing: [], learners: [...learners, ...learnersNext], learnersNext: [] }];
 }
+
+test("a leader whose removal has just been committed can be made a voter again, because it is caught up with itself", () => {
+  const bench = leaderOf([M1, M2, M3]);
+  bench.changeConfig([M2, M3]);
+  const accepted = { type: "append-response", index: bench.status.lastIndex, rejection: null } as const;
+  bench.step(M2, 1, accepted).step(M3, 1, accepted);
+  expect(bench.changeConfig([M1, M2, M3])).toMatchObject({ ok: true });
+});
+
+test("a leader does not leave a joint configuration during a transfer, because the target would fall behind", () => {
+  const bench = leaderOf([M1, M2, M3], [M4]);
+  bench.changeConfig([M1, M2, M4]);
+  bench.engine.transferLeadership(M2);
+  expect(bench.acknowledgeAll().status).toMatchObject({ commitIndex: 2, lastIndex: 2 });
+  bench
+    .tick(TIMING.electionTicksMin - 1)
+    .acknowledgeAll()
+    .tick();
+  expect(bench.status).toMatchObject({ isTransferring: false, lastIndex: 3 });
+});

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { AssertionError } from "../../../src/base/assert.ts";
 import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
 import type { EngineStatus } from "../../../src/raft/engine/engine.ts";
 import { DEFAULT_LIMITS } from "../../../src/raft/engine/limits.ts";
@@ -489,6 +490,20 @@ describe("votes for a candidate", () => {
   });
 });
 
+test("a heartbeat may come with every tick", () => {
+  expect(stateOf({ ...TIMING, heartbeatTicks: 1 }).timing.heartbeatTicks).toBe(1);
+});
+
+test("nobody writes to itself, and only a leader sends before its disk has written", () => {
+  const state = stateOf();
+  const body = { type: "timeout-now" } as const;
+  expect(() => state.send(M1, body)).toThrow(AssertionError);
+  expect(() => state.sendAtOnce(M2, body)).toThrow(AssertionError);
+  becomeCandidate(state);
+  becomeLeader(state);
+  expect(() => state.sendAtOnce(M1, body)).toThrow(AssertionError);
+});
+
 function stateOf(timing = TIMING): EngineState {
   const store = new MemoryLogStore();
   const { floor, last, hard, applied, promotableFrom } = store.load();
@@ -503,3 +518,66 @@ function stateOf(timing = TIMING): EngineState {
     hard,
   });
 }
+
+test("a follower draws its election timeout once for a leader, not for each message", () => {
+  let drawCount = 0;
+  const integer = (min: number) => {
+    drawCount += 1;
+    return min;
+  };
+  const bench = new Bench({ term: 1, integer }).heartbeat(M2, 1);
+  const before = drawCount;
+  bench.heartbeat(M2, 1);
+  expect(drawCount).toBe(before);
+});
+
+test("a new leader is ready only once its first entry is applied", () => {
+  const bench = new Bench();
+  const readiness = [
+    bench.status.isReady,
+    bench.becomeLeader().status.isReady,
+    bench.acknowledgeAll().status.isReady,
+  ];
+  expect(readiness).toEqual([false, false, true]);
+});
+
+describe("a change of role", () => {
+  test("within a term keeps the vote, so that nobody votes twice", () => {
+    const bench = new Bench().becomeCandidate();
+    const refusal = { type: "vote-response", isGranted: false } as const;
+    bench.receive(M2, 1, refusal).receive(M3, 1, refusal).take();
+    expect(bench.status).toMatchObject({ role: "follower", term: 1 });
+    expect(bench.receive(M3, 1, { ...VOTE, isTransfer: true }).take()).toMatchObject([{ isGranted: false }]);
+    expect(bench.store.hard.vote).toBe(M1);
+  });
+
+  test.each<[string, (bench: Bench) => unknown]>([
+    ["a follower of a newer term", (bench) => bench.receive(M3, 2, { type: "heartbeat-response", round: 0 })],
+    ["a candidate", (bench) => bench.receive(M2, 1, { type: "timeout-now" })],
+    ["a pre-candidate", (bench) => bench.tick(6)],
+  ])("to %s forgets the leader, and restarts the election timer", (_, change) => {
+    const bench = follower().tick(electionTicksMin - 5);
+    change(bench);
+    bench.take();
+    expect(bench.status.leaderId).toBeNull();
+    expect([bench.tick(electionTicksMin).hasSent("pre-vote"), bench.tick().hasSent("pre-vote")]).toEqual([
+      false,
+      true,
+    ]);
+  });
+});
+
+describe("a member that is being removed", () => {
+  const removed = (commit: number) =>
+    new Bench({ voters: [M1, M2] }).append(M2, 1, [0, 0], [configEntry(1, 1, [M2])], commit);
+
+  test("does not take itself for the only voter", () => {
+    const bench = removed(0);
+    bench.engine.campaign();
+    expect(bench.status.role).toBe("follower");
+  });
+
+  test("campaigns until it learns that its removal is committed", () => {
+    expect([0, 1].map((commit) => removed(commit).losePatience().hasSent("pre-vote"))).toEqual([true, false]);
+  });
+});

@@ -200,3 +200,9 @@ describe("the uncommitted payload of a leader", () => {
     expect(bench.propose("1")).toMatchObject({ ok: true });
   });
 });
+
+test("one batch fills a follower's window, so that no append waits for the leader's disk", () => {
+  const { engine } = new Bench({ limits: { appendEntriesMax: 1 } }).becomeLeader().acknowledgeAll();
+  engine.propose([new Uint8Array(1), new Uint8Array(1), new Uint8Array(1)]);
+  expect(engine.ready()?.urgent.filter(({ to }) => to === M2)).toHaveLength(3);
+});

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { AssertionError } from "../../../src/base/assert.ts";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import { RaftLog } from "../../../src/raft/engine/log.ts";
 import type { Entry } from "../../../src/raft/engine/message.ts";
@@ -370,5 +371,64 @@ describe("a log that is refused at start", () => {
     expect(log.floor).toEqual(id(3, 2));
     expect(log.last).toEqual(id(3, 2));
     expect(termsOf(log.unstable())).toEqual([]);
+  });
+});
+
+describe("the cached entries", () => {
+  /** A log whose disk has forgotten everything, so that only what is in memory has a term. */
+  function withoutDisk(last = id(0, 0)): RaftLog {
+    const start = { floor: id(0, 0), last, commit: at(0), applied: at(0) };
+    return new RaftLog({ read: () => [], termAt: () => null }, start, 4);
+  }
+  /** Each entry's term is its index. */
+  function appendDurably(log: RaftLog, ...indexes: readonly number[]): void {
+    log.append(indexes.map((index) => entry(index, index)));
+    log.markStable();
+  }
+  const termsAt = (log: RaftLog, ...indexes: readonly number[]): readonly (number | null)[] =>
+    indexes.map((index) => log.termAt(at(index)));
+
+  test("stay up to their limit, and beyond it the newer half stays", () => {
+    const log = withoutDisk();
+    appendDurably(log, 1, 2, 3, 4);
+    expect(termsAt(log, 1, 2, 3, 4)).toEqual([1, 2, 3, 4]);
+    appendDurably(log, 5);
+    expect(termsAt(log, 1, 2, 3, 4, 5)).toEqual([null, null, null, 4, 5]);
+  });
+
+  test("no longer count towards the limit once they are compacted away", () => {
+    const log = withoutDisk();
+    appendDurably(log, 1, 2, 3, 4);
+    log.commitTo(at(3));
+    log.markApplied(at(3));
+    log.compactedTo(id(3, 3));
+    log.compactedTo(id(3, 3));
+    appendDurably(log, 5, 6, 7);
+    expect(termsAt(log, 2, 3, 4, 5, 6, 7)).toEqual([null, 3, 4, 5, 6, 7]);
+  });
+
+  test("begin anew after a snapshot, whose term is known before the disk has it", () => {
+    const log = withoutDisk();
+    appendDurably(log, 1, 2);
+    log.restore(id(10, 10));
+    appendDurably(log, 11, 12, 13, 14);
+    expect(termsAt(log, 9, 10, 11, 12)).toEqual([null, 10, 11, 12]);
+  });
+
+  test("are all that is trusted if the disk has lost entries", () => {
+    const log = withoutDisk(id(3, 3));
+    expect(log.findLastPossibleMatch(at(2), 9 as Term)).toEqual(id(0, 0));
+    expect(() => log.slice(at(1), 1, MUCH)).toThrow(AssertionError);
+  });
+});
+
+describe("what is committed", () => {
+  test("is said to have grown only if it has", () => {
+    const log = halfStored({ commit: 2 });
+    expect([1, 2, 3].map((index) => log.commitTo(at(index)))).toEqual([false, false, true]);
+  });
+
+  test("is never replaced by a snapshot", () => {
+    expect(() => halfStored({ commit: 2 }).restore(id(2, 1))).toThrow(AssertionError);
   });
 });

@@ -1,6 +1,8 @@
 import { describe, expect, test } from "bun:test";
+import { AssertionError } from "../../../src/base/assert.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
-import { decodeConfig, encodeConfig } from "../../../src/raft/engine/membership.ts";
+import { decodeConfig, encodeConfig, Membership } from "../../../src/raft/engine/membership.ts";
+import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
 import { Bench, config, configEntry, entry, id, M1, M2, M3, M4 } from "../../support/consensus/raft-bench.ts";
 
 describe("configurations of the log", () => {
@@ -93,4 +95,19 @@ describe("an encoded configuration", () => {
   ])("is refused if it is something else: %s", (text) => {
     expect(() => decodeConfig(new TextEncoder().encode(text))).toThrow("configuration");
   });
+});
+
+test("a member that has no configuration yet knows nobody, and does not campaign", () => {
+  const bench = new Bench({ store: new MemoryLogStore() }).losePatience();
+  expect(bench.status.config).toEqual(config([]));
+  expect(bench.take()).toEqual([]);
+});
+
+test("a committed configuration is never overwritten", () => {
+  const membership = new Membership({ index: 2 as LogIndex, config: config([M1]) });
+  expect(() => membership.append([entry(2, 2)])).toThrow(AssertionError);
+});
+
+test("a configuration entry with a bare number is reported as damage", () => {
+  expect(() => decodeConfig(new TextEncoder().encode("7"))).toThrow(AssertionError);
 });

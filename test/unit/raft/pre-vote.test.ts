@@ -147,3 +147,23 @@ describe("PreVote in a group", () => {
     expect(group.member(M3).status).toMatchObject({ lastIndex: 6, commitIndex: 6 });
   });
 });
+
+describe("votes and pre-votes are counted apart", () => {
+  test("a late vote of the last election does not begin the next one", () => {
+    const bench = new Bench().becomeCandidate().losePatience();
+    bench.receive(M3, 1, { type: "vote-response", isGranted: true });
+    expect(bench.status).toMatchObject({ role: "pre-candidate", term: 1 });
+  });
+
+  test("a pre-vote, which binds nobody, elects no candidate", () => {
+    const bench = new Bench().becomeCandidate();
+    bench.receive(M3, 2, { type: "pre-vote-response", isGranted: true });
+    expect(bench.status).toMatchObject({ role: "candidate", term: 1 });
+  });
+
+  test("a granted vote carries a real term, which ends an older candidacy", () => {
+    const bench = new Bench().becomeCandidate();
+    bench.receive(M3, 2, { type: "vote-response", isGranted: true });
+    expect(bench.status).toMatchObject({ role: "follower", term: 2 });
+  });
+});

@@ -300,3 +300,10 @@ describe("a leader and its followers", () => {
     expect(bench.settle().take()).toEqual([]);
   });
 });
+
+test("a probe that is accepted ends the probing, even if the leader has compacted that entry away since", () => {
+  const progress = new Progress(at(4));
+  expect(progress).toMatchObject({ state: "probe", mustSendAppend: false });
+  progress.recordAccepted(at(3), at(8));
+  expect(progress).toMatchObject({ state: "replicate", nextIndex: 4 });
+});

@@ -187,3 +187,11 @@ describe("a linearizable read", () => {
     expect(bench.reads).toMatchObject([{ id: 7 }, { id: 8 }]);
   });
 });
+
+test("a read that a quorum has confirmed succeeds, even if the leader is deposed before its next batch", () => {
+  const bench = leader();
+  read(bench, 7);
+  const [round = 0] = roundsOf(bench);
+  bench.step(M2, 1, { type: "heartbeat-response", round }).heartbeat(M3, 2);
+  expect(bench.reads).toEqual([{ id: 7, index: 1 as LogIndex }]);
+});

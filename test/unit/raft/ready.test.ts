@@ -1,7 +1,9 @@
 import { describe, expect, test } from "bun:test";
+import { AssertionError } from "../../../src/base/assert.ts";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import type { Engine, Ready } from "../../../src/raft/engine/engine.ts";
-import { Bench, id, M1, M2, M3 } from "../../support/consensus/raft-bench.ts";
+import type { MessageBody } from "../../../src/raft/engine/state.ts";
+import { Bench, config, id, M1, M2, M3 } from "../../support/consensus/raft-bench.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const LATE = wording("what-was-handed-out");
@@ -36,6 +38,7 @@ describe("the work that the engine returns", () => {
     { name: "campaign", call: (engine) => engine.campaign() },
     { name: "reportSnapshotEnded", call: (engine) => engine.reportSnapshotEnded(M2) },
     { name: "reportUnreachable", call: (engine) => engine.reportUnreachable(M2) },
+    { name: "reportProcessExited", call: (engine) => engine.reportProcessExited(M2) },
     { name: "compactedTo", call: (engine) => engine.compactedTo(id(1, 1)) },
     { name: "ready", call: (engine) => engine.ready() },
   ];
@@ -90,4 +93,21 @@ describe("the work that the engine returns", () => {
     expect(before).toEqual(copy);
     expect(bench.status).toMatchObject({ lastIndex: 2, followers: [{ matchIndex: 2 }, { matchIndex: 2 }] });
   });
+});
+
+describe("the engine stops at what cannot be", () => {
+  const UNKNOWN = { type: "gossip" } as unknown as MessageBody;
+  const SNAPSHOT = {
+    type: "snapshot",
+    meta: { ...id(9, 1), config: { index: 0 as LogIndex, config: config([M1]) } },
+  } as const;
+
+  test.each<[string, () => unknown]>([
+    ["a tick in which no time has passed", () => new Bench().engine.tick(0)],
+    ["a snapshot without its contents", () => new Bench().step(M2, 1, SNAPSHOT)],
+    ["an unknown message", () => new Bench({ term: 2 }).step(M2, 2, UNKNOWN)],
+    ["an unknown message of an older term", () => new Bench({ term: 2 }).step(M2, 1, UNKNOWN)],
+    ["a second leader of its own term", () => new Bench().becomeLeader().heartbeat(M2, 1)],
+    ["a follower that has more than its leader", () => new Bench().becomeLeader().acknowledge(M2, 2)],
+  ])("%s", (_, act) => expect(act).toThrow(AssertionError));
 });

@@ -299,3 +299,8 @@ describe("entries that were committed under one leader", () => {
     expect(bench.takeOf("append").map(({ to, commit }) => `${to} ${commit}`)).toEqual(["m2 2", "m3 2"]);
   });
 });
+
+test("a follower writes only those entries of an append that it lacks", () => {
+  const bench = new Bench({ entries: logOf(1, 1) }).append(M2, 1, [0, 0], logOf(1, 1, 1));
+  expect(bench.store.batches.flatMap(({ entries }) => entries)).toEqual([entry(3, 1)]);
+});

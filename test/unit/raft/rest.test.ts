@@ -77,3 +77,75 @@ describe("a leader that is gone by proof", () => {
     expect(bench.receive(M3, 2, PRE_VOTE).take()).toEqual([]);
   });
 });
+
+describe("the time until the next heartbeat", () => {
+  const restingLeader = () => new Bench({ timing }).becomeLeader().acknowledgeAll();
+
+  test("counts down on a leader, and no other member has one", () => {
+    const bench = restingLeader();
+    expect(bench.engine.ticksUntilHeartbeat).toBe(REST_TICKS);
+    expect(bench.tick(5).engine.ticksUntilHeartbeat).toBe(REST_TICKS - 5);
+    expect(new Bench({ timing }).engine.ticksUntilHeartbeat).toBeNull();
+  });
+
+  test("is one tick if the rest ends when a quick heartbeat is overdue", () => {
+    const bench = restingLeader().tick(5);
+    bench.propose("a");
+    expect(bench.engine.ticksUntilHeartbeat).toBe(1);
+  });
+
+  test("is short while a read waits", () => {
+    const { engine } = restingLeader();
+    engine.readIndex(1);
+    expect(engine.ticksUntilHeartbeat).toBe(heartbeatTicks);
+  });
+
+  test("is short once an answer is later than one quick heartbeat", () => {
+    const { engine } = restingLeader();
+    engine.tick(REST_TICKS + heartbeatTicks, 0);
+    expect(engine.ticksUntilHeartbeat).toBe(REST_TICKS);
+    engine.tick(1, 0);
+    expect(engine.ticksUntilHeartbeat).toBe(heartbeatTicks);
+  });
+});
+
+describe("a follower at rest", () => {
+  const follower = () => new Bench({ term: 1, timing, integer: (_min, max) => max }).heartbeat(M2, 1);
+  const wouldVote = (bench: Bench) => bench.receive(M3, 2, PRE_VOTE).takeOf("pre-vote-response").length > 0;
+
+  test.each([
+    ["at once", 0, electionTicksMin],
+    ["after the slack", timing.slackTicks + 4, electionTicksMin - 4],
+  ])(
+    "whose connection to the leader breaks %s is loyal for the shortest timeout, without slack",
+    (_, before, after) => {
+      const bench = follower().tick(before);
+      bench.engine.reportUnreachable(M2);
+      expect([wouldVote(bench.tick(after - 1)), wouldVote(bench.tick())]).toEqual([false, true]);
+    },
+  );
+
+  test("keeps its slack if the connection to another follower breaks", () => {
+    const bench = follower();
+    bench.engine.reportUnreachable(M3);
+    expect(wouldVote(bench.tick(electionTicksMin))).toBe(false);
+  });
+});
+
+describe("proof that a process has exited", () => {
+  test.each([
+    [M2, 1],
+    [M3, 1 + heartbeatTicks],
+  ])("makes %s forget its leader, and campaign after %d ticks", (member, ticks) => {
+    const bench = new Bench({ id: member, term: 1 }).heartbeat(M1, 1);
+    bench.engine.reportProcessExited(M1);
+    expect(bench.status.leaderId).toBeNull();
+    expect(ticksUntil(bench, "pre-vote")).toBe(ticks);
+  });
+
+  test("is not believed by the leader that it names", () => {
+    const { engine } = new Bench().becomeLeader();
+    engine.reportProcessExited(M1);
+    expect(engine.status()).toMatchObject({ role: "leader", leaderId: M1 });
+  });
+});

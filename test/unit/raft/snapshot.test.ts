@@ -415,3 +415,32 @@ describe("a slow member", () => {
     expect(bench.status.followers).toMatchObject([{ id: M2, state: "replicate", isCaughtUp: true }]);
   });
 });
+
+describe("a leader whose follower is behind the floor", () => {
+  /** M2 has everything, and M3 has not answered yet. */
+  function compactedLeader(): Bench {
+    const bench = new Bench({ entries: logOf(1, 1) }).becomeLeader().acknowledge(M2, 3);
+    bench.engine.compactedTo(bench.store.compact(3 as LogIndex));
+    bench.take();
+    return bench;
+  }
+
+  test("asks for the snapshot in the same batch that serves another follower", () => {
+    const bench = compactedLeader();
+    bench.engine.reportUnreachable(M2);
+    bench.step(M3, 2, { type: "heartbeat-response", round: 0 });
+    expect(bench.engine.ready()).toMatchObject({ urgent: [{ to: M2 }], snapshotsWanted: [M3] });
+  });
+
+  test("asks for no snapshot if it is deposed before its next batch", () => {
+    const bench = compactedLeader().step(M3, 2, { type: "heartbeat-response", round: 0 });
+    expect(bench.heartbeat(M2, 3).snapshotsWanted).toEqual([]);
+  });
+
+  test("probes after the transfer only once the follower has answered again", () => {
+    const bench = compactedLeader().answer(M3, 0).answer(M3, 0);
+    bench.engine.reportSnapshotEnded(M3);
+    expect(bench.settle().take()).toEqual([]);
+    expect(bench.answer(M3, 0).take()).toMatchObject([{ type: "append", to: M3 }]);
+  });
+});
