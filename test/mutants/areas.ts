@@ -44,7 +44,11 @@ export const AREAS: Readonly<Record<string, Area>> = {
       "src/api/identity/{identity-gate,identity-token,presented-certificate}.ts": "all",
       "src/api/console/{session,ticket,ticket-gate}.ts": "all",
     },
-    tests: units("api", "cluster/identity"),
+    tests: units(
+      "api/{identity/authorize,identity/identity-token,identity/presented-certificate,identity/claim-scopes,console/ticket}.test.ts",
+      "api",
+      "cluster/identity",
+    ),
     simulations: [],
   },
 };
