@@ -216,7 +216,7 @@ function flaws({ path, text }: SourceFile): readonly string[] {
 
 function indexFlaws(indexText: string, { path, text }: SourceFile): readonly string[] {
   const name = path.slice("roadmap/".length);
-  const row = indexText.split("\n").find((line) => line.startsWith("|") && line.includes(name));
+  const row = indexText.split("\n").find((line) => line.startsWith("| [") && line.includes(name));
   if (row === undefined) return [`roadmap/README.md does not list ${name}`];
   const status = statusOf(text);
   return status !== null && row.toLowerCase().includes(status)
