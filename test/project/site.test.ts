@@ -11,6 +11,8 @@ import { judgePage } from "../support/console/judge-page.ts";
 import { NARROW, newTab } from "../support/console/open-console.ts";
 import { listFiles, ROOT } from "../support/source-tree.ts";
 import { deadLinks, fileAt } from "./dead-links.ts";
+import { openSearch } from "./open-search.ts";
+import { SEARCHES } from "./searches.ts";
 import { whyNoGenerator } from "./tools.ts";
 
 const BASE = "/guacamole/manual/";
@@ -101,6 +103,17 @@ describe.skipIf(lack !== null)(`the manual's site (${lack ?? "in Chromium"})`, (
       await page.setViewportSize(NARROW);
       await find(page, "GUACAMOLE_CLIENT_KEY", "docs/reference/commands.html#shared-options");
     }));
+
+  test("has the answer to each of a DBA's questions among the first four results", async () => {
+    const search = await openSearch(site);
+    const unanswered = Object.entries(SEARCHES).flatMap(([question, answers]) => {
+      const results = search(question)
+        .slice(0, 4)
+        .map((url) => url.replace(`${BASE}docs/`, "").replace(".html", ""));
+      return answers.some((answer) => results.includes(answer)) ? [] : [{ question, results }];
+    });
+    expect(unanswered).toEqual([]);
+  });
 
   test("passes axe, light and dark", () =>
     visit(site, async (page, open) => {

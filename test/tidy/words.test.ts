@@ -25,17 +25,19 @@ const BANS: readonly Ban[] = [
     word: /(?<!\/)\bmasters?\b/i,
     instead: "primary (PostgreSQL) or leader (Raft)",
     // And `ip link` calls a bridge so, Kubernetes its administrators, SeaweedFS one of its servers, and keepalived a state.
+    // Readers type the word into the site's search.
     outside:
-      /^(docs\/from-patroni\.md|test\/manual\/keepalived\.test\.ts|test\/support\/(hosts\/debian-hosts|kubernetes\/control-plane|backup\/s3-store)\.ts)$/,
+      /^(docs\/from-patroni\.md|src\/packaging\/site\/search\.ts|test\/project\/searches\.ts|test\/manual\/keepalived\.test\.ts|test\/support\/(hosts\/debian-hosts|kubernetes\/control-plane|backup\/s3-store)\.ts)$/,
     sample: "the old master",
   },
-  { word: /\bslaves?\b/i, instead: "standby", sample: "const slave = 1" },
+  { word: /\bslaves?\b/i, instead: "standby", outside: /\/site\/search\.ts$/, sample: "const slave = 1" },
   {
     word: /\bnode(?:Id|Name|Count)s?\b|\bnodes\b/,
     instead: "member",
     within: CODE,
     // axe-core's word for elements, and Kubernetes' for hosts.
-    outside: /^test\/(support\/console\/judge-page\.ts|support\/kubernetes\/|packages\/kube)/,
+    outside:
+      /^test\/(support\/console\/judge-page\.ts|support\/kubernetes\/|packages\/kube|project\/searches\.ts)/,
     sample: "nodes.map(f)",
   },
   {

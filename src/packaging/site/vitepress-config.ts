@@ -2,9 +2,7 @@
 import { readFileSync } from "node:fs";
 import { githubMarkdown } from "./github-markdown.ts";
 import { sidebarOf } from "./pages.ts";
-
-/** The search leaves out designs and source files, which would crowd out the manual's own answers. */
-const SEARCHED = /^(?:docs\/.*|index|CHANGELOG|CONTRIBUTING|SECURITY)\.md$/;
+import { MINI_SEARCH, SEARCHED } from "./search.ts";
 
 interface Renderer {
   render(text: string, page: object): string;
@@ -44,25 +42,10 @@ export function vitepressConfig(root: string, base: string) {
         provider: "local",
         options: {
           detailedView: true,
-          // A name such as `data-dir` is indexed both whole and as its words, and is searched for whole.
-          // VitePress sends these functions to the browser as text, so they can use nothing from outside.
-          miniSearch: {
-            options: {
-              tokenize: (text: string) => [
-                ...(text.match(/[\p{L}\p{N}]+/gu) ?? []),
-                ...(text.match(/[\p{L}\p{N}]+(?:[-_][\p{L}\p{N}]+)+/gu) ?? []),
-              ],
-            },
-            searchOptions: {
-              tokenize: (query: string) => query.match(/[\p{L}\p{N}]+(?:[-_][\p{L}\p{N}]+)*/gu) ?? [],
-              combineWith: "AND",
-              fuzzy: 0.1,
-              // A key has no heading of its own, so each page that only mentions it would come first.
-              boostDocument: (url: string) => (url.includes("/reference/configuration.") ? 2 : 1),
-            },
-          },
+          miniSearch: MINI_SEARCH,
+          // The link to the next page says nothing about the section that it ends.
           _render: (text: string, page: { readonly relativePath: string }, renderer: Renderer) =>
-            SEARCHED.test(page.relativePath) ? renderer.render(text, page) : "",
+            SEARCHED.test(page.relativePath) ? renderer.render(text.replace(/^Next: .*/m, ""), page) : "",
         },
       },
     },
