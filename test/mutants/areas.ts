@@ -14,7 +14,7 @@ const units = (...names: readonly string[]): readonly string[] => names.map((nam
 export const AREAS: Readonly<Record<string, Area>> = {
   safety: {
     sources: { "src/*/safety/**/*.ts": "all" },
-    tests: units("*/safety", "decision", "cluster", "supervisor", "agent"),
+    tests: units("*/safety"),
     simulations: ["test/simulation/control-plane"],
   },
   raft: {
