@@ -33,7 +33,6 @@ export class LeaseFile {
     this.#path = path;
     this.initial = readStoredLease(path);
     this.#writtenLease = this.initial.ok ? this.initial.value : undefined;
-    this.#latestLease = this.#writtenLease ?? null;
   }
 
   /** Stores the lease, or removes the file for null. Resolves when this value, or a newer one, is written. */
