@@ -1,16 +1,17 @@
 /** A leader hands a primary's stamp back only after a quorum confirmed, since the stamp came in, that it leads (F6). */
 import { expect, test } from "bun:test";
-import { LEASE_METHOD, LeaseGrants, parseLeaseGrant } from "../../../../src/agent/safety/lease-grants.ts";
+import { LeaseGrants, parseLeaseGrant } from "../../../../src/agent/safety/lease-grants.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import type { MemberId } from "../../../../src/base/ids.ts";
 import type { BarrierResult, Consensus } from "../../../../src/cluster/consensus.ts";
 import type { Observation } from "../../../../src/cluster/observation.ts";
+import { quorumTimeoutMsOf } from "../../../../src/cluster/failover/timeouts.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { clusterState, epoch, id, observation, primary, reign } from "../../../support/situation.ts";
+import { clusterState, epoch, id, lsn, observation, primary, reign, type Seen, standby } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
 const LEASED = { standbyIds: [], k: 0, isLeased: true } as const;
-const QUIET = { error: () => {}, warn: () => {}, info: () => {}, debug: () => {} };
+const QUIET = { error: () => {}, warn: () => {}, info: () => {} };
 const LEADING_SINCE_MS = 1_000;
 
 /** A leader whose quorum answers when the test says so. */
@@ -18,7 +19,13 @@ class Leader {
   nowMs = 10_000;
   role: "leader" | "follower" = "leader";
   state: ClusterState = clusterState({ reign: reign({ cohort: LEASED }) });
+  term = 7;
   stampMs = 500;
+  /** What the primary's status says, unless the primary was never heard. */
+  seen: Partial<Seen> | null = {};
+  isCallLost = false;
+  deadlineMs = 0;
+  readonly logged: unknown[] = [];
   statusAtMs = 9_990;
   readonly calls: unknown[] = [];
   readonly barriers: PromiseWithResolvers<BarrierResult>[] = [];
@@ -28,29 +35,34 @@ class Leader {
     const clock: Clock = { nowMs: () => this.nowMs, wallMs: () => 0, sleep: () => Promise.resolve() };
     const consensus: Pick<Consensus, "barrier" | "call"> & { state: ClusterState } = {
       state: this.state,
-      barrier: () => {
+      barrier: (deadlineMs) => {
+ this.deadlineMs = deadlineMs;
         const barrier = Promise.withResolvers<BarrierResult>();
         this.barriers.push(barrier);
         return barrier.promise;
       },
-      call: async (to, method, payload) => this.calls.push([to, method, payload]),
+      call: async (to, method, payload) => {
+ if (this.isCallLost) throw new Error("no answer");
+ return this.calls.push([to, method, payload]);
+},
     };
     const live = Object.defineProperties(consensus, {
       state: { get: () => this.state },
-      raft: { get: () => ({ role: this.role, term: 7 }) },
+      raft: { get: () => ({ role: this.role, term: this.term }) },
       observations: { get: () => this.#observations() },
     });
     this.grants = new LeaseGrants({
       selfId,
       consensus: live as unknown as Consensus,
       clock,
-      log: QUIET,
+      log: { ...QUIET, debug: (...line) => this.logged.push(line) },
       grantLocally: (grant) => this.calls.push(["here", grant]),
     });
   }
 
   #observations(): ReadonlyMap<MemberId, Observation> {
-    const seen = observation("m1", { postgres: primary(0, []), more: { leaseStampMs: this.stampMs } });
+    if (this.seen === null) return new Map();
+    const seen = observation("m1", { postgres: primary(0, []), more: { leaseStampMs: this.stampMs }, ...this.seen });
     return new Map([[id("m1"), { ...seen, statusAtMs: this.statusAtMs }]]);
   }
 
@@ -77,7 +89,7 @@ test("a stamp is returned after a quorum has confirmed the leader, and the time 
   expect(leader.untilMs).toBe(LEADING_SINCE_MS + 4_080);
   leader.nowMs = 10_040;
   await leader.confirm();
-  expect(leader.calls).toEqual([[id("m1"), LEASE_METHOD, GRANT]]);
+  expect(leader.calls).toEqual([[id("m1"), "grant-lease", GRANT]]);
   expect(leader.untilMs).toBe(10_040 + 4_080);
 });
 
@@ -99,6 +111,20 @@ test.each([
     "the lead was lost meanwhile",
     (leader: Leader) => {
       leader.role = "follower";
+      return leader.confirm();
+    },
+  ],
+  [
+    "the lead was lost and won again meanwhile",
+    (leader: Leader) => {
+      leader.term += 2;
+      return leader.confirm();
+    },
+  ],
+  [
+    "there is no epoch any more",
+    (leader: Leader) => {
+      leader.state = clusterState({ reign: null });
       return leader.confirm();
     },
   ],
@@ -150,6 +176,63 @@ test("parseLeaseGrant() accepts a grant and nothing else", () => {
     { ...GRANT, epoch: 0 },
     { ...GRANT, durationMs: 0 },
     { ...GRANT, stampMs: "1" },
+    { ...GRANT, durationMs: "1" },
+    undefined,
   ])
     expect(() => parseLeaseGrant(wrong)).toThrow(wording("lease-needs"));
+});
+
+test("no quorum is asked without an unfenced epoch, or without a stamp from its primary", () => {
+  const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
+  for (const change of [
+    { state: clusterState({ reign: null }) },
+    { state: clusterState({ reign: reign({ cohort: LEASED, fence }) }) },
+    { seen: null },
+    { seen: { more: {} } },
+  ]) {
+    const leader = Object.assign(new Leader(), change);
+    leader.consider();
+    expect(leader.barriers).toEqual([]);
+  }
+});
+
+test("a status from the moment of the election counts, and the quorum gets a second or its own timeout", () => {
+  const leader = new Leader();
+  leader.statusAtMs = LEADING_SINCE_MS;
+  leader.consider();
+  expect(leader.deadlineMs).toBe(Math.max(1_000, quorumTimeoutMsOf(leader.state.spec.timing)));
+});
+
+test("F6: a grant counts although its call has failed, because it may have arrived", async () => {
+  const leader = new Leader();
+  leader.isCallLost = true;
+  leader.consider();
+  await leader.confirm();
+  expect(leader.untilMs).toBe(10_000 + 4_080);
+  expect(leader.logged).toEqual([["lease.grant-lost", { epoch: 1, error: "Error: no answer" }]]);
+});
+
+test("a member that has lost the lead forgets its grants", async () => {
+  const leader = new Leader();
+  leader.consider();
+  await leader.confirm();
+  leader.grants.forget();
+  expect(leader.untilMs).toBe(LEADING_SINCE_MS + 4_080);
+  leader.consider();
+  expect(leader.barriers).toHaveLength(2);
+});
+
+test("the leader remembers how far the primary has written in this epoch, to measure a successor's lag", () => {
+  const leader = new Leader();
+  const seeing = (seen: Partial<Seen>) => {
+    leader.seen = seen;
+    leader.consider();
+    return leader.grants.primaryLsn;
+  };
+  expect(seeing({ promises: { walEpoch: epoch(0) } })).toBeNull();
+  expect([seeing({}), seeing({ postgres: standby() })]).toEqual([lsn(100), lsn(100)]);
+  for (const next of [reign({ epoch: epoch(2) }), null]) {
+    leader.state = clusterState({ reign: next });
+    expect(leader.grants.primaryLsn).toBeNull();
+  }
 });

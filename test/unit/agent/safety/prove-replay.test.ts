@@ -53,6 +53,34 @@ describe("the proof", () => {
     expect(await prove(lagging(500), endsAt(200), {})).toEqual(damaged(500));
   });
 
+  test("is read from the files at once if at most 64 KiB are left", async () => {
+    const [most, more] = [lagging(100 + 65_536), lagging(101 + 65_536)];
+    expect(await prove(most, endsAt(most.receivedLsn))).toEqual(most);
+    expect(await prove(more)).toEqual({ ...more, isReplayUnproven: true });
+  });
+
+  test("F23: gives no position at all if the supervisor does not tell where the WAL ends", async () => {
+    expect(await proveReplay(lagging(100), false, answering("no answer"))).toBe("no answer");
+    expect(await prove(lagging(PAGE), "no answer")).toBe("no answer");
+    expect(withoutHarmlessGap("no answer", true)).toBe("no answer");
+  });
+
+  test("asks what lies beyond the received WAL, where its last record ends, how far replay gets, and why", async () => {
+    const asked: SupervisorRequest<"look">[] = [];
+    const answer = answering({}, {}, endsAt(200), DAMAGE);
+    await proveReplay(lagging(PAGE), false, (request) => {
+      asked.push(request);
+      return answer(request);
+    });
+    const received = endsAt(PAGE).walEnd;
+    expect(asked).toEqual([
+      { kind: "look", beyond: received },
+      { kind: "look", wholeUpTo: received },
+      { kind: "look", endFrom: lsn(100) },
+      { kind: "look", standsAt: { timeline: received.timeline, replayedLsn: lsn(200), receivedLsn: lsn(PAGE) } },
+    ]);
+  });
+
   test("ends before a torn record", async () => {
     expect(await prove(lagging(PAGE), {}, endsAt(200), {})).toEqual(lagging(200));
   });
@@ -80,9 +108,14 @@ test.each([
   expect(report as object).toEqual(counts ? { walBeyondGap } : {});
 });
 
+test("a report without a gap is left as it is", () => {
+  expect(withoutHarmlessGap(endsAt(9) as SupervisorReport, true) as object).toEqual(endsAt(9));
+});
+
 describe("a torn record", () => {
   test("is looked for only at the end of a page, and only files that show it shorten the WAL", async () => {
     expect(await withoutTornRecord(lagging(500), answering())).toEqual(lagging(500));
+    expect(await withoutTornRecord(lagging(PAGE, PAGE), answering())).toEqual(lagging(PAGE, PAGE));
     expect(await withoutTornRecord(lagging(PAGE), answering({}))).toEqual(lagging(PAGE));
     expect(await withoutTornRecord(lagging(PAGE), answering({ wholeLsn: lsn(500) }))).toEqual(lagging(500));
   });

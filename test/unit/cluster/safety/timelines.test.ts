@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { compareWal, epochOfTimeline, withTimeline } from "../../../../src/cluster/safety/timelines.ts";
+import { compareWal, epochOfTimeline, epochsOfTimelines, withTimeline } from "../../../../src/cluster/safety/timelines.ts";
 import { epoch, lsn, timeline } from "../../../support/situation.ts";
 
 const known = {
@@ -22,7 +22,16 @@ describe("epochOfTimeline()", () => {
   });
 });
 
+test("the epochs of timelines do not depend on the order of either list", () => {
+  const numbers = [6, 3, 1, 5, 2].map(timeline);
+  for (const record of [known, { ...known, timelines: known.timelines.toReversed() }]) {
+    expect<number[]>(numbers.map(epochsOfTimelines(record, numbers))).toEqual([7, 4, 1, 4, 1]);
+    expect<number[]>(numbers.map((each) => epochOfTimeline(record, each))).toEqual([7, 4, 1, 4, 1]);
+  }
+});
+
 test("withTimeline() returns the history of an epoch that begins there", () => {
+  expect(withTimeline(known, timeline(5))).toEqual(known.timelines);
   expect(withTimeline(known, timeline(6))).toEqual([
     ...known.timelines,
     { timeline: timeline(6), epoch: epoch(7) },

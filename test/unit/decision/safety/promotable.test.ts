@@ -6,6 +6,7 @@ import { type EpochState, LEASED_SYNC_STANDBYS } from "../../../../src/cluster/s
 import { pledgeOf } from "../../../../src/decision/safety/pledges.ts";
 import {
   type FailoverFacts,
+  isVerifyingWal,
   type KnownPledge,
   permitByConsent,
   permitForRestore,
@@ -127,6 +128,7 @@ describe("with synchronous standbys", () => {
     const stopped = facts({}, { shutdownRecord: at(90) });
     expect(judged(stopped, [pledged("m2", 90)])).toEqual(["m2 old-primary"]);
     expect(judged(stopped, [pledged("m2", 89)])).toEqual([]);
+    expect(judged(stopped, [pledged("m2", 90), pledged("m4", 89)])).toEqual(["m2 old-primary"]);
     expect(judged(stopped, [pledged("m2", 90), pledged("m3", 95)])).toEqual([
       "m3 old-primary",
       "m2 old-primary",
@@ -172,6 +174,36 @@ describe("with synchronous standbys", () => {
       "m3 checking",
     ]);
   });
+
+  test("a member checks WAL that may be zeros only once it has received all of it", () => {
+    const isVerifying = (end: number) =>
+      isVerifyingWal(reign({ doubtedLsn: lsn(80) }), pledged("m2", end, { replayedLsn: lsn(60) }));
+    expect([79, 80].map(isVerifying)).toEqual([false, true]);
+  });
+
+  test("F23: the old primary outweighs a standby's damage only if it has all WAL that had vanished", () => {
+    const damaged = pledged("m3", 100, { damagedAtLsn: lsn(70), replayedLsn: lsn(70) });
+    const damagedBeside = (end: number) => tally(facts({ doubtedLsn: lsn(80) }), [pledged("m1", end), damaged]).damaged;
+    expect([79, 80].map(damagedBeside)).toEqual([damaged, undefined]);
+  });
+
+  test("F1: an earlier epoch's rule is satisfied by any member with the WAL that this epoch began with", () => {
+    const inheriting = facts({ inheritedRules: [{ ...cohort(1, "m4"), isOfBefore: true }] });
+    expect(judged(inheriting, [pledged("m2", 40), pledged("m3", 50)])).toEqual(["m3 quorum"]);
+    expect(judged(inheriting, [pledged("m2", 40), pledged("m3", 49)])).toEqual([]);
+  });
+
+  test("F1: a rule's commits stay promised beside a rule with a lease", () => {
+    const changing = leased({}, { cohort: cohort(1, "m2", "m3"), pendingCohort: LEASED_SYNC_STANDBYS });
+    expect(judged(changing, [pledged("m2", 100, {}, false), pledged("m3", 90)])).toEqual([]);
+  });
+
+  test("after a takeover a member needs the WAL up to that point, unless the cluster was recovered from it", () => {
+    const tookOverAt = (end: number, more = {}) =>
+      judged(facts({ tookOverAt: at(end) }, more), [pledged("m2", 90), pledged("m3", 100)]);
+    expect([tookOverAt(100), tookOverAt(101)]).toEqual([["m3 quorum"], []]);
+    expect(tookOverAt(101, { recoveredFromId: id("m3") })).toEqual(["m3 quorum"]);
+  });
 });
 
 describe("under a lease", () => {
@@ -186,6 +218,31 @@ describe("under a lease", () => {
       { proof: { lacksBytes: 30 } },
     ]);
     expect(judged(leased({ primaryLsn: 101 }), pledges)).toEqual(["m3 too-far-behind"]);
+  });
+
+  test("damage only shortens a member's WAL", () => {
+    const damaged = pledged("m2", 100, { damagedAtLsn: lsn(70), replayedLsn: lsn(70) });
+    expect(judged(leased(), [damaged])).toEqual(["m2 lease"]);
+  });
+
+  test("WAL that has diverged counts up to that point, and WAL of another history not at all", () => {
+    // The epoch's history left timeline 1 at 50.
+    const diverged = pledged("m2", 100, { timeline: timeline(1) });
+    expect(judged(leased({ primaryLsn: 80 }), [diverged])).toEqual(["m2 lease"]);
+    expect(judged(leased({ primaryLsn: 81 }), [diverged])).toEqual(["m2 too-far-behind"]);
+    expect(judged(leased({}, { epoch: epoch(2) }), [pledged("m2", 100)])).toEqual([]);
+  });
+
+  test("a member must be beyond the shutdown that the old primary was set back to", () => {
+    const fence = { reason: "primary-set-back", preferredId: null, fencedAtWallMs: 0 };
+    const resume = { fromLsn: lsn(100), bootId: "b", atMs: 0, isUsed: true };
+    const endingAt = (end: number, ofEpoch: Partial<EpochState>) => judged(leased({}, ofEpoch), [pledged("m2", end)]);
+    expect(endingAt(100, { fence, resume })).toEqual(["m2 too-far-behind"]);
+    expect(endingAt(101, { fence, resume })).toEqual(["m2 lease"]);
+    for (const other of [{ fence }, { resume, fence: { ...fence, reason: "member-lost" } }])
+      expect(endingAt(100, other)).toEqual(["m2 lease"]);
+    // Synchronous standbys have each acknowledged commit, wherever that shutdown was.
+    expect(judged(facts({ fence, resume }), [pledged("m2", 100), pledged("m3", 90)])).toEqual(["m2 quorum"]);
   });
 
   test("the member that is taken to have everything must still replay it", () => {

@@ -14,7 +14,9 @@ import type { ClusterState } from "../../../../src/cluster/state.ts";
 import {
   areEnoughPledged,
   isLeasedEpoch,
+  isOnlyCopy,
   mayLackCommits,
+  needsLease,
   pledgesNeeded,
 } from "../../../../src/decision/safety/quorum.ts";
 import { clusterState, cohort, epoch, id, member, reign } from "../../../support/situation.ts";
@@ -274,4 +276,41 @@ test("a lease is known from the epoch's own rules, a possible loss also from inh
 test("pledgesNeeded() returns null if the primary acknowledges alone", () => {
   expect(pledgesNeeded(cohort(0))).toBeNull();
   expect(areEnoughPledged(reign({ cohort: cohort(0, "m2") }), new Set([id("m2")]))).toBe(false);
+});
+
+describe("by example", () => {
+  const enough = (more: Partial<EpochState>, names: readonly string[], ...facts: boolean[]) =>
+    areEnoughPledged(reign(more), new Set(names.map(id)), ...facts);
+  const BOTH = ["m2", "m3"];
+
+  test("F1: an inherited rule needs its pledges too", () => {
+    const inheriting = { inheritedRules: [{ ...cohort(1, "m4"), isOfBefore: true }] };
+    expect([enough(inheriting, BOTH), enough(inheriting, [...BOTH, "m4"])]).toEqual([false, true]);
+  });
+
+  test("F1: the WAL that the epoch began with satisfies the rules of earlier epochs, and no rule of its own", () => {
+    const withStartWal = (rule: SyncStandbys) => enough({ inheritedRules: [rule] }, BOTH, false, true);
+    expect([{ ...cohort(1, "m4"), isOfBefore: true }, cohort(1, "m4")].map(withStartWal)).toEqual([true, false]);
+  });
+
+  test("F6: the epoch's own lease must be over, whereas an inherited one is", () => {
+    const leased = cohortOf(LEASE);
+    expect([enough({ pendingCohort: leased }, BOTH), enough({ pendingCohort: leased }, BOTH, true)]).toEqual([false, true]);
+    expect(enough({ inheritedRules: [leased] }, BOTH)).toBe(true);
+  });
+
+  test("F6: a primary needs a lease to acknowledge by itself, or to serve no stale reads", () => {
+    const { spec } = clusterState();
+    const refusing = { ...spec, durability: { ...spec.durability, staleReads: "refuse" } } as typeof spec;
+    expect(needsLease({ spec, reign: reign({ cohort: cohortOf(LEASE) }) })).toBe(true);
+    expect([spec, refusing].map((each) => needsLease({ spec: each, reign: reign() }))).toEqual([false, true]);
+    expect(needsLease({ spec: refusing, reign: null })).toBe(false);
+  });
+
+  test("only the primary is the only copy, and only if no rule has waited for a standby", () => {
+    const alone = reign({ cohort: cohort(0) });
+    expect([isOnlyCopy(alone, id("m1")), isOnlyCopy(alone, id("m2"))]).toEqual([true, false]);
+    for (const other of [null, reign(), { ...alone, inheritedRules: [cohort(1, "m2")] }])
+      expect(isOnlyCopy(other, id("m1"))).toBe(false);
+  });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { MemberStatus, PrimaryStatus, StandbyConnection } from "../../../../src/cluster/observation.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
-import { hasRecordedEpoch, settleRule } from "../../../../src/decision/safety/settle-rule.ts";
+import { connectionOf, hasRecordedEpoch, settleRule } from "../../../../src/decision/safety/settle-rule.ts";
 import {
   clusterState,
   clusterView,
@@ -95,4 +95,9 @@ test("F1: a standby has recorded the epoch only if its status says so", () => {
     false,
     false,
   ]);
+});
+
+test("a member's connection is the one with its name", () => {
+  const view = clusterView(clusterState(), {});
+  expect(["m2", "m3", "m4"].map((name) => connectionOf(view, READY, id(name))?.name)).toEqual(["m2", "m3", undefined]);
 });

@@ -78,6 +78,9 @@ export class FencedHost {
   /** The epoch whose WAL the running server receives. */
   receives: number | null = null;
   stored: Stored | null = null;
+  /** How often the WAL receiver was terminated. */
+  terminations = 0;
+  readonly warnings: unknown[] = [];
 
   readonly #directory: string;
   #fence!: HostFence;
@@ -237,6 +240,7 @@ export class FencedHost {
           return this.server !== null;
         },
         terminateWalReceiver: () => {
+          this.terminations += 1;
           this.receives = null;
           this.#connect();
         },
@@ -283,7 +287,7 @@ export class FencedHost {
           this.calls.push("promotion begun");
         },
       },
-      log: SILENT_LOG,
+      log: { ...SILENT_LOG, warn: (...line) => this.warnings.push(line) },
     };
   }
 
@@ -312,8 +316,8 @@ export class FencedHost {
   }
 
   #apply(): void {
-    this.#updateKey();
     if (this.isDiskFull) throw new Error("ENOSPC");
+    this.#updateKey();
     this.#written = this.#keyEpoch === null ? null : { epoch: this.#keyEpoch, needsKey: true };
   }
 

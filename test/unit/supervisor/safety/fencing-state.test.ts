@@ -1,7 +1,4 @@
-import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { describe, expect, test } from "bun:test";
 import type { Epoch, TimelineId } from "../../../../src/base/ids.ts";
 import type { ManagedSettings } from "../../../../src/cluster/managed-settings.ts";
 import {
@@ -9,14 +6,12 @@ import {
   mayUseSettingsBeforeFsync,
   refusePledged,
   refuseStale,
+  withNewData,
   withNewestEpoch,
   withPledge,
   withSettings,
   withWalEpoch,
 } from "../../../../src/supervisor/safety/fencing-state.ts";
-import { FencingStore } from "../../../../src/supervisor/safety/fencing-store.ts";
-import { mountRefusal, TinyDisk } from "../../../support/hosts/small-disk.ts";
-import { wording } from "../../../support/wording/wording.ts";
 
 const epoch = (value: number): Epoch => value as Epoch;
 
@@ -46,6 +41,14 @@ describe("the rules for pledges", () => {
     expect(withSettings(withNewestEpoch(pledged, epoch(6)), promoting).newestEpoch).toBe(epoch(7));
   });
 
+  test("F1: only settings that let WAL in record the WAL's epoch, with its newest list of timelines", () => {
+    const accepting = (number: number, upstream: ManagedSettings["upstream"]) =>
+      withSettings(pledged, { epoch: epoch(number), timelines: [], settings: { upstream } as ManagedSettings });
+    expect(accepting(7, { host: "m1", port: 5432 })).toMatchObject({ newestEpoch: 7, walEpoch: 7, timelines: [] });
+    expect(accepting(7, null)).toMatchObject({ newestEpoch: 7, walEpoch: 3, timelines });
+    expect(withWalEpoch(pledged, { epoch: epoch(3), timelines: [] }).timelines).toEqual([]);
+  });
+
   test("epochs in pledges never go back", () => {
     expect(withPledge(pledged, epoch(1))).toEqual(pledged);
     expect(withWalEpoch(pledged, { epoch: epoch(1), timelines: [] })).toEqual(pledged);
@@ -62,48 +65,9 @@ describe("the rules for pledges", () => {
   });
 });
 
-describe("pledges on disk", () => {
-  let directory = "";
-  beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), "gcm-unit-"));
-  });
-  afterEach(() => rmSync(directory, { recursive: true, force: true }));
-
-  test("F3: a recorded pledge is there after a crash", () => {
-    const file = join(directory, "promises.json");
-    new FencingStore(file).save(withPledge(INITIAL_FENCING_STATE, epoch(7)));
-    expect(new FencingStore(file).current.pledgedEpoch).toBe(epoch(7));
-    expect(existsSync(`${file}.new`)).toBe(false);
-  });
-
-  const noMount = mountRefusal();
-  test.skipIf(noMount !== null)("can be written to a full disk, also repeatedly (needs mounts)", () => {
-    const disk = TinyDisk.mount(join(directory, "full"), 1);
-    try {
-      const file = join(disk.directory, "promises.json");
-      const book = new FencingStore(file);
-      book.save(withNewestEpoch(book.current, epoch(1)));
-      disk.fill();
-      expect(() => writeFileSync(join(disk.directory, "more"), "x")).toThrow("ENOSPC");
-      for (const value of [1, 2, 3, 4, 5]) {
-        book.save(withPledge(book.current, epoch(value)));
-        expect(new FencingStore(file).current.pledgedEpoch).toBe(epoch(value));
-      }
-    } finally {
-      disk.unmount();
-    }
-  });
-
-  test.each([
-    "",
-    "{",
-    "null",
-    "{}",
-    '{"newestEpoch":1,"pledgedEpoch":-1,"walEpoch":0,"timelines":[]}',
-    '{"newestEpoch":1,"pledgedEpoch":1,"walEpoch":1}',
-  ])("that are damaged (%p) never count as none", (text) => {
-    const file = join(directory, "promises.json");
-    writeFileSync(file, text);
-    expect(() => new FencingStore(file)).toThrow(wording("is-damaged-it-contains-promises"));
-  });
+test("a clone remembers the four newest directories that were replaced, including the one that the Raft log has", () => {
+  expect(withNewData(INITIAL_FENCING_STATE, "a")).toStrictEqual({ ...INITIAL_FENCING_STATE, dataId: "a" });
+  const cloned = { ...INITIAL_FENCING_STATE, dataId: "e", formerDataIds: ["a", "b", "c", "d"] };
+  expect(withNewData(cloned, "f")).toMatchObject({ dataId: "f", formerDataIds: ["b", "c", "d", "e"] });
+  expect(withNewData(cloned, "f", "a").formerDataIds).toEqual(["c", "d", "e", "a"]);
 });

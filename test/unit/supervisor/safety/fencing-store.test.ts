@@ -1,7 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { existsSync, mkdirSync, rmSync, statSync } from "node:fs";
-import { FencingStore, parseFencingState } from "../../../../src/supervisor/safety/fencing-store.ts";
-import { epoch, promises } from "../../../support/situation.ts";
+import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { FencingStore } from "../../../../src/supervisor/safety/fencing-store.ts";
+import { epoch, promises, timeline } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { fileOfEachTest } from "./state-directory.ts";
 
 const file = fileOfEachTest("promises.json");
@@ -17,7 +18,8 @@ describe("F3: the fencing state", () => {
   test("begins at epoch 0, and is read by the next supervisor as it was saved", () => {
     const store = new FencingStore(file());
     expect<unknown>(store.current).toEqual({ newestEpoch: 0, pledgedEpoch: 0, walEpoch: 0, timelines: [] });
-    for (const state of [STATE, { ...STATE, dataId: "d2", formerDataIds: ["d1"] }]) {
+    const timelines = Array.from({ length: 500 }, (_, at) => ({ timeline: timeline(at + 1), epoch: epoch(at) }));
+    for (const state of [STATE, { ...STATE, timelines, dataId: "d2", formerDataIds: ["d1"] }]) {
       store.save(state);
       expect([store.current, new FencingStore(file()).current]).toStrictEqual([state, state]);
     }
@@ -77,6 +79,8 @@ test("F3: a file with a missing or an invalid field is damaged, and never counts
     { dataId: 1 },
     { formerDataIds: "d1" },
   ];
-  for (const text of ["", "null", "1", ...faults.map((fault) => JSON.stringify({ ...STATE, ...fault }))])
-    expect(() => parseFencingState(text, "promises.json"), text).toThrow("promises.json is damaged");
+  for (const text of ["", "{", "null", "1", ...faults.map((fault) => JSON.stringify({ ...STATE, ...fault }))]) {
+ writeFileSync(file(), text);
+    expect(() => new FencingStore(file()), text).toThrow(wording("is-damaged-it-contains-promises"));
+}
 });

@@ -55,6 +55,7 @@ describe("a pledge", () => {
     full.isDiskFull = true;
     expect(await full.finish(pledge(2))).toBe("done");
     expect(full).toMatchObject({ receives: null, faults: [] });
+    expect(full.warnings).toEqual([["supervisor.pledge.files-not-written", { epoch: 2, error: "Error: ENOSPC" }]]);
     const altered = await standby();
     altered.alterSystem(2);
     expect(await altered.finish(pledge(2))).toBe("done");
@@ -80,6 +81,7 @@ describe("a pledge", () => {
     expect(sent.outcome).toBeNull();
     await host.endWait();
     expect([sent.outcome, host.server, host.mayBePrimary, host.faults]).toEqual(["done", null, false, []]);
+    expect(host.warnings).toEqual([["supervisor.pledge.ends-promotion", { epoch: 3 }]]);
   });
 
   test("stops a server whose settings are unknown", async () => {
@@ -174,11 +176,51 @@ describe("new settings", () => {
     expect(host).toMatchObject({ receives: null, calls: ["reloaded"] });
   });
 
+  test("with an upstream, or unknown ones, are reloaded without ending the stream", async () => {
+    for (const host of [await standby(), new FencedHost(directory)]) {
+      expect(await host.finish({ kind: "reload" })).toBe("done");
+      expect(host.terminations).toBe(0);
+    }
+  });
+
+  test("F1: wait for the request before them, so that the last one wins", async () => {
+    const host = await standby();
+    await host.send(configure(2, "following"));
+    await host.send(configure(2, "alone"));
+    expect(host.waits).toHaveLength(1);
+    while (host.waits.length > 0) await host.endWait(host.waits.length - 1);
+    expect(host).toMatchObject({ stored: { settings: { upstream: null } }, faults: [] });
+  });
+
   test("with an upstream are refused to a primary before anything is prepared, and others are not", async () => {
     const host = await pledgedStandby();
     await host.finish(promoting(3));
     expect((await host.send(configure(3, "following"))).outcome).toBe("running");
     expect(await host.finish(configure(3, "alone"))).toBe("done");
+  });
+});
+
+describe("a request is checked again after its last wait", () => {
+  const setting = (fields: Partial<FencedHost>) => (host: FencedHost) => Object.assign(host, fields);
+
+  test.each<[string, FenceRequest, (host: FencedHost) => unknown, string]>([
+    ["F6: settings, for the lease", configure(3, "alone", { needsLease: true }), setting({ leasedEpoch: null }), "no-lease"],
+    ["F1: settings, for a newer member process", configure(3, "alone"), (host) => host.replaceMember(), "unavailable"],
+    ["F1: settings, for a restart in place", configure(3, "alone"), setting({ isRestarting: true }), "unavailable"],
+    ["F1: settings, for a clone", configure(3, "following"), setting({ isReplacingData: true }), "unavailable"],
+    ["F2: an upstream, for a promotion", configure(3, "following"), setting({ hasStandbySignal: false }), "running"],
+    ["F5: an upstream, for a pledge", configure(3, "following"), (host) => host.send(pledge(3)), "pledged"],
+    ["F5: a promotion, for a pledge", promote(3), (host) => host.send(pledge(3)), "pledged"],
+    ["F6: a promotion, for the lease", promote(3, true), setting({ leasedEpoch: null }), "no-lease"],
+  ])("%s", async (_, request, happen, refusal) => {
+    const host = await pledgedStandby();
+    host.leasedEpoch = 3;
+    const sent = await host.send(request);
+    while (!/^prepare (settings|promotion)$/.test(host.waits[0]?.name ?? expect.unreachable())) await host.endWait();
+    await happen(host);
+    await host.endWait();
+    expect(sent.outcome).toBe(refusal);
+    expect(host).toMatchObject({ stored: { epoch: 2 }, promotedIn: null, faults: [] });
   });
 });
 

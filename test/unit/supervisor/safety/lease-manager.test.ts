@@ -82,6 +82,7 @@ describe("F6: when a lease runs out", () => {
       false,
       ["supervisor.lease.ended"],
     ]);
+    expect(host.fields).toEqual({ epoch: 3, wasReigning: true, leftMs: 500 });
   });
 
   test.each([
@@ -94,6 +95,7 @@ describe("F6: when a lease runs out", () => {
     await host.endStop(outcome);
     host.runUntil(12_020);
     expect(host.stops).toHaveLength(2);
+    expect(host.fields).toMatchObject({ epoch: 3 });
     expect(host).toMatchObject({
       fed: [],
       expired: [],
@@ -149,6 +151,7 @@ describe("an extension", () => {
     host.nowMs = 10_400;
     await host.grant();
     expect(await host.stored()).toMatchObject({ untilMs: 13_000 });
+    expect(host.fields).toEqual({ error: expect.stringContaining("EISDIR") });
     expect([host.leases.validLease?.remainingMs, host.logged]).toEqual([
       3_000,
       ["supervisor.lease.not-kept"],
@@ -173,7 +176,7 @@ describe("an extension", () => {
     await host.grant(3, 8_000);
     expect([host.leases.validLease, host.alarmAtMs]).toEqual([null, null]);
     await host.grant();
-    host.runUntil(11_000);
+    host.runUntil(11_010);
     await host.grant(3, 10_000);
     expect(host.alarmAtMs).toBe(11_020);
   });
@@ -221,6 +224,19 @@ test("F6: a lease is released for its own epoch, but not for an older one", asyn
   host.leases.release(epoch(3));
   expect(host).toMatchObject({ reported: null, isWatchdogArmed: false, alarmAtMs: null, stops: [] });
   expect([await host.stored(), host.leases.validLease]).toEqual([null, null]);
+  expect([host.logged, host.fields]).toEqual([["supervisor.lease.released"], { epoch: 3 }]);
+});
+
+test("the end of a server that was not primary under a lease changes nothing", async () => {
+  await using host = new LeasedHost(file());
+  host.leases.endAsPrimary();
+  expect(host.reportCount).toBe(0);
+  await host.grant();
+  await host.leases.beginAsPrimary(epoch(3));
+  host.leases.release(epoch(3));
+  host.reportCount = 0;
+  host.leases.endAsPrimary();
+  expect(host.reportCount).toBe(0);
 });
 
 describe("F6: the next supervisor", () => {
@@ -228,6 +244,7 @@ describe("F6: the next supervisor", () => {
     await using host = await leasedPrimary();
     host.replaceSupervisor();
     expect(host).toMatchObject({ reported: LEASE, alarmAtMs: 10_020 });
+    expect([host.logged, host.fields]).toEqual([["supervisor.lease.found"], { epoch: 3, remainingMs: 3_000 }]);
     host.leases.resumeTicks();
     expect(host.ticks).toEqual([0]);
     host.runUntil(12_000);
@@ -250,6 +267,7 @@ describe("F6: the next supervisor", () => {
     host.isRunning = isRunning;
     host.replaceSupervisor();
     expect([host.reported !== null, host.logged]).toEqual([isRunning, ["supervisor.file.damaged"]]);
+    expect(host.fields).toMatchObject({ message: expect.stringContaining(file()) });
     host.runUntil(10_020);
     expect(host.stops).toEqual(stops);
     await host.endStop();

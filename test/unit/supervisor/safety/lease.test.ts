@@ -26,6 +26,7 @@ describe("an extension of a lease", () => {
 
   test("never shortens a lease", () => {
     expect(extendedLease(LEASE, extension(9_000), 10_500)).toBe(LEASE);
+    expect(extendedLease(LEASE, extension(10_000), 10_500)).toBe(LEASE);
     expect(extendedLease(LEASE, extension(10_400, { durationMs: 1_000 }), 10_500)).toBe(LEASE);
   });
 

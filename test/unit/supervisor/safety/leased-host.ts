@@ -25,8 +25,11 @@ export class LeasedHost implements AsyncDisposable {
   readonly ticks: number[] = [];
   /** The lease under which PostgreSQL was last reported to be primary. */
   reported: Lease | null = null;
+  reportCount = 0;
   readonly expired: number[] = [];
   readonly logged: string[] = [];
+  /** The fields of the last line in the log. */
+  fields: unknown;
   /** The mode and the time limits of each stop. */
   readonly stops: unknown[][] = [];
   /** When the alarm rings next. */
@@ -120,7 +123,10 @@ export class LeasedHost implements AsyncDisposable {
         this.isWatchdogArmed = false;
       },
     };
-    const note = (event: string) => void this.logged.push(event);
+    const note = (event: string, fields: unknown) => {
+ this.logged.push(event);
+ this.fields = fields;
+};
     this.leases = new LeaseManager({
       leaseFile: this.#file,
       hostTime: { bootId: this.bootId, nowMs: () => this.nowMs },
@@ -132,6 +138,7 @@ export class LeasedHost implements AsyncDisposable {
       onPrimaryTick: (_lease, suspendedMs) => void this.ticks.push(suspendedMs),
       onLease: (lease) => {
         this.reported = lease;
+        this.reportCount += 1;
       },
       onExpired: (number) => void this.expired.push(number),
     });
