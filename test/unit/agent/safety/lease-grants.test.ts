@@ -4,10 +4,20 @@ import { LeaseGrants, parseLeaseGrant } from "../../../../src/agent/safety/lease
 import type { Clock } from "../../../../src/base/clock.ts";
 import type { MemberId } from "../../../../src/base/ids.ts";
 import type { BarrierResult, Consensus } from "../../../../src/cluster/consensus.ts";
-import type { Observation } from "../../../../src/cluster/observation.ts";
 import { quorumTimeoutMsOf } from "../../../../src/cluster/failover/timeouts.ts";
+import type { Observation } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { clusterState, epoch, id, lsn, observation, primary, reign, type Seen, standby } from "../../../support/situation.ts";
+import {
+  clusterState,
+  epoch,
+  id,
+  lsn,
+  observation,
+  primary,
+  reign,
+  type Seen,
+  standby,
+} from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
 const LEASED = { standbyIds: [], k: 0, isLeased: true } as const;
@@ -36,15 +46,15 @@ class Leader {
     const consensus: Pick<Consensus, "barrier" | "call"> & { state: ClusterState } = {
       state: this.state,
       barrier: (deadlineMs) => {
- this.deadlineMs = deadlineMs;
+        this.deadlineMs = deadlineMs;
         const barrier = Promise.withResolvers<BarrierResult>();
         this.barriers.push(barrier);
         return barrier.promise;
       },
       call: async (to, method, payload) => {
- if (this.isCallLost) throw new Error("no answer");
- return this.calls.push([to, method, payload]);
-},
+        if (this.isCallLost) throw new Error("no answer");
+        return this.calls.push([to, method, payload]);
+      },
     };
     const live = Object.defineProperties(consensus, {
       state: { get: () => this.state },
@@ -62,7 +72,11 @@ class Leader {
 
   #observations(): ReadonlyMap<MemberId, Observation> {
     if (this.seen === null) return new Map();
-    const seen = observation("m1", { postgres: primary(0, []), more: { leaseStampMs: this.stampMs }, ...this.seen });
+    const seen = observation("m1", {
+      postgres: primary(0, []),
+      more: { leaseStampMs: this.stampMs },
+      ...this.seen,
+    });
     return new Map([[id("m1"), { ...seen, statusAtMs: this.statusAtMs }]]);
   }
 
@@ -190,7 +204,8 @@ test("no quorum is asked without an unfenced epoch, or without a stamp from its 
     { seen: null },
     { seen: { more: {} } },
   ]) {
-    const leader = Object.assign(new Leader(), change);
+    const leader = new Leader();
+    Object.assign(leader, change);
     leader.consider();
     expect(leader.barriers).toEqual([]);
   }

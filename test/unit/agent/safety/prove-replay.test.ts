@@ -77,7 +77,10 @@ describe("the proof", () => {
       { kind: "look", beyond: received },
       { kind: "look", wholeUpTo: received },
       { kind: "look", endFrom: lsn(100) },
-      { kind: "look", standsAt: { timeline: received.timeline, replayedLsn: lsn(200), receivedLsn: lsn(PAGE) } },
+      {
+        kind: "look",
+        standsAt: { timeline: received.timeline, replayedLsn: lsn(200), receivedLsn: lsn(PAGE) },
+      },
     ]);
   });
 

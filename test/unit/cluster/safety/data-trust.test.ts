@@ -10,7 +10,6 @@ import {
   clusterState,
   clusterView,
   epoch,
-  id,
   lsn,
   member,
   pledgedStandby,

@@ -1,5 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { compareWal, epochOfTimeline, epochsOfTimelines, withTimeline } from "../../../../src/cluster/safety/timelines.ts";
+import {
+  compareWal,
+  epochOfTimeline,
+  epochsOfTimelines,
+  withTimeline,
+} from "../../../../src/cluster/safety/timelines.ts";
 import { epoch, lsn, timeline } from "../../../support/situation.ts";
 
 const known = {
@@ -28,6 +33,12 @@ test("the epochs of timelines do not depend on the order of either list", () => 
     expect<number[]>(numbers.map(epochsOfTimelines(record, numbers))).toEqual([7, 4, 1, 4, 1]);
     expect<number[]>(numbers.map((each) => epochOfTimeline(record, each))).toEqual([7, 4, 1, 4, 1]);
   }
+});
+
+test("if a timeline is listed twice, both functions take its first entry", () => {
+  const twice = { ...known, timelines: [...known.timelines, { timeline: timeline(5), epoch: epoch(6) }] };
+  expect(epochOfTimeline(twice, timeline(5))).toBe(epoch(4));
+  expect(epochsOfTimelines(twice, [timeline(5)])(timeline(5))).toBe(epoch(4));
 });
 
 test("withTimeline() returns the history of an epoch that begins there", () => {

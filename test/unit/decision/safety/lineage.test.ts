@@ -86,10 +86,30 @@ test.each([
   ["on an older timeline, before the promotion is known", own(2, 90, 2), promoting, "unknown"],
   ["on the new timeline already, before the promotion is known", own(4, 160, 5), promoting, "behind"],
   ["on another timeline of the appointed member's number", own(3, 120, 3, early), promoting, "alien"],
-  ["on such a timeline, which the epoch does not list", own(3, 120, 3, early), { ...promoting, timelines: early }, "alien"],
-  ["on another timeline of a listed number, before the promotion is known", own(2, 60, 3, early), promoting, "alien"],
-  ["in the first epoch, before its promotion is known", own(3, 150, 4), { ...promoting, appointedAt: null }, "unknown"],
-  ["on a timeline that is older than the primary's history", own(1, 10, 1), { ...present, lineage: { timeline: timeline(4), ancestors: [] } }, "alien"],
+  [
+    "on such a timeline, which the epoch does not list",
+    own(3, 120, 3, early),
+    { ...promoting, timelines: early },
+    "alien",
+  ],
+  [
+    "on another timeline of a listed number, before the promotion is known",
+    own(2, 60, 3, early),
+    promoting,
+    "alien",
+  ],
+  [
+    "in the first epoch, before its promotion is known",
+    own(3, 150, 4),
+    { ...promoting, appointedAt: null },
+    "unknown",
+  ],
+  [
+    "on a timeline that is older than the primary's history",
+    own(1, 10, 1),
+    { ...present, lineage: { timeline: timeline(4), ancestors: [] } },
+    "alien",
+  ],
 ] as const)("relate() %s", (_name, wal, to, expected) => {
   const relation = relateToHistory(wal, to);
   expect(
@@ -118,8 +138,18 @@ test.each([
     { ...present, epoch: epoch(6) },
     false,
   ],
-  ["another epoch lies in between, although it wrote nothing", own(4, 200, 4), { ...present, epoch: epoch(6) }, false],
-  ["the timeline has no parent", own(4, 200, 4), { ...present, lineage: { timeline: timeline(4), ancestors: [] } }, false],
+  [
+    "another epoch lies in between, although it wrote nothing",
+    own(4, 200, 4),
+    { ...present, epoch: epoch(6) },
+    false,
+  ],
+  [
+    "the timeline has no parent",
+    own(4, 200, 4),
+    { ...present, lineage: { timeline: timeline(4), ancestors: [] } },
+    false,
+  ],
   ["the promotion is not recorded", own(4, 200, 4), promoting, false],
 ] as const)("a server may have followed into the epoch without its member: %s", (_name, wal, to, expected) =>
   expect(mayHaveFollowedUnrecorded(wal, to)).toBe(expected),
@@ -136,10 +166,17 @@ test("an epoch that was renumbered by a recovery is the same writer, but only up
 
 test("a recovering server can follow only if its files and the timeline that it replays towards are of the history", () => {
   const recovering = (consistentLsn: number, newest: number) => {
-    const recovery = { consistentAt: { timeline: timeline(3), lsn: lsn(consistentLsn) }, newestTimeline: timeline(newest) };
+    const recovery = {
+      consistentAt: { timeline: timeline(3), lsn: lsn(consistentLsn) },
+      newestTimeline: timeline(newest),
+    };
     return relateRecoveringServer(recovery, own(3, 0, 5).promises, present).kind;
   };
-  expect([recovering(150, 4), recovering(151, 4), recovering(150, 5)]).toEqual(["behind", "forked", "forked"]);
+  expect([recovering(150, 4), recovering(151, 4), recovering(150, 5)]).toEqual([
+    "behind",
+    "forked",
+    "forked",
+  ]);
 });
 
 test("the history leaves a timeline where it ended, or where the appointed member will be promoted", () => {
@@ -152,7 +189,12 @@ test("the history leaves a timeline where it ended, or where the appointed membe
 test("F2: a standby on a newer timeline of this epoch was promoted before, unless it is being promoted now", () => {
   const was = (number: number, walEpoch: number, more = {}) =>
     wasPromotedInEpoch({ timeline: timeline(number), ...more }, { walEpoch: epoch(walEpoch) }, present);
-  expect([was(4, 5), was(3, 5), was(4, 4), was(4, 5, { isPromoting: true })]).toEqual([true, false, false, false]);
+  expect([was(4, 5), was(3, 5), was(4, 4), was(4, 5, { isPromoting: true })]).toEqual([
+    true,
+    false,
+    false,
+    false,
+  ]);
 });
 
 test("an epoch began with restored data if it is itself the writer of the timeline of its appointment", () => {

@@ -132,7 +132,9 @@ describe("F1: a member has the WAL", () => {
     for (const on of [{ timeline: timeline(1) }, { timeline: timeline(2) }])
       expect([50, 49].map((end) => hasEpochStartWal(reign(), pledgeAt(end, on)))).toEqual([true, false]);
     const second = reign({ epoch: epoch(2), timelines: [wrote(1, 1)] });
-    expect(hasEpochStartWal(second, pledgeAt(50, { timeline: timeline(1) }, { timelines: [wrote(1, 1)] }))).toBe(true);
+    expect(
+      hasEpochStartWal(second, pledgeAt(50, { timeline: timeline(1) }, { timelines: [wrote(1, 1)] })),
+    ).toBe(true);
     const abandoned = pledgeAt(90, {}, { timelines: [wrote(0, 1), wrote(0, 2)] });
     expect(hasEpochStartWal(reign(), abandoned)).toBe(false);
     expect(hasEpochStartWal(reign({ appointedAt: null }), pledgeAt(90))).toBe(false);

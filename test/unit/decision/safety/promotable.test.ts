@@ -183,7 +183,8 @@ describe("with synchronous standbys", () => {
 
   test("F23: the old primary outweighs a standby's damage only if it has all WAL that had vanished", () => {
     const damaged = pledged("m3", 100, { damagedAtLsn: lsn(70), replayedLsn: lsn(70) });
-    const damagedBeside = (end: number) => tally(facts({ doubtedLsn: lsn(80) }), [pledged("m1", end), damaged]).damaged;
+    const damagedBeside = (end: number) =>
+      tally(facts({ doubtedLsn: lsn(80) }), [pledged("m1", end), damaged]).damaged;
     expect([79, 80].map(damagedBeside)).toEqual([damaged, undefined]);
   });
 
@@ -236,11 +237,12 @@ describe("under a lease", () => {
   test("a member must be beyond the shutdown that the old primary was set back to", () => {
     const fence = { reason: "primary-set-back", preferredId: null, fencedAtWallMs: 0 };
     const resume = { fromLsn: lsn(100), bootId: "b", atMs: 0, isUsed: true };
-    const endingAt = (end: number, ofEpoch: Partial<EpochState>) => judged(leased({}, ofEpoch), [pledged("m2", end)]);
+    const endingAt = (end: number, ofEpoch: Partial<EpochState>) =>
+      judged(leased({}, ofEpoch), [pledged("m2", end)]);
     expect(endingAt(100, { fence, resume })).toEqual(["m2 too-far-behind"]);
     expect(endingAt(101, { fence, resume })).toEqual(["m2 lease"]);
     for (const other of [{ fence }, { resume, fence: { ...fence, reason: "member-lost" } }])
-      expect(endingAt(100, other)).toEqual(["m2 lease"]);
+      expect([endingAt(100, other), endingAt(0, other)]).toEqual([["m2 lease"], ["m2 lease"]]);
     // Synchronous standbys have each acknowledged commit, wherever that shutdown was.
     expect(judged(facts({ fence, resume }), [pledged("m2", 100), pledged("m3", 90)])).toEqual(["m2 quorum"]);
   });

@@ -290,12 +290,18 @@ describe("by example", () => {
 
   test("F1: the WAL that the epoch began with satisfies the rules of earlier epochs, and no rule of its own", () => {
     const withStartWal = (rule: SyncStandbys) => enough({ inheritedRules: [rule] }, BOTH, false, true);
-    expect([{ ...cohort(1, "m4"), isOfBefore: true }, cohort(1, "m4")].map(withStartWal)).toEqual([true, false]);
+    expect([{ ...cohort(1, "m4"), isOfBefore: true }, cohort(1, "m4")].map(withStartWal)).toEqual([
+      true,
+      false,
+    ]);
   });
 
   test("F6: the epoch's own lease must be over, whereas an inherited one is", () => {
     const leased = cohortOf(LEASE);
-    expect([enough({ pendingCohort: leased }, BOTH), enough({ pendingCohort: leased }, BOTH, true)]).toEqual([false, true]);
+    expect([enough({ pendingCohort: leased }, BOTH), enough({ pendingCohort: leased }, BOTH, true)]).toEqual([
+      false,
+      true,
+    ]);
     expect(enough({ inheritedRules: [leased] }, BOTH)).toBe(true);
   });
 

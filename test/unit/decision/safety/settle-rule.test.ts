@@ -53,6 +53,13 @@ describe("F1: earlier rules are forgotten", () => {
     expect(withConnections({ name: "M3" })).toBe(SETTLED);
   });
 
+  test("not for standbys that have reported no position, wherever the rule began", () => {
+    const standbys = READY.standbys.map((each) => ({ ...each, flushedLsn: null }));
+    expect(
+      decide({ ...READY, standbys, synchronous: { ...READY.synchronous, sinceLsn: lsn(0) } }).reason,
+    ).toBe(WAITS);
+  });
+
   test("not on the word of a connection whose name another one uses", () => {
     expect(withConnections({ rivals: ["another host"] })).toBe(WAITS);
     expect(withConnections({}, { rivals: ["another host"] })).toBe(WAITS);
@@ -99,5 +106,9 @@ test("F1: a standby has recorded the epoch only if its status says so", () => {
 
 test("a member's connection is the one with its name", () => {
   const view = clusterView(clusterState(), {});
-  expect(["m2", "m3", "m4"].map((name) => connectionOf(view, READY, id(name))?.name)).toEqual(["m2", "m3", undefined]);
+  expect(["m2", "m3", "m4"].map((name) => connectionOf(view, READY, id(name))?.name)).toEqual([
+    "m2",
+    "m3",
+    undefined,
+  ]);
 });

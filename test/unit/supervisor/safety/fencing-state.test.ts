@@ -43,8 +43,16 @@ describe("the rules for pledges", () => {
 
   test("F1: only settings that let WAL in record the WAL's epoch, with its newest list of timelines", () => {
     const accepting = (number: number, upstream: ManagedSettings["upstream"]) =>
-      withSettings(pledged, { epoch: epoch(number), timelines: [], settings: { upstream } as ManagedSettings });
-    expect(accepting(7, { host: "m1", port: 5432 })).toMatchObject({ newestEpoch: 7, walEpoch: 7, timelines: [] });
+      withSettings(pledged, {
+        epoch: epoch(number),
+        timelines: [],
+        settings: { upstream } as ManagedSettings,
+      });
+    expect(accepting(7, { host: "m1", port: 5432 })).toMatchObject({
+      newestEpoch: 7,
+      walEpoch: 7,
+      timelines: [],
+    });
     expect(accepting(7, null)).toMatchObject({ newestEpoch: 7, walEpoch: 3, timelines });
     expect(withWalEpoch(pledged, { epoch: epoch(3), timelines: [] }).timelines).toEqual([]);
   });

@@ -18,7 +18,10 @@ describe("F3: the fencing state", () => {
   test("begins at epoch 0, and is read by the next supervisor as it was saved", () => {
     const store = new FencingStore(file());
     expect<unknown>(store.current).toEqual({ newestEpoch: 0, pledgedEpoch: 0, walEpoch: 0, timelines: [] });
-    const timelines = Array.from({ length: 500 }, (_, at) => ({ timeline: timeline(at + 1), epoch: epoch(at) }));
+    const timelines = Array.from({ length: 500 }, (_, at) => ({
+      timeline: timeline(at + 1),
+      epoch: epoch(at),
+    }));
     for (const state of [STATE, { ...STATE, timelines, dataId: "d2", formerDataIds: ["d1"] }]) {
       store.save(state);
       expect([store.current, new FencingStore(file()).current]).toStrictEqual([state, state]);
@@ -79,8 +82,14 @@ test("F3: a file with a missing or an invalid field is damaged, and never counts
     { dataId: 1 },
     { formerDataIds: "d1" },
   ];
-  for (const text of ["", "{", "null", "1", ...faults.map((fault) => JSON.stringify({ ...STATE, ...fault }))]) {
- writeFileSync(file(), text);
+  for (const text of [
+    "",
+    "{",
+    "null",
+    "1",
+    ...faults.map((fault) => JSON.stringify({ ...STATE, ...fault })),
+  ]) {
+    writeFileSync(file(), text);
     expect(() => new FencingStore(file()), text).toThrow(wording("is-damaged-it-contains-promises"));
-}
+  }
 });

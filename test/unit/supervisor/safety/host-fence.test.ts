@@ -55,7 +55,9 @@ describe("a pledge", () => {
     full.isDiskFull = true;
     expect(await full.finish(pledge(2))).toBe("done");
     expect(full).toMatchObject({ receives: null, faults: [] });
-    expect(full.warnings).toEqual([["supervisor.pledge.files-not-written", { epoch: 2, error: "Error: ENOSPC" }]]);
+    expect(full.warnings).toEqual([
+      ["supervisor.pledge.files-not-written", { epoch: 2, error: "Error: ENOSPC" }],
+    ]);
     const altered = await standby();
     altered.alterSystem(2);
     expect(await altered.finish(pledge(2))).toBe("done");
@@ -204,11 +206,36 @@ describe("a request is checked again after its last wait", () => {
   const setting = (fields: Partial<FencedHost>) => (host: FencedHost) => Object.assign(host, fields);
 
   test.each<[string, FenceRequest, (host: FencedHost) => unknown, string]>([
-    ["F6: settings, for the lease", configure(3, "alone", { needsLease: true }), setting({ leasedEpoch: null }), "no-lease"],
-    ["F1: settings, for a newer member process", configure(3, "alone"), (host) => host.replaceMember(), "unavailable"],
-    ["F1: settings, for a restart in place", configure(3, "alone"), setting({ isRestarting: true }), "unavailable"],
-    ["F1: settings, for a clone", configure(3, "following"), setting({ isReplacingData: true }), "unavailable"],
-    ["F2: an upstream, for a promotion", configure(3, "following"), setting({ hasStandbySignal: false }), "running"],
+    [
+      "F6: settings, for the lease",
+      configure(3, "alone", { needsLease: true }),
+      setting({ leasedEpoch: null }),
+      "no-lease",
+    ],
+    [
+      "F1: settings, for a newer member process",
+      configure(3, "alone"),
+      (host) => host.replaceMember(),
+      "unavailable",
+    ],
+    [
+      "F1: settings, for a restart in place",
+      configure(3, "alone"),
+      setting({ isRestarting: true }),
+      "unavailable",
+    ],
+    [
+      "F1: settings, for a clone",
+      configure(3, "following"),
+      setting({ isReplacingData: true }),
+      "unavailable",
+    ],
+    [
+      "F2: an upstream, for a promotion",
+      configure(3, "following"),
+      setting({ hasStandbySignal: false }),
+      "running",
+    ],
     ["F5: an upstream, for a pledge", configure(3, "following"), (host) => host.send(pledge(3)), "pledged"],
     ["F5: a promotion, for a pledge", promote(3), (host) => host.send(pledge(3)), "pledged"],
     ["F6: a promotion, for the lease", promote(3, true), setting({ leasedEpoch: null }), "no-lease"],
@@ -216,7 +243,8 @@ describe("a request is checked again after its last wait", () => {
     const host = await pledgedStandby();
     host.leasedEpoch = 3;
     const sent = await host.send(request);
-    while (!/^prepare (settings|promotion)$/.test(host.waits[0]?.name ?? expect.unreachable())) await host.endWait();
+    while (!/^prepare (settings|promotion)$/.test(host.waits[0]?.name ?? expect.unreachable()))
+      await host.endWait();
     await happen(host);
     await host.endWait();
     expect(sent.outcome).toBe(refusal);

@@ -244,7 +244,10 @@ describe("F6: the next supervisor", () => {
     await using host = await leasedPrimary();
     host.replaceSupervisor();
     expect(host).toMatchObject({ reported: LEASE, alarmAtMs: 10_020 });
-    expect([host.logged, host.fields]).toEqual([["supervisor.lease.found"], { epoch: 3, remainingMs: 3_000 }]);
+    expect([host.logged, host.fields]).toEqual([
+      ["supervisor.lease.found"],
+      { epoch: 3, remainingMs: 3_000 },
+    ]);
     host.leases.resumeTicks();
     expect(host.ticks).toEqual([0]);
     host.runUntil(12_000);

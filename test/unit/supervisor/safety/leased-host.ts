@@ -124,9 +124,9 @@ export class LeasedHost implements AsyncDisposable {
       },
     };
     const note = (event: string, fields: unknown) => {
- this.logged.push(event);
- this.fields = fields;
-};
+      this.logged.push(event);
+      this.fields = fields;
+    };
     this.leases = new LeaseManager({
       leaseFile: this.#file,
       hostTime: { bootId: this.bootId, nowMs: () => this.nowMs },
