@@ -33,7 +33,7 @@ export const AREAS: Readonly<Record<string, Area>> = {
       ],
       "src/store/sqlite-log-store.ts": ["commit", "#transact", "#setSyncMode", "#storeHardState"],
     },
-    tests: units("disk", "store"),
+    tests: units("{disk/durable-file,store/transactions}.test.ts", "disk", "store"),
     simulations: [],
   },
   authorization: {

@@ -171,7 +171,7 @@ const QUICK = pathsOf([
   ...paths(UNTHEMED, RAFT_HISTORIES, "test/transcripts"),
   ...units("decision", "raft", "cluster", "supervisor", "agent", "postgres", "base", "disk", "config"),
   ...units("api/identity", "api/console", "api/server/authorization.test.ts", "api/spec/wiring.test.ts"),
-  ...filesIn("test/unit/store", "sqlite-log-store", "crash"),
+  ...filesIn("test/unit/store", "sqlite-log-store", "transactions", "crash"),
 ]);
 
 const QUICK_FILES = new Set(

@@ -39,11 +39,11 @@ function pragmaOf({ raw }: StoreDatabase, name: string): unknown {
 }
 
 /** A store with the entries 1 and 2 of term 1. */
-function withStore(body: (store: SqliteLogStore, database: StoreDatabase) => void): Promise<void> {
-  return inMemory((directory) => {
+function withStore(body: (store: SqliteLogStore, database: StoreDatabase) => unknown): Promise<void> {
+  return inMemory(async (directory) => {
     const database = openDatabase(formIn(directory));
     try {
-      body(new SqliteLogStore(database, RULES), database);
+      await body(new SqliteLogStore(database, RULES), database);
     } finally {
       database.close();
     }
@@ -189,6 +189,18 @@ describe("a batch", () => {
       expect({ log: store.load(), state: store.state }).toEqual(before);
       write(store, batch);
       expect(new SqliteLogStore(database, RULES).state?.tokens.map(({ id }) => id)).toEqual(["t0", "c3"]);
+    }));
+
+  test("with a snapshot replaces the log and the state", () =>
+    withStore((leader, { path }) => {
+      const added = commandEntry(3, 2, tokenCommand("c3"));
+      write(leader, { entries: [added], hard: hard(2, 3), committed: [added] });
+      const content = `${path}.snapshot`;
+      const { meta } = leader.writeSnapshot(content);
+      return withStore((follower, database) => {
+        write(follower, { snapshot: { meta, content }, hard: hard(2, 3) });
+        expect(new SqliteLogStore(database, RULES).state).toEqual(leader.state);
+      });
     }));
 
   test("within a caller's transaction leaves its end to the caller", () =>

@@ -22,6 +22,7 @@ describe("scopes from the claims of a token", () => {
     ["a text", "team", "dba", { team: "dba" }, true],
     ["not a part of a text", "team", "dba", { team: "dba x" }, false],
     ["one of the words of scope", "scope", "guacamole:operate", { scope: "openid guacamole:operate" }, true],
+    ["one of the words of scp", "scp", "guacamole:operate", { scp: "openid guacamole:operate" }, true],
     ["along a path", "realm_access.roles", "dba", { realm_access: { roles: ["dba"] } }, true],
     ["a name with dots before a path", "a.b", "x", { "a.b": "x", a: { b: "y" } }, true],
     [

@@ -102,6 +102,7 @@ describe("a valid token", () => {
   });
 
   test("cannot be checked without the provider's keys, which is no fault of the caller", async () => {
+    expect(await gateOf(null).check(await sign())).toMatchObject({ error: { kind: "no-keys" } });
     expect(await refusalOf(() => callerOf(sign(), gateOf(null)))).toMatchObject({
       status: 503,
       code: "identity-provider-unavailable",
@@ -220,6 +221,14 @@ test("the keys of other providers are dropped once for each change of the provid
   const gate = gateOf();
   const keepOnly = spyOn(gate.keys, "keepOnly");
   await gate.check("a.b.c");
-  await gate.check("a.b.c");
   expect(keepOnly.mock.calls).toEqual([[SETTINGS.providers]]);
+  await gate.check("a.b.c");
+  expect(keepOnly).toHaveBeenCalledTimes(1);
+});
+
+test("a member without a cluster keeps no provider's keys", async () => {
+  const gate = gateOf(KEYS, null);
+  const keepOnly = spyOn(gate.keys, "keepOnly");
+  await gate.check("a.b.c");
+  expect(keepOnly.mock.calls).toEqual([[[]]]);
 });
