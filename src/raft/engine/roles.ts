@@ -26,7 +26,6 @@ export function becomeFollower(state: EngineState, term: Term, leaderId: MemberI
   if (state.role.kind === "leader") {
     state.ticksSinceLeaderContact = state.timing.electionTicksMin;
     failReads(state, state.role);
-    state.snapshotsWanted = [];
   }
   if (term > state.term) {
     state.term = term;
