@@ -3,6 +3,7 @@
  * Code that walks a value recurses, and code that prints a value indents. Without the limit, a few kilobytes
  * of brackets would overflow the stack or cost gigabytes of memory.
  */
+import { nullOnError } from "./on-error.ts";
 
 /**
  * The deepest nesting that is accepted. The limit is far above anything that guacamole writes: no request
@@ -117,10 +118,6 @@ function endOfString(text: string, openingQuoteAt: number): number {
  * the text is not a JSON object.
  */
 export function parseJsonObject<Fields extends object>(text: string): Fields | null {
-  try {
-    const value = parseJson(text);
-    return typeof value === "object" && !Array.isArray(value) ? (value as Fields | null) : null;
-  } catch {
-    return null;
-  }
+  const value = nullOnError(() => parseJson(text));
+  return typeof value === "object" && !Array.isArray(value) ? (value as Fields | null) : null;
 }

@@ -3,6 +3,8 @@
  * the line endings of any system. All files that people write are decoded with these functions, so that an
  * encoding error never silently replaces a character.
  */
+
+import { nullOnError } from "./on-error.ts";
 import { err, ok, type Result } from "./result.ts";
 
 const BYTE_ORDER_MARK = "\ufeff";
@@ -61,11 +63,7 @@ const HIDDEN_CHARACTER_NAMES: Readonly<Record<string, string>> = {
 };
 
 function decode(bytes: Uint8Array, encoding: "utf-8" | "utf-16le" | "utf-16be"): string | null {
-  try {
-    return normalizeBomAndNewlines(new TextDecoder(encoding, { fatal: true }).decode(bytes));
-  } catch {
-    return null;
-  }
+  return nullOnError(() => normalizeBomAndNewlines(new TextDecoder(encoding, { fatal: true }).decode(bytes)));
 }
 
 function decodeUtf16(bytes: Uint8Array, encoding: "utf-16le" | "utf-16be"): Result<string, string> {

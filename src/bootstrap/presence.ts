@@ -1,5 +1,6 @@
 /** The messages that hosts with the same secret exchange during bootstrap, and their parsers. */
-import { parseJson } from "../base/nesting.ts";
+import { parseJsonObject } from "../base/nesting.ts";
+import { isRecord } from "../base/records.ts";
 import { err, ok, type Result } from "../base/result.ts";
 
 /** What a host reports about itself during bootstrap. */
@@ -89,7 +90,7 @@ export type Answer =
  * another release.
  */
 export function parseBootstrapRequest(text: string): Result<BootstrapRequest, string> {
-  const message = parseObject(text);
+  const message = parseJsonObject<JsonObject>(text);
   if (message?.["kind"] === "presence") return ok({ kind: "presence" });
   const { kind, instance, name, address } = message ?? {};
   if (kind === "join-token" && isText(instance) && isText(name) && isText(address))
@@ -101,7 +102,7 @@ export function parseBootstrapRequest(text: string): Result<BootstrapRequest, st
 }
 
 export function parseAnswer(text: string): Result<Answer, string> {
-  const message = parseObject(text);
+  const message = parseJsonObject<JsonObject>(text);
   const { kind, token, why, clusterId } = message ?? {};
   if ((kind === "join-token" || kind === "link-token") && isText(token)) return ok({ kind, token });
   if (kind === "link-later" && isText(why) && (clusterId === null || isText(clusterId)))
@@ -112,7 +113,7 @@ export function parseAnswer(text: string): Result<Answer, string> {
 }
 
 function parseSelfReport(value: unknown): HostSelfReport | null {
-  if (!isObject(value)) return null;
+  if (!isRecord(value)) return null;
   const { instance, name, clusterName } = value;
   const standing = parseHostState(value["standing"]);
   if (!isText(instance) || !isText(name) || !isText(clusterName) || standing === null) return null;
@@ -122,14 +123,14 @@ function parseSelfReport(value: unknown): HostSelfReport | null {
 }
 
 function parseSpecFileStatus(value: unknown): SpecFileStatus | null {
-  if (!isObject(value)) return null;
+  if (!isRecord(value)) return null;
   const { mark, says, emptySites } = value;
   const isValid = (mark === null || isText(mark)) && isText(says) && Array.isArray(emptySites);
   return isValid ? { mark, says, emptySites: emptySites.filter(isText) } : null;
 }
 
 function parseHostState(value: unknown): HostState | null {
-  if (!isObject(value)) return null;
+  if (!isRecord(value)) return null;
   const { kind, appoints, objection, clusterId, isInitialized } = value;
   if (kind === "entering") return { kind };
   if (kind === "empty" && (appoints === null || isText(appoints)))
@@ -140,19 +141,6 @@ function parseHostState(value: unknown): HostState | null {
 }
 
 type JsonObject = Readonly<Record<string, unknown>>;
-
-function parseObject(text: string): JsonObject | null {
-  try {
-    const value = parseJson(text);
-    return isObject(value) ? value : null;
-  } catch {
-    return null;
-  }
-}
-
-function isObject(value: unknown): value is JsonObject {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
 
 function isText(value: unknown): value is string {
   return typeof value === "string" && value !== "";

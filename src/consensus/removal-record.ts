@@ -8,6 +8,7 @@ import { readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { ClusterId } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
+import { nullOnError } from "../base/on-error.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import type { DiskMismatch } from "../peer/disk-mismatch.ts";
 
@@ -55,12 +56,9 @@ export function deleteReplacementRecord(databasePath: string): void {
 }
 
 function readRemovalRecord(databasePath: string): RemovalRecord | null {
-  try {
-    return parseJson(readFileSync(removalRecordPathOf(databasePath), "utf8")) as RemovalRecord | null;
-  } catch {
-    // The file is missing or incomplete.
-    return null;
-  }
+  // The file may be missing or incomplete.
+  const path = removalRecordPathOf(databasePath);
+  return nullOnError(() => parseJson(readFileSync(path, "utf8")) as RemovalRecord | null);
 }
 
 /**

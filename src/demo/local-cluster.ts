@@ -10,7 +10,6 @@ import {
   fstatSync,
   mkdirSync,
   openSync,
-  readdirSync,
   readFileSync,
   readlinkSync,
   rmSync,
@@ -20,8 +19,10 @@ import { join } from "node:path";
 import type { OperationDocument } from "../api/http/operation-document.ts";
 import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
+import { nullOnError, nullOnErrorCode } from "../base/on-error.ts";
 import { ApiClient } from "../cli/client/client.ts";
 import { Client } from "../cli/client/typed-client.ts";
+import { allProcesses, sendSignal } from "../system/own-processes.ts";
 import { type Environment, filterEnvironment, startDaemon } from "../system/program.ts";
 import { type PostgresUser, postgresUser } from "./postgres-user.ts";
 import {
@@ -266,13 +267,9 @@ export class LocalCluster {
   }
 
   postmasterPid(member: LocalMember): number | null {
-    try {
-      const [line = ""] = readFileSync(join(member.dataDirectory, "postmaster.pid"), "utf8").split("\n");
-      return Number(line) > 0 && isAlive(Number(line)) ? Number(line) : null;
-    } catch (error) {
-      if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
-      throw error;
-    }
+    const file = join(member.dataDirectory, "postmaster.pid");
+    const pid = Number(nullOnErrorCode(["ENOENT"], () => readFileSync(file, "utf8"))?.split("\n")[0]);
+    return pid > 0 && isAlive(pid) ? pid : null;
   }
 
   /** Finds a member's supervisor by its command line. */
@@ -311,7 +308,7 @@ export class LocalCluster {
     const killed = new Set<number>();
     await this.until(`${member.name} is gone`, 10_000, async () => {
       for (const pid of this.#dependentPidsOf(member)) {
-        killQuietly(pid, "SIGKILL");
+        sendSignal(pid, "SIGKILL");
         killed.add(pid);
       }
       // Each PID must be gone from `/proc`. As long as the PID exists, even as a zombie, PostgreSQL treats
@@ -325,11 +322,11 @@ export class LocalCluster {
    * called.
    */
   freezeEverything(member: LocalMember): void {
-    for (const pid of this.#allPidsOf(member)) killQuietly(pid, "SIGSTOP");
+    for (const pid of this.#allPidsOf(member)) sendSignal(pid, "SIGSTOP");
   }
 
   thawEverything(member: LocalMember): void {
-    for (const pid of this.#allPidsOf(member)) killQuietly(pid, "SIGCONT");
+    for (const pid of this.#allPidsOf(member)) sendSignal(pid, "SIGCONT");
   }
 
   #allPidsOf(member: LocalMember): readonly number[] {
@@ -437,43 +434,22 @@ function cleanEnvironment(environment: Environment): Record<string, string> {
 }
 
 export function isAlive(pid: number): boolean {
-  try {
-    // A zombie is not alive: it has exited, and only waits for its parent to reap it.
-    return !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));
-  } catch {
-    return false;
-  }
+  const status = nullOnError(() => readFileSync(`/proc/${pid}/status`, "utf8"));
+  // A zombie is not alive: it has exited, and only waits for its parent to reap it.
+  return status !== null && !/^State:\s+Z/m.test(status);
 }
 
 /** Returns null if the process has exited, or belongs to another user. */
 function workingDirectory(pid: number): string | null {
-  try {
-    return readlinkSync(`/proc/${pid}/cwd`);
-  } catch {
-    return null;
-  }
-}
-
-function killQuietly(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(pid, signal);
-  } catch (error) {
-    if (!(error instanceof Error && "code" in error && error.code === "ESRCH")) throw error;
-  }
+  return nullOnError(() => readlinkSync(`/proc/${pid}/cwd`));
 }
 
 function processes(): readonly { readonly pid: number; readonly argv: readonly string[] }[] {
-  return readdirSync("/proc")
-    .filter((name) => /^\d+$/.test(name))
-    .flatMap((name) => {
-      try {
-        const argv = readFileSync(`/proc/${name}/cmdline`, "utf8").split("\0");
-        return [{ pid: Number(name), argv }];
-      } catch {
-        // The process has exited since `/proc` was listed.
-        return [];
-      }
-    });
+  return allProcesses().flatMap((pid) => {
+    // The process may have exited since `/proc` was listed.
+    const argv = nullOnError(() => readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0"));
+    return argv === null ? [] : [{ pid, argv }];
+  });
 }
 
 /** Checks whether the primary accepts writes, and every other member streams on the primary's timeline. */

@@ -2,6 +2,8 @@
  * Chooses the system user that runs the PostgreSQL of a local cluster's members. PostgreSQL refuses to run as
  * root.
  */
+
+import { nullOnErrorCode } from "../base/on-error.ts";
 import { runBlocking, SHORT_PROGRAM_MS_MAX } from "../system/program.ts";
 import { findUser, type SystemUser } from "../system/system-user.ts";
 
@@ -38,12 +40,8 @@ export function postgresUser(): PostgresUser {
 /** Checks whether a command succeeds with only the rights of this user, even if this process runs as root. */
 export function succeedsAs(user: PostgresUser, command: readonly string[]): boolean {
   const identity = process.getuid?.() === 0 ? { user } : {};
-  try {
-    return runBlocking(command, { ...identity, directory: "/", deadlineMs: SHORT_PROGRAM_MS_MAX }).ok;
-  } catch (error) {
-    // `EACCES` means that the user cannot reach or execute the program, so the result is false. Other errors
-    // are thrown.
-    if (error instanceof Error && "code" in error && error.code === "EACCES") return false;
-    throw error;
-  }
+  const options = { ...identity, directory: "/", deadlineMs: SHORT_PROGRAM_MS_MAX };
+  // `EACCES` means that the user cannot reach or execute the program, so the result is false. Other errors
+  // are thrown.
+  return nullOnErrorCode(["EACCES"], () => runBlocking(command, options))?.ok ?? false;
 }

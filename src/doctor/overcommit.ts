@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { renderBytes } from "../base/byte-size.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
-import { isGoneOrHidden } from "../system/own-processes.ts";
+import { unlessGoneOrHidden } from "../system/own-processes.ts";
 import { MEMBER_RUNTIME_SIZES_ENV } from "../system/runtime-sizes.ts";
 
 /**
@@ -13,14 +13,12 @@ const ROOM_FOR_COMMAND_BYTES = 1200 * 1024 * 1024;
 
 /** Returns no finding unless the host has strict overcommit. */
 export function examineOvercommit(): readonly HostFinding[] {
-  try {
-    return readFileSync("/proc/sys/vm/overcommit_memory", "utf8").trim() === "2"
-      ? [judgeCommitLimit(readFileSync("/proc/meminfo", "utf8"))]
-      : [];
-  } catch (error) {
-    if (isGoneOrHidden(error)) return [];
-    throw error;
-  }
+  const finding = unlessGoneOrHidden(() =>
+    readFileSync("/proc/sys/vm/overcommit_memory", "utf8").trim() === "2"
+      ? judgeCommitLimit(readFileSync("/proc/meminfo", "utf8"))
+      : null,
+  );
+  return finding === null ? [] : [finding];
 }
 
 /** @param meminfo the contents of `/proc/meminfo`. */

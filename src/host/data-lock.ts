@@ -8,6 +8,7 @@ import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
+import { nullOnError } from "../base/on-error.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { StoreError } from "../store/store-error.ts";
 import { tryLock } from "../supervisor/process/libc.ts";
@@ -90,12 +91,7 @@ export async function lockDataDirectory(options: DataLockOptions): Promise<Resul
  * Returns null for any other holder, or if the holder has not written the lock file yet.
  */
 function temporaryLockHolder(path: string): StartedProcess | null {
-  let holder: Partial<LockHolder> | null;
-  try {
-    holder = parseJson(readFileSync(path, "utf8")) as Partial<LockHolder> | null;
-  } catch {
-    return null;
-  }
+  const holder = nullOnError(() => parseJson(readFileSync(path, "utf8")) as Partial<LockHolder> | null);
   const { pid, startTicks = null, isStandIn } = holder ?? {};
   if (isStandIn !== true || pid === undefined || startTicks === null) return null;
   // If the process that wrote the file has exited, its PID may belong to another process.

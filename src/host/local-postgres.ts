@@ -3,7 +3,6 @@
  * queries.
  */
 
-import { accessSync, constants } from "node:fs";
 import type { LocalPostgres } from "../agent/ports.ts";
 import { messageOf } from "../base/message-of.ts";
 import { ok } from "../base/result.ts";
@@ -17,6 +16,7 @@ import type { ServerUsage } from "../cluster/status/host-survey.ts";
 import type { TransactionIdAges } from "../cluster/status/obstacles.ts";
 import type { PostgresConfig } from "../config/config.ts";
 import { mayBeSidecar } from "../config/sidecar.ts";
+import { isWritable } from "../disk/may-access.ts";
 import { knownAddresses } from "../peer/known-addresses.ts";
 import { pingPostgres } from "../peer/ping-postgres.ts";
 import { isPortRefusing } from "../peer/port-refusal.ts";
@@ -203,18 +203,8 @@ export function managedSettingsOnHost(postgres: PostgresConfig): PlannedHostSett
   return {
     ...managedSettings,
     whyNoPort: listenErrorOf(postgres.listen)?.code ?? null,
-    canMakeSocket: mayWrite(postgres.socketDir),
+    canMakeSocket: isWritable(postgres.socketDir),
   };
-}
-
-function mayWrite(directory: string): boolean {
-  try {
-    accessSync(directory, constants.W_OK | constants.X_OK);
-    return true;
-  } catch {
-    // The remedy is the same for a missing directory and for one that is not writable.
-    return false;
-  }
 }
 
 /**

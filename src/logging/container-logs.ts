@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { LogFields } from "../base/log.ts";
 import { parseJson } from "../base/nesting.ts";
+import { nullOnError } from "../base/on-error.ts";
 import { RowMask } from "../cluster/monitoring/row-mask.ts";
 import { assignedSecrets, textWithoutSecrets } from "../cluster/monitoring/without-secrets.ts";
 import { MASK } from "../cluster/spec/secrets.ts";
@@ -172,12 +173,8 @@ function withoutLastWord(text: string): string {
 
 /** Parses a `jsonlog` line. Returns null if the line is not a complete record, as after a crash. */
 function parseJsonLogRecord(line: string): object | null {
-  try {
-    const record = parseJson(line);
-    return typeof record === "object" ? record : null;
-  } catch {
-    return null;
-  }
+  const record = nullOnError(() => parseJson(line));
+  return typeof record === "object" ? record : null;
 }
 
 // In a container /var/log may be read-only, so pgBackRest needs another directory for its logs.
@@ -201,7 +198,8 @@ function choosePgBackRestLogs(paths: StatePaths, environment: Environment): PgBa
 
 /**
  * Returns the first writable `log-path` in pgBackRest's configuration files. A `log-path` that cannot be
- * written is ignored, because it has no logs to lose.
+ * written is ignored, because it has no logs to lose. An unreadable file is ignored too, because pgBackRest
+ * runs as the same user, and itself reports any file that it needs and cannot use.
  */
 function logPathInConfigFiles({ configFile }: StatePaths, environment: Environment): string | undefined {
   const base = environment["PGBACKREST_CONFIG_PATH"] || "/etc/pgbackrest";
@@ -218,16 +216,4 @@ function logPathInConfigFiles({ configFile }: StatePaths, environment: Environme
   ]
     .flatMap((file) => matchesIn(file, /^[ \t]*log-path[ \t]*=[ \t]*(.*\S)/gm))
     .find((directory) => nullOnError(() => accessSync(directory, constants.W_OK) ?? true));
-}
-
-/**
- * Returns null if the file access fails. The error can be ignored, because pgBackRest runs as the same user,
- * and itself reports any file that it needs and cannot use.
- */
-function nullOnError<T>(attempt: () => T): T | null {
-  try {
-    return attempt();
-  } catch {
-    return null;
-  }
 }

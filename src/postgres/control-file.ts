@@ -11,6 +11,7 @@ import { endianness } from "node:os";
 import { join } from "node:path";
 import { crc32c } from "../base/crc32c.ts";
 import { formatLsn, type Lsn } from "../base/lsn.ts";
+import { nullOnError } from "../base/on-error.ts";
 import type { Result } from "../base/result.ts";
 import { type ControlData, parseControlData, runPgControldata } from "./control-data.ts";
 
@@ -67,12 +68,8 @@ export async function readControlDataCached(
  * file is missing, torn, damaged or of an unknown layout; `pg_controldata` then reports the problem.
  */
 function readChecksummedBytes(dataDirectory: string): Buffer | null {
-  let file: Buffer;
-  try {
-    file = readFileSync(join(dataDirectory, "global", "pg_control"));
-  } catch {
-    return null;
-  }
+  const file = nullOnError(() => readFileSync(join(dataDirectory, "global", "pg_control")));
+  if (file === null) return null;
   const view = new DataView(file.buffer, file.byteOffset, file.length);
   const checksumOffset = Object.keys(EXTRA_BYTES_BY_CHECKSUM_OFFSET)
     .map(Number)

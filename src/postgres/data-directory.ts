@@ -6,6 +6,7 @@ import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync } fr
 import { join } from "node:path";
 import { type ClusterId, parseClusterId } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
+import { nullOnError } from "../base/on-error.ts";
 import type { DataMarkerFile } from "../cluster/failover/recorded-data.ts";
 import { removeDurably } from "../disk/durable-file.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
@@ -117,7 +118,7 @@ export function hasForbiddenModeBits(path: string, forbidden: number): boolean {
  * `PG_VERSION` cannot be read.
  */
 export function majorOfData(dataDirectory: string): number | null {
-  const version = readOrNull(() => readFileSync(join(dataDirectory, "PG_VERSION"), "utf8"));
+  const version = nullOnError(() => readFileSync(join(dataDirectory, "PG_VERSION"), "utf8"));
   const major = Number.parseInt(version ?? "", 10);
   return Number.isNaN(major) ? null : major;
 }
@@ -127,8 +128,8 @@ export function majorOfData(dataDirectory: string): number | null {
  * whose data it is.
  */
 function describeForeignData(dataDirectory: string): string {
-  const version = readOrNull(() => readFileSync(join(dataDirectory, "PG_VERSION"), "utf8").trim());
-  const details = readOrNull(() => {
+  const version = nullOnError(() => readFileSync(join(dataDirectory, "PG_VERSION"), "utf8").trim());
+  const details = nullOnError(() => {
     const lastWrittenAt = statSync(controlFileOf(dataDirectory))
       .mtime.toISOString()
       .slice(0, 16)
@@ -143,7 +144,7 @@ function describeForeignData(dataDirectory: string): string {
  * the machine's byte order, which is assumed to be little-endian.
  */
 export function readSystemIdentifier(dataDirectory: string): string | null {
-  return readOrNull(() => String(readFileSync(controlFileOf(dataDirectory)).readBigUInt64LE(0)));
+  return nullOnError(() => String(readFileSync(controlFileOf(dataDirectory)).readBigUInt64LE(0)));
 }
 
 function controlFileOf(dataDirectory: string): string {
@@ -151,24 +152,11 @@ function controlFileOf(dataDirectory: string): string {
 }
 
 /**
- * Returns the result of `read`, or null if it throws, as it does for a file that is missing, belongs to
- * another user or is damaged.
- */
-function readOrNull(read: () => string): string | null {
-  try {
-    return read();
-  } catch {
-    // The value is only informational, so it is omitted if it cannot be read.
-    return null;
-  }
-}
-
-/**
  * Reads guacamole's marker file. Returns null if the file is missing, unreadable or damaged. The caller then
  * reports that, and nothing touches the directory.
  */
 export function readMarker(dataDirectory: string): DataMarkerFile | null {
-  return parseMarker(readOrNull(() => readFileSync(join(dataDirectory, DATA_MARKER_FILE), "utf8")));
+  return parseMarker(nullOnError(() => readFileSync(join(dataDirectory, DATA_MARKER_FILE), "utf8")));
 }
 
 /**

@@ -1,8 +1,9 @@
 /** Finds the PostgreSQL installations on this host, and chooses the one that suits the data. */
-import { accessSync, constants, existsSync, readdirSync } from "node:fs";
+import { constants, existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
 import { NEWEST_TESTED_MAJOR, OLDEST_MAJOR, whyUntested } from "../cluster/members/tested-majors.ts";
+import { mayAccess } from "../disk/may-access.ts";
 import { runBlocking, SHORT_PROGRAM_MS_MAX } from "../system/program.ts";
 
 /** A complete PostgreSQL installation that is new enough. */
@@ -17,7 +18,7 @@ const PROGRAMS = ["postgres", "initdb", "pg_basebackup", "pg_rewind", "pg_contro
 
 /** Returns the required programs that are missing in `binDirectory`, or cannot be executed. */
 export function missingPrograms(binDirectory: string): readonly string[] {
-  return PROGRAMS.filter((program) => !isExecutable(join(binDirectory, program)));
+  return PROGRAMS.filter((program) => !mayAccess(join(binDirectory, program), constants.X_OK));
 }
 
 /**
@@ -141,13 +142,4 @@ function versionedDirectories(root: string, accept: (name: string) => string | n
   return readdirSync(root)
     .filter((name) => accept(name) !== null)
     .map((name) => join(root, name, "bin"));
-}
-
-function isExecutable(file: string): boolean {
-  try {
-    accessSync(file, constants.X_OK);
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -9,7 +9,9 @@ import { dirname, join } from "node:path";
 import { type ClusterId, type MemberId, parseClusterId, parseMemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
+import { nullOnError } from "../base/on-error.ts";
 import { writeDurably } from "../disk/durable-file.ts";
+import { isMissingFileError } from "../disk/missing.ts";
 import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
 
 export interface MemberMarker {
@@ -48,7 +50,7 @@ export function readMarker(path: string): MemberMarker | null {
   try {
     text = readFileSync(path, "utf8");
   } catch (error) {
-    if (isFileNotFound(error)) return null;
+    if (isMissingFileError(error)) return null;
     throw new StoreError(`cannot read ${path}: ${messageOf(error)}`, {
       cause: error,
     });
@@ -67,12 +69,7 @@ export function writeMarker(path: string, marker: MemberMarker): void {
 }
 
 function parseMarker(text: string): MemberMarker | null {
-  let value: unknown;
-  try {
-    value = parseJson(text);
-  } catch {
-    return null;
-  }
+  const value = nullOnError(() => parseJson(text));
   if (typeof value !== "object" || value === null) return null;
   const { clusterId, memberId, origin, recoveringTo } = value as Record<string, unknown>;
   if (typeof clusterId !== "string" || typeof memberId !== "string") return null;
@@ -84,8 +81,4 @@ function parseMarker(text: string): MemberMarker | null {
   if (recoveringTo === undefined) return marker;
   const newClusterId = typeof recoveringTo === "string" ? parseClusterId(recoveringTo) : null;
   return newClusterId?.ok ? { ...marker, recoveringTo: newClusterId.value } : null;
-}
-
-function isFileNotFound(error: unknown): boolean {
-  return error instanceof Error && "code" in error && error.code === "ENOENT";
 }

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { parseMemberName } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
+import { nullOnErrorCode } from "../base/on-error.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import { storePaths } from "./marker.ts";
 
@@ -20,13 +21,8 @@ const NAME_FILE = "name";
 export function readRecordedName(dataDirectory: string): string | null {
   const file = join(dataDirectory, NAME_FILE);
   if (!existsSync(storePaths(dataDirectory).marker) || !existsSync(file)) return null;
-  try {
-    const name = parseMemberName(readFileSync(file, "utf8").trim());
-    return name.ok ? name.value : null;
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "EACCES") return null;
-    throw error;
-  }
+  const name = nullOnErrorCode(["EACCES"], () => parseMemberName(readFileSync(file, "utf8").trim()));
+  return name?.ok ? name.value : null;
 }
 
 /**

@@ -10,6 +10,7 @@
 import { closeSync, openSync, readSync, statSync } from "node:fs";
 import type { ClusterId, LogIndex, Term } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
+import { nullOnError } from "../base/on-error.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 import type { ClusterConfig, IndexedConfig, SnapshotMeta } from "../raft/engine/message.ts";
 import type { SnapshotRecord } from "./snapshot-rows.ts";
@@ -253,12 +254,8 @@ function openToRead(path: string): number {
 }
 
 function parseLine(line: Uint8Array): unknown {
-  try {
-    return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(line));
-  } catch {
-    // The line is not JSON. The caller decides which error to report.
-    return null;
-  }
+  // If the line is not JSON, the caller decides which error to report.
+  return nullOnError(() => JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(line)));
 }
 
 function damagedSnapshotError(path: string, what: string): StoreError {

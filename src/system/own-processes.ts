@@ -10,6 +10,7 @@
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { assert } from "../base/assert.ts";
 import type { Brand } from "../base/brand.ts";
+import { nullOnErrorCode } from "../base/on-error.ts";
 
 /** Identifies a directory by its device and inode. */
 export type DirectoryId = Brand<string, "DirectoryId">;
@@ -31,14 +32,9 @@ export interface OwnProcess extends StartedProcess {
  * not exist or cannot be inspected.
  */
 export function directoryId(path: string): DirectoryId | null {
-  try {
-    // `bigint` is needed because not every inode number fits into a double.
-    const { dev, ino } = statSync(path, { bigint: true });
-    return `${dev}:${ino}` as DirectoryId;
-  } catch (error) {
-    if (isGoneOrHidden(error)) return null;
-    throw error;
-  }
+  // `bigint` is needed because not every inode number fits into a double.
+  const stat = unlessGoneOrHidden(() => statSync(path, { bigint: true }));
+  return stat === null ? null : (`${stat.dev}:${stat.ino}` as DirectoryId);
 }
 
 /** Returns the working directory of a process, or null if the process has exited or cannot be inspected. */
@@ -78,12 +74,8 @@ export function restoreTestDirectoryName(systemIdentifier: string, member: strin
  * `/proc/<pid>/cwd` does not access that disk, but following the link would.
  */
 function isInRestoreTestDirectory(pid: number): boolean {
-  try {
-    return /\/guacamole-rehearsal-\d*-[^/]+\/data(?: \(deleted\))?$/.test(readlinkSync(`/proc/${pid}/cwd`));
-  } catch (error) {
-    if (isGoneOrHidden(error)) return false;
-    throw error;
-  }
+  const directory = unlessGoneOrHidden(() => readlinkSync(`/proc/${pid}/cwd`)) ?? "";
+  return /\/guacamole-rehearsal-\d*-[^/]+\/data(?: \(deleted\))?$/.test(directory);
 }
 
 /**
@@ -96,7 +88,7 @@ export function restoreTestPostgresIn(directory: DirectoryId): readonly OwnProce
   );
 }
 
-function allProcesses(): readonly number[] {
+export function allProcesses(): readonly number[] {
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
     .map(Number);
@@ -264,33 +256,24 @@ export function readProcess(
     | "environ"
     | `task/${number}/${"stat" | "io" | "children" | "schedstat"}`,
 ): string | null {
-  try {
-    return readFileSync(`/proc/${pid}/${file}`, "utf8");
-  } catch (error) {
-    if (isGoneOrHidden(error)) return null;
-    throw error;
-  }
+  return unlessGoneOrHidden(() => readFileSync(`/proc/${pid}/${file}`, "utf8"));
 }
 
 function processName(pid: number): string | null {
   return readProcess(pid, "comm")?.trim() ?? null;
 }
 
-function sendSignal(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(pid, signal);
-  } catch (error) {
-    if (!(error instanceof Error && "code" in error && error.code === "ESRCH")) throw error;
-  }
+export function sendSignal(pid: number, signal: NodeJS.Signals): void {
+  nullOnErrorCode(["ESRCH"], () => process.kill(pid, signal));
 }
 
 /**
  * The error codes for a process that has exited or may not be inspected. `ESRCH` means that the process
  * exited during the read.
  */
-const GONE_OR_HIDDEN: ReadonlySet<unknown> = new Set(["ENOENT", "ENOTDIR", "ESRCH", "EACCES", "EPERM"]);
+const GONE_OR_HIDDEN = ["ENOENT", "ENOTDIR", "ESRCH", "EACCES", "EPERM"];
 
-/** Checks whether reading from `/proc` failed because the process has exited, or belongs to another user. */
-export function isGoneOrHidden(error: unknown): boolean {
-  return error instanceof Error && "code" in error && GONE_OR_HIDDEN.has(error.code);
+/** Returns the result of `read`, or null if the process in `/proc` has exited or belongs to another user. */
+export function unlessGoneOrHidden<T>(read: () => T): T | null {
+  return nullOnErrorCode(GONE_OR_HIDDEN, read);
 }

@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { isGoneOrHidden, killGroup, startedProcessOf } from "./own-processes.ts";
+import { killGroup, startedProcessOf, unlessGoneOrHidden } from "./own-processes.ts";
 import { exceededDeadline, type Limit, type ReachedLimit, watchLimit } from "./program-limit.ts";
 import { RUNTIME_SIZES_ENV } from "./runtime-sizes.ts";
 
@@ -326,11 +326,7 @@ function withLowPriority(command: readonly string[]): readonly string[] {
  */
 function dropOomProtection(pid: number): void {
   if (Number(readFileSync("/proc/self/oom_score_adj", "utf8")) >= 0) return;
-  try {
-    writeFileSync(`/proc/${pid}/oom_score_adj`, "0");
-  } catch (error) {
-    if (!isGoneOrHidden(error)) throw error;
-  }
+  unlessGoneOrHidden(() => writeFileSync(`/proc/${pid}/oom_score_adj`, "0"));
 }
 
 /** Collects the output of a stream. `text` holds the output so far, even if the stream never ends. */

@@ -24,7 +24,6 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   // Only `/proc` and `/`, and descriptors that are no files.
   "src/supervisor/process/libc.ts": ['"bun:ffi"', "closeSync", "readdirSync", "readlinkSync"],
   "src/supervisor/process/host-time.ts": ["readFileSync"],
-  "src/supervisor/process/process-table.ts": ["readdirSync"],
   "src/supervisor/process/client-socket.ts": ["readFileSync", "readdirSync", "readlinkSync"],
   "src/supervisor/status/connection-limit.ts": ["closeSync", "openSync", "readFileSync", "readdirSync"],
   // `/proc`, too, but for `statSync`, which follows a process into its directory: see `WITHOUT_DISK`.
@@ -35,10 +34,11 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
 
 /** What the front may import of `own-processes.ts`. */
 const WITHOUT_DISK: ReadonlySet<string> = new Set([
+  "allProcesses",
   "childrenOf",
   "processStat",
   "readProcess",
-  "isGoneOrHidden",
+  "unlessGoneOrHidden",
   "signalProcess",
   "startTicksIn",
 ]);

@@ -4,6 +4,7 @@
  * request that has passed all of them reaches an endpoint.
  */
 import { hashJson } from "../../base/json-hash.ts";
+import { nullOnError } from "../../base/on-error.ts";
 import { normalizeHealthPath } from "../../cluster/status/health.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import { isTicket } from "../console/ticket.ts";
@@ -294,12 +295,8 @@ function reasonIn(request: Request): { readonly reason?: string } {
 }
 
 function percentDecoded(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    // The header was probably typed by hand, without percent-encoding.
-    return text;
-  }
+  // A header that cannot be decoded was probably typed by hand, without percent-encoding.
+  return nullOnError(() => decodeURIComponent(text)) ?? text;
 }
 
 /**

@@ -6,6 +6,7 @@
  * A rule that depends on such a fact may or may not match, and the result names the missing fact.
  */
 import { containsNetwork, parseIpNetwork } from "../../base/ip-network.ts";
+import { nullOnError } from "../../base/on-error.ts";
 import type { HbaRule } from "./hba-rule.ts";
 import { tokenOf } from "./hba-text.ts";
 
@@ -146,12 +147,8 @@ function matchesName(ruleName: string, actualName: string, { major }: ServerFact
 function matchesRegularExpression(expression: string, text: string): boolean | null {
   const hasCommonSyntax = !/\\[^.d\-_+*?^$()[\]{}|/\\]|\(\?|\[\[|\*\*|\*:/.test(expression);
   if (!hasCommonSyntax) return null;
-  try {
-    return new RegExp(expression, "u").test(text);
-  } catch {
-    // JavaScript rejects the expression, but PostgreSQL may still accept it.
-    return null;
-  }
+  // If JavaScript rejects the expression, PostgreSQL may still accept it.
+  return nullOnError(() => new RegExp(expression, "u").test(text));
 }
 
 function allOf(verdicts: readonly MatchVerdict[]): MatchVerdict {

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import type { ClusterId, LogIndex, MemberId, Term } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { nullOnError } from "../../base/on-error.ts";
 import type { BulkConnection } from "../../peer/transport.ts";
 import type { NodeStatus } from "../../raft/node.ts";
 import { type SnapshotFile, verifySnapshot } from "../../store/snapshot-file.ts";
@@ -152,14 +153,8 @@ export class SnapshotTraffic {
       nowMs: () => this.#ports.nowMs(),
       term: () => this.#ports.raft().term,
       write: (path) => store.writeSnapshot(path),
-      findExistingSnapshot: (path) => {
-        try {
-          return verifySnapshot(path, clusterId);
-        } catch {
-          // The file is missing or incomplete, so a new snapshot will be written.
-          return null;
-        }
-      },
+      // If the file is missing or incomplete, a new snapshot will be written.
+      findExistingSnapshot: (path) => nullOnError(() => verifySnapshot(path, clusterId)),
       isUsable: ({ index, term }) => {
         const { floorIndex, appliedIndex } = this.#ports.raft();
         return index >= floorIndex && index <= appliedIndex && store.termAt(index) === term;

@@ -2,8 +2,9 @@
  * Settings of the Bun runtime. The runtime reads these settings from the environment, and only when it starts.
  * So the process executes itself again once with the variables set (`execve`), which keeps its process id.
  */
-import { accessSync, constants, readFileSync } from "node:fs";
+import { constants, readFileSync } from "node:fs";
 import { IO_THREAD_POOL_ENV } from "../../disk/io-threads.ts";
+import { mayAccess } from "../../disk/may-access.ts";
 import { MEMBER_RUNTIME_SIZES_ENV, RUNTIME_SIZES_ENV } from "../../system/runtime-sizes.ts";
 
 /**
@@ -86,7 +87,9 @@ function isMappedMemoryLimited(): boolean {
 function executeAgainWith(settings: Readonly<Record<string, string>>): void {
   const { env, execPath, argv0, argv } = process;
   const isComplete = Object.keys(settings).every((name) => env[name] !== undefined);
-  if (Bun.isStandaloneExecutable && !isComplete && canExecute(execPath))
+  // If the executable was started from within a directory that this user cannot reach, the process runs
+  // without the settings.
+  if (Bun.isStandaloneExecutable && !isComplete && mayAccess(execPath, constants.X_OK))
     process.execve?.(execPath, [argv0, ...argv.slice(2)], { ...settings, ...env });
 }
 
@@ -107,15 +110,4 @@ export function hideRuntimeSettings(): void {
  */
 export function compileEagerly(isEager: boolean): void {
   Bun.unsafe.setJITPolicy(isEager ? 1 : JIT_DEFERRAL_FACTOR);
-}
-
-function canExecute(program: string): boolean {
-  try {
-    accessSync(program, constants.X_OK);
-    return true;
-  } catch {
-    // The executable was started from within a directory that this user cannot reach. The process then runs
-    // without the settings.
-    return false;
-  }
 }

@@ -12,7 +12,7 @@
  * @see https://www.postgresql.org/docs/current/app-postgres.html (`-C`)
  */
 
-import { accessSync, constants, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { dirname, isAbsolute, join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -20,6 +20,7 @@ import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
+import { isWritable } from "../../disk/may-access.ts";
 import { type ProgramFailure, runProgram } from "../../system/program.ts";
 import { maskQuotedValue } from "../backup/mask-log-message.ts";
 import { runScratch, type ScratchSettings } from "../scratch-server.ts";
@@ -162,15 +163,8 @@ async function whyLogUnwritable(test: RunningConfigTest): Promise<string | null>
   // last component.
   const logDirectory = directory.value;
   if (!isAbsolute(logDirectory)) return null;
-  try {
-    accessSync(
-      existsSync(logDirectory) ? logDirectory : dirname(logDirectory),
-      constants.W_OK | constants.X_OK,
-    );
-    return null;
-  } catch {
-    return `its system user cannot write logs to log_directory = ${logDirectory}: create that directory first`;
-  }
+  if (isWritable(existsSync(logDirectory) ? logDirectory : dirname(logDirectory))) return null;
+  return `its system user cannot write logs to log_directory = ${logDirectory}: create that directory first`;
 }
 
 /**

@@ -1,5 +1,6 @@
 import postgres from "postgres";
 import { parseJson } from "../../base/nesting.ts";
+import { nullOnError } from "../../base/on-error.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassRole } from "../../cluster/roles/break-glass.ts";
 import { openAsSuperuser, type SuperuserLoginInfo } from "../local-session.ts";
 import { quoteSqlIdentifier } from "../quote-sql.ts";
@@ -156,12 +157,8 @@ async function readNewlyPrivilegedRoles(sql: postgres.Sql, role: string): Promis
 }
 
 function parseNames(text: string): readonly unknown[] {
-  try {
-    const names = parseJson(text);
-    return Array.isArray(names) ? names : [];
-  } catch {
-    return [];
-  }
+  const names = nullOnError(() => parseJson(text));
+  return Array.isArray(names) ? names : [];
 }
 
 /** Drops the role. @returns false if an object depends on the role. */

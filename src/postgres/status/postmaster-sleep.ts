@@ -5,6 +5,7 @@
  * refused.
  */
 import type { Clock } from "../../base/clock.ts";
+import { nullOnError } from "../../base/on-error.ts";
 import { readProcess } from "../../system/own-processes.ts";
 
 /** After this time, the session of the member's test login has exited, and the postmaster has reaped it. */
@@ -66,9 +67,5 @@ function sleepIdOf(pid: number): string | null {
  * descriptor. Such a failure is no evidence about the server, and the next test login will show its state.
  */
 function readProcFile(pid: number, file: "status" | "wchan"): string {
-  try {
-    return readProcess(pid, file) ?? "";
-  } catch {
-    return "";
-  }
+  return nullOnError(() => readProcess(pid, file)) ?? "";
 }

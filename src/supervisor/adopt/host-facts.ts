@@ -1,8 +1,9 @@
 /** Collects the facts about this host from which an adoption is planned. */
-import { accessSync, constants, existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { constants, existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
+import { nullOnError } from "../../base/on-error.ts";
 import { ok, type Result } from "../../base/result.ts";
 import { tlsSetting } from "../../cluster/adopt/certificates.ts";
 import type { ExistingServer } from "../../cluster/adopt/existing-server.ts";
@@ -10,6 +11,7 @@ import type { HostFacts, HostPrerequisites, HostQuestion } from "../../cluster/a
 import type { ReplicationFacts } from "../../cluster/adopt/replication-facts.ts";
 import type { FormerTls, TlsFacts } from "../../cluster/adopt/tls-facts.ts";
 import type { CustomTlsInUse } from "../../cluster/identity/custom-tls.ts";
+import { mayAccess } from "../../disk/may-access.ts";
 import { queryExistingServer } from "../../postgres/adopt/existing-server.ts";
 import { isGuarded } from "../../postgres/adopt/start-guard.ts";
 import type { Installation } from "../../postgres/versions.ts";
@@ -139,13 +141,9 @@ function formerTls(server: ExistingServer, dataDirectory: string): FormerTls {
 }
 
 function readCertificateSummaries(file: string): readonly CertificateSummary[] | null {
-  try {
-    return certificateSummariesOf(readFileSync(file, "utf8"));
-  } catch {
-    // The file may have been removed since the server read it. The plan then says that its contents are not
-    // known.
-    return null;
-  }
+  // The file may have been removed since the server read it. The plan then says that its contents are not
+  // known.
+  return nullOnError(() => certificateSummariesOf(readFileSync(file, "utf8")));
 }
 
 /** Checks which of the things that the primary's data needs are present on this host. */
@@ -192,14 +190,4 @@ function unreadableIn(directory: string): readonly string[] {
 function mayCreateIn(directory: string): boolean {
   if (!existsSync(directory) && dirname(directory) !== directory) return mayCreateIn(dirname(directory));
   return mayAccess(directory, constants.W_OK | constants.X_OK);
-}
-
-function mayAccess(path: string, mode: number): boolean {
-  try {
-    accessSync(path, mode);
-    return true;
-  } catch {
-    // The path's permissions or a read-only mount deny the access.
-    return false;
-  }
 }

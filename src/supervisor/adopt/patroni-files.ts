@@ -1,6 +1,7 @@
 /** Finds Patroni's configuration for a data directory, even after Patroni has stopped. */
 import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { basename, join } from "node:path";
+import { nullOnError } from "../../base/on-error.ts";
 import { isRecord } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ExistingData } from "../../cluster/adopt/existing-data.ts";
@@ -164,13 +165,9 @@ function configOfRunningPatroni(dataDirectory: string): PatroniLocal | null {
 }
 
 function workingDirectory(pid: string): string {
-  try {
-    return readlinkSync(`/proc/${pid}/cwd`);
-  } catch {
-    // The process belongs to another user, or has exited. The empty string stands for the root directory, in
-    // which a service runs.
-    return "";
-  }
+  // The process may belong to another user, or have exited. The empty string stands for the root directory,
+  // in which a service runs.
+  return nullOnError(() => readlinkSync(`/proc/${pid}/cwd`)) ?? "";
 }
 
 function isPatroni(arg: string): boolean {
@@ -266,13 +263,9 @@ function merge(base: Section, overrides: Section): Section {
 }
 
 function parseYaml(text: string | null): Section | null {
-  try {
-    const document: unknown = text === null ? false : (Bun.YAML.parse(text) ?? {});
-    return isRecord(document) ? document : null;
-  } catch {
-    // The parser's error message is dropped, because it may quote a password. The caller names the file.
-    return null;
-  }
+  // The parser's error message is dropped, because it may quote a password. The caller names the file.
+  const document: unknown = text === null ? null : nullOnError(() => Bun.YAML.parse(text) ?? {});
+  return isRecord(document) ? document : null;
 }
 
 function dataDirOf(document: Section): string | null {
@@ -305,12 +298,7 @@ function yamlFilesIn(path: string): readonly string[] | null {
  * user may not list it.
  */
 function entryPathsIn(directory: string): readonly string[] | null {
-  try {
-    return readdirSync(directory)
-      .sort()
-      .map((name) => `${directory}/${name}`);
-  } catch {
-    // Callers then treat the path as a file, and report it if that fails too.
-    return null;
-  }
+  // After an error, callers treat the path as a file, and report it if that fails too.
+  const names = nullOnError(() => readdirSync(directory));
+  return names?.sort().map((name) => `${directory}/${name}`) ?? null;
 }

@@ -27,6 +27,7 @@ import type {
 } from "../../cluster/backup/restore.ts";
 import { RESTORE_COMMAND_PARAMETER } from "../../cluster/parameters/parameter-rules.ts";
 import { renameDurably } from "../../disk/durable-file.ts";
+import { isWritable } from "../../disk/may-access.ts";
 import { withWorkingPg1Path } from "../../postgres/backup/pgbackrest.ts";
 import {
   removeTimelinePlaceholders,
@@ -43,7 +44,6 @@ import { CANCELLED, type HostJob } from "../host-jobs.ts";
 import type { UnexpectedData } from "../local-data.ts";
 import { killServersIn } from "../process/leftover-program.ts";
 import { removeData } from "../replication/clone-space.ts";
-import { isWritable } from "../replication/separate-wal.ts";
 import { unfinishedWalOf } from "../replication/wal-disk.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";

@@ -3,7 +3,7 @@
  * Debian's in `/etc/postgresql`. A configuration is disabled by including the start guard, a file whose
  * settings keep PostgreSQL from starting.
  */
-import { accessSync, constants, existsSync, readFileSync, realpathSync, statSync } from "node:fs";
+import { constants, existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import {
   type FormerConfiguration,
@@ -11,6 +11,7 @@ import {
   startConfComment,
 } from "../../cluster/adopt/former-starts.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
+import { mayAccess } from "../../disk/may-access.ts";
 import { guardLineOf } from "../../postgres/adopt/start-guard.ts";
 import { managedDirectoryId } from "../../postgres/data-directory.ts";
 import { directoryId, postgresIn, readProcess } from "../../system/own-processes.ts";
@@ -139,15 +140,9 @@ export function startConfIn(directory: string): StartConf {
  */
 export function mayReplace(file: string): boolean {
   const target = ifAccessible(() => realpathSync(file));
-  try {
-    for (const path of target === null ? [dirname(file)] : [target, dirname(target)])
-      accessSync(path, constants.W_OK);
-    return true;
-  } catch {
-    // The mode or a read-only mount forbids the write. The plan of the adoption then says that root has to
-    // make the change.
-    return false;
-  }
+  const paths = target === null ? [dirname(file)] : [target, dirname(target)];
+  // If the write is forbidden, the plan of the adoption says that root has to make the change.
+  return paths.every((path) => mayAccess(path, constants.W_OK));
 }
 
 /**

@@ -1,23 +1,17 @@
 /** Reads the files of other programs, which may be missing or belong to another user. */
 import { readdirSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
+import { nullOnErrorCode } from "../../base/on-error.ts";
 import { directoryId } from "../../system/own-processes.ts";
 
 const FILE_BYTES_MAX = 1024 * 1024;
 /** The limit on nested includes, which is the same as PostgreSQL's. */
 const INCLUDE_DEPTH_MAX = 10;
-const INACCESSIBLE_ERROR_CODES: ReadonlySet<unknown> = new Set([
-  ...["ENOENT", "ENOTDIR", "ESRCH", "EACCES", "EPERM", "ELOOP", "ENAMETOOLONG"],
-]);
+const INACCESSIBLE_ERROR_CODES = ["ENOENT", "ENOTDIR", "ESRCH", "EACCES", "EPERM", "ELOOP", "ENAMETOOLONG"];
 
 /** Returns the result of `read`, or null if the file is missing or this user cannot access it. */
 export function ifAccessible<T>(read: () => T): T | null {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof Error && "code" in error && INACCESSIBLE_ERROR_CODES.has(error.code)) return null;
-    throw error;
-  }
+  return nullOnErrorCode(INACCESSIBLE_ERROR_CODES, read);
 }
 
 /**

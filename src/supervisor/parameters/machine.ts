@@ -5,6 +5,7 @@
 import { existsSync, readFileSync, realpathSync, statfsSync, statSync } from "node:fs";
 import { availableParallelism, freemem, totalmem } from "node:os";
 import { dirname, join } from "node:path";
+import { nullOnError } from "../../base/on-error.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import { hostTime } from "../process/host-time.ts";
 
@@ -142,10 +143,5 @@ function diskKind(device: number, sys: string): MachineFacts["disk"] {
 }
 
 function readTextOrNull(file: string): string | null {
-  try {
-    return readFileSync(file, "utf8").trim();
-  } catch {
-    // The file does not exist or cannot be read.
-    return null;
-  }
+  return nullOnError(() => readFileSync(file, "utf8").trim());
 }

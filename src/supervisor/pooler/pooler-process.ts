@@ -2,12 +2,13 @@
  * Starts, watches and stops the PgBouncer process. Like PostgreSQL, the process outlives the supervisor, and
  * the next supervisor finds it by its working directory (invariant A6).
  */
-import { closeSync, fstatSync, openSync, readdirSync, readFileSync } from "node:fs";
+import { closeSync, fstatSync, openSync, readFileSync } from "node:fs";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { PoolerHost } from "../../cluster/pooler/pooler.ts";
 import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
 import {
+  allProcesses,
   directoryId,
   processWorkingIn,
   readProcess,
@@ -127,9 +128,8 @@ export class PoolerProcess {
 export function findPooler(path: string): StartedProcess | null {
   const directory = directoryId(path);
   if (directory === null) return null;
-  const found = readdirSync("/proc")
-    .filter((name) => /^\d+$/.test(name))
-    .map((name) => processWorkingIn(directory, Number(name)))
+  const found = allProcesses()
+    .map((pid) => processWorkingIn(directory, pid))
     .find((each) => each !== null && readProcess(each.pid, "cmdline")?.endsWith(`\0./${INI_FILE}\0`));
   return found ?? null;
 }

@@ -3,7 +3,7 @@
  * no SQL session and no disk access.
  */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import { isGoneOrHidden } from "../../system/own-processes.ts";
+import { unlessGoneOrHidden } from "../../system/own-processes.ts";
 import { keepSocketOpen, shutDownConnectionOf } from "./libc.ts";
 
 export interface ClientSocket {
@@ -101,10 +101,5 @@ export function findSocket(table: string, inodes: ReadonlySet<string>): ClientSo
  * moment, and not every kernel has IPv6.
  */
 function readOr<T>(read: () => T, fallback: T): T {
-  try {
-    return read();
-  } catch (error) {
-    if (isGoneOrHidden(error)) return fallback;
-    throw error;
-  }
+  return unlessGoneOrHidden(read) ?? fallback;
 }

@@ -1,5 +1,6 @@
 import { dlopen, FFIType, ptr, read } from "bun:ffi";
 import { closeSync, readdirSync, readlinkSync } from "node:fs";
+import { nullOnError } from "../../base/on-error.ts";
 
 /**
  * The system calls that neither Bun nor Node offers. They provide, among other things, a lock that is
@@ -305,12 +306,8 @@ export function routeConnectionsToListener(index: number): void {
 }
 
 function isSocket(file: number): boolean {
-  try {
-    return readlinkSync(`/proc/self/fd/${file}`).startsWith("socket:");
-  } catch {
-    // The descriptor with which `/proc/self/fd` was listed is closed by now.
-    return false;
-  }
+  // The descriptor with which `/proc/self/fd` was listed is closed by now.
+  return nullOnError(() => readlinkSync(`/proc/self/fd/${file}`))?.startsWith("socket:") ?? false;
 }
 
 const AF_INET = 2;

@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from "node:fs";
 import { userInfo } from "node:os";
+import { nullOnError } from "../../base/on-error.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { processStartTicks } from "./process-table.ts";
 
@@ -25,7 +26,8 @@ export function findLockHolder(paths: Pick<StatePaths, "lockFile" | "supervisorL
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     const startTicks = processStartTicks(Number(pid));
     const isVisible = () => uid === 0 || statSync(`/proc/${pid}`).uid === uid;
-    if (startTicks === null || !falseOnError(() => isVisible() && holdsLockOn(pid, lockFile))) continue;
+    // The process may have exited meanwhile, or this user may not inspect it.
+    if (startTicks === null || !nullOnError(() => isVisible() && holdsLockOn(pid, lockFile))) continue;
     return { pid: Number(pid), startTicks, isOfMember: isStdoutLogFile(pid, paths.supervisorLogFile) };
   }
   return null;
@@ -38,7 +40,7 @@ export function findLockHolder(paths: Pick<StatePaths, "lockFile" | "supervisorL
  */
 function holdsLockOn(pid: string, lockFile: string): boolean {
   return readdirSync(`/proc/${pid}/fd`).some((file) =>
-    falseOnError(
+    nullOnError(
       () =>
         readlinkSync(`/proc/${pid}/fd/${file}`) === lockFile &&
         isSameFile(`/proc/${pid}/fd/${file}`, lockFile) &&
@@ -60,15 +62,6 @@ function isSameFile(one: string, other: string): boolean {
 function isStdoutLogFile(pid: string, logFile: string): boolean {
   return (
     existsSync(logFile) &&
-    falseOnError(() => readlinkSync(`/proc/${pid}/fd/1`).startsWith(realpathSync(logFile)))
+    nullOnError(() => readlinkSync(`/proc/${pid}/fd/1`).startsWith(realpathSync(logFile))) === true
   );
-}
-
-/** Runs a check on `/proc`, and returns false if the process has exited meanwhile or cannot be inspected. */
-function falseOnError(check: () => boolean): boolean {
-  try {
-    return check();
-  } catch {
-    return false;
-  }
 }

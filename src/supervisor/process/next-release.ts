@@ -1,4 +1,5 @@
 import { statSync } from "node:fs";
+import { nullOnError } from "../../base/on-error.ts";
 import { RUNTIME_SIZES_ENV } from "../../system/runtime-sizes.ts";
 
 /**
@@ -43,12 +44,8 @@ export class PortSharingCheck {
  * cannot reach it.
  */
 function fileIdOf(program: string): string | null {
-  try {
-    const { ino, size, mtimeMs } = statSync(program);
-    return `${ino} ${size} ${mtimeMs}`;
-  } catch {
-    return null;
-  }
+  const stat = nullOnError(() => statSync(program));
+  return stat === null ? null : `${stat.ino} ${stat.size} ${stat.mtimeMs}`;
 }
 
 /**

@@ -1,5 +1,5 @@
-import { readdirSync } from "node:fs";
 import {
+  allProcesses,
   processStat,
   readProcess,
   type StartedProcess,
@@ -65,13 +65,10 @@ export function mainThreadOf(pid: number): { readonly usedMs: number; readonly w
 
 /** Returns the children of a process that have exited and have not been reaped yet. */
 export function zombiesOf(parent: number): readonly number[] {
-  return readdirSync("/proc")
-    .filter((name) => /^\d+$/.test(name))
-    .map(Number)
-    .filter((pid) => {
-      const fields = processStat(pid);
-      return fields !== null && fields[0] === "Z" && Number(fields[1]) === parent;
-    });
+  return allProcesses().filter((pid) => {
+    const fields = processStat(pid);
+    return fields !== null && fields[0] === "Z" && Number(fields[1]) === parent;
+  });
 }
 
 /** Sends SIGKILL to a process. Returns false if the process belongs to another user. */

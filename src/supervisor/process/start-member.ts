@@ -1,4 +1,5 @@
 import { closeSync, openSync } from "node:fs";
+import { nullOnErrorCode } from "../../base/on-error.ts";
 import { startDaemon } from "../../system/program.ts";
 import { STARTED_BY_SUPERVISOR_VARIABLE, type StartedMember } from "./member-guard.ts";
 
@@ -21,11 +22,5 @@ export function startMember({ command, environment, directory, outputFile }: Sta
  * process lacks the permission to open it. The new member then writes to the supervisor's own log.
  */
 function openOutput(file: string | null): number | null {
-  try {
-    return file === null ? null : openSync(file, "a");
-  } catch (error) {
-    if (error instanceof Error && "code" in error && (error.code === "EACCES" || error.code === "EPERM"))
-      return null;
-    throw error;
-  }
+  return file === null ? null : nullOnErrorCode(["EACCES", "EPERM"], () => openSync(file, "a"));
 }

@@ -4,7 +4,7 @@ import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { ReceiverProblem } from "../../cluster/status/obstacles.ts";
 import { lastReceiverErrorIn } from "../../postgres/last-fatal.ts";
 import { inspectInstallation } from "../../postgres/versions.ts";
-import { isGoneOrHidden } from "../../system/own-processes.ts";
+import { unlessGoneOrHidden } from "../../system/own-processes.ts";
 import type { SupervisorComponents } from "../components.ts";
 
 /**
@@ -45,12 +45,10 @@ export async function findReceiverProblem(
  */
 function isExecutableReplaced(pid: number): boolean {
   const link = `/proc/${pid}/exe`;
-  try {
+  const isReplaced = unlessGoneOrHidden(() => {
     const running = statSync(link, { bigint: true });
     const installed = statSync(readlinkSync(link).replace(/ \(deleted\)$/, ""), { bigint: true });
     return running.dev !== installed.dev || running.ino !== installed.ino;
-  } catch (error) {
-    if (isGoneOrHidden(error)) return false;
-    throw error;
-  }
+  });
+  return isReplaced ?? false;
 }

@@ -2,11 +2,12 @@
  * Handles a separate WAL directory (`initdb --waldir`). `pg_wal` is then a symbolic link to that directory,
  * which is usually on another disk. `swap-data.ts` keeps the WAL on that disk when the data is replaced.
  */
-import { accessSync, constants, existsSync, lstatSync, readdirSync, realpathSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync, realpathSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { isWritable } from "../../disk/may-access.ts";
 import { isMountPoint } from "../../disk/mount-point.ts";
 import { MOVED_SPARE_PREFIX } from "../../postgres/wal/spare-segments.ts";
 import { PROBE_FILE } from "../status/disk-probe.ts";
@@ -32,17 +33,6 @@ export function separateWalOf(dataDirectory: string): Result<string | null, stri
 
 export function mayBeRenamed(directory: string): boolean {
   return !isMountPoint(directory) && isWritable(dirname(directory));
-}
-
-/** Checks whether entries can be created and renamed in a directory. */
-export function isWritable(directory: string): boolean {
-  try {
-    accessSync(directory, constants.W_OK | constants.X_OK);
-    return true;
-  } catch {
-    // Whatever the reason for the error, nothing can be renamed in the directory.
-    return false;
-  }
 }
 
 /** Returns the WAL directory of an incomplete clone. */

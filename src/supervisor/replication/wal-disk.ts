@@ -10,11 +10,12 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { removeDurably, writeDurably } from "../../disk/durable-file.ts";
+import { isWritable } from "../../disk/may-access.ts";
 import { liesIn, whyNotMounted } from "../../disk/mount-point.ts";
 import { readJson } from "../json-file.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { EXTRA_WAL_BYTES } from "./clone-space.ts";
-import { hasWalLink, isWritable, mayBeRenamed, separateWalOf } from "./separate-wal.ts";
+import { hasWalLink, mayBeRenamed, separateWalOf } from "./separate-wal.ts";
 
 /** Matches the path of a WAL directory that `chooseWalDirectory` has named. */
 export const CHOSEN_WAL_DIRECTORY = /\/wal-[0-9a-f]{8}$/;

@@ -2,6 +2,7 @@ import { open, rename } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Log } from "../../base/log.ts";
 import type { SupervisedGrant, SupervisedGrantStatus } from "../../cluster/roles/break-glass.ts";
+import { syncPath } from "../../disk/durable-file.ts";
 import { psql } from "../../postgres/psql.ts";
 import { type OwnProcess, signalOwnProcess } from "../../system/own-processes.ts";
 import { readJsonOrWarn } from "../json-file.ts";
@@ -302,10 +303,5 @@ async function writeSynced(path: string, contents: string): Promise<void> {
     await file.close();
   }
   await rename(`${path}.new`, path);
-  const directory = await open(dirname(path), "r");
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
+  await syncPath(dirname(path));
 }

@@ -2,9 +2,10 @@
  * Handles the supervisor messages that probe the source of a standby cluster, and that compare local WAL with
  * the source's.
  */
-import { accessSync, constants, existsSync } from "node:fs";
+import { constants, existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { SOURCE_PROBE_MS_MAX } from "../../cluster/site/source-facts.ts";
+import { mayAccess } from "../../disk/may-access.ts";
 import { walSizesOf } from "../../postgres/control-data.ts";
 import { compareWithSource, readLastWalSamples } from "../../postgres/site/compare-with-source.ts";
 import { probeSource } from "../../postgres/site/probe-source.ts";
@@ -49,12 +50,7 @@ export function handleSourceProbe(
  */
 function canWriteOrCreate(directory: string): boolean {
   if (!existsSync(directory)) return canWriteOrCreate(dirname(directory));
-  try {
-    accessSync(directory, constants.W_OK);
-    return true;
-  } catch {
-    return false;
-  }
+  return mayAccess(directory, constants.W_OK);
 }
 
 /**
