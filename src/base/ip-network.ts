@@ -137,3 +137,7 @@ function longestZeroRun(groups: readonly string[]): { readonly at: number; reado
   }
   return longest;
 }
+
+export function isLoopback(address: string): boolean {
+  return address.startsWith("127.") || address === "::1";
+}

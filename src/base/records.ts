@@ -26,3 +26,13 @@ export function mapValues<A, B>(
 export function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
+
+/** Returns an object's fields for reading, or no fields if the value is not an object. */
+export function asRecord(value: unknown): Record<string, unknown> {
+  return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {};
+}
+
+/** Returns the value at a path of own properties, or undefined if there is none. */
+export function valueAt(value: unknown, path: readonly string[]): unknown {
+  return path.reduce((each, key) => (isRecord(each) ? ownProperty(each, key) : undefined), value);
+}

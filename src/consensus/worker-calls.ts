@@ -3,6 +3,7 @@
  * the validation of their payloads.
  */
 import type { LogIndex } from "../base/ids.ts";
+import { asRecord } from "../base/records.ts";
 import type { Command } from "../cluster/command.ts";
 import type { ClientSession, EntryData } from "../cluster/command-codec.ts";
 import type { ProposalVerdict } from "./proposals/proposals.ts";
@@ -78,8 +79,4 @@ function isSession(value: unknown): value is ClientSession {
 
 function isClientId(value: unknown): value is string {
   return typeof value === "string" && value.length > 0 && value.length <= CLIENT_ID_LENGTH_MAX;
-}
-
-function asRecord(value: unknown): Record<string, unknown> {
-  return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {};
 }

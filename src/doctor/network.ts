@@ -1,7 +1,7 @@
 /** Checks a member's ports, its advertised addresses and its supervisor's socket for `guacamole doctor`. */
 import { lookup } from "node:dns/promises";
 import { PATRONI_PORT_HINT } from "../api/server/listen-api.ts";
-import { parseIpAddress } from "../base/ip-network.ts";
+import { isLoopback, parseIpAddress } from "../base/ip-network.ts";
 import type { HostFinding } from "../cli/members/host-finding.ts";
 import { apiSocketPath, type MemberConfig } from "../config/config.ts";
 import { formatHostPort, type HostPort, parseHostPort } from "../config/host-port.ts";
@@ -156,10 +156,6 @@ async function addressesOf(host: string): Promise<readonly string[]> {
 
 function isIPv4(address: string): boolean {
   return parseIpAddress(address)?.length === 4;
-}
-
-function isLoopback(address: string): boolean {
-  return address.startsWith("127.") || address === "::1";
 }
 
 const LISTEN_ERROR_TEXTS: Readonly<Record<string, string>> = {

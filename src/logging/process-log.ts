@@ -1,6 +1,7 @@
 import { fstatSync } from "node:fs";
 import pino from "pino";
 import type { Log, LogFields } from "../base/log.ts";
+import { mapValues } from "../base/records.ts";
 import { shortenMessage } from "../base/shortened.ts";
 import { LogOutput } from "./log-output.ts";
 import { sentenceOf } from "./log-sentences.ts";
@@ -59,12 +60,7 @@ export function processLog(
 }
 
 function withShortTexts(fields: LogFields): LogFields {
-  return Object.fromEntries(
-    Object.entries(fields).map(([name, value]) => [
-      name,
-      typeof value === "string" ? shortenMessage(value) : value,
-    ]),
-  );
+  return mapValues(fields, (value) => (typeof value === "string" ? shortenMessage(value) : value));
 }
 
 /**

@@ -8,7 +8,7 @@ import foundation from "../../migrations/0000_foundation.sql" with { type: "text
 import sessionsAndChecksums from "../../migrations/0001_sessions_and_checksums.sql" with { type: "text" };
 import encryption from "../../migrations/0002_encryption.sql" with { type: "text" };
 import longParts from "../../migrations/0003_long_parts.sql" with { type: "text" };
-import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
+import { damagedDatabaseError, StoreError } from "./store-error.ts";
 
 /**
  * The migrations in the order in which they are applied. Only append to this list, because a released
@@ -66,12 +66,6 @@ export function verifySchema(database: Database, path: string): void {
     referenceDatabase.close(true);
   }
   throw damagedDatabaseError(path, "its tables are not as guacamole made them");
-}
-
-function damagedDatabaseError(path: string, what: string): StoreError {
-  return new StoreError(
-    `guacamole's database ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN_REMEDY}`,
-  );
 }
 
 function schemaOf(database: Database): string {

@@ -5,7 +5,7 @@
 
 import type { Database } from "bun:sqlite";
 import { messageOf } from "../base/message-of.ts";
-import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
+import { damagedDatabaseError, StoreError } from "./store-error.ts";
 
 type ColumnValue = string | number | null | Uint8Array;
 
@@ -54,9 +54,7 @@ function encodeForChecksum(value: ColumnValue): string {
  */
 export function verifyRows(raw: Database, path: string): void {
   const refuse = (what: string): never => {
-    throw new StoreError(
-      `guacamole's database ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN_REMEDY}`,
-    );
+    throw damagedDatabaseError(path, what);
   };
   try {
     const integrityResult = runIntegrityCheck(raw);

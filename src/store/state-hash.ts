@@ -7,6 +7,7 @@
  */
 
 import type { LogIndex } from "../base/ids.ts";
+import type { StateHash } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { Entry } from "../raft/engine/message.ts";
 
@@ -15,12 +16,6 @@ import type { Entry } from "../raft/engine/message.ts";
  * entry has removed the field.
  */
 export type StateFieldJson = readonly [name: string, json: string | null];
-
-export interface StateHash {
-  readonly index: LogIndex;
-  /** The state hash after the entry `index` was applied, in hexadecimal. */
-  readonly hash: string;
-}
 
 /**
  * The number of recent hashes that are retained. Members are rarely at exactly the same index, so comparing

@@ -13,7 +13,7 @@ import { unreachable } from "../base/assert.ts";
 import type { LogIndex } from "../base/ids.ts";
 import type { ClusterEvent, Command, Outcome } from "../cluster/command.ts";
 import { type ClientSession, decodeEntry, type EntryData } from "../cluster/command-codec.ts";
-import type { StoredEvent } from "../cluster/consensus.ts";
+import type { StateHash, StoredEvent } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { Entry } from "../raft/engine/message.ts";
 import type { CommandReply } from "./command-reply.ts";
@@ -21,7 +21,7 @@ import type { StoreDatabase } from "./database.ts";
 import { rowChecksum } from "./row-checksum.ts";
 import { smEvent, smReply } from "./schema.ts";
 import { Sessions } from "./sessions.ts";
-import { type StateFieldJson, type StateHash, StateHashChain, StateJsonCache } from "./state-hash.ts";
+import { type StateFieldJson, StateHashChain, StateJsonCache } from "./state-hash.ts";
 import { readState, StateRows } from "./state-row.ts";
 import { prepareRawStatement } from "./statement.ts";
 

@@ -35,3 +35,9 @@ export function isDiskFull(error: unknown): boolean {
     error instanceof Error && "code" in error && (error.code === "SQLITE_FULL" || error.code === "ENOSPC")
   );
 }
+
+export function damagedDatabaseError(path: string, what: string): StoreError {
+  return new StoreError(
+    `guacamole's database ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN_REMEDY}`,
+  );
+}

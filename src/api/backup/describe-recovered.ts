@@ -2,6 +2,8 @@
  * The refusals and warnings of a cluster that was recovered from a backup: what a drill must not change, and
  * what the operator still has to review.
  */
+
+import { formatFirstNames } from "../../base/first-names.ts";
 import { settingsForbiddenInDrill } from "../../cluster/backup/drill.ts";
 import { recoveredTokens } from "../../cluster/members/recover-group.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
@@ -33,8 +35,7 @@ export function requireSafeForDrill({ isDrill }: ClusterState, spec: ClusterSpec
  */
 export function listRecoveredTokens(state: ClusterState, recoveredAtMs: number): string {
   const names = recoveredTokens(state, recoveredAtMs).map(({ id, name = id, scope }) => `${name} (${scope})`);
-  const more = names.length > TOKENS_LISTED_MAX ? ` and ${names.length - TOKENS_LISTED_MAX} more` : "";
-  return `${names.slice(0, TOKENS_LISTED_MAX).join(", ")}${more}`;
+  return formatFirstNames(names, TOKENS_LISTED_MAX);
 }
 
 /** Warns about the tokens that were restored from the backup. Returns null if all of them are revoked. */

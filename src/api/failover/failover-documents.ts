@@ -5,7 +5,7 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { ImpactSchema } from "../http/impact-document.ts";
+import { ImpactSchema, UNLOGGED_TABLES_FIELDS } from "../http/impact-document.ts";
 import { instant, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { ClusterSchema, WarningSchema } from "../status/cluster-documents.ts";
 import { SyncStandbysSchema } from "./policy-documents.ts";
@@ -66,14 +66,9 @@ export const FailoverSchema = t.Object(
     lost: t.Optional(
       t.Object(
         {
-          emptied: t.Object(
-            {
-              count: t.Number(),
-              first: t.Array(t.String(), { description: "The first ten, as database.schema.table" }),
-              unreadDatabases: t.Number({ description: "Databases that could not be read in time" }),
-            },
-            { description: "All unlogged tables and sequences. Which of them had rows is not known" },
-          ),
+          emptied: t.Object(UNLOGGED_TABLES_FIELDS, {
+            description: "All unlogged tables and sequences. Which of them had rows is not known",
+          }),
           slots: orNull(
             t.Array(t.String(), {
               description:
@@ -171,17 +166,10 @@ export const ExplanationSchema = t.Object(
     }),
     unlogged: t.Optional(
       orNull(
-        t.Object(
-          {
-            count: t.Number(),
-            first: t.Array(t.String(), { description: "The first ten, as database.schema.table" }),
-            unreadDatabases: t.Number({ description: "Databases that could not be read in time" }),
-          },
-          {
-            description:
-              "Unlogged tables, which a change of the primary empties. Null: no server could be asked",
-          },
-        ),
+        t.Object(UNLOGGED_TABLES_FIELDS, {
+          description:
+            "Unlogged tables, which a change of the primary empties. Null: no server could be asked",
+        }),
       ),
     ),
     price: t.Optional(ImpactSchema),

@@ -7,7 +7,7 @@ import { ZONE_NAME_PATTERN } from "../../cluster/member.ts";
 import { DELAY_MS_MAX } from "../../cluster/replication/delays.ts";
 import type { AsyncDurability, FailoverSpec, QuorumDurability, Timing } from "../../cluster/spec/spec.ts";
 import { instant, NO_EXTRA_PROPERTIES, ONE_LINE, orNull } from "../http/schema.ts";
-import { BALANCING_TAGS } from "../members/member-documents.ts";
+import { TAG_FIELDS } from "../members/member-documents.ts";
 
 export const SyncStandbysSchema = t.Object(
   { standbys: t.Array(t.String(), { description: "Names of members" }), k: t.Number() },
@@ -264,12 +264,7 @@ export const TopologySchema = t.Object(
         configuredUpstream: t.String({ description: "`primary`, `nearest`, or the name of a member" }),
         delay: orNull(DelaySchema),
         isInCohort: t.Boolean(),
-        failoverPriority: t.Number(),
-        isNoFailover: t.Boolean(),
-        isNoSync: t.Boolean(),
-        isCloneSource: t.Boolean(),
-        zone: orNull(t.String()),
-        ...BALANCING_TAGS,
+        ...TAG_FIELDS,
       }),
     ),
   },

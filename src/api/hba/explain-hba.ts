@@ -1,4 +1,4 @@
-import { formatIpNetwork, parseClientAddress } from "../../base/ip-network.ts";
+import { formatIpNetwork, isLoopback, parseClientAddress } from "../../base/ip-network.ts";
 import { matchRule, mayMatchUser } from "../../cluster/hba/hba-match.ts";
 import { accessInForce, internalRules, rulesFor } from "../../cluster/hba/hba-own.ts";
 import type { HbaRole, HbaRule } from "../../cluster/hba/hba-rule.ts";
@@ -133,10 +133,6 @@ function tlsAdvice(rule: NumberedRule | null, isAsConfigured: boolean): string {
     ? `'guacamole hba change ${rule.number} ${line}'`
     : "the type hostssl for this rule";
   return ` The connection is not encrypted; ${command} requires TLS.`;
-}
-
-function isLoopback(address: string): boolean {
-  return address === "::1" || address.startsWith("127.");
 }
 
 function nameOf({ number, origin }: NumberedRule): string {

@@ -12,8 +12,9 @@ import {
 import { parseHba, parseIdent } from "../../cluster/hba/hba-text.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import type { FieldError } from "../http/problem.ts";
 import type { HbaRequest } from "./access-documents.ts";
-import { buildAccessSpec, type FieldError, invalidRulesProblem } from "./validate-rules.ts";
+import { buildAccessSpec, invalidRulesProblem } from "./validate-rules.ts";
 
 /**
  * Returns the requested rules and maps in canonical form. Whichever of the two the request omits stays as it

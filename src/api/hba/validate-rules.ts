@@ -20,7 +20,7 @@ import type { Member } from "../../cluster/member.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, type FieldError } from "../http/problem.ts";
 import type { HbaDocument } from "./access-documents.ts";
 
 /**
@@ -149,11 +149,6 @@ function fieldErrorsOf(
           : "rules";
     return { field, message: `PostgreSQL ${result.version} on ${member.name} says: ${describeFault(fault)}` };
   });
-}
-
-export interface FieldError {
-  readonly field: string;
-  readonly message: string;
 }
 
 /** Returns the 422 problem that lists the errors by field, for the caller to throw. */

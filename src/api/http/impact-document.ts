@@ -15,6 +15,12 @@ import {
 } from "../../cluster/failover/impact.ts";
 import { orNull, queryFlag } from "./schema.ts";
 
+export const UNLOGGED_TABLES_FIELDS = {
+  count: t.Number(),
+  first: t.Array(t.String(), { description: "The first ten, as database.schema.table" }),
+  unreadDatabases: t.Number({ description: "Databases that could not be read in time" }),
+};
+
 export const ImpactSchema = t.Object(
   {
     kind: t.UnionEnum(CHANGE_KINDS, {
@@ -22,14 +28,9 @@ export const ImpactSchema = t.Object(
     }),
     isLoss: t.Boolean({ description: "Rows or slots are known to be lost" }),
     emptied: orNull(
-      t.Object(
-        {
-          count: t.Number(),
-          first: t.Array(t.String(), { description: "The first ten, as database.schema.table" }),
-          unreadDatabases: t.Number({ description: "Databases that could not be read in time" }),
-        },
-        { description: "The unlogged tables and sequences that lose contents. Null: not known" },
-      ),
+      t.Object(UNLOGGED_TABLES_FIELDS, {
+        description: "The unlogged tables and sequences that lose contents. Null: not known",
+      }),
     ),
     sessions: t.Array(t.Object({ member: t.String(), isPrimary: t.Boolean(), count: orNull(t.Number()) }), {
       description: "The sessions that end, with those of poolers. `count` null: not known",

@@ -11,6 +11,11 @@ import type { ApiPorts, Refusal } from "./ports.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 import { type RefusedOutcome, refusalText } from "./refusal-sentences.ts";
 
+export interface FieldError {
+  readonly field: string;
+  readonly message: string;
+}
+
 /**
  * The body of an error response, of the type `application/problem+json` (RFC 9457). `code` is stable, so
  * scripts can rely on it.
@@ -23,7 +28,7 @@ export interface ProblemDocument {
   readonly detail: string;
   readonly hint?: string;
   /** With status 422, one sentence for each invalid field. The sentences do not contain the field's value. */
-  readonly errors?: readonly { readonly field: string; readonly message: string }[];
+  readonly errors?: readonly FieldError[];
   /**
    * The data loss that an operator could accept in order to force the refused failover. `GET /v1/explain`
    * shows the same offer.
@@ -232,6 +237,11 @@ export function toProblem(log: Log, error: unknown): ApiProblem {
   log.error("api.request-failed", {
     error: error instanceof Error ? (error.stack ?? error.message) : String(error),
   });
+  return internalErrorProblem();
+}
+
+/** Returns the 500 problem for a bug whose details the caller has logged. */
+export function internalErrorProblem(): ApiProblem {
   return new ApiProblem({
     status: 500,
     code: "internal-error",

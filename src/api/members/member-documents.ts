@@ -40,7 +40,7 @@ export type HooksDocument = Static<typeof HooksSchema>;
  * The tags for load balancers' health checks. They apply in addition to the tags in the member's
  * `guacamole.toml`.
  */
-export const BALANCING_TAGS = {
+const BALANCING_TAGS = {
   isNoLoadBalance: t.Optional(
     t.Boolean({ description: "Health checks send read traffic to other standbys" }),
   ),
@@ -52,6 +52,16 @@ export const BALANCING_TAGS = {
       examples: [{ dc: "ams" }],
     }),
   ),
+};
+
+/** A member's tags, as answers show them. */
+export const TAG_FIELDS = {
+  failoverPriority: t.Number(),
+  isNoFailover: t.Boolean(),
+  isNoSync: t.Boolean(),
+  isCloneSource: t.Boolean(),
+  zone: orNull(t.String()),
+  ...BALANCING_TAGS,
 };
 
 export const MemberSchema = t.Object(
@@ -123,14 +133,7 @@ export const MemberSchema = t.Object(
     apiAddress: t.String(),
     peerAddress: t.String(),
     postgresAddress: t.String(),
-    tags: t.Object({
-      failoverPriority: t.Number(),
-      isNoFailover: t.Boolean(),
-      isNoSync: t.Boolean(),
-      isCloneSource: t.Boolean(),
-      zone: orNull(t.String()),
-      ...BALANCING_TAGS,
-    }),
+    tags: t.Object(TAG_FIELDS),
     data: t.Union([t.Literal("none"), t.Literal("ready"), t.Literal("replace")]),
     hooks: orNull(
       t.Object(
@@ -309,6 +312,12 @@ export const DivergedWalSchema = t.Object(
 
 export type DivergedWalDocument = Static<typeof DivergedWalSchema>;
 
+export const ifRole = t.Optional(
+  t.Union([t.Literal("primary"), t.Literal("standby")], {
+    description: "Only if the member has this role. Otherwise: 409 `condition-not-met`",
+  }),
+);
+
 export const StopRequestSchema = t.Object(
   {
     reason: t.Optional(
@@ -319,11 +328,7 @@ export const StopRequestSchema = t.Object(
         description: "The reason, shown in `status`",
       }),
     ),
-    ifRole: t.Optional(
-      t.Union([t.Literal("primary"), t.Literal("standby")], {
-        description: "Only if the member has this role. Otherwise: 409 `condition-not-met`",
-      }),
-    ),
+    ifRole,
     isHostAway: t.Optional(
       t.Boolean({
         description:

@@ -2,6 +2,7 @@
 
 import { t } from "elysia";
 import { memberName, NO_EXTRA_PROPERTIES } from "../http/schema.ts";
+import { ifRole } from "./member-documents.ts";
 
 const strategy = t.Union([t.Literal("auto"), t.Literal("in-place"), t.Literal("switchover")], {
   description:
@@ -47,11 +48,7 @@ export const RestartRequestSchema = t.Object(
 export const MemberRestartRequestSchema = t.Object(
   {
     strategy: t.Optional(t.Union([t.Literal("in-place"), t.Literal("switchover")])),
-    ifRole: t.Optional(
-      t.Union([t.Literal("primary"), t.Literal("standby")], {
-        description: "Only if the member has this role. Otherwise: 409 `condition-not-met`",
-      }),
-    ),
+    ifRole,
     ...commonRestartFields,
   },
   {

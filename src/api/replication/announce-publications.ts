@@ -1,4 +1,6 @@
 /** Describes how a change of publications affects writers and subscribers, before the change is made. */
+
+import { formatFirstNames } from "../../base/first-names.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import { sqlName } from "../../base/sql-name.ts";
 import type { Change } from "../../cluster/command.ts";
@@ -129,12 +131,8 @@ function describeNewlyPublishedData(
   database: string,
   { publication, rows, columns, operations }: PublicationWidening,
 ): string {
-  const describeAddition = (prefix: string, names: readonly string[]) => {
-    const moreSuffix = names.length > NAMES_LISTED_MAX ? ` and ${names.length - NAMES_LISTED_MAX} more` : "";
-    return names.length === 0
-      ? []
-      : [`${prefix} ${names.slice(0, NAMES_LISTED_MAX).join(", ")}${moreSuffix}`];
-  };
+  const describeAddition = (prefix: string, names: readonly string[]) =>
+    names.length === 0 ? [] : [`${prefix} ${formatFirstNames(names, NAMES_LISTED_MAX)}`];
   const additions = [
     ...describeAddition("other rows of", rows),
     ...describeAddition("more columns of", columns),

@@ -2,6 +2,8 @@
  * Describes the subscriptions that were paused by a restore, a failover with data loss, or a change of the
  * major version, with the reason and the remedies.
  */
+
+import { formatFirstNames } from "../../base/first-names.ts";
 import { sqlName } from "../../base/sql-name.ts";
 import {
   includesSubscription,
@@ -68,15 +70,11 @@ export function describePausedSubscriptions(snapshot: ClusterSnapshot): Warning[
   return [...groups.values()].flatMap((subscriptions) => {
     const [first] = subscriptions;
     if (first === undefined) return [];
-    const names = subscriptions
-      .slice(0, NAMES_LISTED_MAX)
-      .map(({ database, name }) => `${name} in ${database}`);
-    const moreSuffix =
-      subscriptions.length > NAMES_LISTED_MAX ? ` and ${subscriptions.length - NAMES_LISTED_MAX} more` : "";
+    const names = subscriptions.map(({ database, name }) => `${name} in ${database}`);
     return {
       code: "subscriptions-paused" as const,
       about: isListedInClusterState(snapshot, first) ? "declared" : "undeclared",
-      text: `A ${what} has paused these subscriptions: ${names.join(", ")}${moreSuffix}. The reason: ${why}. Their publishers retain WAL for them meanwhile.`,
+      text: `A ${what} has paused these subscriptions: ${formatFirstNames(names, NAMES_LISTED_MAX)}. The reason: ${why}. Their publishers retain WAL for them meanwhile.`,
       hint: describeRemedies(snapshot, first),
     };
   });

@@ -4,6 +4,7 @@
  */
 import { type Static, t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
+import { mapValues } from "../../base/records.ts";
 import { isCascaded, isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { delayOf, hasReplayedPast, whyDelaysAreRefused } from "../../cluster/replication/delays.ts";
 import { isMemberSlot, MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
@@ -135,25 +136,21 @@ type DelayRequest = Static<typeof DelaySchema>;
 function requestedDelays<T extends DelayRequest | null>(
   delays: Readonly<Record<string, T>> = {},
 ): Readonly<Record<string, Delay | Extract<T, null>>> {
-  return Object.fromEntries(
-    Object.entries(delays).map(([name, delay]) => {
-      if (delay === null) return [name, delay as Extract<T, null>];
-      const { ms, until } = delay;
-      if (until === undefined) return [name, { ms }];
-      const wallMs = parseInstant(until);
-      if (!wallMs.ok) throw conflictingValueProblem(`delays.${name}.until`, `it ${wallMs.error}`);
-      return [name, { ms, untilMs: wallMs.value }];
-    }),
-  );
+  return mapValues(delays, (delay, name) => {
+    if (delay === null) return delay as Extract<T, null>;
+    const { ms, until } = delay;
+    if (until === undefined) return { ms };
+    const wallMs = parseInstant(until);
+    if (!wallMs.ok) throw conflictingValueProblem(`delays.${name}.until`, `it ${wallMs.error}`);
+    return { ms, untilMs: wallMs.value };
+  });
 }
 
 export function describeDelays(delays: Delays = {}): Record<string, DelayRequest> {
-  return Object.fromEntries(
-    Object.entries(delays).map(([name, { ms, untilMs }]) => [
-      name,
-      { ms, ...(untilMs === undefined ? {} : { until: toInstant(untilMs) }) },
-    ]),
-  );
+  return mapValues(delays, ({ ms, untilMs }) => ({
+    ms,
+    ...(untilMs === undefined ? {} : { until: toInstant(untilMs) }),
+  }));
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Checks a request for a database, and merges it with the present declaration. */
 
 import { hasControlCharacters } from "../../base/plain-text.ts";
+import { mapValues } from "../../base/records.ts";
 import { namedTables } from "../../cluster/replication/publications.ts";
 import {
   adminOnlyDatabaseParts,
@@ -27,10 +28,7 @@ export async function requestedDatabases(
   requests: Readonly<Record<string, DatabaseRequest | null>>,
   isReplaced: boolean,
 ): Promise<Readonly<Record<string, DatabaseFields | null>>> {
-  const specs = Object.entries(requests).map(
-    ([name, request]) => [name, requestedDatabase(caller, state, isReplaced, name, request)] as const,
-  );
-  return Object.fromEntries(specs);
+  return mapValues(requests, (request, name) => requestedDatabase(caller, state, isReplaced, name, request));
 }
 
 /**

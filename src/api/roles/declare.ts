@@ -1,6 +1,6 @@
 /** The checks and errors that the routes of declared roles and of declared databases share. */
 
-import { isRecord } from "../../base/records.ts";
+import { isRecord, mapValues } from "../../base/records.ts";
 import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
 import { textOfValue } from "../../cluster/parameters/parameter-value.ts";
 import {
@@ -107,9 +107,7 @@ export async function requireValidSessionSettings(
 export function settingsAsTexts(
   settings: Readonly<Record<string, string | number | boolean | null>>,
 ): RoleSettings {
-  return Object.fromEntries(
-    Object.entries(settings).map(([name, value]) => [name, value === null ? null : textOfValue(value)]),
-  );
+  return mapValues(settings, (value) => (value === null ? null : textOfValue(value)));
 }
 
 /** Returns the 422 error for a role or database that PostgreSQL cannot have. */

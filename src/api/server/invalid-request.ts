@@ -1,6 +1,6 @@
 /** Turns schema validation errors into problem documents that name each invalid field in plain words. */
 import type { Log } from "../../base/log.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, type FieldError, internalErrorProblem } from "../http/problem.ts";
 import { ONE_LINE } from "../http/schema.ts";
 
 /** The router's error for a request that does not match its schema. */
@@ -20,11 +20,7 @@ export function explainInvalid(error: unknown, log: Log): ApiProblem {
   const { type, all } = error as RouterValidationError;
   if (type !== "response") return invalidRequest(type, all);
   log.error("api.answer-invalid", { errors: dedupe(explainErrors(all)) });
-  return new ApiProblem({
-    status: 500,
-    code: "internal-error",
-    detail: "Internal error. The member's log has the details.",
-  });
+  return internalErrorProblem();
 }
 
 /**
@@ -51,11 +47,6 @@ export function invalidRequest(type: string, all: Iterable<unknown>): ApiProblem
     hint: "/openapi.json describes the expected request.",
     errors,
   });
-}
-
-interface FieldError {
-  readonly field: string;
-  readonly message: string;
 }
 
 function explainErrors(all: Iterable<unknown>): readonly FieldError[] {

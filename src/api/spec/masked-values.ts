@@ -3,7 +3,7 @@
  * at the same path.
  */
 
-import { ownProperty } from "../../base/records.ts";
+import { mapValues, ownProperty } from "../../base/records.ts";
 import { type HidingRule, MASK, unmasked } from "../../cluster/spec/secrets.ts";
 import { ApiProblem } from "../http/problem.ts";
 
@@ -20,14 +20,12 @@ export function unmaskedValues(
   present: SettingValues = {},
   hides: HidingRule = () => true,
 ): SettingValues {
-  return Object.fromEntries(
-    Object.entries(sent).map(([name, sentValue]) => {
-      if (sentValue === null || (sentValue === MASK && !hides(name))) return [name, sentValue];
-      const value = unmasked(sentValue, ownProperty(present, name) ?? undefined);
-      if (value === null) throw maskWithoutValueProblem(name);
-      return [name, value];
-    }),
-  );
+  return mapValues(sent, (sentValue, name) => {
+    if (sentValue === null || (sentValue === MASK && !hides(name))) return sentValue;
+    const value = unmasked(sentValue, ownProperty(present, name) ?? undefined);
+    if (value === null) throw maskWithoutValueProblem(name);
+    return value;
+  });
 }
 
 /** Creates the 422 error for a mask that has no present value to stand for. */

@@ -5,7 +5,13 @@ import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { Result } from "../../base/result.ts";
 import { fromBackupCommand } from "../backup/from-backup-command.ts";
-import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";
+import {
+  clientCommand,
+  type OutputFormat,
+  openClient,
+  outputOption,
+  printResult,
+} from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readText } from "../client/read-text.ts";
@@ -49,11 +55,7 @@ export function recoverCommand(ports: CliPorts) {
 
 /** Creates a command that works on this host's files, and so has no options for an endpoint or a token. */
 function offlineCommand(name: string) {
-  return new Command(name).addOption(
-    new Option("-o, --output <format>", "output format")
-      .choices(["table", "json", "yaml"] as const)
-      .default("table" as const),
-  );
+  return new Command(name).addOption(outputOption());
 }
 
 /** Creates an offline command that works on a member's data directory. */

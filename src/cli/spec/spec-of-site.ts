@@ -6,7 +6,7 @@ import { normalize, resolve } from "node:path";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import type { SourceBody } from "../../api/site/site-documents.ts";
 import type { SpecFileValidator } from "../../api/spec/spec-form.ts";
-import { isRecord, ownProperty } from "../../base/records.ts";
+import { isRecord, ownProperty, valueAt } from "../../base/records.ts";
 import { isScramVerifier } from "../../base/scram.ts";
 import { hasSecretName, MASK } from "../../cluster/spec/secrets.ts";
 import { readTextFile } from "../../disk/text-file.ts";
@@ -443,8 +443,4 @@ function mergeOver(below: unknown, above: unknown): unknown {
     mergeOver(ownProperty(below, key), value),
   ]);
   return Object.fromEntries([...Object.entries(below), ...merged]);
-}
-
-function valueAt(value: unknown, path: Path): unknown {
-  return path.reduce((each, key) => (isRecord(each) ? ownProperty(each, key) : undefined), value);
 }

@@ -4,6 +4,7 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
+import { mapValues } from "../../base/records.ts";
 import { isOn } from "../parameters/check-parameters.ts";
 import { changedLayers, type ParameterChanges, type Parameters } from "../parameters/parameters.ts";
 import { validateLogical } from "../replication/check-logical.ts";
@@ -107,9 +108,7 @@ function withoutFeedbackOff(spec: ClusterSpec): ClusterSpec {
   const layers = spec.postgres?.parameters ?? {};
   const removalIfOff = (layer: Parameters = {}): ParameterChanges =>
     isOn(layer[FEEDBACK_PARAMETER] ?? "on") ? {} : { [FEEDBACK_PARAMETER]: null };
-  const members = Object.fromEntries(
-    Object.entries(layers.members ?? {}).map(([id, layer]) => [id, removalIfOff(layer)]),
-  );
+  const members = mapValues(layers.members ?? {}, (layer) => removalIfOff(layer));
   const change = {
     cluster: removalIfOff(layers.cluster),
     primary: removalIfOff(layers.primary),

@@ -1,4 +1,6 @@
 /** Finds out which host's standby a row of `pg_stat_replication` belongs to. */
+
+import { isLoopback } from "../../base/ip-network.ts";
 import type { AdoptionHost } from "./host.ts";
 import type { Sender } from "./replication-facts.ts";
 
@@ -27,8 +29,4 @@ export function upstreamHostOf(host: AdoptionHost, hosts: readonly AdoptionHost[
   const isUpstream = (upstream: AdoptionHost) =>
     upstream.facts.replication?.senders.some((each) => each.isStandby && isStreamOf(host, upstream, each));
   return hosts.find(isUpstream) ?? null;
-}
-
-function isLoopback(address: string): boolean {
-  return address.startsWith("127.") || address === "::1";
 }

@@ -1,4 +1,6 @@
 /** The part of an adoption's plan that covers unlogged tables and sequences. */
+
+import { formatFirstNames } from "../../base/first-names.ts";
 import { UNLOGGED_TABLES_LISTED_MAX, type UnloggedTables } from "../failover/impact-facts.ts";
 import type { AdoptionInput } from "./host.ts";
 import type { PlanPart } from "./part.ts";
@@ -40,7 +42,6 @@ export function planUnloggedTables({ server: { unlogged = [] }, choices }: Adopt
 }
 
 function namesOf(relations: readonly { readonly name: string }[]): string {
-  const listedNames = relations.slice(0, UNLOGGED_TABLES_LISTED_MAX).map(({ name }) => name);
-  const unlistedCount = relations.length - listedNames.length;
-  return `${listedNames.join(", ")}${unlistedCount === 0 ? "" : ` and ${unlistedCount} more`}`;
+  const names = relations.map(({ name }) => name);
+  return formatFirstNames(names, UNLOGGED_TABLES_LISTED_MAX);
 }

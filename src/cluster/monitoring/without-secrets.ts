@@ -3,6 +3,7 @@
  * because a bundle is passed on to other people.
  */
 import { parseJson } from "../../base/nesting.ts";
+import { mapValues } from "../../base/records.ts";
 import { defaultHidingRule, MASK, masked, maskedText, STATE_LAYOUT } from "../spec/secrets.ts";
 import type { ClusterState } from "../state.ts";
 import { filterEmbeddedServerLog } from "./server-messages.ts";
@@ -132,7 +133,7 @@ export function documentWithoutSecrets(
         : MASK;
     return documentWithoutSecrets(each, knownSecrets, isHook);
   };
-  return mapValues(value, maskField);
+  return mapValues(value, (each, key) => maskField(key, each));
 }
 
 /**
@@ -158,10 +159,6 @@ export function logWithoutSecrets(log: string, knownSecrets: readonly string[]):
     .split("\n")
     .map((line) => (line === "" ? line : maskLine(line)))
     .join("\n");
-}
-
-function mapValues(object: object, map: (key: string, value: unknown) => unknown): unknown {
-  return Object.fromEntries(Object.entries(object).map(([key, value]) => [key, map(key, value)]));
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {

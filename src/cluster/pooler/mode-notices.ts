@@ -2,6 +2,8 @@
  * The notices that explain the pool modes to users. The command line, the API and the warning share these
  * texts.
  */
+
+import { formatFirstNames } from "../../base/first-names.ts";
 import type { Pool } from "./pooler.ts";
 import {
   isModeChosen,
@@ -74,7 +76,7 @@ export function describeModeChange(before: PoolerSpec, after: PoolerSpec, pools:
     if (movedRoles.length === 0) return [];
     const clients = describeClients(pools.filter(({ role }) => isMoved(role)));
     return [
-      `This moves ${formatList(movedRoles)} to ${mode} pooling. ${MODE_CHANGE_CONSEQUENCES[mode]} ${clients}`,
+      `This moves ${formatFirstNames(movedRoles, ITEMS_LISTED_MAX)} to ${mode} pooling. ${MODE_CHANGE_CONSEQUENCES[mode]} ${clients}`,
     ];
   });
   const choosesTransactionPooling = (role?: string) => {
@@ -106,10 +108,5 @@ function describeClients(pools: readonly Pool[]): string {
   });
   return counts.length === 0
     ? "No pooler reports an affected client now."
-    : `Affected clients now: ${formatList(counts)}.`;
-}
-
-function formatList(items: readonly string[]): string {
-  const more = items.length > ITEMS_LISTED_MAX ? ` and ${items.length - ITEMS_LISTED_MAX} more` : "";
-  return `${items.slice(0, ITEMS_LISTED_MAX).join(", ")}${more}`;
+    : `Affected clients now: ${formatFirstNames(counts, ITEMS_LISTED_MAX)}.`;
 }

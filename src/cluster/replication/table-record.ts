@@ -11,6 +11,7 @@
  * publication's comment, so it is replicated and restored together with the rows.
  */
 import { parseJson } from "../../base/nesting.ts";
+import { mapValues } from "../../base/records.ts";
 
 /**
  * For each `schema.table`, the ids of the catalog rows (such as those of `pg_publication_rel`) that publish
@@ -123,12 +124,9 @@ export function withReplacedEntries(
   replaced: readonly CatalogEntriesByTable[],
 ): CatalogEntriesByTable {
   const olderOf = (entry: string) => replaced.flatMap((each) => each[entry] ?? []);
-  return Object.fromEntries(
-    Object.entries(tables).map(([name, presentEntries]) => [
-      name,
-      [...new Set([...presentEntries, ...presentEntries.flatMap(olderOf)])],
-    ]),
-  );
+  return mapValues(tables, (presentEntries) => [
+    ...new Set([...presentEntries, ...presentEntries.flatMap(olderOf)]),
+  ]);
 }
 
 /**

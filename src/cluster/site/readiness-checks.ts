@@ -3,6 +3,7 @@
  * list serves `status` on both sites, a site switchover and a promotion. All functions are pure.
  */
 import type { MemberId } from "../../base/ids.ts";
+import { mapValues } from "../../base/records.ts";
 import type { Result } from "../../base/result.ts";
 import { type Member, shouldRun } from "../member.ts";
 import { whyNeverPrimary } from "../replication/delays.ts";
@@ -270,9 +271,7 @@ function checkLimits(view: ReadinessView): CheckOutcome {
       (host.libraries === null && needs.libraries.length > 0)
     )
       return { state: "untried", why: "PostgreSQL has not reported them" };
-    const configuredLimits = Object.fromEntries(
-      Object.entries(hostLimits).map(([name, each]) => [name, each.wanted]),
-    );
+    const configuredLimits = mapValues(hostLimits, (each) => each.wanted);
     // A standby runs with the values that the WAL demands, whatever is configured, so the configured values
     // are checked too.
     const configuredTooLow = limitsBelow(configuredLimits, needs.limits)

@@ -7,7 +7,7 @@
  */
 
 import { hashJson } from "../../base/json-hash.ts";
-import { isRecord, ownProperty } from "../../base/records.ts";
+import { isRecord, ownProperty, valueAt } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ApplyResult } from "../applied.ts";
 import type { Command } from "../command.ts";
@@ -153,10 +153,7 @@ export function verifiedVersionsOf(state: ClusterState): Result<readonly SpecVer
  * @param spec the spec of the version that made the change.
  */
 function withNewValue({ put, ...change }: SpecChange, spec: unknown): SpecChange {
-  const valueAtPath = change.path.reduce(
-    (value, key) => (isRecord(value) ? ownProperty(value, key) : undefined),
-    spec,
-  );
+  const valueAtPath = valueAt(spec, change.path);
   const { at } = change;
   const after = at === undefined || put === undefined ? valueAtPath : listOf(valueAtPath).slice(at, at + put);
   return after === undefined || "after" in change ? change : { ...change, after };

@@ -75,14 +75,10 @@ export class ProposalQueue {
 function whyApplyWouldThrow(state: ClusterState | null, command: Command): string | null {
   try {
     const { error } = apply(state, command);
-    return error === undefined ? null : describeError(error);
+    return error === undefined ? null : messageOf(error);
   } catch (error) {
-    return describeError(error);
+    return messageOf(error);
   }
-}
-
-function describeError(error: unknown): string {
-  return messageOf(error);
 }
 
 function encode(entry: EntryData): Uint8Array {

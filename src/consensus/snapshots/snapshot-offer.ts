@@ -3,6 +3,7 @@
  * then the follower reports the result.
  */
 import type { LogIndex, MemberId, Term } from "../../base/ids.ts";
+import { asRecord } from "../../base/records.ts";
 import type { ClusterConfig, SnapshotMeta } from "../../raft/engine/message.ts";
 
 export const OFFER_METHOD = "snapshot.offer";
@@ -63,10 +64,6 @@ export function parseDoneReport(
   const { id, error } = asRecord(value);
   if (typeof id !== "string") return null;
   return { id, error: typeof error === "string" ? error : null };
-}
-
-function asRecord(value: unknown): Record<string, unknown> {
-  return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {};
 }
 
 function isCount(value: unknown): value is number {

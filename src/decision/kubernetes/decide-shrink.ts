@@ -1,7 +1,8 @@
 /** Decides the next step in scaling a cluster down to the number of members that its Helm chart asks for. */
 import { type DesiredPods, isSurplusPod, podNamesOf } from "../../cluster/kubernetes/pod.ts";
+import type { ObservationView } from "../../cluster/monitoring/current-status.ts";
 import { memberById } from "../../cluster/state.ts";
-import { type ReaderView, servesReaders } from "../replication/serves-readers.ts";
+import { servesReaders } from "../replication/serves-readers.ts";
 
 export type ShrinkStep =
   | { readonly reason: "as-wanted" | "under-way" }
@@ -18,7 +19,7 @@ export type ShrinkStep =
  * Removes one member at a time, and only while all remaining pods are members with data, because a surplus
  * member may hold the last good copy.
  */
-export function decideShrink(view: ReaderView, desiredPods: DesiredPods): ShrinkStep {
+export function decideShrink(view: ObservationView, desiredPods: DesiredPods): ShrinkStep {
   const { members, reign, following, switchover } = view.state;
   const surplus = members.filter(({ name }) => isSurplusPod(desiredPods, name));
   const lastSurplus = surplus.at(-1);

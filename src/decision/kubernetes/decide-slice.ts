@@ -7,12 +7,13 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
+import type { ObservationView } from "../../cluster/monitoring/current-status.ts";
 import { memberById } from "../../cluster/state.ts";
-import { type ReaderView, servesReaders } from "../replication/serves-readers.ts";
+import { servesReaders } from "../replication/serves-readers.ts";
 
 export type ServiceRole = "primary" | "standbys";
 
-export interface SliceView extends ReaderView {
+export interface SliceView extends ObservationView {
   /** The Raft term in which this member leads. */
   readonly term: number;
   /** Whether the current epoch's primary acknowledges commits. */

@@ -5,13 +5,14 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
+import type { ObservationView } from "../../cluster/monitoring/current-status.ts";
 import type { OtherPoolers } from "../../cluster/pooler/listening.ts";
 import type { PoolerStatus } from "../../cluster/pooler/pooler.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
-import { isMemberUnresponsive, type ReaderView } from "../replication/serves-readers.ts";
+import { isMemberUnresponsive } from "../replication/serves-readers.ts";
 
-export interface OtherPoolersView extends ReaderView {
+export interface OtherPoolersView extends ObservationView {
   readonly hasLeader: boolean;
   readonly voterIds: readonly MemberId[];
   /** The addresses of the poolers whose hosts have refused a connection, because nothing listens there. */
@@ -31,7 +32,11 @@ export function poolersLaterInDsn({ members }: ClusterState, selfId: MemberId): 
  * database name that is routed to a standby). Readers use the first host that answers, so the other poolers'
  * readers come to this pooler when it is the only one remaining.
  */
-export function othersHaveNoReaders({ state, selfId, observations }: Omit<ReaderView, "nowMs">): boolean {
+export function othersHaveNoReaders({
+  state,
+  selfId,
+  observations,
+}: Omit<ObservationView, "nowMs">): boolean {
   return state.members.every(
     ({ id, hasPooler }) =>
       id === selfId || hasPooler !== true || observations.get(id)?.status.pooler?.hasNoReaders === true,

@@ -3,6 +3,7 @@
  * block the drain.
  */
 
+import { formatFirstNames } from "../../base/first-names.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { PooledTransaction } from "../../cluster/pooler/pooler.ts";
@@ -59,14 +60,11 @@ export interface BlockingTransaction extends PooledTransaction {
 
 /** Lists the first few of the transactions, for a message to the user. */
 export function describeBlockers(blockers: readonly BlockingTransaction[]): string {
-  const listed = blockers
-    .slice(0, TRANSACTIONS_LISTED_MAX)
-    .map(({ pid, role, database, client, application, pooler }) => {
-      const originParts = [application, client === "" ? "" : `from ${client}`, `through ${pooler}`];
-      return `pid ${pid} (${role} on ${database}, ${originParts.filter((each) => each !== "").join(" ")})`;
-    });
-  const unlistedCount = blockers.length - listed.length;
-  return `${listed.join(", ")}${unlistedCount > 0 ? ` and ${unlistedCount} more` : ""}`;
+  const descriptions = blockers.map(({ pid, role, database, client, application, pooler }) => {
+    const originParts = [application, client === "" ? "" : `from ${client}`, `through ${pooler}`];
+    return `pid ${pid} (${role} on ${database}, ${originParts.filter((each) => each !== "").join(" ")})`;
+  });
+  return formatFirstNames(descriptions, TRANSACTIONS_LISTED_MAX);
 }
 
 /**

@@ -4,6 +4,7 @@
  * `pg_publication_rel`. `cluster/replication/table-record.ts` explains that, and calls these rows *entries*.
  */
 
+import { formatFirstNames } from "../../base/first-names.ts";
 import { hashJson } from "../../base/json-hash.ts";
 import { isSameSet } from "../../base/same-set.ts";
 import {
@@ -449,8 +450,7 @@ function describeLosses(
 }
 
 function formatTableNames(tables: readonly string[]): string {
-  const more = tables.length > NAMES_LISTED_MAX ? ` and ${tables.length - NAMES_LISTED_MAX} more` : "";
-  return `${tables.toSorted().slice(0, NAMES_LISTED_MAX).join(", ")}${more}` || "its tables";
+  return formatFirstNames(tables.toSorted(), NAMES_LISTED_MAX) || "its tables";
 }
 
 // The functions below decide who owns a declared subscription. That matters because PostgreSQL runs code of

@@ -3,18 +3,11 @@
 import type { MemberId } from "../../base/ids.ts";
 import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
-import { respondedAtMs } from "../../cluster/monitoring/current-status.ts";
-import { acceptsSessions, type Observation } from "../../cluster/observation.ts";
+import { type ObservationView, respondedAtMs } from "../../cluster/monitoring/current-status.ts";
+import { acceptsSessions } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { type ClusterState, restartStepOf, standbyNameOf } from "../../cluster/state.ts";
+import { restartStepOf, standbyNameOf } from "../../cluster/state.ts";
 import { refusesSomeReaders } from "../../cluster/status/fitness.ts";
-
-export interface ReaderView {
-  readonly state: ClusterState;
-  readonly selfId: MemberId;
-  readonly observations: ReadonlyMap<MemberId, Observation>;
-  readonly nowMs: number;
-}
 
 const UNRESPONSIVE_MS_MIN = 3_000;
 /**
@@ -28,7 +21,7 @@ const RELAY_DELAY_MS = 1_000;
  * @param isPrimaryUnavailable true while the primary is unavailable, so that no standby can be expected to
  * stream.
  */
-export function servesReaders(view: ReaderView, member: Member, isPrimaryUnavailable: boolean): boolean {
+export function servesReaders(view: ObservationView, member: Member, isPrimaryUnavailable: boolean): boolean {
   const { state } = view;
   const observation = view.observations.get(member.id);
   if (observation === undefined || !shouldRun(member) || member.isLeaving || member.data !== "ready")
@@ -52,7 +45,7 @@ export function servesReaders(view: ReaderView, member: Member, isPrimaryUnavail
  * notice a dead primary, so a lost stream alone must not send its readers to the primary. A primary that has
  * become unresponsive since its report cannot take the readers either.
  */
-function isMissingFromPrimary(view: ReaderView, { id }: Member): boolean {
+function isMissingFromPrimary(view: ObservationView, { id }: Member): boolean {
   const { state, observations } = view;
   if (state.reign === null || isMemberUnresponsive(view, state.reign.primaryId)) return false;
   const primary = observations.get(state.reign.primaryId)?.status.postgres;
@@ -66,7 +59,7 @@ function isMissingFromPrimary(view: ReaderView, { id }: Member): boolean {
  * which nothing was ever received.
  */
 export function isMemberUnresponsive(
-  { state, selfId, observations, nowMs }: ReaderView,
+  { state, selfId, observations, nowMs }: ObservationView,
   id: MemberId,
 ): boolean {
   const limitMs = Math.max(UNRESPONSIVE_MS_MIN, failureTimeoutsOf(state.spec).hostMs + RELAY_DELAY_MS);

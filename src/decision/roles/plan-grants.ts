@@ -2,6 +2,8 @@
  * Plans the `GRANT` and `REVOKE` statements that give the objects of a database their declared privileges.
  * The functions are pure.
  */
+
+import { formatFirstNames } from "../../base/first-names.ts";
 import { inBatches } from "../../base/in-batches.ts";
 import type {
   InDatabaseStatement,
@@ -362,6 +364,5 @@ function supportedPrivilegesOf(requested: Grants[string], { major }: GrantContex
 }
 
 function formatNames(names: readonly string[]): string {
-  const more = names.length > NAMES_LISTED_MAX ? ` and ${names.length - NAMES_LISTED_MAX} more` : "";
-  return `${names.slice(0, NAMES_LISTED_MAX).join(", ")}${more}`;
+  return formatFirstNames(names, NAMES_LISTED_MAX);
 }

@@ -4,6 +4,8 @@
  * its standbys first. A member that finds a higher limit in the WAL restarts automatically, so the order is
  * not needed for safety. It only keeps all members from restarting at once.
  */
+
+import { mapValues } from "../../base/records.ts";
 import { operationById } from "../../cluster/history/operations.ts";
 import type { PlannedRestart } from "../../cluster/members/restart.ts";
 import type { SiteLimits } from "../../cluster/site/readiness-results.ts";
@@ -77,9 +79,7 @@ export function awaitStandbyClusterLimits(
   const primaryLimits =
     state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.limits;
   if (ownLimits === null || primaryLimits === undefined) return null;
-  const running = Object.fromEntries(
-    Object.entries(primaryLimits).map(([name, each]) => [name, each.running]),
-  );
+  const running = mapValues(primaryLimits, (each) => each.running);
   const otherLimits = otherSiteLimitsOf(observations.get(view.selfId)?.status.link);
   const risingLimits = limitsBelow(running, ownLimits.wanted);
   const lowLimits =

@@ -6,19 +6,20 @@
  * same number. So the newest WAL pages of the standby are hashed, and the primary must have the same bytes.
  */
 import { createHash } from "node:crypto";
-import { closeSync, readSync } from "node:fs";
+import { readSync } from "node:fs";
 import { join } from "node:path";
 import { FIRST_TIMELINE } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { HistoryFacts, StandbyData } from "../../cluster/adopt/existing-data.ts";
+import { withFileIfExists } from "../../disk/with-file.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { readControlData } from "../control-data.ts";
 import { readDataDirectoryState } from "../failover/data-trace.ts";
 import { psql } from "../psql.ts";
 import { classifySegments, countWrittenPages, segmentsIn } from "../wal/wal-pages.ts";
 import { hasRecordAt, validPartOfPage } from "../wal/wal-records.ts";
-import { openIfExists, segmentName, type WalSizes } from "../wal/wal-segments.ts";
+import { segmentName, type WalSizes } from "../wal/wal-segments.ts";
 
 /** The first bytes of a WAL page, as far as they are final and will not be overwritten. */
 interface WalPageSample {
@@ -60,13 +61,8 @@ export async function readStandbyWal(
   const continuesAfter = (lsn: Lsn): boolean => {
     const startLsn = lsn - (lsn % segmentBytes);
     const name = segmentName(newestTimeline, lsn, segmentBytes);
-    const file = openIfExists(join(dataDirectory, "pg_wal", name));
-    if (file === null) return false;
-    try {
-      return hasRecordAt(file, lsn - startLsn, startLsn, form);
-    } finally {
-      closeSync(file);
-    }
+    const path = join(dataDirectory, "pg_wal", name);
+    return withFileIfExists(path, (file) => hasRecordAt(file, lsn - startLsn, startLsn, form)) ?? false;
   };
   return { data: { ...trace.found, consistentAt, continuesAfter }, samples, walSizes: form };
 }
@@ -162,15 +158,11 @@ function newestPageSamples(
     if (samples.length === COMPARED_PAGE_COUNT) break;
     // This skips a segment that was already read on a later timeline.
     if (samples.some(({ lsn }) => lsn < startLsn + form.segmentBytes)) continue;
-    const file = openIfExists(join(walDirectory, name));
-    if (file === null) continue;
-    try {
+    withFileIfExists(join(walDirectory, name), (file) => {
       const writtenPageCount = countWrittenPages(walDirectory, file, segment, form);
       for (let page = writtenPageCount - 1; page >= 0 && samples.length < COMPARED_PAGE_COUNT; page -= 1)
         samples.push(pageSampleAt(file, page * form.pageBytes, startLsn, form));
-    } finally {
-      closeSync(file);
-    }
+    });
   }
   return samples;
 }

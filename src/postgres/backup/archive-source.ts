@@ -7,9 +7,10 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
 import { isOnHistory } from "../../cluster/backup/histories.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
 import { type ControlData, walSizesOf } from "../control-data.ts";
 import type { WalSource } from "../wal/read-ahead.ts";
-import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
+import { RecoveryPages } from "../wal/recovery-pages.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";
 import { requireKnownFormat } from "../wal/wal-format.ts";
 import { fetchFromArchive } from "./fetch-from-archive.ts";
@@ -20,7 +21,7 @@ export interface ArchiveSourceOptions {
   readonly major: number;
   readonly restoreCommand: string;
   /** The timeline history to follow. If absent, the newest history that continues the data is followed. */
-  readonly history?: History | undefined;
+  readonly history?: TimelineLineage | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -85,10 +86,10 @@ function walFileProvider({ dataDirectory, restoreCommand, signal }: ArchiveSourc
 async function historyOf(
   { control, history: requestedHistory }: ArchiveSourceOptions,
   provideFile: ProvideWalFile,
-): Promise<History> {
+): Promise<TimelineLineage> {
   if (requestedHistory !== undefined && requestedHistory.ancestors.length > 0) return requestedHistory;
   const position = { timeline: control.checkpointTimeline, lsn: control.checkpointLsn };
-  let newest: History = { timeline: position.timeline, ancestors: [] };
+  let newest: TimelineLineage = { timeline: position.timeline, ancestors: [] };
   for (let number = position.timeline + 1; number <= (requestedHistory?.timeline ?? Infinity); number += 1) {
     const timeline = number as TimelineId;
     const file = await provideFile(historyFileName(timeline));

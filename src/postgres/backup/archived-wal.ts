@@ -4,9 +4,8 @@
  */
 import { closeSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
-import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { Ancestor } from "../../cluster/safety/timelines.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { RecoveryPages } from "../wal/recovery-pages.ts";
 import { firstRecordFrom, readRecordChain } from "../wal/replay-end.ts";
@@ -14,19 +13,12 @@ import { isUnwritten } from "../wal/wal-pages.ts";
 import { endsWithSwitch } from "../wal/wal-records.ts";
 import { hasPageAt, openIfExists, segmentName, type WalSegment, type WalSizes } from "../wal/wal-segments.ts";
 
-/** A primary's timeline history. */
-export interface ArchivedTimelines {
-  readonly timeline: TimelineId;
-  /** The ancestors of the timeline, oldest first. */
-  readonly ancestors: readonly Ancestor[];
-}
-
 /**
  * Lists the segments from `fromLsn` up to `toLsn`, under the names that PostgreSQL searches for. A segment in
  * which a timeline started has that timeline's name, and starts with the last WAL of the parent timeline.
  */
 export function segmentsBetween(
-  { timeline, ancestors }: ArchivedTimelines,
+  { timeline, ancestors }: TimelineLineage,
   fromLsn: Lsn,
   toLsn: Lsn,
   segmentBytes: number,

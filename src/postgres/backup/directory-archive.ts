@@ -29,6 +29,7 @@ import type { Lsn } from "../../base/lsn.ts";
 import { parseWalSegment, segmentName } from "../../base/wal-names.ts";
 import { unlessMissing, unlessMissingSync } from "../../disk/missing.ts";
 import { readHead } from "../../disk/read-part.ts";
+import { withFile, withFileIfExists } from "../../disk/with-file.ts";
 
 /**
  * The subdirectory into which files are written before they get their final name. Leftover files can be found
@@ -304,13 +305,10 @@ function removeAbandonedFiles(incoming: string, temporaryFile: string): void {
 }
 
 function compare(file: string, target: string): Comparison {
-  const archivedFile = unlessMissingSync(() => openSync(target, "r"));
-  if (archivedFile === null) return "absent";
-  try {
-    return withFile(file, (ours) => compareOpenFiles(ours, archivedFile, target.endsWith(".history")));
-  } finally {
-    closeSync(archivedFile);
-  }
+  const comparison = withFileIfExists(target, (archivedFile) =>
+    withFile(file, (ours) => compareOpenFiles(ours, archivedFile, target.endsWith(".history"))),
+  );
+  return comparison ?? "absent";
 }
 
 /**
@@ -372,15 +370,6 @@ function modeOf(source: number): number {
 /** Syncs a directory. Some file systems cannot do that, and PostgreSQL ignores the same error codes. */
 function syncDirectoryIfSupported(directory: string): void {
   withFile(directory, (opened) => failsWith(["EINVAL", "EBADF"], () => fsyncSync(opened)));
-}
-
-function withFile<T>(path: string, use: (file: number) => T): T {
-  const file = openSync(path, "r");
-  try {
-    return use(file);
-  } finally {
-    closeSync(file);
-  }
 }
 
 /**

@@ -7,9 +7,10 @@ import { copyFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../base/lsn.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { runProgram } from "../../system/program.ts";
-import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
+import { RecoveryPages } from "../wal/recovery-pages.ts";
 import { firstRecordOfEarlierPage } from "../wal/replay-end.ts";
 import { requireKnownFormat } from "../wal/wal-format.ts";
 import { segmentName, type WalSizes } from "../wal/wal-segments.ts";
@@ -25,7 +26,7 @@ export interface WalDumpOptions
    * spans more.
    */
   readonly directory: string;
-  readonly history: History;
+  readonly history: TimelineLineage;
   readonly form: WalSizes;
   /** The LSN at which the WAL ends. */
   readonly endLsn: number;

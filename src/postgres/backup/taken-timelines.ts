@@ -10,8 +10,8 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn } from "../../base/lsn.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
 import { touchDataFile, writeDataFile } from "../data-files.ts";
-import type { History } from "../wal/recovery-pages.ts";
 import {
   isPlaceholderHistory,
   newestTimelineWithHistory,
@@ -113,7 +113,7 @@ export function writeEarlierHistoryFiles(dataDirectory: string): void {
  * Recreates a timeline's history file that has vanished, with the text that PostgreSQL writes at a promotion.
  * Then writes the earlier history files.
  */
-export function recreateHistoryFiles(dataDirectory: string, { timeline, ancestors }: History): void {
+export function recreateHistoryFiles(dataDirectory: string, { timeline, ancestors }: TimelineLineage): void {
   const file = historyPath(dataDirectory, timeline);
   const lines = ancestors.map(
     (each) => `${each.timeline}\t${formatLsn(each.endLsn)}\tno recovery target specified\n`,

@@ -17,7 +17,8 @@ import { closeSync, fsyncSync, readdirSync, readFileSync, readSync, writeSync } 
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
-import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
+import { RecoveryPages } from "../wal/recovery-pages.ts";
 import { firstRecordFrom, firstRecordOfEarlierPage, readRecordChain } from "../wal/replay-end.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";
 import { hasPageAt, openIfExists, segmentName, type WalSizes } from "../wal/wal-segments.ts";
@@ -76,8 +77,8 @@ interface TimelineStartSegment {
   readonly startLsn: Lsn;
   /** The point at which the new timeline branches off. The two files should be identical up to this LSN. */
   readonly forkLsn: Lsn;
-  readonly own: History;
-  readonly parent: History;
+  readonly own: TimelineLineage;
+  readonly parent: TimelineLineage;
 }
 
 /**
@@ -88,7 +89,7 @@ interface TimelineStartSegment {
  */
 async function completeSegment(segment: TimelineStartSegment, isStopped: boolean): Promise<boolean> {
   const { walDirectory, form, startLsn, forkLsn: branchLsn } = segment;
-  const pathOf = ({ timeline }: History) =>
+  const pathOf = ({ timeline }: TimelineLineage) =>
     join(walDirectory, segmentName(timeline, startLsn, form.segmentBytes));
   const pageStartOf = (at: number) => at - (at % form.pageBytes);
   const length = branchLsn - startLsn;
@@ -119,7 +120,7 @@ async function completeSegment(segment: TimelineStartSegment, isStopped: boolean
  */
 async function endOfRecords(
   segment: TimelineStartSegment,
-  history: History,
+  history: TimelineLineage,
   pageAt: number,
 ): Promise<number> {
   const { walDirectory, form, startLsn, forkLsn: branchLsn } = segment;

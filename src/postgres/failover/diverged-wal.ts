@@ -2,11 +2,12 @@
  * Reads the diverged WAL that earlier rewinds have saved (`archiveDivergedWal`), to list the transactions that only
  * this server had.
  */
-import { closeSync, existsSync, openSync, readdirSync, statSync } from "node:fs";
+import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn, type Position, parseLsn } from "../../base/lsn.ts";
 import type { DivergedTransaction, DivergedWal } from "../../cluster/failover/diverged-wal.ts";
+import { withFile } from "../../disk/with-file.ts";
 import { runProgram, SHORT_PROGRAM_MS_MAX } from "../../system/program.ts";
 import { hasPageAt, parseWalSegment, segmentName } from "../wal/wal-segments.ts";
 
@@ -123,12 +124,8 @@ async function readTransactions(
  * Checks whether the segment contains WAL. A server also keeps preallocated and recycled files for later WAL.
  */
 function isWritten(directory: string, name: string, segmentBytes: number): boolean {
-  const file = openSync(join(directory, name), "r");
-  try {
-    return hasPageAt(file, 0, parseWalSegment(name, segmentBytes)?.startLsn ?? 0);
-  } finally {
-    closeSync(file);
-  }
+  const startLsn = parseWalSegment(name, segmentBytes)?.startLsn ?? 0;
+  return withFile(join(directory, name), (file) => hasPageAt(file, 0, startLsn));
 }
 
 /** A sequence of WAL segments of one timeline without a gap. */

@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { LibraryAnswer } from "../../cluster/parameters/server-settings.ts";
+import type { ProgramOutput } from "../../system/program.ts";
 import { quoteSqlLiteral } from "../quote-sql.ts";
 import { runScratch, type ScratchSettings } from "../scratch-server.ts";
 import { programSessionSettings } from "../session-settings.ts";
@@ -72,30 +73,35 @@ const parameterLookupStatements = (names: readonly string[]) => [
  * @param names parameter names in lower case.
  */
 export async function lookUpExtensionParameters(
-  { binDirectory, settings, places: paths, trialDirectory: dataDirectory }: ConfigTest,
+  test: ConfigTest,
   names: readonly string[],
   signal: AbortSignal,
 ): Promise<Result<LibraryAnswer, string>> {
+  const sql = parameterLookupStatements(names)
+    .map((each) => each.replaceAll("\n", " "))
+    .join("\n");
+  const queryRun = await queryOnEmptyData(test, SMALL_SERVER_SETTINGS, sql, signal);
+  if (!queryRun.ok) return queryRun;
+  const answerHex = /found = "(\w+)"/.exec(queryRun.value.stdout)?.[1];
+  if (answerHex === undefined) return err(failureMessagesOf(queryRun.value.stderr));
+  return ok(parseJson(Buffer.from(answerHex, "hex").toString()) as LibraryAnswer);
+}
+
+/** Runs SQL in a single-user server with the configuration under test, on empty data that is then removed. */
+export async function queryOnEmptyData(
+  { binDirectory, settings, places, trialDirectory: dataDirectory }: Omit<ConfigTest, "started">,
+  overrides: ScratchSettings,
+  sql: string,
+  signal: AbortSignal,
+): Promise<Result<ProgramOutput, string>> {
   try {
     const initdbRun = await createEmptyData(binDirectory, dataDirectory, { signal });
     if (!initdbRun.ok) return err(initdbRun.error.message);
     const configFile = join(dataDirectory, "postgresql.conf");
-    writeFileSync(configFile, renderPostgresqlConf(settings, paths), { mode: 0o600 });
-    const queryRun = await runScratch(
-      {
-        binDirectory,
-        dataDirectory,
-        settings: { ...programSessionSettings(paths.major), ...SMALL_SERVER_SETTINGS },
-        signal,
-      },
-      parameterLookupStatements(names)
-        .map((each) => each.replaceAll("\n", " "))
-        .join("\n"),
-    );
-    if (!queryRun.ok) return err(failureMessagesOf(queryRun.error.stderr) || queryRun.error.message);
-    const answerHex = /found = "(\w+)"/.exec(queryRun.value.stdout)?.[1];
-    if (answerHex === undefined) return err(failureMessagesOf(queryRun.value.stderr));
-    return ok(parseJson(Buffer.from(answerHex, "hex").toString()) as LibraryAnswer);
+    writeFileSync(configFile, renderPostgresqlConf(settings, places), { mode: 0o600 });
+    const serverSettings = { ...programSessionSettings(places.major), ...overrides };
+    const run = await runScratch({ binDirectory, dataDirectory, settings: serverSettings, signal }, sql);
+    return run.ok ? run : err(failureMessagesOf(run.error.stderr) || run.error.message);
   } finally {
     rmSync(dataDirectory, { recursive: true, force: true });
   }

@@ -4,13 +4,14 @@
  * that check.
  */
 import { createHash } from "node:crypto";
-import { closeSync, readSync } from "node:fs";
+import { readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import type { SourceHistory, WalComparisonResult } from "../../cluster/site/standby-cluster.ts";
-import { hasPageAt, openIfExists, segmentName, type WalSizes } from "../wal/wal-segments.ts";
+import { withFileIfExists } from "../../disk/with-file.ts";
+import { hasPageAt, segmentName, type WalSizes } from "../wal/wal-segments.ts";
 import { askInDatabase, isDeniedDatabase, type RemoteAccess } from "./remote-psql.ts";
 
 /** The size of one sample. It covers many records, with their checksums and timestamps. */
@@ -49,9 +50,7 @@ export function readLastWalSamples(
       return segmentName(timeline, segmentStart as Lsn, segmentBytes);
     };
     const end = Math.min(lsn, segmentStart + segmentBytes);
-    const file = openIfExists(join(walDirectory, segmentNameUpTo(end)));
-    if (file === null) return [];
-    try {
+    const samples = withFileIfExists(join(walDirectory, segmentNameUpTo(end)), (file) => {
       const writtenLength = writtenBytes(file, segmentStart, end - segmentStart, form);
       const at = Math.max(0, writtenLength - SAMPLE_BYTES);
       const bytes = Buffer.alloc(writtenLength - at);
@@ -60,9 +59,8 @@ export function readLastWalSamples(
       // The source is asked for the file of the newest timeline that has this segment. A timeline's first
       // file starts with its parent's records, and only that file is sure to be retained.
       return [{ name: segmentNameUpTo(segmentStart + segmentBytes), at, length: bytes.length, digest }];
-    } finally {
-      closeSync(file);
-    }
+    });
+    return samples ?? [];
   });
 }
 

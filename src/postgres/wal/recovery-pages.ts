@@ -4,9 +4,8 @@
 import { type FileHandle, open } from "node:fs/promises";
 import { endianness } from "node:os";
 import { join } from "node:path";
-import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { Ancestor } from "../../cluster/safety/timelines.ts";
+import type { TimelineLineage } from "../../cluster/state.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { segmentName, type WalSizes } from "./wal-segments.ts";
 
@@ -20,12 +19,6 @@ export const IS_LITTLE_ENDIAN = endianness() === "LE";
 const PAGE_ADDRESS_OFFSET = 8;
 const PAGES_PER_READ = 32;
 
-/** A timeline and its ancestor timelines. */
-export interface History {
-  readonly timeline: TimelineId;
-  readonly ancestors: readonly Ancestor[];
-}
-
 /**
  * A WAL directory, or a function that fetches a file by name and returns its path. The function returns null
  * if the file does not exist.
@@ -36,11 +29,11 @@ type WalFiles = string | ((name: string) => Promise<string | null>);
 export class RecoveryPages {
   readonly form: WalSizes;
   readonly #files: WalFiles;
-  readonly #history: History;
+  readonly #history: TimelineLineage;
   #segment: { readonly lsn: number; readonly file: FileHandle | null } | null = null;
   #cachedPages: { readonly lsn: number; readonly bytes: ArrayBuffer; readonly length: number } | null = null;
 
-  constructor(files: WalFiles, history: History, sizes: WalSizes) {
+  constructor(files: WalFiles, history: TimelineLineage, sizes: WalSizes) {
     this.#files = files;
     this.#history = history;
     this.form = sizes;

@@ -5,10 +5,11 @@
  * PostgreSQL archives and recycles a file without checking its size. A standby cannot replay from a recycled
  * short file, because it reads whole pages, and its WAL receiver writes only the bytes that have arrived.
  */
-import { closeSync, fstatSync, ftruncateSync, openSync, statSync, unlinkSync } from "node:fs";
+import { closeSync, fstatSync, ftruncateSync, statSync, unlinkSync } from "node:fs";
 import { basename, join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
 import { unlessMissingSync } from "../../disk/missing.ts";
+import { withFile } from "../../disk/with-file.ts";
 import { readArchiveStatusFiles, setArchiveStatusFile } from "../backup/archive-status.ts";
 import { endOfWalPages, segmentsIn } from "./wal-pages.ts";
 import { hasPageAt, openIfExists, parseWalSegment, type WalSizes } from "./wal-segments.ts";
@@ -20,12 +21,10 @@ import { hasPageAt, openIfExists, parseWalSegment, type WalSizes } from "./wal-s
 export function isIntactSegment(path: string, segmentBytes: number): boolean {
   const segment = parseWalSegment(basename(path), segmentBytes);
   if (segment === null) return false;
-  const file = openSync(path, "r");
-  try {
-    return fstatSync(file).size === segmentBytes && hasPageAt(file, 0, segment.startLsn);
-  } finally {
-    closeSync(file);
-  }
+  return withFile(
+    path,
+    (file) => fstatSync(file).size === segmentBytes && hasPageAt(file, 0, segment.startLsn),
+  );
 }
 
 /**

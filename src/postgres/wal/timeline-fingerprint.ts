@@ -3,10 +3,10 @@
  * the same number. Statuses and reports carry it as `timelineMark`.
  */
 import { createHash } from "node:crypto";
-import { closeSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
+import { withFileIfExists } from "../../disk/with-file.ts";
 import {
   RECORD_HEADER_BYTES,
   readRecordBytes,
@@ -14,7 +14,7 @@ import {
   type SegmentSlice,
   xlogKindOf,
 } from "./wal-records.ts";
-import { openIfExists, segmentName, type WalSizes } from "./wal-segments.ts";
+import { segmentName, type WalSizes } from "./wal-segments.ts";
 
 const RECORD_BYTES_MAX = 1_024;
 /**
@@ -39,13 +39,8 @@ export function readTimelineFingerprint(
   switchLsn: Lsn,
   sizes: WalSizes,
 ): string | null {
-  const file = openIfExists(join(walDirectory, segmentName(timeline, switchLsn, sizes.segmentBytes)));
-  if (file === null) return null;
-  try {
-    return timelineFingerprintIn(file, switchLsn, sizes);
-  } finally {
-    closeSync(file);
-  }
+  const path = join(walDirectory, segmentName(timeline, switchLsn, sizes.segmentBytes));
+  return withFileIfExists(path, (file) => timelineFingerprintIn(file, switchLsn, sizes));
 }
 
 /**

@@ -1,12 +1,13 @@
 /**
  * Finds the end of a data directory's WAL from the files, without a server and without PostgreSQL's programs.
  */
-import { closeSync, readdirSync, readSync } from "node:fs";
+import { readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn, Position } from "../../base/lsn.ts";
+import { withFileIfExists } from "../../disk/with-file.ts";
 import { countWrittenPages } from "./wal-pages.ts";
 import { validPartOfPage } from "./wal-records.ts";
-import { openIfExists, parseWalSegment, type WalSizes } from "./wal-segments.ts";
+import { parseWalSegment, type WalSizes } from "./wal-segments.ts";
 
 /** The offset of the segment size in `XLogLongPageHeaderData`. The page size follows it. */
 const SEGMENT_SIZE_OFFSET = 32;
@@ -23,14 +24,10 @@ export function endOfWal(walDirectory: string): Position | null {
     .sort()
     .reverse();
   for (const name of newestFirst) {
-    const file = openIfExists(join(walDirectory, name));
-    if (file === null) continue;
-    try {
-      const end = endOfWalInSegment(walDirectory, file, name);
-      if (end !== null) return end;
-    } finally {
-      closeSync(file);
-    }
+    const end = withFileIfExists(join(walDirectory, name), (file) =>
+      endOfWalInSegment(walDirectory, file, name),
+    );
+    if (end !== null) return end;
   }
   return null;
 }

@@ -6,8 +6,8 @@
  * checksums confirm. Code that reads a record's data, writes a page or removes a file calls
  * `requireKnownFormat` first.
  */
-import { closeSync, readSync } from "node:fs";
-import { openIfExists } from "./wal-segments.ts";
+import { readSync } from "node:fs";
+import { withFileIfExists } from "../../disk/with-file.ts";
 
 /** The `XLOG_PAGE_MAGIC` (`xlog_internal.h`) of each tested major version. */
 const KNOWN_PAGE_MAGICS = [0xd110, 0xd113, 0xd116, 0xd118, 0xd122];
@@ -20,15 +20,9 @@ export class UnknownWalFormat extends Error {}
  * @throws {UnknownWalFormat}
  */
 export function requireKnownFormat(segmentPath: string): void {
-  const file = openIfExists(segmentPath);
-  if (file === null) return;
   // A typed array has the byte order of the machine, as the WAL has.
   const magicField = new Uint16Array(1);
-  try {
-    readSync(file, magicField, 0, magicField.byteLength, 0);
-  } finally {
-    closeSync(file);
-  }
+  withFileIfExists(segmentPath, (file) => readSync(file, magicField, 0, magicField.byteLength, 0));
   const [magic = 0] = magicField;
   if (magic >> 12 !== 0xd || KNOWN_PAGE_MAGICS.includes(magic)) return;
   throw new UnknownWalFormat(

@@ -10,6 +10,7 @@ import { closeSync, existsSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
 import type { WalPage } from "../../cluster/failover/recorded-data.ts";
+import { withFileIfExists } from "../../disk/with-file.ts";
 import { ancestorsIn } from "./timeline-history.ts";
 import { hasPageAt, openIfExists, parseWalSegment, type WalSegment, type WalSizes } from "./wal-segments.ts";
 
@@ -159,16 +160,12 @@ export function isUnwritten(
   segment: WalSegment,
   { segmentBytes, pageBytes }: WalSizes,
 ): boolean {
-  const file = openIfExists(join(walDirectory, segment.name));
-  if (file === null) return false;
-  try {
-    // The second and the last page are checked too, in case the first page is damaged.
-    return ![0, pageBytes, segmentBytes - pageBytes].some((offset) =>
-      isPageWritten(walDirectory, file, offset, segment),
-    );
-  } finally {
-    closeSync(file);
-  }
+  // The second and the last page are checked too, in case the first page is damaged.
+  const offsets = [0, pageBytes, segmentBytes - pageBytes];
+  const isWritten = withFileIfExists(join(walDirectory, segment.name), (file) =>
+    offsets.some((offset) => isPageWritten(walDirectory, file, offset, segment)),
+  );
+  return isWritten === false;
 }
 
 function isPageWritten(walDirectory: string, file: number, offset: number, segment: WalSegment): boolean {
@@ -190,13 +187,10 @@ export function hashWalPagesAt(
   const offset = lsn % sizes.segmentBytes;
   const segments = segmentsIn(walDirectory, sizes).filter(({ startLsn }) => startLsn === lsn - offset);
   return segments.flatMap(({ name, startLsn }) => {
-    const file = openIfExists(join(walDirectory, name));
-    if (file === null) return [];
-    try {
-      return hasPageAt(file, offset, startLsn) ? [{ lsn, hash: hashOf(file, offset, bytes) }] : [];
-    } finally {
-      closeSync(file);
-    }
+    const pages = withFileIfExists(join(walDirectory, name), (file) =>
+      hasPageAt(file, offset, startLsn) ? [{ lsn, hash: hashOf(file, offset, bytes) }] : [],
+    );
+    return pages ?? [];
   });
 }
 

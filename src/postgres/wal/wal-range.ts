@@ -1,10 +1,11 @@
 /** Finds the range of WAL that a directory holds, and the LSN at which the recovery of a backup begins. */
-import { closeSync, existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import { unlessMissingSync } from "../../disk/missing.ts";
+import { withFileIfExists } from "../../disk/with-file.ts";
 import { endsWithSwitch } from "./wal-records.ts";
-import { hasPageAt, openIfExists, parseWalSegment, type WalSizes } from "./wal-segments.ts";
+import { hasPageAt, parseWalSegment, type WalSizes } from "./wal-segments.ts";
 
 /**
  * Returns the start LSN of the oldest segment in a directory, or null if there is no segment. Earlier WAL is
@@ -65,14 +66,10 @@ function namesIn(directory: string): readonly string[] {
 
 /** Checks whether a segment is written up to its last page, or up to a WAL switch record. */
 function isCompleteSegment(path: string, startLsn: number, sizes: WalSizes): boolean {
-  const file = openIfExists(path);
-  if (file === null) return false;
-  try {
-    const lastPageOffset = sizes.segmentBytes - sizes.pageBytes;
-    return hasPageAt(file, lastPageOffset, startLsn) || endsWithSwitch(file, startLsn, sizes);
-  } finally {
-    closeSync(file);
-  }
+  const lastPageOffset = sizes.segmentBytes - sizes.pageBytes;
+  const isComplete = (file: number) =>
+    hasPageAt(file, lastPageOffset, startLsn) || endsWithSwitch(file, startLsn, sizes);
+  return withFileIfExists(path, isComplete) ?? false;
 }
 
 /**

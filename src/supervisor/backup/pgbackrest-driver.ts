@@ -1,6 +1,7 @@
 /** Takes and lists backups in a pgBackRest repository. pgBackRest takes its backups from the primary. */
 import { readdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
+import { formatFirstNames } from "../../base/first-names.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type Backup, backupSetsOf } from "../../cluster/backup/backup.ts";
 import {
@@ -299,8 +300,7 @@ async function describeDamage(tool: PgBackRest, { paths }: BackupJob, label: str
     ([detailed]) => detailed?.damagedFiles ?? [],
     (error: unknown) => [`files that it does not name (${messageOf(error)})`],
   );
-  const more = files.length > FILES_LISTED_MAX ? ` and ${files.length - FILES_LISTED_MAX} more` : "";
-  return `But pgBackRest has found pages with wrong checksums in ${files.slice(0, FILES_LISTED_MAX).join(", ")}${more}: the primary's data is damaged, and so is this backup`;
+  return `But pgBackRest has found pages with wrong checksums in ${formatFirstNames(files, FILES_LISTED_MAX)}: the primary's data is damaged, and so is this backup`;
 }
 
 /**

@@ -1,7 +1,8 @@
-import { appendFileSync, closeSync, openSync, readSync, rmSync, statSync, truncateSync } from "node:fs";
+import { appendFileSync, readSync, rmSync, statSync, truncateSync } from "node:fs";
 import { copyFile, rm } from "node:fs/promises";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
+import { withFile } from "../../disk/with-file.ts";
 import { PeriodicTask } from "./periodic-task.ts";
 
 /** The size above which a log file is rotated. */
@@ -73,8 +74,7 @@ async function copyAndTruncate(path: string): Promise<void> {
 
 /** Appends to the copy whatever was written to the log while it was being copied. */
 function appendNewLogOutput(path: string, copy: string): void {
-  const file = openSync(path, "r");
-  try {
+  withFile(path, (file) => {
     const chunk = Buffer.alloc(CHUNK_BYTES);
     for (let offset = statSync(copy).size; ; ) {
       const count = readSync(file, chunk, 0, chunk.length, offset);
@@ -82,7 +82,5 @@ function appendNewLogOutput(path: string, copy: string): void {
       appendFileSync(copy, chunk.subarray(0, count));
       offset += count;
     }
-  } finally {
-    closeSync(file);
-  }
+  });
 }
