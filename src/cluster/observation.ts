@@ -673,12 +673,28 @@ export interface RecoveryToConsistency {
   readonly isLate?: true;
 }
 
-export interface StandbyStatus extends ObservedRestorePause {
+/** What the statuses of a primary and of a standby have in common. */
+interface RunningServerStatus extends ObservedRestorePause {
+  readonly systemIdentifier: string;
+  readonly timeline: TimelineId;
+  /** When the server started, by its host's wall clock. Absent if unknown. */
+  readonly startedAtMs?: number;
+  /**
+   * The running server's version, such as `17.5`. Absent if it has not been read through SQL. Releases before
+   * 0.6.0 omit it.
+   */
+  readonly version?: string;
+  /**
+   * True if data checksums are off. Use `status/checksums.ts` to read this field, because its absence does
+   * not always mean that they are on.
+   */
+  readonly lacksChecksums?: true;
+}
+
+export interface StandbyStatus extends RunningServerStatus {
   readonly kind: "standby";
   /** The start of the oldest WAL that the standby still has. Absent if unknown. */
   readonly walFromLsn?: Lsn;
-  readonly systemIdentifier: string;
-  readonly timeline: TimelineId;
   /**
    * The end of the WAL that a promotion would keep, unless `isReplayingOwnWal` is set. Without a WAL
    * receiver, this is the end of a complete record.
@@ -730,18 +746,6 @@ export interface StandbyStatus extends ObservedRestorePause {
   readonly logicalSlots?: "own" | "copies";
   /** The state of a delayed standby. Absent if the standby replays WAL at once. */
   readonly late?: DelayedStatus;
-  /** When the server started, by its host's wall clock. Absent if unknown. */
-  readonly startedAtMs?: number;
-  /**
-   * The running server's version, such as `17.5`. Absent if it has not been read through SQL. Releases before
-   * 0.6.0 omit it.
-   */
-  readonly version?: string;
-  /**
-   * True if data checksums are off. Use `status/checksums.ts` to read this field, because its absence does
-   * not always mean that they are on.
-   */
-  readonly lacksChecksums?: true;
   /** True if the server was signalled to promote, so that it may have created its newest timeline itself. */
   readonly isPromoting?: true;
   /**
@@ -775,22 +779,8 @@ export interface WalReceiver {
   readonly quiet?: { readonly forMs: number; readonly isReplayed: boolean };
 }
 
-export interface PrimaryStatus extends ObservedRestorePause {
+export interface PrimaryStatus extends RunningServerStatus {
   readonly kind: "primary";
-  readonly systemIdentifier: string;
-  readonly timeline: TimelineId;
-  /** When the server started, by its host's wall clock. Absent if unknown. */
-  readonly startedAtMs?: number;
-  /**
-   * The running server's version, such as `17.5`. Absent if it has not been read through SQL. Releases before
-   * 0.6.0 omit it.
-   */
-  readonly version?: string;
-  /**
-   * True if data checksums are off. Use `status/checksums.ts` to read this field, because its absence does
-   * not always mean that they are on.
-   */
-  readonly lacksChecksums?: true;
   /** The result of `pg_current_wal_flush_lsn()`. */
   readonly writtenLsn: Lsn;
   /**

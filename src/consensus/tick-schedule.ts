@@ -7,6 +7,7 @@
  */
 import { idleHeartbeatExtraMsOf, quorumTimeoutMsOf } from "../cluster/failover/timeouts.ts";
 import type { Timing as SpecTiming } from "../cluster/spec/spec.ts";
+import type { Timing } from "../raft/engine/state.ts";
 
 /**
  * The length of a tick. It is short enough for every heartbeat interval. Longer ticks would also make the
@@ -24,15 +25,7 @@ const LEADERLESS_WAKE_INTERVAL_MS = 10;
  */
 const FOLLOWER_SLEEP_HEARTBEATS = 4;
 
-export interface TickTiming {
-  readonly heartbeatTicks: number;
-  readonly electionTicksMin: number;
-  readonly electionTicksMax: number;
-  /** For how long a leader may have no contact with a quorum before it steps down. */
-  readonly quorumTicks: number;
-  /** By how much the heartbeat interval is longer while the Raft group is idle. */
-  readonly slackTicks: number;
-}
+export type TickTiming = Required<Timing>;
 
 /** Converts the cluster's timing settings to ticks. */
 export function ticksOf(timing: SpecTiming): TickTiming {

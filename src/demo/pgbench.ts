@@ -3,18 +3,12 @@
  * primary.
  */
 
-import type { Clock } from "../base/clock.ts";
-import type { LedgerServer } from "../postgres/ledger-writer.ts";
+import type { LedgerOptions } from "../postgres/ledger-writer.ts";
 import { runProgram } from "../system/program.ts";
 
-export interface PgbenchOptions {
+export interface PgbenchOptions extends Omit<LedgerOptions, "writers" | "pauseMs"> {
   readonly program: string;
-  readonly servers: readonly LedgerServer[];
-  readonly username: string;
-  readonly password: string;
-  readonly database: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  readonly clock: Clock;
 }
 
 const CLIENTS = 2;

@@ -8,7 +8,6 @@
  * out whether a lock on a system catalog is the cause.
  */
 import postgres from "postgres";
-import type { Clock } from "../base/clock.ts";
 import type { Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { WalEnd, WalPreparation } from "../cluster/backup/backup.ts";
@@ -68,6 +67,7 @@ import {
   inTransaction,
   NO_EVENT_TRIGGERS_BY_ROLE,
   type ProbeSession,
+  type ProbeTarget,
   prepareLockDiagnosis,
   probeOverReplication,
   probeOverSession,
@@ -106,10 +106,7 @@ import {
   parseDatabases,
 } from "./status/test-databases.ts";
 
-export interface ProbeOptions {
-  readonly socketDirectory: string;
-  readonly port: number;
-  readonly clock: Clock;
+export interface ProbeOptions extends ProbeTarget {
   /**
    * Returns the SCRAM verifier with which the replication role is created. If it is absent or returns null,
    * the role gets no password.

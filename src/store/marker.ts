@@ -7,12 +7,10 @@
 import { mkdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type ClusterId, type MemberId, parseClusterId, parseMemberId } from "../base/ids.ts";
-import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
 import { nullOnError } from "../base/on-error.ts";
 import { writeDurably } from "../disk/durable-file.ts";
-import { isMissingFileError } from "../disk/missing.ts";
-import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
+import { REJOIN_REMEDY, readIfPresent, StoreError } from "./store-error.ts";
 
 export interface MemberMarker {
   readonly clusterId: ClusterId;
@@ -46,15 +44,8 @@ export function markerPathOf(databasePath: string): string {
  * @throws {StoreError} if the file cannot be read or is damaged.
  */
 export function readMarker(path: string): MemberMarker | null {
-  let text: string;
-  try {
-    text = readFileSync(path, "utf8");
-  } catch (error) {
-    if (isMissingFileError(error)) return null;
-    throw new StoreError(`cannot read ${path}: ${messageOf(error)}`, {
-      cause: error,
-    });
-  }
+  const text = readIfPresent(path, () => readFileSync(path, "utf8"));
+  if (text === null) return null;
   const marker = parseMarker(text);
   if (marker === null) {
     throw new StoreError(`${path} is damaged: restore it, or ${REJOIN_REMEDY}`);

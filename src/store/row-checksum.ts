@@ -76,20 +76,7 @@ function runIntegrityCheck(raw: Database): string {
   return found?.integrity_check.replaceAll("\n", " ") ?? "it cannot be checked";
 }
 
-/** Recomputes the checksum of every row. Tests call this after they have changed rows directly. */
-export function recomputeChecksums(raw: Database): void {
-  const existingTables = raw.query<{ name: string }, []>("SELECT name FROM sqlite_schema").all();
-  // A database with an older schema lacks the tables that later migrations add.
-  for (const table of checksummedTables().filter((each) =>
-    existingTables.some(({ name }) => name === each),
-  )) {
-    const update = raw.prepare<never, [number, number]>(`UPDATE ${table} SET checksum = ? WHERE rowid = ?`);
-    for (const row of rowsOf(raw, table)) update.run(checksumOf(table, row), row["rowid"] as number);
-    update.finalize();
-  }
-}
-
-function checksummedTables(): readonly ChecksummedTable[] {
+export function checksummedTables(): readonly ChecksummedTable[] {
   return Object.keys(CHECKSUMMED_COLUMNS) as ChecksummedTable[];
 }
 
@@ -97,7 +84,10 @@ function checksummedTables(): readonly ChecksummedTable[] {
  * Yields all rows of a table. They are read in batches, so that a large table such as the events is not in
  * memory at once.
  */
-function* rowsOf(raw: Database, table: ChecksummedTable): Generator<Readonly<Record<string, ColumnValue>>> {
+export function* rowsOf(
+  raw: Database,
+  table: ChecksummedTable,
+): Generator<Readonly<Record<string, ColumnValue>>> {
   const batchSize = 512;
   const readBatch = raw.prepare<Record<string, ColumnValue>, [number]>(
     `SELECT rowid AS rowid, * FROM ${table} WHERE rowid > ? ORDER BY rowid LIMIT ${batchSize}`,
@@ -115,6 +105,6 @@ function* rowsOf(raw: Database, table: ChecksummedTable): Generator<Readonly<Rec
   }
 }
 
-function checksumOf(table: ChecksummedTable, row: Readonly<Record<string, ColumnValue>>): number {
+export function checksumOf(table: ChecksummedTable, row: Readonly<Record<string, ColumnValue>>): number {
   return rowChecksum(table, ...CHECKSUMMED_COLUMNS[table].map((column) => row[column] ?? null));
 }

@@ -1,3 +1,6 @@
+import { messageOf } from "../base/message-of.ts";
+import { unlessMissingSync } from "../disk/missing.ts";
+
 /**
  * The remedy for a member whose own files are lost or damaged, as the end of an error message. The text
  * stresses which data directory to empty, so that the user does not empty PostgreSQL's.
@@ -40,4 +43,17 @@ export function damagedDatabaseError(path: string, what: string): StoreError {
   return new StoreError(
     `guacamole's database ${path} is damaged: ${what}. Do not repair it by hand: ${REJOIN_REMEDY}`,
   );
+}
+
+/**
+ * Returns the result of `read`, or null if the file is missing.
+ *
+ * @throws {StoreError} for any other failure.
+ */
+export function readIfPresent<T>(path: string, read: () => T): T | null {
+  try {
+    return unlessMissingSync(read);
+  } catch (error) {
+    throw new StoreError(`cannot read ${path}: ${messageOf(error)}`, { cause: error });
+  }
 }

@@ -7,10 +7,9 @@
 import { randomBytes } from "node:crypto";
 import { chmodSync, lstatSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { messageOf } from "../base/message-of.ts";
 import { STORE_KEY_VARIABLE } from "../base/store-key-variable.ts";
 import { writeDurably } from "../disk/durable-file.ts";
-import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
+import { REJOIN_REMEDY, readIfPresent, StoreError } from "./store-error.ts";
 
 export const KEY_BYTES = 32;
 
@@ -105,12 +104,8 @@ function isOnlyOpenToGroup(path: string, { mode, uid }: KeyFile): boolean {
  * be accessed throws, so that it is not mistaken for a missing file.
  */
 function readKeyFile(path: string): KeyFile | null {
-  try {
+  return readIfPresent(path, () => {
     const { mode, uid, gid } = statSync(path);
     return { text: readFileSync(path, "utf8"), mode, uid, gid };
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
-    const reason = messageOf(error);
-    throw new StoreError(`cannot read ${path}: ${reason}`, { cause: error });
-  }
+  });
 }

@@ -12,8 +12,7 @@
  */
 
 import { readFileSync } from "node:fs";
-import { messageOf } from "../base/message-of.ts";
-import { REJOIN_REMEDY, StoreError } from "./store-error.ts";
+import { REJOIN_REMEDY, readIfPresent, StoreError } from "./store-error.ts";
 
 /** The largest number of consecutive commits that the store leaves unsynced. */
 export const UNSYNCED_COMMITS_MAX = 7;
@@ -143,12 +142,6 @@ function isSamePair(a: WordPair, b: WordPair): boolean {
 
 /** Returns null if the file is missing or has nothing after its header. */
 function readWalFile(path: string): Uint8Array | null {
-  try {
-    const wal = readFileSync(path);
-    return wal.byteLength <= HEADER_BYTES ? null : wal;
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
-    const reason = messageOf(error);
-    throw new StoreError(`cannot read ${path}: ${reason}`, { cause: error });
-  }
+  const wal = readIfPresent(path, () => readFileSync(path));
+  return wal === null || wal.byteLength <= HEADER_BYTES ? null : wal;
 }

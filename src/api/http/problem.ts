@@ -62,15 +62,9 @@ const TITLES: Readonly<Record<number, string>> = {
   504: "The result is unknown",
 };
 
-interface ProblemFields {
-  readonly status: number;
+interface ProblemFields extends Omit<ProblemDocument, "type" | "title" | "hint"> {
   readonly code: ProblemCode;
-  readonly detail: string;
   readonly hint?: string | null;
-  readonly errors?: ProblemDocument["errors"];
-  readonly lossOffer?: LossOfferDocument;
-  readonly ends?: readonly Protection[];
-  readonly isPartlyDone?: true;
   readonly headers?: Readonly<Record<string, string>>;
   /**
    * The caller's authenticated identity, for the audit trail and the log. It is not sent to the client.

@@ -4,13 +4,11 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import { asSeenByClients, type Observation, type StandbyStatus } from "../observation.ts";
-import { type ClusterState, standbyNameOf } from "../state.ts";
+import type { ObservationView } from "../monitoring/current-status.ts";
+import { asSeenByClients, type StandbyStatus } from "../observation.ts";
+import { standbyNameOf } from "../state.ts";
 
-interface ObservedCluster {
-  readonly state: ClusterState;
-  readonly observations: ReadonlyMap<MemberId, Observation>;
-}
+type ObservedCluster = Pick<ObservationView, "state" | "observations">;
 
 /**
  * Returns a standby's status with the furthest positions known, for comparison with the primary's position.

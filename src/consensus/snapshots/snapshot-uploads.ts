@@ -9,16 +9,11 @@ import { closeSync, openSync, readSync, rmSync } from "node:fs";
 import type { LogIndex, MemberId, Term } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { SnapshotMeta } from "../../raft/engine/message.ts";
+import type { SnapshotFile } from "../../store/snapshot-file.ts";
 import { CHUNK_BYTES, type SnapshotOffer } from "./snapshot-offer.ts";
 
 /** A snapshot on this member's disk. */
-export interface StoredSnapshot {
-  readonly path: string;
-  readonly meta: SnapshotMeta;
-  readonly bytes: number;
-  readonly sha256: string;
-}
+export type StoredSnapshot = Omit<SnapshotFile, "clusterId">;
 
 export interface UploadPorts {
   /** The path of the outgoing snapshot file. */

@@ -9,27 +9,23 @@
 
 import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { failoverRecordOf, hasPhase } from "../../cluster/failover/failover-history.ts";
-import type { Observation } from "../../cluster/observation.ts";
+import type { ObservationView } from "../../cluster/monitoring/current-status.ts";
 import type { PauseRequest } from "../../cluster/pooler/calls.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { isWritable } from "../../cluster/safety/writable.ts";
 import type { StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
-import { type ClusterState, inPlaceRestartStep, memberById } from "../../cluster/state.ts";
+import { inPlaceRestartStep, memberById } from "../../cluster/state.ts";
 import { isMemberUnresponsive, servesReaders } from "../replication/serves-readers.ts";
 import { plannedStopOf } from "./planned-stop.ts";
 
-export interface PoolerView {
-  readonly state: ClusterState;
+export interface PoolerView extends ObservationView {
   readonly appliedIndex: LogIndex;
-  readonly selfId: MemberId;
-  readonly observations: ReadonlyMap<MemberId, Observation>;
   /** The primary's last pause request that it has not withdrawn. Null if there is no such request. */
   readonly asked: PauseRequest | null;
   /** The member to which readers are routed at present. Null if they are not routed anywhere yet. */
   readonly standbyId: MemberId | null;
-  readonly nowMs: number;
 }
 
 export interface PoolerDecision {

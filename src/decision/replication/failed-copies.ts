@@ -11,10 +11,10 @@ import type { Change } from "../../cluster/command.ts";
 import { whyDataUnknown } from "../../cluster/failover/known-data.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
-import type { Observation } from "../../cluster/observation.ts";
+import type { ObservationView } from "../../cluster/monitoring/current-status.ts";
 import { copyRemedyOf, type FailedCopy, NO_SPACE_FOR_REWIND } from "../../cluster/replication/copy-status.ts";
 import { isWritable } from "../../cluster/safety/writable.ts";
-import { type ClusterState, isNeededByEpoch, memberName, type Operation } from "../../cluster/state.ts";
+import { isNeededByEpoch, memberName, type Operation } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 
@@ -123,10 +123,7 @@ export function latestReinitOf({
   return state.operations.findLast(({ kind, memberId }) => kind === "reinitialize" && memberId === selfId);
 }
 
-interface ObservedCluster {
-  readonly state: ClusterState;
-  readonly observations: ReadonlyMap<MemberId, Observation>;
-}
+type ObservedCluster = Pick<ObservationView, "state" | "observations">;
 
 /**
  * Returns the command that fails a `member reinit` operation whose member has exhausted all sources. Null if

@@ -5,11 +5,11 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { Member } from "../../cluster/member.ts";
+import type { ObservationView } from "../../cluster/monitoring/current-status.ts";
 import {
   asSeenByClients,
   isReceivingFrom,
   type MemberStatus,
-  type Observation,
   positionOf,
   type StandbyStatus,
 } from "../../cluster/observation.ts";
@@ -19,11 +19,8 @@ import { retainsWalForMembers } from "../../cluster/replication/retained-wal.ts"
 import { followedEpochStateOf } from "../../cluster/site/source-epoch.ts";
 import { type ClusterState, memberById, standbyNameOf } from "../../cluster/state.ts";
 
-export interface WalNeedsView {
-  readonly state: ClusterState;
-  readonly selfId: MemberId;
+export interface WalNeedsView extends Omit<ObservationView, "nowMs"> {
   readonly own: MemberStatus | null;
-  readonly observations: ReadonlyMap<MemberId, Observation>;
 }
 
 /** From which position one member needs WAL, and how reliable that position is. */

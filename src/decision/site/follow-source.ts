@@ -7,7 +7,8 @@
 import type { MemberId, TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { shouldRun } from "../../cluster/member.ts";
-import type { Observation, StandbyStatus } from "../../cluster/observation.ts";
+import type { ObservationView } from "../../cluster/monitoring/current-status.ts";
+import type { StandbyStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { unansweredOfferOf } from "../../cluster/site/link.ts";
@@ -19,7 +20,7 @@ import {
   type SourcePrimary,
   type StandbyClusterState,
 } from "../../cluster/site/standby-cluster.ts";
-import { type ClusterState, memberById } from "../../cluster/state.ts";
+import { memberById } from "../../cluster/state.ts";
 import type { MemberView, WalGapEvidence } from "../member-view.ts";
 import { act, type Plan } from "../plan.ts";
 import { streamingStandbyOf } from "../replication/choose-upstream.ts";
@@ -27,11 +28,7 @@ import { mayCopySlots } from "./copy-slots.ts";
 import { waitForRemovedWal } from "./keep-standby-cluster-data.ts";
 import { currentWalComparisonOf, isStandbyLeaderOfExternalSource } from "./same-history.ts";
 
-interface ObservedCluster {
-  readonly state: ClusterState;
-  readonly selfId: MemberId;
-  readonly observations: ReadonlyMap<MemberId, Observation>;
-}
+type ObservedCluster = Omit<ObservationView, "nowMs">;
 
 /**
  * Returns the member's view with the source in the place of the primary. The view is unchanged unless this is

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
 import { isOnHistory } from "../../cluster/backup/histories.ts";
-import type { TimelineLineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/safety/epoch-state.ts";
 import { type ControlData, walSizesOf } from "../control-data.ts";
 import type { WalSource } from "../wal/read-ahead.ts";
 import { RecoveryPages } from "../wal/recovery-pages.ts";

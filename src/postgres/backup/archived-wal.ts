@@ -5,7 +5,7 @@
 import { closeSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
-import type { TimelineLineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/safety/epoch-state.ts";
 import { readHead } from "../../disk/read-part.ts";
 import { RecoveryPages } from "../wal/recovery-pages.ts";
 import { firstRecordFrom, readRecordChain } from "../wal/replay-end.ts";

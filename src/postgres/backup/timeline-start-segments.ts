@@ -17,7 +17,7 @@ import { closeSync, fsyncSync, readdirSync, readFileSync, readSync, writeSync } 
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
-import type { TimelineLineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/safety/epoch-state.ts";
 import { RecoveryPages } from "../wal/recovery-pages.ts";
 import { firstRecordFrom, firstRecordOfEarlierPage, readRecordChain } from "../wal/replay-end.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";

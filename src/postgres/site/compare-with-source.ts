@@ -11,7 +11,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import type { SourceHistory, WalComparisonResult } from "../../cluster/site/standby-cluster.ts";
 import { withFileIfExists } from "../../disk/with-file.ts";
-import { hasPageAt, segmentName, type WalSizes } from "../wal/wal-segments.ts";
+import { segmentName, type WalSizes, writtenPagesAmong } from "../wal/wal-segments.ts";
 import { askInDatabase, isDeniedDatabase, type RemoteAccess } from "./remote-psql.ts";
 
 /** The size of one sample. It covers many records, with their checksums and timestamps. */
@@ -69,14 +69,8 @@ export function readLastWalSamples(
  * are left out, because they are the same in every history.
  */
 function writtenBytes(file: number, startLsn: number, bytesMax: number, { pageBytes }: WalSizes): number {
-  let firstUnknownPage = 0;
-  let firstUnwrittenPage = Math.ceil(bytesMax / pageBytes);
-  while (firstUnknownPage < firstUnwrittenPage) {
-    const middle = Math.floor((firstUnknownPage + firstUnwrittenPage) / 2);
-    if (hasPageAt(file, middle * pageBytes, startLsn)) firstUnknownPage = middle + 1;
-    else firstUnwrittenPage = middle;
-  }
-  return Math.min(bytesMax, firstUnknownPage * pageBytes);
+  const writtenPages = writtenPagesAmong(file, startLsn, Math.ceil(bytesMax / pageBytes), pageBytes);
+  return Math.min(bytesMax, writtenPages * pageBytes);
 }
 
 /**

@@ -5,7 +5,7 @@ import { type FileHandle, open } from "node:fs/promises";
 import { endianness } from "node:os";
 import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
-import type { TimelineLineage } from "../../cluster/state.ts";
+import type { TimelineLineage } from "../../cluster/safety/epoch-state.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { segmentName, type WalSizes } from "./wal-segments.ts";
 

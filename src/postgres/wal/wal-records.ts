@@ -5,7 +5,7 @@
  */
 import { readSync } from "node:fs";
 import { endianness } from "node:os";
-import { hasPageAt, type WalSizes } from "./wal-segments.ts";
+import { hasPageAt, type WalSizes, writtenPagesAmong } from "./wal-segments.ts";
 
 /** The aligned size of `XLogPageHeaderData`, and the size of the long header on a segment's first page. */
 const PAGE_HEADER_BYTES = 24;
@@ -119,14 +119,7 @@ export function hasRecordAt(file: number, offset: number, startLsn: number, size
  */
 function lastRecordStart(file: number, startLsn: number, sizes: WalSizes): number | null {
   const { segmentBytes, pageBytes } = sizes;
-  // Pages are written in order, so bisection finds the last written one.
-  let writtenPages = 0;
-  let firstUnwrittenPage = segmentBytes / pageBytes;
-  while (writtenPages < firstUnwrittenPage) {
-    const middle = Math.floor((writtenPages + firstUnwrittenPage) / 2);
-    if (hasPageAt(file, middle * pageBytes, startLsn)) writtenPages = middle + 1;
-    else firstUnwrittenPage = middle;
-  }
+  const writtenPages = writtenPagesAmong(file, startLsn, segmentBytes / pageBytes, pageBytes);
   for (let page = writtenPages - 1; page >= 0; page -= 1) {
     const offset = firstRecordStart(file, page * pageBytes, sizes);
     // The last page may hold only the end of a record, such as the end of a WAL switch record.

@@ -53,3 +53,23 @@ export function hasPageAt(file: number, offset: number, startLsn: number): boole
   const length = readSync(file, new Uint8Array(header.buffer), 0, header.byteLength, offset);
   return length === header.byteLength && header[1] === BigInt(startLsn + offset);
 }
+
+/**
+ * Counts the written pages among the first `pageCount` pages of a segment. Pages are written in order, so
+ * bisection finds the last written one.
+ */
+export function writtenPagesAmong(
+  file: number,
+  startLsn: number,
+  pageCount: number,
+  pageBytes: number,
+): number {
+  let writtenPages = 0;
+  let firstUnwrittenPage = pageCount;
+  while (writtenPages < firstUnwrittenPage) {
+    const middle = Math.floor((writtenPages + firstUnwrittenPage) / 2);
+    if (hasPageAt(file, middle * pageBytes, startLsn)) writtenPages = middle + 1;
+    else firstUnwrittenPage = middle;
+  }
+  return writtenPages;
+}

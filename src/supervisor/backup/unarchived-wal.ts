@@ -8,7 +8,6 @@
 import { existsSync, linkSync, mkdirSync, readdirSync, realpathSync, rmSync, statSync } from "node:fs";
 import { copyFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import type { Log } from "../../base/log.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { ArchiveComparison, UnarchivedWal as Unarchived } from "../../cluster/backup/archive.ts";
@@ -18,20 +17,15 @@ import { readArchiveStatusFiles, setArchiveStatusFile } from "../../postgres/bac
 import { isIntactSegment } from "../../postgres/wal/short-segments.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { readJson } from "../json-file.ts";
-import type { LocalData } from "../local-data.ts";
 import { separateWalOf } from "../replication/separate-wal.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
-import type { StatePaths } from "../state-directory.ts";
-import type { ArchiveFiles } from "./archive-files.ts";
+import type { ArchiveFiles, ArchiveFilesOptions } from "./archive-files.ts";
 
-export interface UnarchivedWalOptions {
-  readonly paths: StatePaths;
-  readonly data: LocalData;
+export interface UnarchivedWalOptions extends ArchiveFilesOptions {
   /** Returns the WAL file from which on the archive is currently known to have no gap, or null. */
   readonly fromWal: () => string | null;
   readonly archive: ArchiveFiles;
-  readonly log: Log;
 }
 
 const FROM_WAL_FILE = "from.json";

@@ -4,10 +4,10 @@ import { statSync } from "node:fs";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import { commandReply } from "../../../src/store/command-reply.ts";
 import { openDatabase } from "../../../src/store/database.ts";
-import { recomputeChecksums } from "../../../src/store/row-checksum.ts";
 import { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { REPLIES_MAX } from "../../../src/store/state-machine.ts";
 import { wording } from "../../support/wording/wording.ts";
+import { recomputeChecksums } from "./recompute-checksums.ts";
 import {
   commandEntry,
   configEntry,

@@ -2,11 +2,11 @@ import { expect, test } from "bun:test";
 import type { HbaRule } from "../../../src/cluster/hba/hba-rule.ts";
 import { openDatabase, type StoreDatabase } from "../../../src/store/database.ts";
 import { STATE_LOCATION } from "../../../src/store/encrypted-locations.ts";
-import { recomputeChecksums } from "../../../src/store/row-checksum.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { readStateText } from "../../../src/store/state-row.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { live } from "./history.ts";
+import { recomputeChecksums } from "./recompute-checksums.ts";
 import { command, commandEntry, formIn, inMemory, openStore, tokenCommand } from "./sample.ts";
 
 const rules = (count: number): readonly HbaRule[] =>
