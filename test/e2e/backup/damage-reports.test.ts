@@ -55,7 +55,7 @@ for (const tool of BACKUP_TOOLS)
           flipBit(join(primary.dataDirectory, file), 8_185);
           const { stdout, stderr } = await life.ask(primary, "backup", "create", "--type", "incremental");
           expect(`${stdout}${stderr}`).toMatch(
-            regex`${wording("it-is-full-one")} .* ${wording("wrong-checksums-in", file, "")}`,
+            regex`${wording("it-is-full-one")} .* ${wording("wrong-checksums-in", file)}`,
           );
           const isWarned = async () =>
             (await life.command("status", "-o", "json")).includes("backup-pages-damaged");
