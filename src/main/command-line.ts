@@ -34,6 +34,7 @@ const ports: CliPorts = {
   readNewSecret: async (question) => (await import("./process/read-line.ts")).readNewSecret(question),
   enterPressed: async (until) => (await import("./process/read-line.ts")).enterPressed(until),
   edit: async (text) => (await import("./process/edit-text.ts")).editText(text, process.env),
+  psql: async (...args) => (await import("./process/run-psql.ts")).runPsql(...args),
   certificateRequest: async (commonName, presentKey) =>
     (await import("../host/identity/certificate-request.ts")).certificateRequest(commonName, presentKey),
   recover: {

@@ -54,6 +54,8 @@ export interface CliPorts {
   enterPressed(until: AbortSignal): Promise<void>;
   /** Opens a text in the user's editor, and returns the edited text. Returns null if the editor failed. */
   edit(text: string): Promise<string | null>;
+  /** Runs psql with this environment, and returns its exit code. Returns null if psql is not installed. */
+  psql(psqlArguments: readonly string[], env: CliPorts["env"]): Promise<number | null>;
   /**
    * Creates a certificate signing request.
    * @param existingKeyPem the existing private key, or null to generate a new key.

@@ -11,7 +11,7 @@ const SUGGESTIONS: Readonly<Record<string, string>> = {
   flush: "guacamole switchover --cancel",
   reload: "guacamole member reload MEMBER",
   remove: "guacamole member remove MEMBER",
-  query: 'psql "$(guacamole dsn --format libpq)"',
+  query: "guacamole psql",
   // These are commands of pg_autoctl, repmgr and kubectl.
   show: "guacamole status",
   promote: "guacamole switchover MEMBER",

@@ -47,6 +47,8 @@ import { specCommand } from "../spec/spec-commands.ts";
 import { initCommand, statusCommand } from "../status/cluster-commands.ts";
 import { dsnCommand } from "../status/dsn-command.ts";
 import { haproxyCommand } from "../status/haproxy-command.ts";
+import { psqlCommand } from "../status/psql-command.ts";
+import { addVerbAliases } from "./aliases.ts";
 import { explainUnknownCommand } from "./command-suggestions.ts";
 import { renderCompletion } from "./completion.ts";
 import { completionsOf } from "./completion-tree.ts";
@@ -106,6 +108,7 @@ export function createProgram(
     .addCommand(statusCommand(ports, finish))
     .addCommand(consoleCommand(ports))
     .addCommand(dsnCommand(ports))
+    .addCommand(psqlCommand(ports, finish))
     .addCommand(haproxyCommand(ports))
     .addCommand(explainCommand(ports))
     .addCommand(historyCommand(ports))
@@ -176,6 +179,7 @@ export function createProgram(
       .action((shell) => ports.terminal.out(renderCompletion(shell, completionsOf(program)))),
   );
   program.addCommand(completeCommand(ports), { hidden: true });
+  addVerbAliases(program);
   return configureExitAndOutput(program, ports, () => explainUnknownCommand(program, argv));
 }
 

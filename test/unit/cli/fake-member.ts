@@ -98,6 +98,7 @@ export async function startFakeMember(): Promise<FakeMember> {
         readNewSecret: async () => null,
         enterPressed: () => new Promise(() => {}),
         edit: async () => null,
+        psql: async () => null,
         certificateRequest,
         recover: NOTHING_TO_RECOVER,
         clusterFiles: async () => ["/etc/guacamole/guacamole.toml"],
