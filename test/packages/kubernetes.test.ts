@@ -36,8 +36,8 @@ async function changesOfPrimary(story: ChartCluster): Promise<readonly { kind: s
   return JSON.parse(await guacamole(story, "history", "list", "--output=json")).toReversed();
 }
 
-async function query(service: PlayedService, text: string): Promise<unknown> {
-  const sql = postgres({ ...LOGIN, host: "127.0.0.1", port: service.port, ssl: "require", max: 1 });
+async function query(service: PlayedService, text: string, password = LOGIN.password): Promise<unknown> {
+  const sql = postgres({ ...LOGIN, password, host: "127.0.0.1", port: service.port, ssl: "require", max: 1 });
   try {
     return (await sql.unsafe(text).values())[0]?.[0];
   } finally {
@@ -393,6 +393,8 @@ describeStory(
     const valuesWith = (parameters: object) => ({
       ...VALUES,
       specSecret: "passwords",
+      followSpecSecret: true,
+      storage: { size: "50Gi", wal: { size: "5Gi" } },
       spec: {
         initialize: { locale: "C", encoding: "LATIN1" },
         declared: {
@@ -432,6 +434,33 @@ describeStory(
         );
       },
     );
+
+    part("keeps each pod's WAL on its own volume", async (story) => {
+      await story.untilWhole();
+      for (const name of ["orders-0", "orders-1", "orders-2"]) {
+        const { output } = await story
+          .pod(name)
+          .exec("postgres", "readlink", "/var/lib/postgresql/guacamole/data/pg_wal");
+        expect(output).toStartWith("/var/lib/postgresql/wal/");
+      }
+    });
+
+    part("sets a password that changes in the Secret, and records it in no annotation", async (story) => {
+      const logsIn = (password: string) =>
+        query(story.service("orders-primary"), "SELECT true", password).then(Boolean, () => false);
+      await story.run(`kubectl patch secret passwords -p '{"stringData": {"ledger": "rotated password"}}'`);
+      await story.until("the new password works", () => logsIn("rotated password"));
+      expect(await logsIn(LOGIN.password)).toBe(false);
+      const { data, metadata } = JSON.parse(await story.run("kubectl get secret orders-wanted -o json"));
+      expect(JSON.stringify(metadata)).not.toContain(JSON.parse(atob(data["seen-keys"])).ledger);
+      const user = ["-U", LOGIN.username, "-d", LOGIN.database, "-Atc", "SELECT pg_is_in_recovery()"];
+      for (const { name } of story.pods.filter(({ name }) => /^orders-\d$/.test(name)))
+        expect(
+          await story
+            .pod(name)
+            .exec("postgres", "env", "PGPASSWORD=rotated password", "guacamole", "psql", ...user),
+        ).toEqual({ exitCode: 0, output: "f\n" });
+    });
   },
   ChartCluster.refusal(),
 );

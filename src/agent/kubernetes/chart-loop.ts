@@ -1,7 +1,7 @@
 /**
  * A loop on the Raft leader that enforces the desired state in the Helm chart's Secret. Once the cluster has
  * data, it applies the chart's spec once for each change of that spec. It also removes the members that the
- * chart no longer asks for.
+ * chart no longer asks for, and can follow the Secret with the spec's passwords.
  */
 
 import { isRecord } from "../../base/records.ts";
@@ -22,28 +22,39 @@ import {
   specHashOf,
   VERDICT_ANNOTATION,
 } from "./chart-secret.ts";
+import {
+  type AsOwner,
+  changedKeysOf,
+  filesOf,
+  type PasswordFromFile,
+  type Refusal,
+  type SecretFiles,
+  setPasswordsOf,
+  withSeenKeys,
+} from "./followed-secret.ts";
 import { type KubernetesApi, type KubernetesObject, remedyForFailure } from "./kubernetes-port.ts";
 
 export interface ChartLoopOptions extends ThisMember {
   readonly api: KubernetesApi;
   readonly secretName: string;
-  /** Sends a request to this member's own API, with all rights. */
-  readonly asOwner: (
-    method: "POST" | "PUT" | "DELETE",
-    path: string,
-    body: object,
-  ) => Promise<Result<unknown, Refusal>>;
+  readonly asOwner: AsOwner;
   /** Parses a spec file and returns the part for this cluster. The error says what is wrong with the file. */
-  readonly readSpec: (text: string, cluster: string) => Promise<Result<ChartSpec, string>>;
+  readonly readSpec: (
+    text: string,
+    cluster: string,
+    files?: SecretFiles,
+  ) => Promise<Result<ChartSpec, string>>;
 }
 
 type ChartSpec = {
   readonly sections: object;
   readonly hasPasswords: boolean;
+  readonly passwords?: readonly PasswordFromFile[];
   readonly fromFiles?: string | undefined;
 };
-type Refusal = { readonly status: number; readonly why: string };
 type ChartProblem = Omit<KubernetesProblem, "about">;
+/** Keeps the same attempt from being repeated for that long, and returns the problem. */
+type RetryAfter = (pauseMs: number, problem: ChartProblem) => ChartProblem;
 
 const CHECK_INTERVAL_MS = 5_000;
 /**
@@ -103,7 +114,7 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
             },
           ],
         };
-    const specProblem = await this.#applySpec(secretResult.value);
+    const specProblem = await this.#applyChanges(secretResult.value);
     this.#reportProblems([...shrinkResult.troubles, ...(specProblem === null ? [] : [specProblem])]);
     return shrinkResult.isBusy ? SHRINKING_INTERVAL_MS : CHECK_INTERVAL_MS;
   }
@@ -150,34 +161,90 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
     }
   }
 
-  /**
-   * Applies the chart's spec unless the Secret is annotated as applied, and returns the problem if there is
-   * one. The annotation is written conditionally, so it never covers a newer spec that arrived meanwhile.
-   */
-  async #applySpec(secret: KubernetesObject): Promise<ChartProblem | null> {
-    const { consensus, clock, log } = this.options;
+  /** Applies a changed spec, or else changed passwords, and returns the problem if there is one. */
+  async #applyChanges(secret: KubernetesObject): Promise<ChartProblem | null> {
+    const { consensus, api } = this.options;
     // Until the cluster has data, the `Bootstrapper` applies the chart's spec like a spec file.
     if (consensus.state.systemIdentifier === null) return null;
-    const text = secretValueOf(secret, "spec.yaml");
-    const { metadata } = secret;
+    const followedName = secretValueOf(secret, "followed-secret");
+    const followed = followedName === null ? null : await api.get("Secret", followedName);
+    if (followed?.ok === false)
+      return {
+        text: `guacamole cannot read the Secret ${followedName}, so changes of its passwords and of the chart's spec wait: ${followed.error.why}.`,
+        hint: "Passwords that are set stay. Create that Secret if it is missing, or turn the value 'followSpecSecret' off.",
+      };
+    const files = followed === null ? undefined : filesOf(followed.value);
+    const specHash = specHashOf(consensus.state.clusterId, secret);
+    const { annotations } = secret.metadata;
     const previousSections = [
-      ...(metadata.annotations?.[SECTIONS_ANNOTATION]?.match(/\w+/g) ?? []),
+      ...(annotations?.[SECTIONS_ANNOTATION]?.match(/\w+/g) ?? []),
       ...this.#unrecordedSections,
     ];
-    if (text === null && previousSections.length === 0) return null;
-    const specHash = specHashOf(consensus.state.clusterId, secret);
-    if (metadata.annotations?.[APPLIED_ANNOTATION] === specHash && this.#unrecordedSections.length === 0)
-      return null;
+    if (secretValueOf(secret, "spec.yaml") === null && previousSections.length === 0) return null;
     // Some specs need a primary, so the timeline is part of the key: a refused spec is retried immediately
     // once a primary is promoted.
-    const attemptKey = `${specHash} ${consensus.state.reign?.lineage?.timeline}`;
+    const attemptKey = [
+      specHash,
+      consensus.state.reign?.lineage?.timeline,
+      followed?.value.metadata.resourceVersion,
+    ].join();
+    const isApplied = annotations?.[APPLIED_ANNOTATION] === specHash && this.#unrecordedSections.length === 0;
+    if (isApplied && (files === undefined || changedKeysOf(secret, files)?.length === 0)) return null;
+    const { clock } = this.options;
     if (this.#failedAttempt?.attempt === attemptKey && clock.nowMs() < this.#failedAttempt.untilMs)
       return this.#failedAttempt.problem;
-    const retryAfter = (pauseMs: number, problem: ChartProblem) => {
+    const retryAfter: RetryAfter = (pauseMs, problem) => {
       this.#failedAttempt = { attempt: attemptKey, untilMs: clock.nowMs() + pauseMs, problem };
       return problem;
     };
-    const applied = await this.#putSpec(text, previousSections);
+    return isApplied && files !== undefined
+      ? this.#setChangedPasswords(secret, files, retryAfter)
+      : this.#applySpec(secret, files, previousSections, retryAfter);
+  }
+
+  /** Sets the passwords whose keys have changed. At the first reading the keys are only recorded. */
+  async #setChangedPasswords(
+    secret: KubernetesObject,
+    files: SecretFiles,
+    retryAfter: RetryAfter,
+  ): Promise<ChartProblem | null> {
+    const { consensus, api, asOwner, readSpec, log } = this.options;
+    const keys = changedKeysOf(secret, files) ?? [];
+    // A standby cluster gets its passwords from its source. Its own keys count again after its promotion.
+    if (consensus.state.following != null && keys.length > 0) return null;
+    const notSet = (why: string, pauseMs = SPEC_RETRY_MS) =>
+      retryAfter(pauseMs, {
+        text: `A changed password of the chart's specSecret is not set yet: ${why}`,
+        hint: "The former password stays, and guacamole retries automatically. If the new one is wrong, correct it in that Secret.",
+      });
+    const spec = await readSpec(secretValueOf(secret, "spec.yaml") ?? "{}", consensus.state.name, files);
+    if (!spec.ok) return notSet(`${spec.error}.`);
+    const refusals = await setPasswordsOf(keys, spec.value.passwords ?? [], asOwner, () => consensus.state);
+    const recorded = await api.replace(withSeenKeys(secret, files, [...refusals.keys()]));
+    const [refusal] = refusals.values();
+    if (refusal !== undefined)
+      return notSet(refusal.why, refusal.status >= 500 || refusal.status === 412 ? 0 : SPEC_RETRY_MS);
+    if (keys.length > 0) log.info("kubernetes.secret-followed", { keys: keys.join(", ") });
+    if (recorded.ok || recorded.error.status === 409) return null;
+    return retryAfter(SPEC_RETRY_MS, {
+      text: `guacamole cannot record in the chart's Secret which passwords it has seen: ${recorded.error.why}.`,
+      hint: remedyForFailure(recorded.error),
+    });
+  }
+
+  /**
+   * Applies the chart's spec, and annotates the Secret as applied. The annotation is written conditionally, so
+   * it never covers a newer spec that arrived meanwhile.
+   */
+  async #applySpec(
+    secret: KubernetesObject,
+    files: SecretFiles | undefined,
+    previousSections: readonly string[],
+    retryAfter: RetryAfter,
+  ): Promise<ChartProblem | null> {
+    const { consensus, log } = this.options;
+    const { metadata } = secret;
+    const applied = await this.#putSpec(secretValueOf(secret, "spec.yaml"), files, previousSections);
     if (!applied.ok && applied.error.status < 500)
       await recordVerdict(this.options, secret, applied.error.why);
     if (!applied.ok)
@@ -193,12 +260,13 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
     log.info("kubernetes.spec-applied", { secret: this.options.secretName });
     const annotations = {
       ...metadata.annotations,
-      [APPLIED_ANNOTATION]: specHash,
+      [APPLIED_ANNOTATION]: specHashOf(consensus.state.clusterId, secret),
       [APPLIED_TO_ANNOTATION]: consensus.state.clusterId,
       [VERDICT_ANNOTATION]: undefined,
       [SECTIONS_ANNOTATION]: applied.value.join(),
     };
-    const annotated = await this.options.api.replace({ ...secret, metadata: { ...metadata, annotations } });
+    const seen = files === undefined ? secret : withSeenKeys(secret, files);
+    const annotated = await this.options.api.replace({ ...seen, metadata: { ...metadata, annotations } });
     this.#unrecordedSections = annotated.ok ? [] : applied.value;
     if (annotated.ok || annotated.error.status === 409) return null;
     return retryAfter(SPEC_RETRY_MS, {
@@ -214,13 +282,14 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
    */
   async #putSpec(
     text: string | null,
+    files: SecretFiles | undefined,
     previousSections: readonly string[],
   ): Promise<Result<readonly string[], Refusal>> {
     const { consensus, readSpec } = this.options;
     const parsed =
       text === null
         ? ok<ChartSpec>({ sections: {}, hasPasswords: false })
-        : await readSpec(text, consensus.state.name);
+        : await readSpec(text, consensus.state.name, files);
     if (!parsed.ok) return err({ status: 400, why: `${parsed.error}.` });
     const { sections, hasPasswords, fromFiles } = parsed.value;
     const defaultSpec = consensus.state.featureLevel >= 7 ? NEW_CLUSTER_SPEC : DEFAULT_SPEC;

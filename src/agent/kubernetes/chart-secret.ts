@@ -35,6 +35,9 @@ export function desiredPodsIn(secret: KubernetesObject): Result<DesiredPods | nu
     : err(`'members' must be a number from ${PODS_MIN} to 99`);
 }
 
+/** The directory in which the Helm chart mounts the Secret that its value `specSecret` names. */
+export const CHART_SECRETS_DIRECTORY = "/etc/guacamole/secrets";
+
 /** The annotation with the hash (`specHashOf`) of the spec that was applied last. */
 export const APPLIED_ANNOTATION = "guacamole/applied";
 /**

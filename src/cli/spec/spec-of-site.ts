@@ -2,14 +2,15 @@
  * Derives from a spec file what it asks of one cluster. The cluster's block in `sites` is merged over the
  * shared sections, and each reference `{file: PATH}` is replaced by the text of that file.
  */
-import { normalize, resolve } from "node:path";
+import { basename, dirname, normalize, resolve } from "node:path";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import type { SourceBody } from "../../api/site/site-documents.ts";
 import type { SpecFileValidator } from "../../api/spec/spec-form.ts";
 import { isRecord, ownProperty, valueAt } from "../../base/records.ts";
+import { err, type Result } from "../../base/result.ts";
 import { isScramVerifier } from "../../base/scram.ts";
 import { hasSecretName, MASK } from "../../cluster/spec/secrets.ts";
-import { readTextFile } from "../../disk/text-file.ts";
+import { decodeInput, readTextFile } from "../../disk/text-file.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { readSource } from "../site/read-source.ts";
 import { coerceToSchema, type FileReferenceReader, type Path } from "./coerce-to-schema.ts";
@@ -24,6 +25,8 @@ export interface SiteSpec {
    * `?passwords=true`.
    */
   readonly hasPasswords: boolean;
+  /** Those passwords, each with its place in the sections and the absolute path of its file. */
+  readonly passwords: readonly { readonly path: Path; readonly file: string; readonly value: string }[];
   /**
    * The value of the request's `?fromFiles`: the settings that were read from files, and whose names do not
    * already make them secrets. Undefined if there are none.
@@ -121,6 +124,7 @@ export function specOfSite(
   return {
     sections,
     hasPasswords: site.hasPasswords(),
+    passwords: site.passwordFiles.map((each) => ({ ...each, value: String(valueAt(sections, each.path)) })),
     fromFiles: site.fromFiles.join() || undefined,
     initialize: initialize as InitializeBlock,
     follow: site.follow,
@@ -217,6 +221,8 @@ class Site {
   readonly name: string;
   /** The absolute paths of the files whose texts replace references in this site's sections. */
   readonly referencedFiles: string[] = [];
+  /** Those of the files that hold the password of a role or a subscription. */
+  readonly passwordFiles: { readonly path: Path; readonly file: string }[] = [];
   readonly #file: SpecFile;
   readonly #form: SpecFileValidator;
   readonly #rawSections: SpecSections;
@@ -236,6 +242,8 @@ class Site {
     const recordReference: FileReferenceReader = (reference, path) => {
       this.#referencePaths.push(path);
       this.referencedFiles.push(resolve(file.directory, reference));
+      if (path[0] === "declared" && path.at(-1) === "password")
+        this.passwordFiles.push({ path, file: resolve(file.directory, reference) });
       return reference;
     };
     this.#unresolvedSections = coerceToSchema(this.#rawSections, form.schema, recordReference, (path) =>
@@ -368,8 +376,7 @@ class Site {
    * could not distinguish that password from the referenced ones.
    */
   hasPasswords(): boolean {
-    const isPassword = (path: Path) => path[0] === "declared" && path.at(-1) === "password";
-    if (!this.#referencePaths.some(isPassword)) return false;
+    if (this.passwordFiles.length === 0) return false;
     const childPathsOf = (path: Path) =>
       Object.keys(valueAt(this.#rawSections, path) ?? {}).map((key) => [...path, key]);
     const subscriptions = childPathsOf(["declared", "databases"]).flatMap((each) =>
@@ -400,7 +407,7 @@ class Site {
    * file is refused, because it is usually the output of a command that failed.
    */
   #readReferencedFile(file: string, path: Path): string {
-    const result = readTextFile(resolve(this.#file.directory, file));
+    const result = readReference(this.#file, file);
     const text = result.ok ? result.value.replace(/\n\s*$/, "") : "";
     if (path.at(-1) === "password" && /[\r\n]/.test(text))
       throw new CliError(
@@ -430,6 +437,13 @@ class Site {
     });
     return `${this.#file.name}: line ${[...new Set(lines)].join(" or ")}`;
   }
+}
+
+function readReference({ directory, files }: SpecFile, file: string): Result<string, string> {
+  const path = resolve(directory, file);
+  if (files === undefined || dirname(path) !== directory) return readTextFile(path);
+  const contents = files.get(basename(path));
+  return contents === undefined ? err(`${path} does not exist`) : decodeInput(contents, path);
 }
 
 /**

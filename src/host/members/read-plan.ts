@@ -4,7 +4,7 @@
  */
 
 import { dirname } from "node:path";
-import { secretValueOf } from "../../agent/kubernetes/chart-secret.ts";
+import { CHART_SECRETS_DIRECTORY, secretValueOf } from "../../agent/kubernetes/chart-secret.ts";
 import type { KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
 import { SPEC_FILE_VALIDATOR } from "../../api/spec/spec-form.ts";
 import { SPEC_BYTES_MAX } from "../../api/spec/spec-size.ts";
@@ -20,8 +20,6 @@ import { readTextFile } from "../../disk/text-file.ts";
 import { kubernetesApi } from "../kubernetes/kubernetes-api.ts";
 
 const CHART_SPEC_NAME = "the chart's spec";
-/** The directory in which the Helm chart mounts the Secret that its value `specSecret` names. */
-export const CHART_SECRETS_DIRECTORY = "/etc/guacamole/secrets";
 
 /**
  * The cached result of parsing the last spec file, which may be an error. A large file takes seconds to
@@ -74,11 +72,19 @@ export async function readBootstrapPlanFromSecret(
       );
 }
 
-/** Reads the Helm chart's spec for a cluster that is already initialized. */
-export function readChartSpec(text: string, cluster: string): Promise<Result<SiteSpec, string>> {
-  return catchCliError(async () =>
-    specOfSite(parseSpecFile(text, CHART_SPEC_NAME, CHART_SECRETS_DIRECTORY), SPEC_FILE_VALIDATOR, cluster),
-  );
+/**
+ * Reads the Helm chart's spec for a cluster that is already initialized.
+ * @param files the keys of the chart's `specSecret`. Without them, their mounted files are read.
+ */
+export function readChartSpec(
+  text: string,
+  cluster: string,
+  files?: SpecFile["files"],
+): Promise<Result<SiteSpec, string>> {
+  return catchCliError(async () => {
+    const file = parseSpecFile(text, CHART_SPEC_NAME, CHART_SECRETS_DIRECTORY);
+    return specOfSite({ ...file, ...(files && { files }) }, SPEC_FILE_VALIDATOR, cluster);
+  });
 }
 
 /**

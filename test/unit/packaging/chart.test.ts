@@ -4,9 +4,10 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse, parseAllDocuments } from "yaml";
+import { CHART_SECRETS_DIRECTORY } from "../../../src/agent/kubernetes/chart-secret.ts";
 import { TRANSACTION_POOLING_CAVEATS } from "../../../src/cluster/pooler/mode-notices.ts";
 import { parseMemberConfig } from "../../../src/config/config.ts";
-import { CHART_SECRETS_DIRECTORY, readChartSpec } from "../../../src/host/members/read-plan.ts";
+import { readChartSpec } from "../../../src/host/members/read-plan.ts";
 import { buildChart } from "../../../src/packaging/make-archives.ts";
 import { run } from "../../../src/packaging/package-tree.ts";
 import { CHART, programPath, whyNoKubernetes } from "../../support/kubernetes/programs.ts";
@@ -15,9 +16,11 @@ import { wording } from "../../support/wording/wording.ts";
 
 const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
 
-function render(values: object, name = "orders") {
+function render(values: object, name = "orders", ...options: readonly string[]) {
   const stdin = Buffer.from(JSON.stringify({ existingSecret: "orders", ...values }));
-  const done = Bun.spawnSync([programPath("helm"), "template", name, CHART, "--values=-"], { stdin });
+  const done = Bun.spawnSync([programPath("helm"), "template", name, CHART, "--values=-", ...options], {
+    stdin,
+  });
   const objects = parseAllDocuments(done.stdout.toString()).map((each) => each.toJSON());
   const hooks = objects.filter((each) => each?.metadata.annotations?.["helm.sh/hook"] !== undefined);
   const find = (kind: string) => objects.find((each) => each.kind === kind);
@@ -43,6 +46,7 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
   test.each([
     [{ existingSecret: "" }, "kubectl -n default create secret generic orders"],
     [{ members: 2 }, "/members"],
+    [{ followSpecSecret: true }, "needs specSecret"],
     [{ replicas: 5 }, "replicas"],
     [{ recover: ["m1"] }, "such as orders-0"],
     [{ spec: { initialize: { tune: "oltp" } } }, "postgres.resources.limits.memory"],
@@ -96,6 +100,47 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
       readOnly: true,
     });
     expect(JSON.stringify([containers, podOf({})])).not.toContain(name);
+  });
+
+  test("follows that Secret without other pods, and may read only that one", () => {
+    const [plain, following] = [{}, { followSpecSecret: true }].map((more) =>
+      render({ specSecret: "passwords", ...more }),
+    );
+    const rulesOf = (chart = plain) => chart?.find("Role").rules;
+    const rule = { apiGroups: [""], resources: ["secrets"], resourceNames: ["passwords"], verbs: ["get"] };
+    expect(following?.find("StatefulSet")).toEqual(plain?.find("StatefulSet"));
+    expect(rulesOf(following)).toEqual([...rulesOf(), rule]);
+  });
+
+  test("asks for OpenShift's right only there", () => {
+    const resourcesOf = (...options: string[]) =>
+      render({}, "orders", ...options)
+        .find("Role")
+        .rules.flatMap((rule: { resources: string[] }) => rule.resources);
+    expect(resourcesOf("--api-versions=security.openshift.io/v1")).toContain("endpointslices/restricted");
+    expect(resourcesOf()).not.toContain("endpointslices/restricted");
+  });
+
+  test("gives the WAL a volume that the member, PostgreSQL and a recovery see at one path", () => {
+    const { find } = render({ storage: { wal: { size: "5Gi", className: "fast" } }, recover: ["orders-0"] });
+    const { template, volumeClaimTemplates } = find("StatefulSet").spec;
+    const [member, server, recovery] = [
+      ...template.spec.initContainers,
+      ...template.spec.containers,
+      ...find("Pod").spec.containers,
+    ];
+    const mount = { name: "wal", mountPath: "/var/lib/postgresql/wal" };
+    for (const { volumeMounts } of [member, server, recovery]) expect(volumeMounts).toContainEqual(mount);
+    expect(member.env).toContainEqual({ name: "GUACAMOLE_POSTGRES_WAL_DISK", value: mount.mountPath });
+    expect(volumeClaimTemplates[1]).toMatchObject({
+      metadata: { name: "wal" },
+      spec: { storageClassName: "fast" },
+    });
+    expect(find("Pod").spec.volumes).toContainEqual({
+      name: "wal",
+      persistentVolumeClaim: { claimName: "wal-orders-0" },
+    });
+    expect(render({}).find("StatefulSet").spec.volumeClaimTemplates).toHaveLength(1);
   });
 
   test("passes the blocks of sites so that the release finds its own", async () => {

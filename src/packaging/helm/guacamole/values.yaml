@@ -16,6 +16,8 @@ spec: {}
 
 # A Secret for the spec's `{file: KEY}`: passwords, and the secret that links a standby cluster. Its keys are mounted in /etc/guacamole/secrets.
 specSecret: ""
+# Sets a role's or a subscription's password as soon as its key changes in that Secret. Otherwise it waits for the next change of the spec.
+followSpecSecret: false
 
 # Disaster recovery after a lost quorum: stops ALL pods, and creates a pod NAME-N-recover with the volume of each pod listed here.
 recover: []
@@ -36,6 +38,10 @@ storage:
   size: 10Gi
   # Empty: the default class.
   className: ""
+  # With a size, each pod of a new cluster gets a second volume, for its WAL.
+  wal:
+    size: ""
+    className: ""
 
 postgres:
   resources:

@@ -48,6 +48,9 @@ securityContext:
 
 {{- define "guacamole.sharedMounts" -}}
 - { name: data, mountPath: /var/lib/postgresql/guacamole }
+{{- if (.Values.storage.wal).size }}
+- { name: wal, mountPath: /var/lib/postgresql/wal }
+{{- end }}
 - { name: sockets, mountPath: /run/postgresql }
 - { name: supervisor, mountPath: /run/guacamole }
 - { name: tmp, mountPath: /tmp }

@@ -44,6 +44,9 @@ priorityClassName: {{ quote . }}
 - { name: GUACAMOLE_PEER_ADVERTISE, value: "$(GUACAMOLE_NAME).{{ $domain }}:8009" }
 - { name: GUACAMOLE_POSTGRES_ADVERTISE, value: "$(GUACAMOLE_NAME).{{ $domain }}:5432" }
 - { name: GUACAMOLE_POSTGRES_CERTIFICATE_NAMES, value: {{ include "guacamole.certificateNames" . | quote }} }
+{{- if (.Values.storage.wal).size }}
+- { name: GUACAMOLE_POSTGRES_WAL_DISK, value: /var/lib/postgresql/wal }
+{{- end }}
 - { name: GUACAMOLE_POOLER_ENABLED, value: {{ quote .Values.pooler.enabled }} }
 {{- if .Values.pooler.enabled }}
 - { name: GUACAMOLE_POOLER_FIRST_MODE, value: {{ .Values.pooler.firstMode | default "session" }} }

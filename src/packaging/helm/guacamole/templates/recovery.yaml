@@ -26,12 +26,18 @@ spec:
         {{- include "guacamole.memberEnv" $ | nindent 8 }}
       volumeMounts:
         - { name: data, mountPath: /var/lib/postgresql/guacamole }
+        {{- if ($.Values.storage.wal).size }}
+        - { name: wal, mountPath: /var/lib/postgresql/wal }
+        {{- end }}
         - { name: tmp, mountPath: /tmp }
         {{- range $.Values.member.extraVolumeMounts }}
         - {{ toJson . }}
         {{- end }}
   volumes:
     - { name: data, persistentVolumeClaim: { claimName: data-{{ $pod }} } }
+    {{- if ($.Values.storage.wal).size }}
+    - { name: wal, persistentVolumeClaim: { claimName: wal-{{ $pod }} } }
+    {{- end }}
     - { name: tmp, emptyDir: {} }
     {{- range $.Values.extraVolumes }}
     - {{ toJson . }}

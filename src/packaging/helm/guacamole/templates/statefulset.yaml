@@ -150,3 +150,12 @@ spec:
         {{- with .Values.storage.className }}
         storageClassName: {{ quote . }}
         {{- end }}
+    {{- if (.Values.storage.wal).size }}
+    - metadata: { name: wal }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: { requests: { storage: {{ quote .Values.storage.wal.size }} } }
+        {{- with .Values.storage.wal.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+    {{- end }}

@@ -10,6 +10,9 @@ metadata:
 data:
   stateful-set: {{ b64enc .Release.Name }}
   members: {{ .Values.members | toString | b64enc }}
+  {{- if .Values.followSpecSecret }}
+  followed-secret: {{ b64enc .Values.specSecret }}
+  {{- end }}
   {{- with .Values.spec }}
   spec.yaml: {{ include "guacamole.specData" . }}
   {{- end }}

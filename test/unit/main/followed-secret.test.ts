@@ -1,0 +1,158 @@
+/** The chart's loop with `followSpecSecret`, between a model of Kubernetes' Secrets and the real API. */
+
+import { beforeEach, expect, test } from "bun:test";
+import { ChartLoop } from "../../../src/agent/kubernetes/chart-loop.ts";
+import type { KubernetesApi, KubernetesObject } from "../../../src/agent/kubernetes/kubernetes-port.ts";
+import { err, ok } from "../../../src/base/result.ts";
+import { saltOf, scramVerifier } from "../../../src/base/scram.ts";
+import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
+import { readChartSpec } from "../../../src/host/members/read-plan.ts";
+import { localApiClientOf } from "../../../src/main/bootstrapper-of.ts";
+import { checkedApi, type Fake, living, M1 } from "../api/fixture.ts";
+
+const source = { hosts: ["other:5432"], database: "shop", user: "reader" };
+const SPEC = {
+  declared: {
+    roles: {
+      app: { login: true, password: { file: "app" } },
+      "a/b": { login: true, password: { file: "./b" } },
+    },
+    databases: {
+      orders: { subscriptions: { shop: { source, publications: ["all"], password: { file: "shop" } } } },
+    },
+  },
+};
+
+let fake: Fake;
+let secrets: Map<string, KubernetesObject>;
+let loop: ChartLoop;
+let nowMs = 0;
+
+const api: KubernetesApi = {
+  get: async (_, name) => {
+    const secret = secrets.get(name);
+    return secret === undefined ? err({ status: 404, why: "it is not found" }) : ok(secret);
+  },
+  replace: async (secret) => {
+    secrets.set(secret.metadata.name, secret);
+    return ok(secret);
+  },
+};
+
+function patchSecret(name: string, values: Record<string, string>): void {
+  const { metadata = { name, namespace: "default", uid: name, resourceVersion: "" }, data } =
+    secrets.get(name) ?? {};
+  const encoded = Object.fromEntries(Object.entries(values).map(([key, value]) => [key, btoa(value)]));
+  const resourceVersion = `${metadata.resourceVersion}1`;
+  secrets.set(name, {
+    kind: "Secret",
+    metadata: { ...metadata, resourceVersion },
+    data: { ...data, ...encoded },
+  });
+}
+
+const asOwner: ReturnType<typeof localApiClientOf> = (...request) =>
+  localApiClientOf(checkedApi(fake.ports), "test")(...request);
+
+function newLeader(): ChartLoop {
+  const consensus = {
+    raft: { role: "leader", isReady: true },
+    get state() {
+      return fake.state;
+    },
+  };
+  return new ChartLoop({
+    ...fake.ports,
+    selfId: M1,
+    consensus: consensus as never,
+    clock: { ...fake.ports.clock, nowMs: () => nowMs },
+    status: () => null,
+    secretName: "wanted",
+    readSpec: readChartSpec,
+    api,
+    asOwner,
+  });
+}
+
+/** Runs one iteration, and returns the warnings. */
+async function check(): Promise<readonly string[]> {
+  await loop.iterate();
+  return loop.troubles.map(({ text }) => text);
+}
+
+async function hasPassword(role: string, password: string): Promise<boolean> {
+  const verifier = fake.state.spec.declared?.roles?.[role]?.password ?? "";
+  const { salt = new Uint8Array(), iterations } = saltOf(verifier) ?? {};
+  return (await scramVerifier(password, salt, iterations)) === verifier;
+}
+
+const subscription = () => fake.state.spec.declared?.databases?.["orders"]?.subscriptions?.["shop"];
+
+beforeEach(async () => {
+  fake = living({ featureLevel: FEATURE_LEVEL });
+  secrets = new Map();
+  patchSecret("wanted", { "spec.yaml": JSON.stringify(SPEC), "followed-secret": "passwords" });
+  patchSecret("passwords", { app: "first\n", b: "first of b", shop: "first of shop" });
+  loop = newLeader();
+  expect(await check()).toEqual([]);
+});
+
+test("sets the passwords whose keys change, also across a change of the leader, and nothing else", async () => {
+  expect(await hasPassword("app", "first")).toBe(true);
+  await asOwner("PATCH", "/v1/access/roles/app", { password: "emergency", connectionLimit: 5 });
+  const before = subscription();
+  loop = newLeader();
+  patchSecret("passwords", { b: "second of b", shop: "second of shop", unused: "anything" });
+  expect(await check()).toEqual([]);
+  expect([await hasPassword("app", "emergency"), await hasPassword("a/b", "second of b")]).toEqual([
+    true,
+    true,
+  ]);
+  expect(subscription()).toEqual({ ...before, password: "second of shop" } as never);
+  patchSecret("passwords", { app: "second" });
+  await check();
+  expect(await hasPassword("app", "second")).toBe(true);
+  expect(fake.state.spec.declared?.roles?.["app"]?.connectionLimit).toBe(5);
+  const { generation } = fake.state;
+  await check();
+  expect(fake.state.generation).toBe(generation);
+});
+
+test("sets nothing at the first reading", async () => {
+  const wanted = secrets.get("wanted") as KubernetesObject;
+  secrets.set("wanted", { ...wanted, data: { ...wanted.data, "seen-keys": undefined } });
+  patchSecret("passwords", { app: "before the option" });
+  expect(await check()).toEqual([]);
+  expect(await hasPassword("app", "first")).toBe(true);
+  patchSecret("passwords", { app: "after it" });
+  await check();
+  expect(await hasPassword("app", "after it")).toBe(true);
+});
+
+test("puts no digest of a password into an annotation", () => {
+  const { metadata, data } = secrets.get("wanted") as KubernetesObject;
+  const digests = Object.values<string>(JSON.parse(atob(data?.["seen-keys"] ?? "")));
+  expect(digests).toHaveLength(3);
+  expect(digests.filter((digest) => JSON.stringify(metadata).includes(digest))).toEqual([]);
+});
+
+test("does not declare a role again that a person has forgotten", async () => {
+  await asOwner("DELETE", "/v1/access/roles/app");
+  patchSecret("passwords", { app: "second" });
+  expect(await check()).toEqual([]);
+  expect(Object.keys(fake.state.spec.declared?.roles ?? {})).toEqual(["a/b"]);
+});
+
+test("warns of an empty password and of a missing Secret, and keeps the password meanwhile", async () => {
+  patchSecret("passwords", { app: "" });
+  expect(await check()).toEqual([expect.stringContaining("app is empty")]);
+  const passwords = secrets.get("passwords") as KubernetesObject;
+  secrets.delete("passwords");
+  nowMs += 60_000;
+  expect(await check()).toEqual([expect.stringContaining("cannot read the Secret passwords")]);
+  expect(await hasPassword("app", "first")).toBe(true);
+  secrets.set("passwords", passwords);
+  patchSecret("passwords", { app: "second" });
+  expect(await check()).toEqual([]);
+  expect(await hasPassword("app", "second")).toBe(true);
+});
