@@ -80,10 +80,19 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
     ...(previous?.renumbered ?? []),
     ...(continues === undefined ? [] : [{ from: continues.epoch, to: epoch, timeline: continues.timeline }]),
   ];
+  // Members of all releases compare a hash of the state's JSON, so the fields keep their released order.
+  const {
+    doubtedLsn: _doubtedLsn,
+    timelines: _timelines,
+    lineage: _lineage,
+    fence: _fence,
+    ...first
+  } = begun;
   const reign: EpochState = {
-    ...begun,
+    ...first,
     ...promotionPointForNextEpoch(state, change, epoch),
     ...takenTimelineForSuccessor(state, change.position),
+    ...begun,
     ...(renumbered.length === 0 ? {} : { renumbered }),
   };
   const wasPlanned = state.switchover !== null && previous?.fence?.preferredId === change.memberId;
