@@ -107,6 +107,14 @@ test("a stamp is returned after a quorum has confirmed the leader, and the time 
   expect(leader.untilMs).toBe(10_040 + 4_080);
 });
 
+test("F6: a stamp that arrives during the confirmation needs one of its own", async () => {
+  const leader = new Leader();
+  leader.consider();
+  leader.stampMs = 700;
+  await leader.confirm();
+  expect(leader.calls).toEqual([[id("m1"), "grant-lease", GRANT]]);
+});
+
 test("each stamp is confirmed once", async () => {
   const leader = new Leader();
   leader.consider();

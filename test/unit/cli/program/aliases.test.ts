@@ -8,7 +8,8 @@ const groupsOf = (command: CommandUnknownOpts): CommandUnknownOpts[] =>
 
 test("each group has both or neither of list and show, and of drop and remove", () => {
   const groups = groupsOf(PROGRAM);
-  const verbsOf = ({ commands }: CommandUnknownOpts) => commands.flatMap((each) => [each.name(), ...each.aliases()]);
+  const verbsOf = ({ commands }: CommandUnknownOpts) =>
+    commands.flatMap((each) => [each.name(), ...each.aliases()]);
   const uneven = groups.filter((group) => {
     const count = (verb: string) => verbsOf(group).filter((each) => each === verb).length;
     return count("list") !== count("show") || count("drop") !== count("remove");

@@ -8,14 +8,30 @@ afterAll(() => member.close());
 test("psql gets the primary's address, the caller's arguments and variables, and decides the exit code", async () => {
   const calls: unknown[] = [];
   const psql: CliPorts["psql"] = async (...call) => calls.push(call) * 3;
-  const env = { GUACAMOLE_SOCKET: member.socketPath, PGUSER: "ann", PGHOST: "other", PGHOSTADDR: "::1", PGSERVICE: "other" };
-  const ran = await member.guacamole(["psql", "-U", "app", "orders", "-c", "SELECT 1", "--", "-o", "file"], { psql, env });
+  const env = {
+    GUACAMOLE_SOCKET: member.socketPath,
+    PGUSER: "ann",
+    PGHOST: "other",
+    PGHOSTADDR: "::1",
+    PGSERVICE: "other",
+  };
+  const ran = await member.guacamole(["psql", "-U", "app", "orders", "-c", "SELECT 1", "--", "-o", "file"], {
+    psql,
+    env,
+  });
   const [host, port] = member.fake.state.members[0]?.postgresAddress.split(":") ?? [];
   expect(ran).toEqual({ code: 3, out: "", err: "" });
   expect(calls).toEqual([
     [
       ["-U", "app", "orders", "-c", "SELECT 1", "-o", "file"],
-      { GUACAMOLE_SOCKET: member.socketPath, PGUSER: "ann", PGHOST: host, PGPORT: port, PGTARGETSESSIONATTRS: "primary", PGCONNECT_TIMEOUT: "10" },
+      {
+        GUACAMOLE_SOCKET: member.socketPath,
+        PGUSER: "ann",
+        PGHOST: host,
+        PGPORT: port,
+        PGTARGETSESSIONATTRS: "primary",
+        PGCONNECT_TIMEOUT: "10",
+      },
     ],
   ]);
 });
@@ -23,5 +39,8 @@ test("psql gets the primary's address, the caller's arguments and variables, and
 test("says so if psql is missing, or if there is no primary", async () => {
   expect(await member.guacamole(["psql"])).toMatchObject({ code: 2, err: expect.stringContaining("PATH") });
   member.fake.state = { ...member.fake.state, reign: null };
-  expect(await member.guacamole(["psql"])).toMatchObject({ code: 3, err: expect.stringContaining("no primary") });
+  expect(await member.guacamole(["psql"])).toMatchObject({
+    code: 3,
+    err: expect.stringContaining("no primary"),
+  });
 });

@@ -115,6 +115,14 @@ describe("a change of the rule", () => {
     );
   });
 
+  test("F1: that is replaced stays beside an equal rule of an earlier epoch, which the start WAL would waive", () => {
+    const earlier = { ...OLD, isOfBefore: true };
+    expect(announce({ inheritedRules: [earlier], pendingCohort: OLD })?.inheritedRules).toEqual([
+      earlier,
+      OLD,
+    ]);
+  });
+
   test("is settled by forgetting all earlier rules", () => {
     const settled = reign({ cohort: PENDING, cohortNumber: 2 });
     expect([settle(announced, { number: 2 }), settle(announced)]).toEqual([settled, settled]);

@@ -252,6 +252,26 @@ describe("under a lease", () => {
   });
 });
 
+describe.each([
+  ["is announced", { pendingCohort: LEASED_SYNC_STANDBYS, cohort: cohort(1, "m2", "m3") }],
+  ["is being given up", { pendingCohort: cohort(1, "m2", "m3") }],
+  ["has followed an earlier epoch's rule", { inheritedRules: [cohort(1, "m2", "m3")] }],
+])("while a lease %s, the synchronous rule promises as much as it does alone", (_, rules) => {
+  const mixed = leased({}, rules);
+  const m2 = pledged("m2", 90);
+
+  test("in pledges, in WAL, in its replay, and the lease must be over too", () => {
+    expect(judged(mixed, [m2])).toEqual([]);
+    expect(judged(mixed, [m2, pledged("m3", 100)])).toEqual(["m3 lease"]);
+    expect(judged(mixed, [m2, pledged("m3", 100, {}, false)])).toEqual([]);
+    expect(judged(mixed, [m2, pledged("m3", 100, { isReplayUnproven: true })])).toEqual(["m3 replaying"]);
+    expect(judged(mixed, [m2, pledged("m3", 100, { damagedAtLsn: lsn(70), replayedLsn: lsn(70) })])).toEqual(
+      [],
+    );
+    expect(judged({ ...mixed, isLeaseOver: false }, [m2, pledged("m3", 100)])).toBe("lease");
+  });
+});
+
 describe("an operator's consent", () => {
   const acceptedLoss = {
     epoch: epoch(1),

@@ -45,6 +45,13 @@ describe("F6: a server becomes primary", () => {
     expect(host.leases.isEnforcing).toBe(false);
   });
 
+  test("not by repeating the request while the file cannot be written", async () => {
+    await using host = await leasedStandby();
+    mkdirSync(`${file()}.new`);
+    for (const _ of ["first", "repeated"])
+      await expect(host.leases.beginAsPrimary(epoch(3))).rejects.toMatchObject({ code: "EISDIR" });
+  });
+
   test("not if the lease runs out while the file is written", async () => {
     await using host = await leasedStandby();
     const begun = host.leases.beginAsPrimary(epoch(3));
