@@ -14,7 +14,7 @@ export function psqlCommand(ports: CliPorts, finish: (exitCode: number) => void)
     .allowUnknownOption()
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole psql -U app orders\n  guacamole psql -U app -d orders -c 'SELECT now()'",
+      "\nExamples:\n  guacamole psql orders\n  guacamole psql -- -U app -d orders -c 'SELECT now()'",
     )
     .action(async (typed, options) => {
       const { reign, members } = await (await openClient(ports, options)).get("/v1/cluster");

@@ -49,7 +49,7 @@ export function areEnoughPledged(
   hasWalOfEpochStart = false,
 ): boolean {
   // An inherited rule with a lease is skipped. Commits that were acknowledged under it were not promised to
-  // survive, and its lease has expired.
+  // survive, and its lease has expired: it is of an earlier epoch, since a pending lease is never replaced.
   const inheritedRules = reign.inheritedRules.filter(
     ({ isLeased, isOfBefore }) => isLeased !== true && !(hasWalOfEpochStart && isOfBefore === true),
   );

@@ -1,6 +1,6 @@
 /**
  * The fence on one host. Only this class pledges, accepts a member's settings, and promotes PostgreSQL, and it
- * enforces the fence whatever the member asks.
+ * keeps the following whatever the member asks. The member says which rule applies, and whether it needs a lease.
  *
  * - A pledge is on disk before it is reported (F3). After it, PostgreSQL neither receives WAL of that epoch nor
  *   is promoted in it (F5).
@@ -94,7 +94,13 @@ export class HostFence {
     const { store, configuration, postmaster, stopImmediately, work, log } = this.#ports;
     store.save(withPledge(store.current, epoch));
     work.abortUpTo(epoch);
-    configuration.removePledgedUpstreamKeys();
+    try {
+      configuration.removePledgedUpstreamKeys();
+    } catch (error) {
+      // The next status reports the pledge, and nobody asks for it again. So only a stop keeps WAL out now.
+      await stopImmediately();
+      throw error;
+    }
     try {
       configuration.apply();
     } catch (error) {

@@ -37,8 +37,8 @@ export interface LeaseManagerOptions {
    */
   readonly isPrimary: () => boolean;
   /**
-   * Returns true if the supervisor has pledged for this epoch. The epoch's lease is then not extended, and no
-   * server is promoted in it.
+   * Returns true if the supervisor has pledged for this epoch. The epoch's lease is then not reported as
+   * valid.
    */
   readonly isPledged: (epoch: Epoch) => boolean;
   /**

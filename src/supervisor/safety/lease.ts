@@ -71,7 +71,7 @@ export function shutdownTimeouts(
 /**
  * Returns the lease after an extension, which never shortens a lease within its epoch. The extension has no
  * effect if it is of an older epoch, if its timestamp is too old, or if its timestamp lies in the future
- * because it is of another boot.
+ * because it is of another boot, whose clock began elsewhere (`process/host-time.ts`).
  */
 export function extendedLease(lease: Lease | null, extension: LeaseExtension, nowMs: number): Lease | null {
   const { epoch, stampMs, durationMs } = extension;

@@ -55,6 +55,12 @@ describe("an appointment", () => {
     });
   });
 
+  test("F1: inherits the rules of still earlier epochs too, because no standby may have caught up since", () => {
+    const oldest = { ...OLD, isOfBefore: true };
+    const next = appointedEpoch(stateOf({ fence, inheritedRules: [oldest] }), appoint(1), 0, null);
+    expect(next?.inheritedRules).toEqual([oldest, { ...SETTLED, isOfBefore: true }]);
+  });
+
   test("F2: has no effect unless it follows the newest epoch, and that is fenced", () => {
     expect(appointedEpoch(stateOf(), appoint(1), 0, null)).toBeNull();
     expect(appointedEpoch(stateOf({ fence }), appoint(0), 0, null)).toBeNull();

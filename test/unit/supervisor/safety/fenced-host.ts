@@ -66,6 +66,7 @@ export class FencedHost {
   readonly sent: Sent[] = [];
   leasedEpoch: number | null = null;
   isDiskFull = false;
+  isKeyUnremovable = false;
   isRestarting = false;
   isReplacingData = false;
   hasForeignServer = false;
@@ -141,7 +142,10 @@ export class FencedHost {
       },
       (error: unknown) => {
         sent.outcome = error instanceof RequestRefused ? error.code : String(error);
-        this.#require(error instanceof RequestRefused || this.isDiskFull, `no request fails with ${error}`);
+        this.#require(
+          error instanceof RequestRefused || this.isDiskFull || this.isKeyUnremovable,
+          `no request fails with ${error}`,
+        );
       },
     );
     await this.#settle();
@@ -322,6 +326,7 @@ export class FencedHost {
   }
 
   #updateKey(): void {
+    if (this.isKeyUnremovable) throw new Error("EIO");
     this.#keyEpoch = this.#effective()?.upstream == null ? null : (this.stored?.epoch ?? null);
   }
 

@@ -41,7 +41,8 @@ describe("F3: the fencing state", () => {
     const store = storeWithState();
     rmSync(file());
     mkdirSync(file());
-    expect(() => store.save({ ...STATE, pledgedEpoch: epoch(5) })).toThrow("EISDIR");
+    for (const _ of ["first", "repeated"])
+      expect(() => store.save({ ...STATE, pledgedEpoch: epoch(5) })).toThrow("EISDIR");
     expect(store.current).toEqual(STATE);
   });
 

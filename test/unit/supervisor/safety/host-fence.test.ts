@@ -86,6 +86,13 @@ describe("a pledge", () => {
     expect(host.warnings).toEqual([["supervisor.pledge.ends-promotion", { epoch: 3 }]]);
   });
 
+  test("that is stored, but cannot remove the WAL receiver's key, stops the server", async () => {
+    const host = await standby();
+    host.isKeyUnremovable = true;
+    expect(await host.finish(pledge(2))).toBe("Error: EIO");
+    expect([host.onDisk.pledgedEpoch, host.server, host.receives]).toEqual([2, null, null] as never);
+  });
+
   test("stops a server whose settings are unknown", async () => {
     const host = new FencedHost(directory);
     expect(await host.finish(pledge(1))).toBe("done");

@@ -111,6 +111,14 @@ describe("F6: when a lease runs out", () => {
     });
   });
 
+  test("the stop is as punctual if the last extension has arrived late", async () => {
+    await using host = await leasedPrimary();
+    host.runUntil(11_900);
+    await host.leases.extend({ epoch: epoch(3), stampMs: 10_100, durationMs: 3_000 });
+    host.runUntil(12_100);
+    expect(host.stops).toHaveLength(1);
+  });
+
   test("neither an extension nor a release cancels the stop", async () => {
     await using host = await leasedPrimary();
     host.runUntil(12_000);
