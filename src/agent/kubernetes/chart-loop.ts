@@ -24,13 +24,12 @@ import {
 } from "./chart-secret.ts";
 import {
   type AsOwner,
-  changedKeysOf,
-  filesOf,
+  FollowedKeys,
   type PasswordFromFile,
   type Refusal,
-  type SecretFiles,
+  type SecretReader,
   setPasswordsOf,
-  withSeenKeys,
+  withoutRecord,
 } from "./followed-secret.ts";
 import { type KubernetesApi, type KubernetesObject, remedyForFailure } from "./kubernetes-port.ts";
 
@@ -42,7 +41,7 @@ export interface ChartLoopOptions extends ThisMember {
   readonly readSpec: (
     text: string,
     cluster: string,
-    files?: SecretFiles,
+    readKey?: SecretReader,
   ) => Promise<Result<ChartSpec, string>>;
 }
 
@@ -168,12 +167,9 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
     if (consensus.state.systemIdentifier === null) return null;
     const followedName = secretValueOf(secret, "followed-secret");
     const followed = followedName === null ? null : await api.get("Secret", followedName);
-    if (followed?.ok === false)
-      return {
-        text: `guacamole cannot read the Secret ${followedName}, so changes of its passwords and of the chart's spec wait: ${followed.error.why}.`,
-        hint: "Passwords that are set stay. Create that Secret if it is missing, or turn the value 'followSpecSecret' off.",
-      };
-    const files = followed === null ? undefined : filesOf(followed.value);
+    const outdated = followed === null ? withoutRecord(secret) : null;
+    // The write changes the Secret's version, so the rest follows in the next iteration.
+    if (outdated !== null && (await api.replace(outdated)).ok) return null;
     const specHash = specHashOf(consensus.state.clusterId, secret);
     const { annotations } = secret.metadata;
     const previousSections = [
@@ -181,15 +177,19 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
       ...this.#unrecordedSections,
     ];
     if (secretValueOf(secret, "spec.yaml") === null && previousSections.length === 0) return null;
+    const isApplied = annotations?.[APPLIED_ANNOTATION] === specHash && this.#unrecordedSections.length === 0;
+    // A new spec takes a missing Secret for one without keys, and is refused only if it needs one.
+    if (followed?.ok === false && (isApplied || followed.error.status !== 404))
+      return {
+        text: `guacamole cannot read the Secret ${followedName}, so it would miss a changed password: ${followed.error.why}.`,
+        hint: "Passwords that are set stay. Create that Secret if it is missing, or turn the value 'followSpecSecret' off.",
+      };
+    const { data, metadata } = followed?.ok === true ? followed.value : {};
+    const keys = followed && new FollowedKeys(secret, data, consensus.state.clusterId);
+    if (isApplied && (keys === null || keys.changed?.length === 0)) return null;
     // Some specs need a primary, so the timeline is part of the key: a refused spec is retried immediately
     // once a primary is promoted.
-    const attemptKey = [
-      specHash,
-      consensus.state.reign?.lineage?.timeline,
-      followed?.value.metadata.resourceVersion,
-    ].join();
-    const isApplied = annotations?.[APPLIED_ANNOTATION] === specHash && this.#unrecordedSections.length === 0;
-    if (isApplied && (files === undefined || changedKeysOf(secret, files)?.length === 0)) return null;
+    const attemptKey = `${specHash} ${consensus.state.reign?.lineage?.timeline} ${metadata?.resourceVersion}`;
     const { clock } = this.options;
     if (this.#failedAttempt?.attempt === attemptKey && clock.nowMs() < this.#failedAttempt.untilMs)
       return this.#failedAttempt.problem;
@@ -197,34 +197,38 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
       this.#failedAttempt = { attempt: attemptKey, untilMs: clock.nowMs() + pauseMs, problem };
       return problem;
     };
-    return isApplied && files !== undefined
-      ? this.#setChangedPasswords(secret, files, retryAfter)
-      : this.#applySpec(secret, files, previousSections, retryAfter);
+    return isApplied && keys !== null
+      ? this.#setChangedPasswords(secret, keys, retryAfter)
+      : this.#applySpec(secret, keys, previousSections, retryAfter);
   }
 
-  /** Sets the passwords whose keys have changed. At the first reading the keys are only recorded. */
+  /**
+   * Sets the passwords whose keys have changed. At the first reading the keys are only recorded. So they are in
+   * a standby cluster, whose source may have a newer password by the time of a promotion.
+   */
   async #setChangedPasswords(
     secret: KubernetesObject,
-    files: SecretFiles,
+    keys: FollowedKeys,
     retryAfter: RetryAfter,
   ): Promise<ChartProblem | null> {
     const { consensus, api, asOwner, readSpec, log } = this.options;
-    const keys = changedKeysOf(secret, files) ?? [];
-    // A standby cluster gets its passwords from its source. Its own keys count again after its promotion.
-    if (consensus.state.following != null && keys.length > 0) return null;
-    const notSet = (why: string, pauseMs = SPEC_RETRY_MS) =>
-      retryAfter(pauseMs, {
-        text: `A changed password of the chart's specSecret is not set yet: ${why}`,
+    const refusals = new Map<string, Refusal>();
+    for (const key of consensus.state.following == null ? (keys.changed ?? []) : []) {
+      // Any text stands in for the other keys, so that a missing or empty one holds up no other password.
+      const read: SecretReader = (each) => (each === key ? keys.read(key) : Buffer.from(each));
+      const spec = await readSpec(secretValueOf(secret, "spec.yaml") ?? "{}", consensus.state.name, read);
+      const refusal = spec.ok
+        ? await setPasswordsOf(key, spec.value.passwords ?? [], asOwner, () => consensus.state)
+        : { status: 400, why: `${spec.error}.` };
+      if (refusal === null) log.info("kubernetes.secret-followed", { name: key });
+      else refusals.set(key, refusal);
+    }
+    const recorded = await api.replace(keys.recordedExcept([...refusals.keys()]));
+    for (const [key, { status, why }] of refusals)
+      return retryAfter(status >= 500 || status === 412 ? 0 : SPEC_RETRY_MS, {
+        text: `The key ${key} of the chart's specSecret has changed, but its password is not set yet: ${why}`,
         hint: "The former password stays, and guacamole retries automatically. If the new one is wrong, correct it in that Secret.",
       });
-    const spec = await readSpec(secretValueOf(secret, "spec.yaml") ?? "{}", consensus.state.name, files);
-    if (!spec.ok) return notSet(`${spec.error}.`);
-    const refusals = await setPasswordsOf(keys, spec.value.passwords ?? [], asOwner, () => consensus.state);
-    const recorded = await api.replace(withSeenKeys(secret, files, [...refusals.keys()]));
-    const [refusal] = refusals.values();
-    if (refusal !== undefined)
-      return notSet(refusal.why, refusal.status >= 500 || refusal.status === 412 ? 0 : SPEC_RETRY_MS);
-    if (keys.length > 0) log.info("kubernetes.secret-followed", { keys: keys.join(", ") });
     if (recorded.ok || recorded.error.status === 409) return null;
     return retryAfter(SPEC_RETRY_MS, {
       text: `guacamole cannot record in the chart's Secret which passwords it has seen: ${recorded.error.why}.`,
@@ -238,13 +242,13 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
    */
   async #applySpec(
     secret: KubernetesObject,
-    files: SecretFiles | undefined,
+    keys: FollowedKeys | null,
     previousSections: readonly string[],
     retryAfter: RetryAfter,
   ): Promise<ChartProblem | null> {
     const { consensus, log } = this.options;
     const { metadata } = secret;
-    const applied = await this.#putSpec(secretValueOf(secret, "spec.yaml"), files, previousSections);
+    const applied = await this.#putSpec(secretValueOf(secret, "spec.yaml"), keys?.read, previousSections);
     if (!applied.ok && applied.error.status < 500)
       await recordVerdict(this.options, secret, applied.error.why);
     if (!applied.ok)
@@ -265,7 +269,7 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
       [VERDICT_ANNOTATION]: undefined,
       [SECTIONS_ANNOTATION]: applied.value.join(),
     };
-    const seen = files === undefined ? secret : withSeenKeys(secret, files);
+    const seen = keys?.recordedExcept() ?? secret;
     const annotated = await this.options.api.replace({ ...seen, metadata: { ...metadata, annotations } });
     this.#unrecordedSections = annotated.ok ? [] : applied.value;
     if (annotated.ok || annotated.error.status === 409) return null;
@@ -282,14 +286,14 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
    */
   async #putSpec(
     text: string | null,
-    files: SecretFiles | undefined,
+    readKey: SecretReader | undefined,
     previousSections: readonly string[],
   ): Promise<Result<readonly string[], Refusal>> {
     const { consensus, readSpec } = this.options;
     const parsed =
       text === null
         ? ok<ChartSpec>({ sections: {}, hasPasswords: false })
-        : await readSpec(text, consensus.state.name, files);
+        : await readSpec(text, consensus.state.name, readKey);
     if (!parsed.ok) return err({ status: 400, why: `${parsed.error}.` });
     const { sections, hasPasswords, fromFiles } = parsed.value;
     const defaultSpec = consensus.state.featureLevel >= 7 ? NEW_CLUSTER_SPEC : DEFAULT_SPEC;

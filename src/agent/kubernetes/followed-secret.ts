@@ -8,14 +8,14 @@
  */
 import { parseJsonObject } from "../../base/nesting.ts";
 import { ownProperty } from "../../base/records.ts";
-import { ok, type Result } from "../../base/result.ts";
-import { roleSpecOf } from "../../cluster/roles/declared.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { databaseSpecOf, roleSpecOf } from "../../cluster/roles/declared.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { CHART_SECRETS_DIRECTORY, secretValueOf } from "./chart-secret.ts";
 import type { KubernetesObject } from "./kubernetes-port.ts";
 
-/** The contents of a Secret's keys. */
-export type SecretFiles = ReadonlyMap<string, Uint8Array>;
+/** Returns the contents of a Secret's key, or undefined if it has no such key. */
+export type SecretReader = (key: string) => Uint8Array | undefined;
 
 export interface PasswordFromFile {
   /** The password's place in the spec, such as `declared`, `roles`, NAME, `password`. */
@@ -40,60 +40,69 @@ type Digests = Readonly<Record<string, string>>;
 const DIGESTS_KEY = "seen-keys";
 const AUDIT_REASON = "its key has changed in the chart's specSecret";
 
-export function filesOf({ data = {} }: KubernetesObject): SecretFiles {
-  return new Map(Object.entries(data).map(([key, encoded = ""]) => [key, Buffer.from(encoded, "base64")]));
-}
+/** The keys of the followed Secret, compared with the record in the chart's Secret. */
+export class FollowedKeys {
+  readonly #chartSecret: KubernetesObject;
+  readonly #data: NonNullable<KubernetesObject["data"]>;
+  readonly #recorded: Digests | null;
+  readonly #digests: readonly (readonly [key: string, digest: string])[];
 
-function recordedDigestsIn(chartSecret: KubernetesObject): Digests | null {
-  return parseJsonObject<Digests>(secretValueOf(chartSecret, DIGESTS_KEY) ?? "");
-}
+  /** @param clusterId the salt, so that no prepared table of digests helps. */
+  constructor(chartSecret: KubernetesObject, data: KubernetesObject["data"], clusterId: string) {
+    this.#chartSecret = chartSecret;
+    this.#data = data ?? {};
+    this.#recorded = parseJsonObject<Digests>(secretValueOf(chartSecret, DIGESTS_KEY) ?? "");
+    this.#digests = Object.entries(this.#data).map(([key, encoded]) => [
+      key,
+      Bun.CryptoHasher.hash("sha256", `${clusterId}\n${encoded}`, "hex"),
+    ]);
+  }
 
-/** The chart's Secret's uid is the salt, so that no prepared table of digests helps. */
-function digestOf({ metadata }: KubernetesObject, contents: Uint8Array): string {
-  return Bun.CryptoHasher.hash("sha256", Buffer.concat([Buffer.from(metadata.uid ?? ""), contents]), "hex");
-}
-
-/** Returns the keys that have changed since they were recorded. Null if none were recorded yet. */
-export function changedKeysOf(chartSecret: KubernetesObject, files: SecretFiles): readonly string[] | null {
-  const recorded = recordedDigestsIn(chartSecret);
-  if (recorded === null) return null;
-  return [...files].flatMap(([key, contents]) =>
-    ownProperty(recorded, key) === digestOf(chartSecret, contents) ? [] : key,
-  );
-}
-
-/**
- * Returns the chart's Secret with a record of these files, except for the keys in `pendingKeys`. The record of
- * a key that is missing stays, so that its password is not set again when the key returns unchanged.
- */
-export function withSeenKeys(
-  chartSecret: KubernetesObject,
-  files: SecretFiles,
-  pendingKeys: readonly string[] = [],
-): KubernetesObject {
-  const seen = [...files].filter(([key]) => !pendingKeys.includes(key));
-  const digests = {
-    ...recordedDigestsIn(chartSecret),
-    ...Object.fromEntries(seen.map(([key, contents]) => [key, digestOf(chartSecret, contents)])),
+  readonly read: SecretReader = (key) => {
+    const encoded = ownProperty(this.#data, key);
+    return encoded === undefined ? undefined : Buffer.from(encoded, "base64");
   };
-  return { ...chartSecret, data: { ...chartSecret.data, [DIGESTS_KEY]: btoa(JSON.stringify(digests)) } };
+
+  /** The keys that have changed since they were recorded. Null if none were recorded yet. */
+  get changed(): readonly string[] | null {
+    const recorded = this.#recorded;
+    return (
+      recorded && this.#digests.flatMap(([key, digest]) => (ownProperty(recorded, key) === digest ? [] : key))
+    );
+  }
+
+  /**
+   * Returns the chart's Secret with a record of the keys, except for `pendingKeys`. The record of a key that is
+   * missing stays, so that its password is not set again when the key returns unchanged.
+   */
+  recordedExcept(pendingKeys: readonly string[] = []): KubernetesObject {
+    const seen = Object.fromEntries(this.#digests.filter(([key]) => !pendingKeys.includes(key)));
+    return withRecord(this.#chartSecret, btoa(JSON.stringify({ ...this.#recorded, ...seen })));
+  }
 }
 
-/** Sets the passwords that come from these keys. Returns the refusal for each key that has one. */
+/** Returns the chart's Secret without a record, so that the next reading is a first one. Null if it has none. */
+export function withoutRecord(chartSecret: KubernetesObject): KubernetesObject | null {
+  return chartSecret.data?.[DIGESTS_KEY] === undefined ? null : withRecord(chartSecret, undefined);
+}
+
+function withRecord(chartSecret: KubernetesObject, record: string | undefined): KubernetesObject {
+  return { ...chartSecret, data: { ...chartSecret.data, [DIGESTS_KEY]: record } };
+}
+
+/** Sets the passwords that come from this key, and returns the first refusal. */
 export async function setPasswordsOf(
-  keys: readonly string[],
+  key: string,
   passwords: readonly PasswordFromFile[],
   asOwner: AsOwner,
   currentState: () => ClusterState,
-): Promise<ReadonlyMap<string, Refusal>> {
-  const refusals = new Map<string, Refusal>();
-  for (const password of passwords) {
-    const key = keys.find((each) => password.file === `${CHART_SECRETS_DIRECTORY}/${each}`);
-    if (key === undefined) continue;
+): Promise<Refusal | null> {
+  let refusal: Refusal | null = null;
+  for (const password of passwords.filter(({ file }) => file === `${CHART_SECRETS_DIRECTORY}/${key}`)) {
     const answer = await setPassword(password, asOwner, currentState());
-    if (!answer.ok) refusals.set(key, answer.error);
+    if (!answer.ok) refusal ??= answer.error;
   }
-  return refusals;
+  return refusal;
 }
 
 /** Sets one password. A role or a subscription that a person has dropped or forgotten is not declared again. */
@@ -103,9 +112,15 @@ async function setPassword(
   { spec: { declared }, generation }: ClusterState,
 ): Promise<Result<unknown, Refusal>> {
   const [, kind, name = "", part, subscription = ""] = path;
-  if (kind === "roles" && part === "password") {
-    const role = roleSpecOf(declared, name);
-    if (role === null || role.isAbsent === true) return ok(null);
+  const owner = (kind === "roles" ? roleSpecOf : databaseSpecOf)(declared, name);
+  if (owner === null || owner.isAbsent === true) return ok(null);
+  // A change with all rights would approve whatever a caller with fewer rights has added to the declaration.
+  if (owner.isTrusted !== true)
+    return err({
+      status: 403,
+      why: `${name} was last changed without the scope 'admin'. Check its declaration, and set its password once as an admin.`,
+    });
+  if (kind === "roles" && part === "password")
     return asOwner(
       "PATCH",
       `/v1/access/roles/${encodeURIComponent(name)}`,
@@ -113,7 +128,6 @@ async function setPassword(
       AUDIT_REASON,
       generation,
     );
-  }
   if (part !== "subscriptions") return ok(null);
   const all = await asOwner("GET", "/v1/replication/subscriptions");
   if (!all.ok) return all;

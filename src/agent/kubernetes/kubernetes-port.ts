@@ -7,7 +7,6 @@ export interface KubernetesObject {
     readonly name: string;
     readonly namespace: string;
     readonly resourceVersion: string;
-    readonly uid?: string;
     readonly annotations?: Readonly<Record<string, string | undefined>>;
   };
   readonly data?: Readonly<Record<string, string | undefined>>;

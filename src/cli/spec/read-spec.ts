@@ -35,8 +35,8 @@ export interface SpecFile {
   readonly name: string;
   /** The directory against which relative paths in the file are resolved. */
   readonly directory: string;
-  /** If set, these contents stand in for the files in `directory`, by their names. */
-  readonly files?: ReadonlyMap<string, Uint8Array>;
+  /** If set, this reads the files in `directory` by their names. It returns undefined for a missing one. */
+  readonly readFile?: ((name: string) => Uint8Array | undefined) | undefined;
   /**
    * The parsed sections. A number that JavaScript would print differently from how it is written stays a
    * string. `coerceToSchema` later gives each value its type.

@@ -439,10 +439,10 @@ class Site {
   }
 }
 
-function readReference({ directory, files }: SpecFile, file: string): Result<string, string> {
+function readReference({ directory, readFile }: SpecFile, file: string): Result<string, string> {
   const path = resolve(directory, file);
-  if (files === undefined || dirname(path) !== directory) return readTextFile(path);
-  const contents = files.get(basename(path));
+  if (readFile === undefined || dirname(path) !== directory) return readTextFile(path);
+  const contents = readFile(basename(path));
   return contents === undefined ? err(`${path} does not exist`) : decodeInput(contents, path);
 }
 

@@ -1,7 +1,8 @@
 /**
  * Defines what the Raft log knows about an *epoch*, which is one primary's term of office.
  *
- * The state is stored, and shared with members of other releases, so its fields keep their released spelling.
+ * The state is stored, and shared with members of other releases, so its fields keep their released spelling
+ * and order.
  * `reign` is the state of the present epoch. A `cohort` is a *rule*: a set of synchronous standbys, together
  * with the number of them that a commit waits for.
  */

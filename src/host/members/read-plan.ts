@@ -74,16 +74,16 @@ export async function readBootstrapPlanFromSecret(
 
 /**
  * Reads the Helm chart's spec for a cluster that is already initialized.
- * @param files the keys of the chart's `specSecret`. Without them, their mounted files are read.
+ * @param readFile reads a key of the chart's `specSecret`. Without it, the mounted files are read.
  */
 export function readChartSpec(
   text: string,
   cluster: string,
-  files?: SpecFile["files"],
+  readFile?: SpecFile["readFile"],
 ): Promise<Result<SiteSpec, string>> {
   return catchCliError(async () => {
     const file = parseSpecFile(text, CHART_SPEC_NAME, CHART_SECRETS_DIRECTORY);
-    return specOfSite({ ...file, ...(files && { files }) }, SPEC_FILE_VALIDATOR, cluster);
+    return specOfSite({ ...file, readFile }, SPEC_FILE_VALIDATOR, cluster);
   });
 }
 

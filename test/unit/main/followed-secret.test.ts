@@ -40,8 +40,7 @@ const api: KubernetesApi = {
 };
 
 function patchSecret(name: string, values: Record<string, string>): void {
-  const { metadata = { name, namespace: "default", uid: name, resourceVersion: "" }, data } =
-    secrets.get(name) ?? {};
+  const { metadata = { name, namespace: "default", resourceVersion: "" }, data } = secrets.get(name) ?? {};
   const encoded = Object.fromEntries(Object.entries(values).map(([key, value]) => [key, btoa(value)]));
   const resourceVersion = `${metadata.resourceVersion}1`;
   secrets.set(name, {
@@ -155,4 +154,57 @@ test("warns of an empty password and of a missing Secret, and keeps the password
   patchSecret("passwords", { app: "second" });
   expect(await check()).toEqual([]);
   expect(await hasPassword("app", "second")).toBe(true);
+});
+
+const removeKey = (name: string, key: string) => {
+  const { data: { [key]: _, ...data } = {}, ...secret } = secrets.get(name) as KubernetesObject;
+  secrets.set(name, { ...secret, data });
+};
+
+test("a missing or empty key holds up no other password", async () => {
+  removeKey("passwords", "b");
+  patchSecret("passwords", { shop: "", app: "second" });
+  expect(await check()).toEqual([expect.stringContaining("The key shop")]);
+  expect(await hasPassword("app", "second")).toBe(true);
+});
+
+test("does not approve what a caller without the scope admin has declared", async () => {
+  const { declared } = fake.state.spec;
+  const { isTrusted: _, ...app } = declared?.roles?.["app"] ?? { since: 0 };
+  fake.state = {
+    ...fake.state,
+    spec: { ...fake.state.spec, declared: { ...declared, roles: { app } } as never },
+  };
+  patchSecret("passwords", { app: "second" });
+  expect(await check()).toEqual([expect.stringContaining("without the scope 'admin'")]);
+  expect(fake.state.spec.declared?.roles?.["app"]).toEqual(app);
+});
+
+test.each([
+  [
+    "in a standby cluster",
+    () => Object.assign(fake.state, { following: {} }),
+    () => Object.assign(fake.state, { following: null }),
+  ],
+  [
+    "with the option off",
+    () => removeKey("wanted", "followed-secret"),
+    () => patchSecret("wanted", { "followed-secret": "passwords" }),
+  ],
+])("a key that changes %s is not set later", async (_, begin, end) => {
+  begin();
+  patchSecret("passwords", { app: "outdated" });
+  await check();
+  end();
+  expect(await check()).toEqual([]);
+  expect(await hasPassword("app", "first")).toBe(true);
+});
+
+test("a missing Secret refuses only a spec that needs it", async () => {
+  secrets.delete("passwords");
+  patchSecret("wanted", { "spec.yaml": `${JSON.stringify(SPEC)} ` });
+  expect(await check()).toEqual([expect.stringContaining("spec is refused")]);
+  patchSecret("wanted", { "spec.yaml": "declared: {roles: {other: {login: true}}}" });
+  expect(await check()).toEqual([]);
+  expect(fake.state.spec.declared?.roles).toHaveProperty("other");
 });

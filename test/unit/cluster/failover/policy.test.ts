@@ -10,7 +10,7 @@ import {
 } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, leaseMsOf, longestLeaseMs } from "../../../../src/cluster/state.ts";
 import { commandOf, stateAfter } from "../../../support/applied-commands.ts";
-import { clusterState, cohort, epoch, id, lsn, timeline } from "../../../support/situation.ts";
+import { clusterState, cohort, epoch, id, lsn, reign, timeline } from "../../../support/situation.ts";
 
 const command = (change: Change, by = "leader", atMs?: number) => commandOf(change, by, atMs);
 const accepted = (state: ClusterState, change: Change, by?: string, atMs?: number) =>
@@ -24,6 +24,28 @@ function refusal(state: ClusterState, change: Change, by = "leader", atMs = 1_00
 
 const STATE = clusterState();
 const ASYNC: ClusterSpec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 1_000 } };
+
+test("an appointment keeps the released order of the epoch's fields, which the state's hash depends on", () => {
+  const position = { timeline: timeline(2), lsn: lsn(100) };
+  const fence = { reason: "operator", preferredId: null, fencedAtWallMs: 0 };
+  const carried = {
+    tookOverAt: { ...position, epoch: epoch(1) },
+    takenTimeline: timeline(4),
+    doubtedLsn: lsn(90),
+  };
+  const fenced = clusterState({ featureLevel: 9, reign: reign({ fence, ...carried }) });
+  const appointment = {
+    memberId: id("m2"),
+    previousEpoch: epoch(1),
+    cohort: cohort(1, "m3"),
+    position,
+    timelines: [],
+  };
+  const next = accepted(fenced, { kind: "appoint", ...appointment, reason: "operator", passedOver: [] });
+  expect(Object.keys(next.reign ?? {}).join(" ")).toBe(
+    "epoch primaryId appointedAt appointedAtWallMs reason cohort pendingCohort inheritedRules tookOverAt takenTimeline doubtedLsn timelines lineage fence",
+  );
+});
 
 describe("settings", () => {
   test("have a new generation after each change, which must name the previous one", () => {

@@ -11,7 +11,7 @@ data:
   stateful-set: {{ b64enc .Release.Name }}
   members: {{ .Values.members | toString | b64enc }}
   {{- if .Values.followSpecSecret }}
-  followed-secret: {{ b64enc .Values.specSecret }}
+  followed-secret: {{ .Values.specSecret | default "" | b64enc }}
   {{- end }}
   {{- with .Values.spec }}
   spec.yaml: {{ include "guacamole.specData" . }}
