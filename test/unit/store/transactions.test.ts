@@ -173,6 +173,18 @@ describe("a batch", () => {
       expect(new SqliteLogStore(database, RULES).load()).toMatchObject({ last: { index: 4 }, applied: 3 });
     }));
 
+  test("that finds the disk full leaves the state's hash, which other members compare", () =>
+    withStore((store, database) => {
+      const added = commandEntry(3, 2, tokenCommand("c3"));
+      write(store, { entries: [added], hard: hard(2, 3), committed: [added] });
+      const before = store.stateHash();
+      fillDisk(database);
+      const large = { entries: [entry(4, 2, "noop", new Uint8Array(1_000_000))] };
+      expect(thrownBy(() => write(store, large))).toMatchObject(FULL_DISK);
+      expect(before).not.toBeNull();
+      expect(store.stateHash()).toEqual(before);
+    }));
+
   test("whose commands were applied before the disk was found full leaves the state as it was", () =>
     withStore((store, database) => {
       const added = commandEntry(3, 2, tokenCommand("c3"));
