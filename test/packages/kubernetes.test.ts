@@ -454,7 +454,7 @@ describeStory(
       const { data, metadata } = JSON.parse(await story.run("kubectl get secret orders-wanted -o json"));
       expect(JSON.stringify(metadata)).not.toContain(JSON.parse(atob(data["seen-keys"])).ledger);
       const user = ["-U", LOGIN.username, "-d", LOGIN.database, "-Atc", "SELECT pg_is_in_recovery()"];
-      for (const { name } of story.pods.filter(({ name }) => /^orders-\d$/.test(name)))
+      for (const name of ["orders-0", "orders-1", "orders-2"])
         expect(
           await story
             .pod(name)

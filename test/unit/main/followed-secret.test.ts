@@ -27,6 +27,7 @@ let fake: Fake;
 let secrets: Map<string, KubernetesObject>;
 let loop: ChartLoop;
 let nowMs = 0;
+const state = () => fake.state ?? expect.unreachable();
 
 const api: KubernetesApi = {
   get: async (_, name) => {
@@ -80,12 +81,12 @@ async function check(): Promise<readonly string[]> {
 }
 
 async function hasPassword(role: string, password: string): Promise<boolean> {
-  const verifier = fake.state.spec.declared?.roles?.[role]?.password ?? "";
+  const verifier = state().spec.declared?.roles?.[role]?.password ?? "";
   const { salt = new Uint8Array(), iterations } = saltOf(verifier) ?? {};
   return (await scramVerifier(password, salt, iterations)) === verifier;
 }
 
-const subscription = () => fake.state.spec.declared?.databases?.["orders"]?.subscriptions?.["shop"];
+const subscription = () => state().spec.declared?.databases?.["orders"]?.subscriptions?.["shop"];
 
 beforeEach(async () => {
   fake = living({ featureLevel: FEATURE_LEVEL });
@@ -111,10 +112,10 @@ test("sets the passwords whose keys change, also across a change of the leader, 
   patchSecret("passwords", { app: "second" });
   await check();
   expect(await hasPassword("app", "second")).toBe(true);
-  expect(fake.state.spec.declared?.roles?.["app"]?.connectionLimit).toBe(5);
-  const { generation } = fake.state;
+  expect(state().spec.declared?.roles?.["app"]?.connectionLimit).toBe(5);
+  const { generation } = state();
   await check();
-  expect(fake.state.generation).toBe(generation);
+  expect(state().generation).toBe(generation);
 });
 
 test("sets nothing at the first reading", async () => {
@@ -139,7 +140,7 @@ test("does not declare a role again that a person has forgotten", async () => {
   await asOwner("DELETE", "/v1/access/roles/app");
   patchSecret("passwords", { app: "second" });
   expect(await check()).toEqual([]);
-  expect(Object.keys(fake.state.spec.declared?.roles ?? {})).toEqual(["a/b"]);
+  expect(Object.keys(state().spec.declared?.roles ?? {})).toEqual(["a/b"]);
 });
 
 test("warns of an empty password and of a missing Secret, and keeps the password meanwhile", async () => {
@@ -169,22 +170,22 @@ test("a missing or empty key holds up no other password", async () => {
 });
 
 test("does not approve what a caller without the scope admin has declared", async () => {
-  const { declared } = fake.state.spec;
+  const { declared } = state().spec;
   const { isTrusted: _, ...app } = declared?.roles?.["app"] ?? { since: 0 };
   fake.state = {
-    ...fake.state,
-    spec: { ...fake.state.spec, declared: { ...declared, roles: { app } } as never },
+    ...state(),
+    spec: { ...state().spec, declared: { ...declared, roles: { app } } as never },
   };
   patchSecret("passwords", { app: "second" });
   expect(await check()).toEqual([expect.stringContaining("without the scope 'admin'")]);
-  expect(fake.state.spec.declared?.roles?.["app"]).toEqual(app);
+  expect(state().spec.declared?.roles?.["app"]).toEqual(app);
 });
 
 test.each([
   [
     "in a standby cluster",
-    () => Object.assign(fake.state, { following: {} }),
-    () => Object.assign(fake.state, { following: null }),
+    () => Object.assign(state(), { following: {} }),
+    () => Object.assign(state(), { following: null }),
   ],
   [
     "with the option off",
@@ -206,5 +207,5 @@ test("a missing Secret refuses only a spec that needs it", async () => {
   expect(await check()).toEqual([expect.stringContaining("spec is refused")]);
   patchSecret("wanted", { "spec.yaml": "declared: {roles: {other: {login: true}}}" });
   expect(await check()).toEqual([]);
-  expect(fake.state.spec.declared?.roles).toHaveProperty("other");
+  expect(state().spec.declared?.roles).toHaveProperty("other");
 });

@@ -1,5 +1,6 @@
 import { afterAll, expect, test } from "bun:test";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
+import { stateOf } from "../../api/fixture.ts";
 import { startFakeMember } from "../fake-member.ts";
 
 const member = await startFakeMember();
@@ -19,7 +20,7 @@ test("psql gets the primary's address, the caller's arguments and variables, and
     psql,
     env,
   });
-  const [host, port] = member.fake.state.members[0]?.postgresAddress.split(":") ?? [];
+  const [host, port] = stateOf().members[0]?.postgresAddress.split(":") ?? [];
   expect(ran).toEqual({ code: 3, out: "", err: "" });
   expect(calls).toEqual([
     [
@@ -38,7 +39,7 @@ test("psql gets the primary's address, the caller's arguments and variables, and
 
 test("says so if psql is missing, or if there is no primary", async () => {
   expect(await member.guacamole(["psql"])).toMatchObject({ code: 2, err: expect.stringContaining("PATH") });
-  member.fake.state = { ...member.fake.state, reign: null };
+  member.fake.state = stateOf({ reign: null });
   expect(await member.guacamole(["psql"])).toMatchObject({
     code: 3,
     err: expect.stringContaining("no primary"),
