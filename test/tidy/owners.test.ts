@@ -27,7 +27,11 @@ const WAYS: readonly Way[] = [
     name: "psql",
     pattern: /"psql"|\/psql["`]/,
     owner: "src/postgres/psql.ts",
-    exceptions: { "src/postgres/backup/copy-instructions.ts": "it only prints commands for a person" },
+    exceptions: {
+      "src/postgres/backup/copy-instructions.ts": "it only prints commands for a person",
+      "src/cli/status/psql-command.ts": "it is the name of the command",
+      "src/main/process/run-psql.ts": "a person's own psql gets the terminal, and has no limit",
+    },
   },
   {
     name: "an HTTP request",
