@@ -40,6 +40,11 @@ const FAILOVER_MS_MAX = 60_000;
 const REJOIN_MS_MAX = 120_000;
 const NO_PGBOUNCER_NOTICE =
   "with PgBouncer 1.24 or later (--pgbouncer), this would also show a switchover that no client notices";
+const DOWNTIME_NOTICE = [
+  "The times below were measured by the demo's clients. The downtime in 'status' and 'history' is",
+  "the cluster's own view, and can be shorter or longer: it runs from when the cluster noticed the",
+  "crash, or last heard from the host, until it saw that the new primary can commit.",
+].join("\n");
 
 /**
  * Runs the demo.
@@ -237,9 +242,10 @@ class Demo {
     let successor = "";
     await this.#until("another member accepts writes", FAILOVER_MS_MAX, (document) => {
       successor = document.reign?.primary ?? "";
-      return successor !== primary.name && document.isWritable && this.#hasWrittenSince(killedAtMs + 1);
+      return successor !== primary.name && document.isWritable;
     });
-    await clock.sleep(200);
+    const writableAtMs = clock.nowMs();
+    await this.#until("the writers commit again", FAILOVER_MS_MAX, () => this.#hasWrittenSince(writableAtMs));
     const gapMs = Math.round(this.#ledgerWriter?.longestCommitGapMs(killedAtMs - 20, clock.nowMs()) ?? 0);
     this.print(`${successor} is the primary; writes were unavailable for ${gapMs} ms`);
     if (primary.process === null) {
@@ -322,6 +328,7 @@ class Demo {
     );
     const unacknowledgedCount = this.#ledgerWriter?.unknownOutcomeCount ?? 0;
     return [
+      `${DOWNTIME_NOTICE}\n`,
       ...(this.#pooledSwitchover === null
         ? []
         : [
