@@ -7,7 +7,7 @@ import { verifySnapshot } from "../../../src/store/snapshot-file.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { CLUSTER, M1, M2, tokenCommand } from "../store/sample.ts";
-import { CLOCK, eventually, logged, Members, status, until } from "./members.ts";
+import { CLOCK, eventually, Members, status, until } from "./members.ts";
 
 let members: Members;
 beforeEach(() => {
@@ -225,7 +225,3 @@ function spawnMember(seatPath: string) {
     stderr: "inherit",
   });
 }
-
-process.on("exit", (code) => {
-  if (code !== 0) process.stderr.write(`${logged()}\n`);
-});

@@ -6,7 +6,7 @@ import { EXIT_DISK_FULL } from "../../../src/consensus/worker-protocol.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { command, M1, M2 } from "../store/sample.ts";
-import { eventually, logged, Members, status, until } from "./members.ts";
+import { eventually, Members, status, until } from "./members.ts";
 
 const M3 = "00000000-0000-4000-8000-000000000003" as MemberId;
 const APPLIED = { kind: "applied", outcome: { ok: true } } as const;
@@ -87,8 +87,7 @@ test.skipIf(!canMount)(
   },
 );
 
-process.on("exit", (code) => {
+process.on("exit", () => {
   // Also where no test of this file was wanted: a mount must not stay.
   if (canMount) Bun.spawnSync(["umount", "-l", disk], { stderr: "ignore" });
-  if (code !== 0) process.stderr.write(`${logged()}\n`);
 });

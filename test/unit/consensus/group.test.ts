@@ -9,7 +9,7 @@ import { readStateText, replaceState } from "../../../src/store/state-row.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { command, M1, M2, tokenCommand } from "../store/sample.ts";
-import { eventually, logged, type MemberSetup, Members, status, until } from "./members.ts";
+import { eventually, type MemberSetup, Members, status, until } from "./members.ts";
 
 const M3 = "00000000-0000-4000-8000-000000000003" as MemberId;
 const APPLIED = { kind: "applied", outcome: { ok: true } } as const;
@@ -313,7 +313,3 @@ function wasHandedLeadership(id: MemberId): boolean {
   const roles = rolesOf(id);
   return roles.some((role, at) => role === "candidate" && roles[at - 1] !== "pre-candidate");
 }
-
-process.on("exit", (code) => {
-  if (code !== 0) process.stderr.write(`${logged()}\n`);
-});

@@ -1,12 +1,13 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { defined } from "../../../src/base/assert.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import type { Log } from "../../../src/base/log.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
-import type { Consensus } from "../../../src/cluster/consensus.ts";
+import type { ConfigTarget, Consensus } from "../../../src/cluster/consensus.ts";
 import type { CertificateAuthority } from "../../../src/cluster/identity/authority-change.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import { type ConsensusOptions, startConsensus } from "../../../src/consensus/consensus-client.ts";
@@ -26,6 +27,7 @@ export const CLOCK: Clock = {
   sleep: (durationMs) => Bun.sleep(durationMs),
 };
 
+const LOG_LINES_SHOWN = 60;
 const lines: string[] = [];
 const write = (event: string, fields = {}) => lines.push(`${event} ${JSON.stringify(fields)}`);
 export const LOG: Log = { error: write, warn: write, info: write, debug: write };
@@ -36,11 +38,6 @@ function logOf(memberId: MemberId, journal: string[]): Log {
     write(`${memberId.slice(-2)} ${event}`, fields);
   };
   return { error: note, warn: note, info: note, debug: note };
-}
-
-/** What the members logged, for a test that failed. */
-export function logged(): string {
-  return lines.join("\n");
 }
 
 /** What one member needs to start, on its own port and in its own directory. */
@@ -142,23 +139,46 @@ export class Members {
         .map(({ id, peerAddress }) => ({ id, address: peerAddress })),
     });
     const { voters, learners } = leader.raft.config;
-    leader.changeConfig({ voters, learners: [...learners, setup.memberId] });
+    await this.#changeConfig(leader, { voters, learners: [...learners, setup.memberId] });
     return setup;
   }
 
   /** Makes voters of those who learn, once they have caught up. */
   async promote(leader: Consensus, ...ids: readonly MemberId[]): Promise<void> {
-    await until(leader, () =>
-      ids.every((id) => leader.raft.followers.some((one) => one.id === id && one.isCaughtUp)),
-    );
     const { voters, learners } = leader.raft.config;
-    leader.changeConfig({
+    await this.#changeConfig(leader, {
       voters: [...voters, ...ids],
       learners: learners.filter((id) => !ids.includes(id)),
     });
-    await until(
-      leader,
-      () => ids.every((id) => leader.raft.voterIds.includes(id)) && !leader.raft.isConfigPending,
+  }
+
+  /**
+   * Has `leader` put a configuration into effect. On a busy host the leadership can move at any time, and a member
+   * that loses it forgets the change. So the leadership is brought back, and the change is asked for again.
+   */
+  async #changeConfig(leader: Consensus, target: ConfigTarget): Promise<void> {
+    const [leaderId] = defined(
+      [...this.running].find(([, each]) => each === leader),
+      "the leader runs",
+    );
+    const isInEffect = () => {
+      const { role, config, isConfigPending } = leader.raft;
+      const hasVoters = target.voters.every((id) => config.voters.includes(id));
+      const hasLearners = target.learners.every((id) => config.learners.includes(id));
+      return (
+        role === "leader" && hasVoters && hasLearners && config.outgoing.length === 0 && !isConfigPending
+      );
+    };
+    await eventually(
+      () => {
+        if (isInEffect()) return true;
+        for (const other of this.running.values())
+          if (other !== leader && other.raft.role === "leader") other.transferLeadership(leaderId);
+        leader.changeConfig(target);
+        return false;
+      },
+      50,
+      `${leaderId} leads with ${JSON.stringify(target)}`,
     );
   }
 
@@ -225,7 +245,10 @@ export class Members {
 export async function eventually(isTrue: () => boolean, everyMs = 5, what = String(isTrue)): Promise<void> {
   const untilMs = performance.now() + WAIT_MS_MAX;
   while (!isTrue()) {
-    if (performance.now() > untilMs) throw new Error(`never came: ${what}`);
+    if (performance.now() > untilMs)
+      throw new Error(
+        `never came: ${what}\nthe end of the members' log:\n${lines.slice(-LOG_LINES_SHOWN).join("\n")}`,
+      );
     await Bun.sleep(everyMs);
   }
 }

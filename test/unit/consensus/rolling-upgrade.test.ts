@@ -13,7 +13,7 @@ import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { loadRelease } from "../../support/releases/released-source.ts";
 import { FIRST_RELEASE, RELEASES, type Release, whyNoHistory } from "../../support/releases/releases.ts";
 import { command, M1, M2, tokenCommand } from "../store/sample.ts";
-import { type Code, eventually, logged, Members, status, THIS_RELEASE } from "./members.ts";
+import { type Code, eventually, Members, status, THIS_RELEASE } from "./members.ts";
 
 const M3 = "00000000-0000-4000-8000-000000000003" as MemberId;
 const IDS = [M1, M2, M3] as const;
@@ -119,7 +119,3 @@ for (const release of RELEASES)
       await everybodyAgrees();
     },
   );
-
-process.on("exit", (code) => {
-  if (code !== 0) process.stderr.write(`${logged()}\n`);
-});

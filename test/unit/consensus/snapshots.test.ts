@@ -7,7 +7,7 @@ import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
 import { command, M1, M2, tokenCommand } from "../store/sample.ts";
 import { CuttingProxy } from "./cutting-proxy.ts";
-import { eventually, logged, Members, until } from "./members.ts";
+import { eventually, Members, until } from "./members.ts";
 
 const M3 = "00000000-0000-4000-8000-000000000003" as MemberId;
 /** So that a snapshot is needed soon. */
@@ -117,7 +117,3 @@ function leftovers({ root }: Members): readonly string[] {
     return existsSync(directory) ? readdirSync(directory).map((file) => join(dirname(directory), file)) : [];
   });
 }
-
-process.on("exit", (code) => {
-  if (code !== 0) process.stderr.write(`${logged()}\n`);
-});
