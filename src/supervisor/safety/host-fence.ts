@@ -1,6 +1,7 @@
 /**
- * The fence on one host. Only this class pledges, accepts a member's settings, and promotes PostgreSQL, and it
- * keeps the following whatever the member asks. The member says which rule applies, and whether it needs a lease.
+ * The fence on one host. Only this class answers a request to pledge, accepts a member's settings, and promotes
+ * PostgreSQL, and it keeps the following whatever the member asks. The member says which rule applies, and
+ * whether it needs a lease.
  *
  * - A pledge is on disk before it is reported (F3). After it, PostgreSQL neither receives WAL of that epoch nor
  *   is promoted in it (F5).
@@ -9,6 +10,9 @@
  *
  * Another request can run at every `await`. So each method checks after its last `await`, and then acts without
  * another one. A pledge waits for no other request.
+ *
+ * One other class stores a pledge: `HostUpgrade`, for the epoch in which `pg_upgrade` wrote the data that it puts
+ * in place. That pledge has no WAL to cut off, because PostgreSQL is stopped and cannot start until it is on disk.
  */
 
 import type { Epoch } from "../../base/ids.ts";
