@@ -185,22 +185,22 @@ picture: build ## Retake the README's screenshot of the console, on a real clust
 
 bench: build ## Benchmark Raft, an idle host, pgbench, a major upgrade and WAL archiving, each against a peer or baseline (root; ARGS=--help)
 	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
-	@$(BUN) test/support/site/patroni-programs.ts
+	@$(BUN) test/bench/fetch-patroni.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)
 
 bench-failover: build ## Benchmark write downtime after each failure, against Patroni, pg_auto_failover and bare PostgreSQL (root; ARGS=--help)
 	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
-	@$(BUN) test/support/site/patroni-programs.ts
+	@$(BUN) test/bench/fetch-patroni.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-failover.ts $(ARGS)
 
 bench-applications: build ## Benchmark how soon Django, Rails and four other stacks commit again after each failure, against Patroni (root; ARGS=--help)
 	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
 	@$(BUN) test/support/applications/install.ts
-	@$(BUN) test/bench/applications/newest-patroni.ts
+	@$(BUN) test/bench/fetch-patroni.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-applications.ts $(ARGS)
 
 bench-api: build ## Benchmark the API's latency and throughput, against Patroni's (root; ARGS=--help)
-	@$(BUN) test/support/site/patroni-programs.ts
+	@$(BUN) test/bench/fetch-patroni.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-api.ts $(ARGS)
 
 # For .ci/run, whose quick tests must run on the same major versions as the rest.

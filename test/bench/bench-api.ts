@@ -37,7 +37,7 @@ and, for guacamole only, the cost of many pg_hba.conf rules and many declared ro
   --keep-logs D keep the logs of guacamole's members in this directory
   --publish     rewrite the tables of docs/benchmarks.md
 
-It needs root, for network namespaces. Patroni and etcd are those on PATH, or else the distribution's, which are unpacked in
+It needs root, for network namespaces. Patroni and etcd are those on PATH, or else those of Debian's unstable, which are unpacked in
 .tools; without them guacamole is measured alone.
 `;
 

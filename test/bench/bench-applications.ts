@@ -10,12 +10,12 @@ import { STACKS } from "../support/applications/stacks.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
 import { whyNoHaproxy } from "../support/status/haproxy.ts";
-import { newestPatroni } from "./applications/newest-patroni.ts";
-import { type ApplicationsReport, markdown, type Route } from "./applications/report.ts";
+import { type ApplicationsReport, markdown, type Route, summary } from "./applications/report.ts";
 import { PROMPT_ENDS, type SetUp, setUpGuacamole, setUpPatroni } from "./applications/set-ups.ts";
 import { FAILURES, runTrial, type Trial } from "./applications/trial.ts";
 import { CleanUps } from "./clean-ups.ts";
 import { short } from "./failover/report.ts";
+import { patroniInstallations } from "./failover/rivals/patroni-installations.ts";
 import { CHECKS } from "./failover/rivals/patroni-poolers.ts";
 import { output, runAndExit, say, testedPostgres, wholeNumber } from "./program.ts";
 import { publishTables } from "./publish.ts";
@@ -27,15 +27,15 @@ const FORMATS = STACKS.map(({ format }) => format);
 const HELP = `make bench-applications ARGS="[options]"
 
 Small applications commit through their usual pools while the primary fails. Each path gets a new cluster, and then the
-failures in turn (about 6 min a run). A list has commas between its words; without it, all are taken.
+failures in turn (about 5 min a run). A list has commas between its words; without it, all are taken.
 
   --stacks LIST    ${FORMATS.join(", ")}
   --paths LIST     ${ROUTES.join(", ")} (the peer, which needs haproxy too)
   --failures LIST  ${FAILURES.join(", ")}
-  --runs N         runs of each cell; medians are reported (1)
+  --runs N         runs of each cell; medians are reported (3)
   --watch N        seconds after the server is back until an application is said to hang (30)
   --keep-logs D    keep the logs of the clusters and of HAProxy in this directory
-  --publish        rewrite the table of docs/benchmarks.md, and test/bench/applications/measured.json
+  --publish        rewrite the tables of docs/benchmarks.md and the README, and test/bench/applications/measured.json
 
 It needs root, HAProxy, node, a JDK and mmdebstrap. The frameworks and Patroni are unpacked from Debian's unstable into .tools.
 `;
@@ -45,7 +45,7 @@ const { values: flags } = parseArgs({
     stacks: { type: "string" },
     paths: { type: "string" },
     failures: { type: "string" },
-    runs: { type: "string", default: "1" },
+    runs: { type: "string", default: "3" },
     watch: { type: "string", default: "30" },
     "keep-logs": { type: "string" },
     publish: { type: "boolean", default: false },
@@ -82,8 +82,8 @@ async function main(): Promise<void> {
   let behindHaproxy: SetUp["settings"] = new Map();
   const setUpFor = (route: Route): Promise<SetUp> => {
     if (route !== "patroni") return setUpGuacamole(route, stacks, ground);
-    const patroni = newestPatroni();
-    if (patroni === null) throw new Error("there is no Patroni in .tools: root gets it with mmdebstrap");
+    const [patroni] = patroniInstallations(postgres.postgresVersion);
+    if (patroni === undefined) throw new Error("there is no Patroni in .tools: root gets it with mmdebstrap");
     return setUpPatroni(patroni, behindHaproxy, ground);
   };
 
@@ -94,9 +94,9 @@ async function main(): Promise<void> {
       say(`bench: run ${run}, ${route}: the cluster comes up`);
       const setUp = await setUpFor(route);
       if (route === "haproxy") behindHaproxy = setUp.settings;
-      const { version, settings } = setUp.arena.rival;
+      const { version } = setUp.arena.rival;
       setUps.add(
-        `${version}; ${settings}${route === "patroni" ? `; HAProxy: \`${[CHECKS, ...PROMPT_ENDS].join(", ")}\`` : ""}`,
+        route === "patroni" ? `${version}, HAProxy with \`${[CHECKS, ...PROMPT_ENDS].join(", ")}\`` : version,
       );
       for (const failure of failures) {
         const trial = await runTrial(failure, setUp, watchMs, systemClock);
@@ -120,6 +120,7 @@ async function main(): Promise<void> {
   if (!flags.publish) return;
   writeFileSync(join(import.meta.dir, "applications/measured.json"), `${JSON.stringify(report)}\n`);
   publishTables("applications", markdown(report));
+  publishTables("applications", summary(report), ["README.md"]);
 }
 
 /** In the order of `all`. @throws if the list has another word. */

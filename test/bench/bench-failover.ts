@@ -22,9 +22,9 @@ import {
   FULL,
   GROWN,
   nameOf,
+  PUBLISHED_RUNS,
+  PUBLISHED_SCENARIOS,
   QUICK,
-  README_RUNS,
-  README_SCENARIOS,
   REPLICATING,
 } from "./failover/effort.ts";
 import { drawGaps } from "./failover/gap-plot.ts";
@@ -36,9 +36,14 @@ import { CONTENDERS, chosenContenders } from "./failover/mishaps/contenders.ts";
 import { measureMishaps } from "./failover/mishaps/measure-mishaps.ts";
 import { chosenMishaps, MISHAPS } from "./failover/mishaps/mishap.ts";
 import { type MishapSample, type MishapsReport, mishapsMarkdown } from "./failover/mishaps/mishaps-report.ts";
-import { measureSideBySide } from "./failover/mishaps/side-by-side.ts";
 import { measurePooled, pooledMarkdown } from "./failover/pooled-switchovers.ts";
-import { type FailoverReport, lostRows, markdown, type Sample, summary } from "./failover/report.ts";
+import {
+  type FailoverReport,
+  lostRows,
+  markdown,
+  publishedMarkdown,
+  type Sample,
+} from "./failover/report.ts";
 import { MODES, type Rival, type Tuning } from "./failover/rival.ts";
 import { BareServers } from "./failover/rivals/bare.ts";
 import type { RivalOptions } from "./failover/rivals/common-ground.ts";
@@ -55,7 +60,7 @@ const PICTURE = join(import.meta.dir, "failover/gaps.svg");
 const MEASURED = join(import.meta.dir, "failover/measured.json");
 const MEASURED_GROWN = join(import.meta.dir, "failover/grown/measured.json");
 const MEASURED_MISHAPS = join(import.meta.dir, "failover/mishaps/measured.json");
-const POOLED_RUNS = 5;
+const POOLED_RUNS = 3;
 const MISHAP_ROUNDS = 3;
 
 const HELP = `make bench-failover ARGS="[set-up …] [options]"
@@ -69,8 +74,7 @@ ${SCENARIOS.map((scenario) => `  ${scenario.padEnd(16)} ${SCENARIO_TEXTS[scenari
 With --mishaps the set-ups are ${CONTENDERS.map(({ system }) => system).join(", ")} (which never fails over), and the incidents are:
 ${MISHAPS.map(({ name, title }) => `  ${name.padEnd(16)} ${title}`).join("\n")}
 
-Without options: sync mode; ${README_RUNS} runs of the README's failures (${README_SCENARIOS.join(", ")}), and one of each other
-but frozen-agent. patroni-default gets only the README's failures, and pg_auto_failover-default none (about 25 min).
+Without options: sync mode, ${PUBLISHED_RUNS} runs of ${PUBLISHED_SCENARIOS.join(", ")}, and all set-ups but pg_auto_failover-default (about 20 min).
 
   --full                 both modes and all set-ups, 20 runs of guacamole and 3 of each peer, and --independence (some hours)
   --scenarios A,B        only these failures, in this order; A=5 runs it five times
@@ -93,14 +97,13 @@ but frozen-agent. patroni-default gets only the README's failures, and pg_auto_f
   --mishaps              only transient incidents: write downtime and sessions ended, each set-up synchronous and with its default
                          timeouts, in ${MISHAP_ROUNDS} rounds of one run (80 min); set-ups and --scenarios choose among those above;
                          --json, --continue and --publish then apply to its samples and table only
-  --side-by-side         with --mishaps: all set-ups at the same time (30 min); --json gets a set-up's samples when it ends
   --json FILE            save all samples as JSON, after each run
   --continue             add to the samples in that file, or else to the published ones; with --rounds 0, add nothing
-  --publish              rewrite the chart, its data and the tables of docs/benchmarks.md and the README
+  --publish              rewrite the chart, its data and the tables of docs/benchmarks.md or of its appendix
   --keep-logs DIR        keep the logs of guacamole's members, of Patroni and of their PostgreSQL
 
 It needs root, for network namespaces. Patroni, etcd, HAProxy and pg_auto_failover are searched for on PATH (Debian: patroni,
-etcd-server, haproxy, pg-auto-failover-cli, postgresql-15-auto-failover), PgBouncer first in .tools, and Patroni last there.
+etcd-server, haproxy, pg-auto-failover-cli, postgresql-15-auto-failover), PgBouncer first in .tools, and Patroni last there (Debian unstable's).
 A peer that is missing is left out.
 Write downtime is the longest time in which none of four writers gets a commit acknowledged. Every acknowledged row is checked afterwards.
 `;
@@ -125,7 +128,6 @@ const { values: flags, positionals } = parseArgs({
     "dirty-mb": { type: "string" },
     "segment-mb": { type: "string" },
     mishaps: { type: "boolean", default: false },
-    "side-by-side": { type: "boolean", default: false },
     json: { type: "string" },
     continue: { type: "boolean", default: false },
     publish: { type: "boolean", default: false },
@@ -149,7 +151,6 @@ async function main(): Promise<void> {
   const place = `PostgreSQL ${postgresVersion}, ${cpus().length} cores, Linux ${release()}, Bun ${Bun.version}`;
   say(`bench: ${place}`);
   const common = { binDirectory, postgresVersion, clock: systemClock };
-  if (flags["side-by-side"] && !flags.mishaps) throw new Error("--side-by-side needs --mishaps");
   if (flags["only-pooled"]) return comparePooled(common, place);
   if (flags.grown && flags.mishaps) throw new Error("--grown and --mishaps are two runs");
   if (flags.grown) return compareGrown(common, place);
@@ -274,31 +275,19 @@ async function compareMishaps(
     samples.push(sample);
     keep(report);
   };
-  if (flags["side-by-side"]) {
-    const logs = flags["keep-logs"] === undefined ? [] : ["--keep-logs", flags["keep-logs"]];
-    const command = [
-      import.meta.path,
-      "--mishaps",
-      `--rounds=${rounds}`,
-      `--scenarios=${flags.scenarios}`,
-      ...logs,
-    ];
-    if (!(await measureSideBySide({ contenders, command, cleanUps, keep: keepSample }))) process.exitCode = 1;
-  } else {
-    for (let round = 0; round < rounds; round += 1) {
-      for (const contender of contenders) {
-        const isComplete = await measureMishaps({
-          contender,
-          newRival: () => newRival(contender, { ...common, mode: "sync", isStrict: true, parameters: {} }),
-          mishaps,
-          phase: (round + 0.5) / rounds,
-          cleanUps,
-          clock: systemClock,
-          say,
-          keep: keepSample,
-        });
-        if (!isComplete) process.exitCode = 1;
-      }
+  for (let round = 0; round < rounds; round += 1) {
+    for (const contender of contenders) {
+      const isComplete = await measureMishaps({
+        contender,
+        newRival: () => newRival(contender, { ...common, mode: "sync", isStrict: true, parameters: {} }),
+        mishaps,
+        phase: (round + 0.5) / rounds,
+        cleanUps,
+        clock: systemClock,
+        say,
+        keep: keepSample,
+      });
+      if (!isComplete) process.exitCode = 1;
     }
   }
   if (samples.length === 0) throw new Error("nothing was measured");
@@ -389,16 +378,12 @@ function publish(report: FailoverReport): void {
   if (report.samples.length === 0) throw new Error("nothing was measured, so nothing is published");
   writeFileSync(PICTURE, drawGaps(report));
   writeFileSync(MEASURED, `${JSON.stringify(report)}\n`);
-  publishTables("failovers", `${markdown(report)}\n\n${report.place}; ${when(report)}.`);
-  publishTables("failovers", summary(report), "README.md");
+  publishTables("failovers", `${publishedMarkdown(report)}\n\n${report.place}; ${when(report)}.`);
 }
 
-function when({ samples }: { readonly samples: readonly Pick<Sample, "atWallMs" | "load">[] }): string {
+function when({ samples }: { readonly samples: readonly Pick<Sample, "atWallMs">[] }): string {
   const times = samples.map(({ atWallMs }) => atWallMs);
-  const loads = samples.map(({ load }) => load);
-  const [first, last] = [minuteOf(Math.min(...times)), minuteOf(Math.max(...times))];
-  const until = last.startsWith(first.slice(0, 10)) ? last.slice(11) : last;
-  return `measured ${first} to ${until} UTC, load average ${Math.min(...loads).toFixed(1)} to ${Math.max(...loads).toFixed(1)}`;
+  return `measured ${minuteOf(Math.min(...times))} UTC`;
 }
 
 function chosenRounds(byDefault: number): number {

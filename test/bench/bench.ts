@@ -25,6 +25,7 @@ import { ConsensusBench } from "./consensus/consensus-bench.ts";
 import { CONSENSUS_PARTS, type ConsensusPart, DURATIONS, FULL, HOUR_MS, QUICK } from "./consensus/effort.ts";
 import { drawLatencyOverLoad } from "./consensus/latency-plot.ts";
 import { type ConsensusReport, markdown } from "./consensus/report.ts";
+import { patroniInstallations } from "./failover/rivals/patroni-installations.ts";
 import { DIMENSIONS } from "./growth/dimensions.ts";
 import { KEPT_FIXTURES } from "./growth/fixtures.ts";
 import { type Growth, growthTable, measureGrowth } from "./growth/growth-bench.ts";
@@ -63,14 +64,14 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
   load                   pgbench (as root)
     throughput           compared with the same servers without a manager: 2 min; --full: 5 min
     pooler               through the connection pooler, compared with a plain PgBouncer: 3 min; --full: 8 min
-    recovery             throughput after a crash and a switchover, compared with Patroni: 4 min; --full: 9 min
-    cache                the same with skewed reads of more data than a host has memory: 7 min; --full: 12 min
-  major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 2 min; --full: 6 min
+    recovery             throughput after a crash and a switchover, compared with Patroni: 9 min; --full: 15 min
+    cache                the same with skewed reads of more data than a host has memory: 10 min; --full: 16 min
+  major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 6 min; --full: 10 min
   archive                archiving, checking and expiring WAL, compared with cp and sync (as root): 2 min; --full: 3 min
   tenfold                what each job costs at a usual size and at ten times that: 13 min; keeps ${KEPT_FIXTURES}
   leak                   memory at rest during a million health checks and 50,000 scrapes: 10 min; only if named
 
-Without a name: everything else, quickly (about 38 min; --full: about 68 min).
+Without a name: everything else, quickly (about 50 min; --full: about 80 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench
@@ -84,9 +85,9 @@ Without a name: everything else, quickly (about 38 min; --full: about 68 min).
   --kills N              of each group's leader
   --hour                 'steady' lasts an hour
   --json FILE            save all results as JSON
-  --publish              rewrite the tables of docs/benchmarks.md, with the chart and its data
+  --publish              rewrite the tables of docs/benchmarks.md and its appendix, with the chart and its data
 
-etcd and Patroni are searched for on PATH. The distribution's Patroni with its etcd is also unpacked in .tools: 'idle' measures both,
+etcd and Patroni are searched for on PATH. The Patroni of Debian's unstable with its etcd is also unpacked in .tools: 'idle' measures both,
 'recovery' and 'cache' the first. Without them guacamole is measured alone.
 `;
 
@@ -164,7 +165,7 @@ async function main(parts: ReadonlySet<Part>): Promise<void> {
 }
 
 async function runConsensus(parts: ReadonlySet<ConsensusPart>): Promise<ConsensusReport> {
-  const etcd = Bun.which("etcd");
+  const etcd = Bun.which("etcd") ?? patroniInstallations(testedPostgres().postgresVersion)[0]?.etcd ?? null;
   if (etcd === null) {
     say("bench: there is no etcd on PATH, so ours is measured alone (Debian: apt-get install etcd-server)");
   }
@@ -225,7 +226,7 @@ async function runThroughput(
 
 async function runRecovery(): Promise<Recoveries> {
   const effort = {
-    rounds: chosen("rounds", flags.full ? 5 : 2),
+    rounds: chosen("rounds", flags.full ? 5 : 3),
     seconds: chosen("seconds", 9),
     scale: chosen("scale", 20),
   };
@@ -235,7 +236,7 @@ async function runRecovery(): Promise<Recoveries> {
 }
 
 async function runCache(setUps: readonly CacheSetUp[]): Promise<Caches> {
-  const effort = { rounds: chosen("rounds", flags.full ? 5 : 2), seconds: chosen("seconds", 10), setUps };
+  const effort = { rounds: chosen("rounds", flags.full ? 5 : 3), seconds: chosen("seconds", 10), setUps };
   const report = await measureCache(stage(), effort);
   await conclude("cache", cacheTable(report), report.versions);
   return report;
@@ -277,7 +278,7 @@ function chosen(flag: "rounds" | "seconds" | "scale", usual: number): number {
 }
 
 async function runMajor(): Promise<MajorReport> {
-  const rounds = chosen("rounds", flags.full ? 3 : 1);
+  const rounds = chosen("rounds", flags.full ? 5 : 3);
   const report = await measureMajor(rounds, cleanUps);
   const facts = [
     versionOf(BINARY),

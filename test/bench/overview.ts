@@ -1,4 +1,4 @@
-/** The table at the top of `docs/benchmarks.md`. It is made from the page's other tables, so that the two never disagree. */
+/** The table at the top of `docs/benchmarks.md`. It is made from the other tables, so that the two never disagree. */
 
 /** One row of the overview, and where its cells stand. Rows and columns are named by how their first cell and their header begin. */
 interface Figure {
@@ -6,107 +6,128 @@ interface Figure {
   /** The name in the marks around the tables. */
   readonly part: string;
   readonly row: string;
-  readonly ours: string;
-  readonly peer: string;
-  /** The default is `peer`. */
+  /** guacamole's figure is in the first column that fits. The default is `guacamole`. */
+  readonly ours?: string;
+  /** Of all columns that fit, the overview shows the best. */
+  readonly peers: readonly string[];
+  /** Where the peer has a row of its own instead of a column. */
+  readonly peerRow?: string;
+  /** The default is the column's header. */
   readonly peerTitle?: string;
+  readonly isMoreBetter?: true;
 }
 
-const TIGHT_PATRONI = "Patroni, shortest timeouts";
+const PATRONI = ["Patroni"];
 
-const downtime = (title: string, row: string): Figure => ({
-  title: `write downtime: ${title}`,
-  ...{ part: "failovers", row, ours: "guacamole", peer: TIGHT_PATRONI },
+const application = (failure: string): Figure => ({
+  title: `slowest application: ${failure}`,
+  ...{ part: "applications", row: `${failure}: HAProxy`, ours: "slowest", peers: ["slowest"] },
+  ...{ peerRow: `${failure}: Patroni`, peerTitle: "Patroni, shortest timeouts" },
 });
-const incident = (row: string): Figure => ({
-  title: `write downtime; sessions ended: ${row}`,
-  ...{ part: "mishaps", row, ours: "guacamole", peer: "Patroni", peerTitle: "Patroni, defaults" },
+const incident = (title: string, row: string): Figure => ({
+  title: `downtime; sessions ended: ${title}`,
+  ...{ part: "mishaps", row, peers: ["Patroni", "no manager"] },
 });
 const againstPatroni = (title: string, part: string, row: string): Figure => ({
-  ...{ title, part, row, ours: "guacamole", peer: "Patroni" },
+  title,
+  part,
+  row,
+  peers: PATRONI,
+});
+const atRest = (title: string, row: string): Figure => ({
+  ...againstPatroni(title, "idle", row),
+  peerTitle: "Patroni, defaults",
 });
 
 const FIGURES: readonly Figure[] = [
-  downtime("PostgreSQL killed", "postmaster killed, sync"),
-  downtime("PostgreSQL killed under 100 sessions", "postmaster killed under load, sync"),
-  downtime("host failure", "host failure, sync"),
-  downtime("planned switchover", "switchover, sync"),
-  ...["the primary's network is down for 5 s", "the primary's disk stalls for 60 s"].map(incident),
-  incident("all hosts lose power"),
+  ...["PostgreSQL killed", "host failure", "switchover"].map(application),
+  againstPatroni("errors at a pooled switchover", "pooled switchovers", "errors"),
+  againstPatroni("downtime: crash under 100 sessions", "failovers", "postmaster killed under load, sync"),
+  incident("5 s without network", "the primary's network is down for 5 s"),
+  incident("10 s disk stall", "the primary's disk stalls for 10 s"),
+  incident("power cut", "all hosts lose power"),
+  againstPatroni("90 % throughput after a crash with rewind", "recovery", "crash with rewind: time to 90 %"),
+  againstPatroni("full redundancy after it", "recovery", "crash with rewind: time to full"),
   {
-    ...againstPatroni("client errors at a switchover behind PgBouncer", "pooled switchovers", "errors"),
-    peer: "Patroni, HAProxy in front",
+    ...{ title: "downtime: major upgrade", part: "major upgrade", row: "2,000,000 rows" },
+    ...{ peers: ["one server"], peerTitle: "one server" },
   },
   {
-    ...againstPatroni("time to 90 % of throughput after a crash", "recovery", "crash: time to 90 %"),
-    peer: TIGHT_PATRONI,
+    ...{ title: "`tpcb-like` per second", part: "throughput", row: "`tpcb-like`: transactions" },
+    ...{ peers: ["no manager"], isMoreBetter: true },
   },
   {
-    ...againstPatroni(
-      "the same with more data than memory, and warm standbys",
-      "cache",
-      "crash: time to 90 %",
-    ),
-    peer: TIGHT_PATRONI,
+    ...{ title: "pooled `select-only` per second", part: "pooler", row: "`select-only`: transactions" },
+    ...{ peers: ["plain PgBouncer"], peerTitle: "plain PgBouncer", isMoreBetter: true },
   },
-  {
-    ...againstPatroni("time to full redundancy after a crash", "recovery", "crash: time to full"),
-    peer: TIGHT_PATRONI,
-  },
-  {
-    title: "write downtime of a major upgrade, with 2,000,000 rows",
-    ...{ part: "major upgrade", row: "2,000,000 rows", ours: "guacamole", peer: "one server" },
-    peerTitle: "`pg_upgrade --link` of one server",
-  },
-  {
-    title: "`tpcb-like` transactions per second",
-    ...{ part: "throughput", row: "`tpcb-like`: transactions", ours: "guacamole", peer: "no manager" },
-  },
-  {
-    title: "`select-only` transactions per second through the pooler",
-    ...{ part: "pooler", row: "`select-only`: transactions", ours: "guacamole", peer: "plain PgBouncer" },
-  },
-  againstPatroni("idle CPU of a host, of one core", "idle", "CPU of both"),
-  againstPatroni("idle memory of the manager", "idle", "memory of the manager"),
-  againstPatroni("idle disk writes per day", "idle", "disk writes of both"),
-  againstPatroni("latency of a change through the API", "api", "small changes, 1 client"),
-  {
-    title: "Raft writes of 64 clients",
-    ...{ part: "consensus", row: "writes, 64 clients", ours: "guacamole", peer: "etcd" },
-  },
+  atRest("idle CPU, of one core", "CPU of both"),
+  atRest("idle memory", "memory of the manager"),
+  atRest("idle disk writes per day", "disk writes of both"),
 ];
 
 export interface Overview {
   readonly rows: readonly (readonly string[])[];
-  /** Every build of guacamole that is named below a table, as `guacamole version` prints it. One that heads a column is only a peer. */
+  /** Every build of guacamole that is named below the overview's tables, as `guacamole version` prints it. One that heads a column is only a peer. */
   readonly builds: readonly string[];
 }
 
-/** A figure that the page does not have, because its benchmark ran without that row or that peer, says so. */
-export function overviewOf(page: string): Overview {
+interface Cell {
+  readonly column: string;
+  /** The figure that the cell begins with, without its spread and its ratios. */
+  readonly figure: string;
+}
+
+const NOT_MEASURED = "not measured";
+
+/** A figure that the pages do not have, because its benchmark ran without that row or that peer, says so. */
+export function overviewOf(pages: string): Overview {
   const parts = new Map(
-    [...page.matchAll(/<!-- ([^,>]+), measured: written by .*? -->(.*?)<!-- \1, measured: end -->/gs)].map(
+    [...pages.matchAll(/<!-- ([^,>]+), measured: written by .*? -->(.*?)<!-- \1, measured: end -->/gs)].map(
       ([, name = "", text = ""]) => [name, text],
     ),
   );
-  parts.delete("overview");
-  const rows = FIGURES.map(({ title, part, row, ours, peer, peerTitle = peer }) => {
-    const cellIn = (column: string) => findCell(parts.get(part) ?? "", row, column) ?? "not measured";
-    return [title, cellIn(ours), peerTitle, cellIn(peer)];
-  });
-  const builds = [...parts.values()].flatMap(
-    (text) => text.replaceAll(/^\|.*/gm, "").match(/guacamole \d[\d.]+ \([\w-]+\)/g) ?? [],
+  const rows = FIGURES.map(
+    ({ title, part, row, ours = "guacamole", peers, peerRow = row, peerTitle, isMoreBetter }) => {
+      const tables = parts.get(part) ?? "";
+      const [own] = findCells(tables, row, [ours]);
+      const rankOf = ({ figure }: Cell): number => {
+        const amount = amountOf(figure);
+        return amount === null ? Number.MAX_VALUE : isMoreBetter ? -amount : amount;
+      };
+      const [best] = findCells(tables, peerRow, peers).toSorted((a, b) => rankOf(a) - rankOf(b));
+      return [
+        title,
+        own?.figure ?? NOT_MEASURED,
+        peerTitle ?? best?.column ?? "–",
+        best?.figure ?? NOT_MEASURED,
+      ];
+    },
+  );
+  const builds = FIGURES.flatMap(
+    ({ part }) =>
+      parts
+        .get(part)
+        ?.replaceAll(/^\|.*/gm, "")
+        .match(/guacamole \d[\d.]+ \([\w-]+\)/g) ?? [],
   );
   return { rows, builds: [...new Set(builds)].toSorted() };
 }
 
-/** Returns the figure that the cell begins with, without its spread and its ratios. The first row and the first column that fit count. */
-function findCell(tables: string, row: string, column: string): string | null {
+/** Returns the cells of the first row that fits, in all columns that fit. */
+function findCells(tables: string, row: string, columns: readonly string[]): readonly Cell[] {
   for (const table of tables.match(/(?:^\|.*\|\n)+/gm) ?? []) {
     const [header = [], ...rows] = table.split("\n").map((line) => line.slice(2, -2).split(" | "));
-    const at = header.findIndex((title, index) => index > 0 && title.startsWith(column));
-    const cell = rows.find(([first]) => first?.startsWith(row))?.[at];
-    if (cell !== undefined) return cell.replace(/(?: \(|, ).*/, "");
+    const cells = rows.find(([first]) => first?.startsWith(row));
+    if (cells === undefined) continue;
+    return header
+      .map((column, at) => ({ column, figure: cells[at]?.replace(/(?: \(|, ).*/, "") ?? "" }))
+      .filter(({ column }, at) => at > 0 && columns.some((each) => column.startsWith(each)));
   }
-  return null;
+  return [];
+}
+
+/** Returns the first number of a figure, a time in seconds. Null for a cell without one, such as "not reached". */
+function amountOf(figure: string): number | null {
+  const [, digits, unit] = /^([\d,.]+)( ms)?/.exec(figure) ?? [];
+  return digits === undefined ? null : Number(digits.replaceAll(",", "")) / (unit === undefined ? 1 : 1_000);
 }

@@ -1,33 +1,45 @@
 /** Measured figures stand between two marks in a page, and only a benchmark writes there. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { ROOT } from "../support/source-tree.ts";
 import { overviewOf } from "./overview.ts";
 import { say } from "./program.ts";
 
-const BENCHMARKS = "docs/benchmarks.md";
+/** The first page has the overview of both. */
+export const BENCHMARK_PAGES = ["docs/benchmarks.md", "docs/reference/benchmarks-appendix.md"] as const;
 
-/** Rewrites the tables of one benchmark, and with them the overview. */
-export function publishTables(name: string, tables: string, page = BENCHMARKS): void {
-  const file = join(import.meta.dir, "../..", page);
-  const text = withTables(readFileSync(file, "utf8"), name, tables);
-  writeFileSync(file, page === BENCHMARKS ? withOverview(text) : text);
+/** Rewrites the tables of one benchmark on whichever of the pages has their marks, and with them the overview. */
+export function publishTables(
+  name: string,
+  tables: string,
+  pages: readonly string[] = BENCHMARK_PAGES,
+): void {
+  const page = pages.find((each) => marksOf(name).test(readPage(each)));
+  if (page === undefined)
+    throw new Error(`there are no marks for the tables of ${name} in ${pages.join(" or ")}`);
+  writeFileSync(join(ROOT, page), withTables(readPage(page), name, tables));
+  const [main, appendix] = BENCHMARK_PAGES;
+  writeFileSync(join(ROOT, main), withOverview(readPage(main), readPage(appendix)));
   say(`bench: wrote the tables of ${name} in ${page}`);
 }
 
-export function withOverview(page: string): string {
-  const { rows, builds } = overviewOf(page);
-  const overview = table(["figure", "guacamole", "compared with", "its figure"], rows);
+export function withOverview(page: string, appendix: string): string {
+  const { rows, builds } = overviewOf(page + appendix);
+  const overview = table(["figure", "guacamole", "the peer's best set-up", "its figure"], rows);
   return withTables(page, "overview", `${overview}\n\nMeasured on ${builds.join(" and ")}.`);
 }
 
-/** Replaces what stands between `<!-- NAME, measured: written by … -->` and `<!-- NAME, measured: end -->`. */
+function readPage(page: string): string {
+  return readFileSync(join(ROOT, page), "utf8");
+}
+
+/** Matches `<!-- NAME, measured: written by … -->`, `<!-- NAME, measured: end -->` and all between them. */
+function marksOf(name: string): RegExp {
+  return new RegExp(`(<!-- ${name}, measured: written by .*? -->).*?(<!-- ${name}, measured: end -->)`, "s");
+}
+
 function withTables(page: string, name: string, tables: string): string {
-  const marked = new RegExp(
-    `(<!-- ${name}, measured: written by .*? -->).*?(<!-- ${name}, measured: end -->)`,
-    "s",
-  );
-  if (!marked.test(page)) throw new Error(`the page has no marks for the tables of ${name}`);
-  return page.replace(marked, (_, begin, end) => `${begin}\n\n${tables}\n\n${end}`);
+  return page.replace(marksOf(name), (_, begin, end) => `${begin}\n\n${tables}\n\n${end}`);
 }
 
 /** A table in Markdown. */

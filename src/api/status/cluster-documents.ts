@@ -162,7 +162,7 @@ export const WAL_SEGMENT_SIZES_MB = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024
 /**
  * The default WAL segment size is a quarter of PostgreSQL's, because a failover copies one segment and sends
  * it to the standbys again. That saves more time than it costs to rename four times as many spare segments,
- * even with 8 GB of them (`docs/benchmarks.md`).
+ * even with 8 GB of them (`docs/reference/benchmarks-appendix.md`).
  */
 export const DEFAULT_WAL_SEGMENT_MB = 4;
 

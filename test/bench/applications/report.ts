@@ -1,7 +1,6 @@
-/** The table of `make bench-applications`, for docs/benchmarks.md and for the terminal alike. */
+/** The tables of `make bench-applications`: one for docs/benchmarks.md and the terminal, and a short one for the README. */
 import type { Path } from "../../support/applications/printed.ts";
 import { STACKS } from "../../support/applications/stacks.ts";
-import { ratioText } from "../failover/report.ts";
 import { median, sum } from "../measured.ts";
 import { minuteOf, table } from "../publish.ts";
 import type { Failure, Recovery, Trial } from "./trial.ts";
@@ -10,15 +9,15 @@ export type Route = Path | "patroni";
 
 export interface ApplicationsReport {
   readonly place: string;
-  /** A line for each manager, with its version and settings. */
+  /** A line for each manager, with its version. */
   readonly setUps: readonly string[];
   readonly trials: readonly (Trial & { readonly route: Route })[];
 }
 
 const FAILURE_TITLES: Readonly<Record<Failure, string>> = {
-  switchover: "switchover",
   crash: "PostgreSQL killed",
   "host-death": "host failure",
+  switchover: "switchover",
 };
 const ROUTE_TITLES: Readonly<Record<Route, string>> = {
   haproxy: "HAProxy",
@@ -39,68 +38,101 @@ export function markdown({ place, setUps, trials }: ApplicationsReport): string 
     return Object.entries(ROUTE_TITLES).flatMap(([route, routeTitle]) => {
       const own = of(route);
       if (own.length === 0) return [];
-      const ratio = slowestMs(own) / slowestMs(of("haproxy"));
+      const slowest = slowestMs(own);
+      const ratio = slowest / slowestMs(of("patroni"));
+      const times = Number.isFinite(ratio) ? `, ×${ratio.toFixed(2)}` : "";
       return [
         [
           `${failureTitle}: ${routeTitle}`,
           seconds(median(own.map(({ serverMs }) => serverMs))),
           ...stacks.map((stack) => cellOf(stack, own)),
-          Number.isFinite(ratio) && ratio > 0 ? ratioText(ratio) : "–",
+          Number.isFinite(slowest) ? `${seconds(slowest)} s${times}` : "–",
         ],
       ];
     });
   });
-  const header = ["seconds (after the server); errors", "server", ...stacks, "slowest, × HAProxy's"];
+  const header = ["seconds; errors", "server", ...stacks, "slowest, × Patroni's"];
   const tally = (isOfPeer: boolean): string => {
     const own = trials
       .filter(({ route }) => (route === "patroni") === isOfPeer)
       .flatMap((each) => each.recoveries);
     return `${sum(own.map(({ lost }) => lost))} of ${sum(own.map(({ commits }) => commits)).toLocaleString("en-US")}`;
   };
-  const runs = Math.max(
-    ...Map.groupBy(trials, (each) => each.route + each.failure)
-      .values()
-      .map((each) => each.length),
-  );
-  const busy = trials.map(({ busyShare }) => Math.round(100 * busyShare));
   const times = trials.map(({ atWallMs }) => atWallMs);
-  const lines = [...setUps, [...new Set(all.map(({ versions }) => versions))].join("; ")];
+  const facts = [...setUps, ...new Set(all.map(({ versions }) => versions)), place, runsText(trials)];
   return `${table(header, rows)}
 
 Acknowledged commits lost: ${tally(false)} with guacamole, and ${tally(true)} with Patroni.
 
-${lines.map((line) => `- ${line}`).join("\n")}
+${facts.join("; ")}; measured ${minuteOf(Math.min(...times))} UTC.`;
+}
 
-${place}; ${runs === 1 ? "one run" : `medians of ${runs} runs`}, measured ${minuteOf(Math.min(...times))} to ${minuteOf(Math.max(...times)).slice(-5)} UTC, with the cores ${Math.min(...busy)} to ${Math.max(...busy)} % busy.`;
+const SUMMARY_ROUTES: readonly (readonly [Route, title: string])[] = [
+  ["haproxy", "guacamole"],
+  ["haproxy-pooled", "guacamole, with its poolers"],
+  ["patroni", "Patroni, shortest timeouts"],
+];
+
+/** For the README: the paths through HAProxy, each with the times of its fastest and its slowest application, and the errors of all. */
+export function summary({ trials }: ApplicationsReport): string {
+  const rows = Object.entries(FAILURE_TITLES).map(([failure, title]) => [
+    title,
+    ...SUMMARY_ROUTES.map(([route]) =>
+      summaryCell(trials.filter((each) => each.failure === failure && each.route === route)),
+    ),
+  ]);
+  const titles = SUMMARY_ROUTES.map(([, title]) => title);
+  return table([`time until they commit again, ${runsText(trials)}`, ...titles], rows);
+}
+
+function summaryCell(trials: readonly Trial[]): string {
+  if (!Number.isFinite(slowestMs(trials))) return "not all recover";
+  const times = mediansMs(trials);
+  const span = new Set([Math.min(...times), Math.max(...times)].map(seconds));
+  const errors = Math.ceil(
+    median(trials.map(({ recoveries }) => sum(recoveries.map((each) => each.errors)))),
+  );
+  return `${[...span].join(" to ")} s, ${errors} ${errors === 1 ? "error" : "errors"}`;
+}
+
+function runsText(trials: ApplicationsReport["trials"]): string {
+  const cells = Map.groupBy(trials, (each) => each.route + each.failure);
+  const runs = Math.min(...cells.values().map((each) => each.length));
+  return runs === 1 ? "one run" : `medians of ${runs} runs`;
 }
 
 /** One run that does not recover marks the cell. */
 function cellOf(stack: string, trials: readonly Trial[]): string {
-  const own = trials.flatMap(({ serverMs, recoveries }) =>
-    recoveries.filter((each) => each.stack === stack).map((each) => ({ ...each, serverMs })),
-  );
+  const own = trials.flatMap(({ recoveries }) => recoveries.filter((each) => each.stack === stack));
   if (own.length === 0) return "–";
   const stuck = own.filter(({ outcome }) => outcome !== "recovers");
   if (stuck[0] !== undefined)
     return `${stuckText(stuck[0])}${stuck.length < own.length ? ` in ${stuck.length} of ${own.length}` : ""}`;
   const middle = (of: (each: (typeof own)[number]) => number) => median(own.map(of));
-  const lateMs = middle(({ backMs, serverMs }) => Math.max(0, (backMs ?? 0) - serverMs));
   const requestMs = middle(({ lastRequestMs }) => lastRequestMs);
   const slow = requestMs > SLOW_REQUEST_MS ? `; then ${seconds(requestMs)} a request` : "";
   const restart = own.some(({ restarts }) => restarts > 0) ? "; restarted" : "";
   const errors = Math.ceil(middle((each) => each.errors));
-  return `${seconds(middle(({ backMs }) => backMs ?? 0))} (+${seconds(lateMs)}); ${errors}${slow}${restart}`;
+  return `${seconds(middle(({ backMs }) => backMs ?? 0))}; ${errors}${slow}${restart}`;
 }
 
 function stuckText({ outcome, isWarned }: Recovery): string {
-  return outcome === "hangs" && isWarned ? "hangs, as warned" : `**${outcome}**`;
+  return outcome === "hangs" && isWarned ? "hangs" : `**${outcome}**`;
 }
 
-/** Infinite if a stack does not recover. */
+/** The median of each stack. It is infinite for a stack that does not recover in some run. */
+function mediansMs(trials: readonly Trial[]): readonly number[] {
+  const byStack = Map.groupBy(
+    trials.flatMap(({ recoveries }) => recoveries),
+    ({ stack }) => stack,
+  );
+  return [...byStack.values()].map((runs) => {
+    const times = runs.flatMap(({ backMs }) => backMs ?? []);
+    return times.length < runs.length ? Number.POSITIVE_INFINITY : median(times);
+  });
+}
+
+/** Not finite if a stack does not recover, or if nothing was measured. */
 function slowestMs(trials: readonly Trial[]): number {
-  const slowest = ({ recoveries }: Trial) =>
-    Math.max(...recoveries.map(({ backMs }) => backMs ?? Number.POSITIVE_INFINITY));
-  return Math.max(...trials.map(slowest)) < Number.POSITIVE_INFINITY
-    ? median(trials.map(slowest))
-    : Number.NaN;
+  return trials.length === 0 ? Number.NaN : Math.max(...mediansMs(trials));
 }

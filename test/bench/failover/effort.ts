@@ -62,20 +62,17 @@ function sameRuns(runs: number, frozenAgent: number): Runs {
   };
 }
 
-/** The README shows these, as medians. */
-export const README_SCENARIOS = [
+/** docs/benchmarks.md shows these, as medians. */
+export const PUBLISHED_SCENARIOS = [
   "crash",
   "busy-crash",
   "host-death",
   "switchover",
 ] as const satisfies readonly Scenario[];
-/** The README shows no median of fewer. */
-export const README_RUNS = 3;
+export const PUBLISHED_RUNS = 3;
 
-/** The same for everybody, but Patroni with its defaults is too slow for more than the README needs. */
-function quickRuns(entrant: Entrant, scenario: Scenario): number {
-  if (README_SCENARIOS.some((each) => each === scenario)) return README_RUNS;
-  return scenario === "frozen-agent" || nameOf(entrant) === nameOf(PATRONI_DEFAULT) ? 0 : 1;
+function quickRuns(_: Entrant, scenario: Scenario): number {
+  return PUBLISHED_SCENARIOS.some((each) => each === scenario) ? PUBLISHED_RUNS : 0;
 }
 
 const FULL_RUNS: Readonly<Record<System, Runs>> = {

@@ -71,7 +71,7 @@ export async function measurePooled(options: PooledOptions): Promise<readonly Me
   const measure = async (title: string, rival: Rival, front: Front, more = ""): Promise<Measured> => {
     const samples = await switchOver(title, { ...options, rival, front, password });
     await front.close();
-    return { title, settings: `${rival.version}, PgBouncer ${version}; ${rival.settings}${more}`, samples };
+    return { title, settings: `${rival.version}, PgBouncer ${version}${more}`, samples };
   };
 
   const ours = options.newOurs(pgbouncer);

@@ -1,7 +1,7 @@
 /** What was found, and how people read it. */
 import { median } from "../measured.ts";
-import { minuteOf, table } from "../publish.ts";
-import { BESIDE, type Entrant, LAN, nameOf, README_RUNS, README_SCENARIOS, REPLICATING } from "./effort.ts";
+import { table } from "../publish.ts";
+import { BESIDE, type Entrant, LAN, nameOf, REPLICATING } from "./effort.ts";
 import { MODES, type Mode, type System, type Tuning } from "./rival.ts";
 import { SCENARIO_TEXTS, SCENARIOS, type Scenario } from "./scenario.ts";
 import type { Trial } from "./trial.ts";
@@ -78,9 +78,14 @@ export function lostRows(samples: readonly Sample[]): number {
   return samples.reduce((sum, { lost }) => sum + lost, 0);
 }
 
-/** For docs/benchmarks.md and for the terminal alike: Markdown. */
+/** For docs/benchmarks.md, which has the time to full redundancy elsewhere, with and without a rewind apart. */
+export function publishedMarkdown(report: FailoverReport): string {
+  return [gapTable(report, columnsOf(report)), lossLine(report), settingsLines(report)].join("\n\n");
+}
+
+/** For the terminal. */
 export function markdown(report: FailoverReport): string {
-  const columns = COLUMNS.filter((column) => report.samples.some((each) => nameOf(each) === nameOf(column)));
+  const columns = columnsOf(report);
   const parts = [
     gapTable(report, columns),
     wholeTable(report, columns),
@@ -92,47 +97,11 @@ export function markdown(report: FailoverReport): string {
   return parts.filter((part) => part !== "").join("\n\n");
 }
 
-const SUMMARY_TITLES: Readonly<Record<(typeof README_SCENARIOS)[number], string>> = {
-  crash: "PostgreSQL killed",
-  "busy-crash": "PostgreSQL killed under 100 sessions",
-  "host-death": "host failure",
-  switchover: "planned switchover",
-};
-
-const SUMMARY_COLUMNS: Columns = [
-  { system: "guacamole", tuning: "default", title: "guacamole" },
-  { ...LAN, title: "guacamole, `--timing lan`" },
-  { system: "patroni", tuning: "tight", title: "Patroni, shortest timeouts" },
-  { system: "patroni", tuning: "default", title: "Patroni, defaults" },
-];
-
-/** For the README: a few of the same medians, and none of fewer than `README_RUNS` runs. */
-export function summary(report: FailoverReport): string {
-  const gapsOf = (column: Entrant, scenario: Scenario): readonly number[] => {
-    const gaps = samplesOf(report, column, "sync", scenario).map(({ gapMs }) => gapMs);
-    return gaps.length < README_RUNS ? [] : gaps;
-  };
-  const runsOf = (column: Entrant): readonly number[] =>
-    README_SCENARIOS.map((scenario) => gapsOf(column, scenario).length).filter((runs) => runs > 0);
-  const columns = SUMMARY_COLUMNS.filter((column) => runsOf(column).length > 0);
-  if (columns.length === 0) return `No failure was measured at least ${README_RUNS} times.`;
-  const rows = README_SCENARIOS.map((scenario) => [
-    SUMMARY_TITLES[scenario],
-    ...columns.map((column) => short(median(gapsOf(column, scenario)))),
-  ]);
-  const counts = columns.flatMap(runsOf);
-  const runs = [...new Set([Math.min(...counts), Math.max(...counts)])].join(" to ");
-  const versions = new Set(
-    columns.flatMap(
-      (column) => report.described.find((each) => nameOf(each) === nameOf(column))?.version ?? [],
-    ),
-  );
-  const day = minuteOf(Math.max(...report.samples.map(({ atWallMs }) => atWallMs))).slice(0, 10);
-  const header = [`write downtime, median of ${runs} runs`, ...columns.map(({ title }) => title)];
-  return `${table(header, rows)}\n\n${[...versions, report.place, day].join("; ")}.`;
-}
-
 type Columns = typeof COLUMNS;
+
+function columnsOf({ samples }: FailoverReport): Columns {
+  return COLUMNS.filter((column) => samples.some((each) => nameOf(each) === nameOf(column)));
+}
 
 function gapTable(report: FailoverReport, columns: Columns): string {
   const managers = columns.filter(({ system }) => system !== "bare");

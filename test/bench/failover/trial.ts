@@ -158,7 +158,7 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
 }
 
 /** Stops the WAL senders, and writes a record that they cannot send. @returns their process ids. */
-async function diverge(primary: RivalServer): Promise<readonly number[]> {
+export async function diverge(primary: RivalServer): Promise<readonly number[]> {
   const listed = await ask(primary, "select json_agg(pid)::text from pg_stat_replication");
   const senders = JSON.parse(String(listed)) as readonly number[];
   for (const pid of senders) signal(pid, "SIGSTOP");
@@ -170,7 +170,7 @@ async function diverge(primary: RivalServer): Promise<readonly number[]> {
 }
 
 /** A rewind and a clone write a backup label, which the server renames when it starts. */
-function hasLabelSince({ dataDirectory }: RivalServer, wallMs: number): boolean {
+export function hasLabelSince({ dataDirectory }: RivalServer, wallMs: number): boolean {
   const label = statSync(join(dataDirectory, "backup_label.old"), { throwIfNoEntry: false });
   return label !== undefined && label.mtimeMs > wallMs;
 }

@@ -14,9 +14,9 @@ import { ofLiving } from "../resources.ts";
 import type { Stage } from "../stage.ts";
 import { evictFiles } from "./evict.ts";
 import { HostLimits } from "./host-limits.ts";
-import { type Caches, type CacheTrial, FAILURES, type Failure } from "./load-report.ts";
+import { type Caches, type CacheTrial, FAILURES } from "./load-report.ts";
 import { CLIENTS, Loaded } from "./loaded.ts";
-import { sayTrial, watchFailure } from "./recovery-bench.ts";
+import { type Plan, repeatPlans, watchFailure } from "./recovery-bench.ts";
 import { secured } from "./secured.ts";
 import { MAKE_TABLE, readRows, skewedScripts } from "./skewed-load.ts";
 
@@ -35,8 +35,7 @@ const READS_PER_SECOND = 1_500;
 const PARAMETERS = { shared_buffers: "96MB", max_wal_size: "128MB", wal_keep_size: "128MB" };
 /** What the clients read in about 20 s. */
 const WARM_UP_ROWS = 130_000;
-/** That set-up only shows how much of the difference is due to warming. */
-const UNWARMED_ROUNDS_MAX = 2;
+const PLANS = FAILURES.map((failure): Plan => ({ failure, wasRewound: false }));
 const WARM_POLL_ROWS = 500;
 const WARM_POLL_MS = 500;
 const PAGE_BYTES = 8_192;
@@ -71,19 +70,15 @@ export async function measureCache(stage: Stage, effort: CacheEffort): Promise<C
     });
     const first = await cluster.settle();
     for (const statement of [MAKE_TABLE, "vacuum analyze items", "checkpoint"]) await ask(first, statement);
-    const trials: CacheTrial[] = [];
-    const rounds = setUp === "unwarmed" ? Math.min(effort.rounds, UNWARMED_ROUNDS_MAX) : effort.rounds;
     const warming = setUp === "warmed" && rival instanceof GuacamoleServers ? rival : null;
-    for (const failure of Array.from({ length: rounds }, () => FAILURES).flat()) {
+    const trials = await repeatPlans(PLANS, effort.rounds, TITLES[setUp], async (plan) => {
       await warming?.setWarmStandbys(false);
       await prepareCaches(cluster, stage);
       if (warming !== null) await warmStandbys(warming, cluster, stage);
-      const trial = await runTrial(failure, cluster, limits, stage, effort.seconds);
-      trials.push(trial);
-      sayTrial(TITLES[setUp], trial);
-    }
+      return runTrial(plan, cluster, limits, stage, effort.seconds);
+    });
     columns.push({ title: TITLES[setUp], trials });
-    versions.add(`${rival.version}, ${rival.settings}`);
+    versions.add(rival.version);
     await stage.cleanUps.run();
   }
   return {
@@ -153,7 +148,7 @@ async function warmStandbys(
 }
 
 async function runTrial(
-  failure: Failure,
+  plan: Plan,
   cluster: Loaded,
   limits: HostLimits | null,
   stage: Stage,
@@ -171,12 +166,12 @@ async function runTrial(
   const former = rival.servers.indexOf(await cluster.settle());
   limits?.limitReads(READS_PER_SECOND);
   const watch = { afterMs, beforeMs, warmUpMs, scripts: skewedScripts(stage.directory), count: readsDuring };
-  const { counted, ...trial } = await watchFailure(failure, cluster, stage, watch);
+  const { counted, ...trial } = await watchFailure(plan, cluster, stage, watch);
   // The preparation of the next trial stands for a long time, in which the limit does not matter.
   limits?.limitReads(null);
   if (limits?.hasKilled()) throw new Error(`a host of ${rival.system} ran out of its ${MEMORY_MB} MB`);
   const successor = rival.servers.indexOf(await cluster.settle());
-  if (successor === former) throw new Error(`${rival.system} has the same primary after a ${failure}`);
+  if (successor === former) throw new Error(`${rival.system} has the same primary after a ${plan.failure}`);
   return {
     ...trial,
     readsBeforePerSecond: (1_000 * (counted.before[former] ?? Number.NaN)) / beforeMs,

@@ -41,6 +41,10 @@ export interface Throughputs extends Measured {
 
 export interface RecoveryTrial extends Recovery {
   readonly failure: Failure;
+  /** The former primary was rewound or cloned. */
+  readonly wasRewound: boolean;
+  /** The longest time in which none of the failover benchmark's writers got a commit. pgbench's own silence includes its restart. */
+  readonly downtimeMs: number;
   readonly wholeMs: number;
 }
 
@@ -75,6 +79,7 @@ const BACK: Measure<RecoveryTrial> = [
   ({ backMs }) => backMs ?? Number.POSITIVE_INFINITY,
   (ms) => (Number.isFinite(ms) ? short(ms) : "not reached"),
 ];
+const DOWNTIME: Measure<RecoveryTrial> = ["write downtime", ({ downtimeMs }) => downtimeMs, short];
 const WHOLE: Measure<RecoveryTrial> = ["time to full redundancy", ({ wholeMs }) => wholeMs, short];
 
 /** Of pgbench's tables with their indexes. */
@@ -139,19 +144,10 @@ export function throughputTable({
   ].join("\n\n");
 }
 
-export function recoveryTable({ columns, clients, scale, buffers, rounds }: Recoveries): string {
+export function recoveryTable({ columns, clients, scale, buffers }: Recoveries): string {
   return [
-    failuresTable(
-      columns,
-      [BEFORE],
-      [
-        BACK,
-        ["write downtime", ({ silentMs }) => silentMs, short],
-        ["throughput deficit", ({ lostMs }) => lostMs, (ms) => `${(ms / 1_000).toFixed(1)} s`],
-        WHOLE,
-      ],
-    ),
-    `${clients} clients, about ${scale * MB_PER_SCALE} MB of tables, \`shared_buffers\` ${buffers}, runs of each failure: ${rounds}.`,
+    failuresTable(columns, [BEFORE], [DOWNTIME, BACK, WHOLE]),
+    `${clients} clients, about ${scale * MB_PER_SCALE} MB of tables, \`shared_buffers\` ${buffers}. ${runsLine(columns)}`,
   ].join("\n\n");
 }
 
@@ -161,7 +157,6 @@ export function cacheTable({ columns, clients, buffers, limits, seconds }: Cache
     limits === null
       ? "The hosts had no limits, so the data fitted into memory, and reads are counted as pages of 8 kB"
       : `Each host has ${limits.memoryMb} MB of memory and ${count(limits.readsPerSecond)} disk reads per second`;
-  const runs = columns.map(({ title, trials }) => `${trials.length / FAILURES.length} (${title})`);
   return [
     failuresTable<CacheTrial>(
       columns,
@@ -170,38 +165,52 @@ export function cacheTable({ columns, clients, buffers, limits, seconds }: Cache
         BACK,
         ["transactions missed", ({ lostMs, beforePerSecond }) => (lostMs * beforePerSecond) / 1_000, count],
         [`successor's disk reads in ${seconds} s`, ({ readsAfter }) => readsAfter, count],
-        ["downtime", ({ silentMs }) => silentMs, short],
+        DOWNTIME,
         WHOLE,
       ],
     ),
-    `${hosts}; \`shared_buffers\` ${buffers}. Runs of each failure: ${runs.join(", ")}.`,
+    `${hosts}; \`shared_buffers\` ${buffers}. ${runsLine(columns)}`,
     `${clients} clients pause ${THINK_MS} ms before each transaction. ${WRITE_PERCENT} % of the transactions write, and the others read ${ROWS_PER_READ} rows ` +
       `of a table of ${TABLE_MB} MB. The reads go: ${skew}.`,
   ].join("\n\n");
 }
 
-/** The rows of `listRoute` cover all trials, and those of `ofEach` are repeated for each kind of failure. */
+/** A rewind changes a crash's figures by more than anything else does, so the tables have the two apart. */
+export function kindOf({ failure, wasRewound }: Pick<RecoveryTrial, "failure" | "wasRewound">): string {
+  return wasRewound ? `${failure} with rewind` : failure;
+}
+
+function runsLine(columns: Recoveries["columns"]): string {
+  const runs = columns.flatMap(({ trials }) =>
+    [...Map.groupBy(trials, kindOf).values()].map(({ length }) => length),
+  );
+  return `Runs in each cell: ${[...new Set([Math.min(...runs), Math.max(...runs)])].join(" to ")}.`;
+}
+
+/** The rows of `ofAll` cover all trials, and those of `ofEach` are repeated for each kind of failure. */
 function failuresTable<Trial extends RecoveryTrial>(
   columns: readonly { readonly title: string; readonly trials: readonly Trial[] }[],
   ofAll: readonly Measure<Trial>[],
   ofEach: readonly Measure<Trial>[],
 ): string {
-  const row = ([title, of, text]: Measure<Trial>, failure?: Failure): readonly string[] => [
-    failure === undefined ? title : `${failure}: ${title}`,
+  const kinds = [...new Set(columns.flatMap(({ trials }) => trials.map(kindOf)))].toSorted();
+  const row = ([title, of, text]: Measure<Trial>, kind?: string): readonly string[] => [
+    kind === undefined ? title : `${kind}: ${title}`,
     ...columns.map(({ trials }) =>
-      spread(trials.filter((trial) => failure === undefined || trial.failure === failure).map(of), text),
+      spread(trials.filter((trial) => kind === undefined || kindOf(trial) === kind).map(of), text),
     ),
   ];
   return table(
     ["median (min to max)", ...columns.map(({ title }) => title)],
     [
       ...ofAll.map((measure) => row(measure)),
-      ...FAILURES.flatMap((failure) => ofEach.map((measure) => row(measure, failure))),
+      ...kinds.flatMap((kind) => ofEach.map((measure) => row(measure, kind))),
     ],
   );
 }
 
 function spread(values: readonly number[], text: (value: number) => string): string {
+  if (values.length === 0) return "–";
   const [least, most] = [text(Math.min(...values)), text(Math.max(...values))];
   return least === most ? least : `${text(median(values))} (${least} to ${most})`;
 }

@@ -8,11 +8,12 @@ import { short } from "../failover/report.ts";
 import type { RivalServer } from "../failover/rival.ts";
 import { GuacamoleServers } from "../failover/rivals/guacamole.ts";
 import { PatroniServers } from "../failover/rivals/patroni.ts";
-import { ask } from "../failover/writers.ts";
+import { diverge, hasLabelSince } from "../failover/trial.ts";
+import { ask, SLOW, Writers } from "../failover/writers.ts";
 import { say } from "../program.ts";
 import type { Stage } from "../stage.ts";
 import { judgeRecovery } from "./judge-recovery.ts";
-import { FAILURES, type Failure, type Recoveries, type RecoveryTrial } from "./load-report.ts";
+import { type Failure, kindOf, type Recoveries, type RecoveryTrial } from "./load-report.ts";
 import { CLIENT_OPTIONS, CLIENTS, type LoadEffort, Loaded } from "./loaded.ts";
 import { secured } from "./secured.ts";
 
@@ -23,6 +24,17 @@ const RETRY_MS = 50;
 const END_MS_MAX = 5_000;
 const WHOLE_POLL_MS = 250;
 const WHOLE_MS_MAX = 120_000;
+/** A paused pgbench's last commits reach the standbys within this time, and its sessions notice a dead postmaster. */
+const DRAIN_MS = 100;
+
+/** What is to happen. A crash is arranged so that the former primary needs a rewind, or most likely needs none. */
+export type Plan = Pick<RecoveryTrial, "failure" | "wasRewound">;
+
+const PLANS: readonly Plan[] = [
+  { failure: "crash", wasRewound: false },
+  { failure: "crash", wasRewound: true },
+  { failure: "switchover", wasRewound: false },
+];
 
 interface Watch<Count> {
   readonly warmUpMs: number;
@@ -54,35 +66,49 @@ export async function measureRecovery(stage: Stage, effort: LoadEffort): Promise
     }
     const cluster = new Loaded(rival, stage);
     await cluster.fill(effort.scale, PARAMETERS);
-    const trials: RecoveryTrial[] = [];
-    for (const failure of Array.from({ length: effort.rounds }, () => FAILURES).flat()) {
-      const trial = await watchFailure(failure, cluster, stage, {
+    const trials = await repeatPlans(PLANS, effort.rounds, title, (plan) =>
+      watchFailure(plan, cluster, stage, {
         warmUpMs: 150 * effort.seconds,
         beforeMs: 500 * effort.seconds,
         afterMs: 1_000 * effort.seconds,
         scripts: ["--builtin=tpcb-like"],
         count: (forMs) => stage.common.clock.sleep(forMs),
-      });
-      trials.push(trial);
-      sayTrial(title, trial);
-    }
+      }),
+    );
     columns.push({ title, trials });
-    versions.push(`${rival.version}, ${rival.settings}`);
+    versions.push(rival.version);
     await stage.cleanUps.run();
   }
   return { ...effort, clients: CLIENTS, buffers: PARAMETERS.shared_buffers, columns, versions };
 }
 
-export function sayTrial(title: string, trial: RecoveryTrial): void {
+/** Runs each plan until `rounds` trials have gone as it says, or twice that often. A trial that went otherwise is kept as what it was. */
+export async function repeatPlans<Trial extends RecoveryTrial>(
+  plans: readonly Plan[],
+  rounds: number,
+  title: string,
+  run: (plan: Plan) => Promise<Trial>,
+): Promise<readonly Trial[]> {
+  const trials: Trial[] = [];
+  for (const plan of Array.from({ length: 2 * rounds }, () => plans).flat()) {
+    if (trials.filter((trial) => kindOf(trial) === kindOf(plan)).length >= rounds) continue;
+    const trial = await run(plan);
+    trials.push(trial);
+    sayTrial(title, trial);
+  }
+  return trials;
+}
+
+function sayTrial(title: string, trial: RecoveryTrial): void {
   const back = trial.backMs === null ? "90 % not reached" : `90 % after ${short(trial.backMs)}`;
   say(
-    `bench: ${title}, ${trial.failure}: ${Math.round(trial.beforePerSecond)}/s before, no writes for ${short(trial.silentMs)}, ${back}`,
+    `bench: ${title}, ${kindOf(trial)}: ${Math.round(trial.beforePerSecond)}/s before, no writes for ${short(trial.downtimeMs)}, ${back}`,
   );
 }
 
 /** Causes one failure under pgbench. @throws if an acknowledged write is missing afterwards. */
 export async function watchFailure<Count>(
-  failure: Failure,
+  plan: Plan,
   cluster: Loaded,
   stage: Stage,
   { warmUpMs, beforeMs, afterMs, scripts, count }: Watch<Count>,
@@ -93,7 +119,17 @@ export async function watchFailure<Count>(
   await ask(primary, "truncate pgbench_history");
   await ask(primary, "checkpoint");
   const clients = startClients(cluster, stage, scripts);
+  // These find the new primary over open connections, as in the failover benchmark, so pgbench's restart is no part of the downtime.
+  await ask(primary, "truncate ledger");
+  const writers = new Writers({
+    servers: cluster.rival.servers,
+    password: cluster.password,
+    clock,
+    pace: SLOW,
+  });
+  writers.start();
   let failedAtMs: number;
+  let downtimeMs: number;
   let wholeMs: number;
   let watchedMs: number;
   let before: Count;
@@ -104,14 +140,22 @@ export async function watchFailure<Count>(
       "pgbench writes",
       async () => (await ask(primary, "select exists (select from pgbench_history)")) === true,
     );
+    await writers.prepare("watchful");
     await clock.sleep(warmUpMs);
     before = await count(beforeMs);
     failedAtMs = clock.wallMs();
-    [after, wholeMs] = await Promise.all([count(afterMs), failUntilWhole(failure, cluster, primary, clock)]);
+    const fromMs = clock.nowMs();
+    const fail = () =>
+      plan.failure === "crash" ? crash(primary, plan.wasRewound, clients, clock) : cluster.rival.switchover();
+    [after, wholeMs] = await Promise.all([
+      count(afterMs),
+      timeUntilWhole(plan.failure, fail, cluster, clock),
+    ]);
     watchedMs = Math.max(afterMs, wholeMs + afterMs / 3);
     await clock.sleep(Math.max(0, failedAtMs + watchedMs - clock.wallMs()));
+    downtimeMs = writers.silence(fromMs, clock.nowMs()).allMs;
   } finally {
-    await clients.stop();
+    await Promise.all([clients.stop(), writers.stop()]);
   }
   const commits = clients.commits();
   const written = commits.filter(({ script }) => script === 0).length;
@@ -119,23 +163,45 @@ export async function watchFailure<Count>(
   if (stored < written)
     throw new Error(`${cluster.rival.system} has ${stored} of ${written} acknowledged transactions`);
   const commitsMs = commits.map(({ atMs }) => atMs - failedAtMs);
-  return { failure, wholeMs, counted: { before, after }, ...judgeRecovery(commitsMs, beforeMs, watchedMs) };
+  return {
+    failure: plan.failure,
+    wasRewound: hasLabelSince(primary, failedAtMs),
+    downtimeMs,
+    wholeMs,
+    counted: { before, after },
+    ...judgeRecovery(commitsMs, beforeMs, watchedMs),
+  };
+}
+
+/** Kills the postmaster, either with WAL that no standby has, or while pgbench pauses, so that the standbys have all of it. */
+async function crash(
+  primary: RivalServer,
+  diverges: boolean,
+  clients: ReturnType<typeof startClients>,
+  clock: Clock,
+): Promise<void> {
+  const pid = postmasterPid(primary.dataDirectory);
+  if (pid === null) throw new Error("the primary has no postmaster");
+  if (diverges) {
+    for (const each of [pid, ...(await diverge(primary))]) signal(each, "SIGKILL");
+    return;
+  }
+  clients.signal("SIGSTOP");
+  await clock.sleep(DRAIN_MS);
+  signal(pid, "SIGKILL");
+  await clock.sleep(DRAIN_MS);
+  clients.signal("SIGCONT");
 }
 
 /** @returns the time from the failure until both standbys stream again. */
-async function failUntilWhole(
+async function timeUntilWhole(
   failure: Failure,
+  fail: () => Promise<void>,
   cluster: Loaded,
-  primary: RivalServer,
   clock: Clock,
 ): Promise<number> {
   const failedAtMs = clock.nowMs();
-  if (failure === "switchover") await cluster.rival.switchover();
-  else {
-    const pid = postmasterPid(primary.dataDirectory);
-    if (pid === null) throw new Error("the primary has no postmaster");
-    signal(pid, "SIGKILL");
-  }
+  await fail();
   // Seldom, since each try of a server costs a process and a handshake.
   do {
     if (clock.nowMs() > failedAtMs + WHOLE_MS_MAX)
@@ -165,6 +231,7 @@ function startClients(cluster: Loaded, { directory, common: { clock } }: Stage, 
     }
   })();
   return {
+    signal: (name: "SIGSTOP" | "SIGCONT") => child?.kill(name),
     async stop(): Promise<void> {
       isOver = true;
       // The alarm tells pgbench that its time is over. Any other signal loses the last lines of its log.

@@ -41,18 +41,3 @@ export function fetchPatroni(): void {
     rmSync(unfinished, { recursive: true, force: true });
   }
 }
-
-// For benchmarks. An installation compiles the modules too; without that each Patroni does it, and keeps more memory.
-if (import.meta.main) {
-  fetchPatroni();
-  if (whyNoPatroni() === null && process.getuid?.() === 0) {
-    const done = Bun.spawnSync([
-      PYTHON,
-      "-m",
-      "compileall",
-      "-q",
-      join(PATRONI_DIRECTORY, "usr/lib/python3"),
-    ]);
-    if (!done.success) throw new Error(`Patroni's modules are not compiled: ${done.stdout}`);
-  }
-}

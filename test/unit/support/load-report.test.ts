@@ -19,6 +19,10 @@ const commits = (fromMs: number, toMs: number, perSecond: number) =>
 const judge = (...after: readonly number[][]) =>
   judgeRecovery([...after.flat(), ...commits(-5_000, 0, 100)], 5_000, 10_000);
 const EFFORT = { rounds: 2, seconds: 10, scale: 1, clients: 8, versions: [] };
+const CRASH = {
+  ...{ failure: "crash" as const, wasRewound: false, downtimeMs: 400, wholeMs: 3_000 },
+  ...{ beforePerSecond: 1, silentMs: 1_300, backMs: 1, lostMs: 1 },
+};
 
 describe("throughput is back", () => {
   test("at the end of the silence, if it is whole at once", () => {
@@ -96,17 +100,24 @@ describe("the tables under load", () => {
   });
 
   test("a throughput that did not come back counts as the longest time", () => {
-    const rest = { beforePerSecond: 1, silentMs: 1, lostMs: 1, wholeMs: 1 };
-    const trials = [500, null, 700].map((backMs) => ({ ...rest, failure: "crash" as const, backMs }));
+    const trials = [500, null, 700].map((backMs) => ({ ...CRASH, backMs }));
     expect(recoveryTable({ ...EFFORT, buffers: "", columns: [{ title: "ours", trials }] })).toContain(
       "| crash: time to 90 % of throughput | 700 ms (500 ms to not reached) |",
     );
+  });
+
+  test("crashes with and without a rewind stand apart, and pgbench's silence is no downtime", () => {
+    const trials = [CRASH, { ...CRASH, wasRewound: true, wholeMs: 15_000 }];
+    const text = recoveryTable({ ...EFFORT, buffers: "", columns: [{ title: "ours", trials }] });
+    expect(text).toContain("| crash: time to full redundancy | 3.00 s |");
+    expect(text).toContain("| crash with rewind: time to full redundancy | 15.0 s |");
+    expect(text).toContain("| crash: write downtime | 400 ms |");
   });
 });
 
 describe("the cold cache", () => {
   test("has the missed transactions and the reads of each failure apart", () => {
-    const rest = { beforePerSecond: 600, silentMs: 1, backMs: 1, wholeMs: 1, readsBeforePerSecond: 1 };
+    const rest = { ...CRASH, beforePerSecond: 600, readsBeforePerSecond: 1 };
     const trials = [
       { ...rest, failure: "crash" as const, lostMs: 2_500, readsAfter: 9_000 },
       { ...rest, failure: "switchover" as const, lostMs: 500, readsAfter: 40 },

@@ -115,8 +115,6 @@ export function mishapsMarkdown({ samples }: MishapsReport): string {
     const cells = contenders.map((each) => samplesOf(each, own));
     return own.length === 0 ? [] : [{ title, cells, worse: defeats(own) }];
   });
-  const lost = rows.filter(({ worse }) => worse.length > 0);
-  const unexplained = lost.filter(({ worse }) => worse.some(({ tradeOff }) => tradeOff === null));
   const rounds = span(rows.flatMap(({ cells }) => cells.map(({ length }) => length)));
   const header = [
     `write downtime; sessions ended, of ${span(samples.map(({ sessions }) => sessions))}`,
@@ -128,23 +126,14 @@ export function mishapsMarkdown({ samples }: MishapsReport): string {
       header,
       rows.map(({ title, cells, worse }) => [title, ...cells.map(cell), worse.map(verdict).join("; ")]),
     ),
-    `Runs of each incident: ${rounds}. A range gives their minimum and maximum. guacamole counts as worse if another set-up has over ${seconds(NOISE_MS)} s less downtime or ends fewer sessions by the medians, or if it loses fewer rows or recovers more often in all runs. It is worse in ${lost.length} of ${rows.length} incidents, and these trade-offs explain ${lost.length - unexplained.length} of them:`,
     TRADE_OFFS.map(({ name, reason }) => `- *${name}*: ${reason}`).join("\n"),
-    "Set-ups:",
-    contenders
-      .map((each) => {
-        const own = samplesOf(each, samples);
-        const facts = new Set(own.flatMap(({ version, settings }) => [version, settings]));
-        const load = median(own.map((sample) => sample.load)).toFixed(1);
-        return `- ${each.title}: ${[...facts].join("; ")}; median load average ${load}`;
-      })
-      .join("\n"),
+    `Each range is that of ${rounds} runs. Acknowledged rows lost: ${sum(samples.map(({ lost }) => lost))}. Measured on ${[...new Set(samples.map(({ version }) => version))].join("; ")}.`,
   ];
   return parts.join("\n\n");
 }
 
 function verdict({ text, tradeOff }: JudgedDefeat): string {
-  return `${text} (${tradeOff === null ? "**unexplained**" : `trade-off: *${tradeOff.name}*`})`;
+  return `${text} (${tradeOff === null ? "**unexplained**" : `*${tradeOff.name}*`})`;
 }
 
 function cell(samples: readonly MishapSample[]): string {

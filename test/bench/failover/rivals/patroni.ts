@@ -138,7 +138,6 @@ export class PatroniServers implements Rival {
             host,
             [...this.#installation.patroni, join(host.directory, "patroni.yml")],
             "patroni.log",
-            this.#installation.environment,
           ),
     });
   }
