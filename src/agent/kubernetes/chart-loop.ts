@@ -93,6 +93,7 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
       [this.#problems, this.#failedAttempt, this.#unrecordedSections] = [[], null, []];
       return { until: () => isReadyLeader(this.options) };
     }
+    const wasStandbyCluster = this.options.consensus.state.following != null;
     const secretResult = await this.options.api.get("Secret", this.options.secretName);
     const hasPreviousReadFailed = this.#hasLastReadFailed;
     this.#hasLastReadFailed = !secretResult.ok;
@@ -115,7 +116,11 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
         };
     const specProblem = await this.#applyChanges(secretResult.value);
     this.#reportProblems([...shrinkResult.troubles, ...(specProblem === null ? [] : [specProblem])]);
-    return shrinkResult.isBusy ? SHRINKING_INTERVAL_MS : CHECK_INTERVAL_MS;
+    if (shrinkResult.isBusy) return SHRINKING_INTERVAL_MS;
+    // A password that waits for a standby cluster's promotion is declared before the new primary opens, which
+    // would otherwise enforce the former one.
+    const isPromoted = () => this.options.consensus.state.following == null;
+    return wasStandbyCluster ? { until: isPromoted, atMostMs: CHECK_INTERVAL_MS } : CHECK_INTERVAL_MS;
   }
 
   async #removeSurplusMembers(
@@ -167,9 +172,6 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
     if (consensus.state.systemIdentifier === null) return null;
     const followedName = secretValueOf(secret, "followed-secret");
     const followed = followedName === null ? null : await api.get("Secret", followedName);
-    const outdated = followed === null ? withoutRecord(secret) : null;
-    // The write changes the Secret's version, so the rest follows in the next iteration.
-    if (outdated !== null && (await api.replace(outdated)).ok) return null;
     const specHash = specHashOf(consensus.state.clusterId, secret);
     const { annotations } = secret.metadata;
     const previousSections = [
@@ -186,7 +188,8 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
       };
     const { data, metadata } = followed?.ok === true ? followed.value : {};
     const keys = followed && new FollowedKeys(secret, data, consensus.state.clusterId);
-    if (isApplied && (keys === null || keys.changed?.length === 0)) return null;
+    const outdated = keys === null ? withoutRecord(secret) : null;
+    if (isApplied && outdated === null && (keys === null || keys.changed?.length === 0)) return null;
     // Some specs need a primary, so the timeline is part of the key: a refused spec is retried immediately
     // once a primary is promoted.
     const attemptKey = `${specHash} ${consensus.state.reign?.lineage?.timeline} ${metadata?.resourceVersion}`;
@@ -197,38 +200,45 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
       this.#failedAttempt = { attempt: attemptKey, untilMs: clock.nowMs() + pauseMs, problem };
       return problem;
     };
-    return isApplied && keys !== null
-      ? this.#setChangedPasswords(secret, keys, retryAfter)
-      : this.#applySpec(secret, keys, previousSections, retryAfter);
+    if (!isApplied) return this.#applySpec(outdated ?? secret, keys, previousSections, retryAfter);
+    return keys === null
+      ? this.#writeRecord(outdated ?? secret, retryAfter)
+      : this.#setChangedPasswords(secret, keys, retryAfter);
   }
 
-  /**
-   * Sets the passwords whose keys have changed. At the first reading the keys are only recorded. So they are in
-   * a standby cluster, whose source may have a newer password by the time of a promotion.
-   */
+  /** Sets the passwords whose keys have changed since they were recorded, and records the keys. */
   async #setChangedPasswords(
     secret: KubernetesObject,
     keys: FollowedKeys,
     retryAfter: RetryAfter,
   ): Promise<ChartProblem | null> {
-    const { consensus, api, asOwner, readSpec, log } = this.options;
+    const { consensus, asOwner, readSpec, log } = this.options;
+    const { following, link } = consensus.state;
+    // A standby cluster declares no password. A linked one mirrors those of the other site, which may be newer
+    // than its own keys. Any other keeps its own declarations, so its changes wait for the promotion.
+    if (following != null && link == null && keys.changed !== null) return null;
     const refusals = new Map<string, Refusal>();
-    for (const key of consensus.state.following == null ? (keys.changed ?? []) : []) {
+    for (const key of following == null ? (keys.changed ?? []) : []) {
       // Any text stands in for the other keys, so that a missing or empty one holds up no other password.
       const read: SecretReader = (each) => (each === key ? keys.read(key) : Buffer.from(each));
       const spec = await readSpec(secretValueOf(secret, "spec.yaml") ?? "{}", consensus.state.name, read);
       const refusal = spec.ok
         ? await setPasswordsOf(key, spec.value.passwords ?? [], asOwner, () => consensus.state)
         : { status: 400, why: `${spec.error}.` };
-      if (refusal === null) log.info("kubernetes.secret-followed", { name: key });
+      if (refusal === null) log.info("kubernetes.secret-key-changed", { name: key });
       else refusals.set(key, refusal);
     }
-    const recorded = await api.replace(keys.recordedExcept([...refusals.keys()]));
+    const recordProblem = await this.#writeRecord(keys.recordedExcept([...refusals.keys()]), retryAfter);
     for (const [key, { status, why }] of refusals)
       return retryAfter(status >= 500 || status === 412 ? 0 : SPEC_RETRY_MS, {
         text: `The key ${key} of the chart's specSecret has changed, but its password is not set yet: ${why}`,
-        hint: "The former password stays, and guacamole retries automatically. If the new one is wrong, correct it in that Secret.",
+        hint: "guacamole retries automatically, and then replaces any password that was set meanwhile. If the new one is wrong, correct it in that Secret.",
       });
+    return recordProblem;
+  }
+
+  async #writeRecord(secret: KubernetesObject, retryAfter: RetryAfter): Promise<ChartProblem | null> {
+    const recorded = await this.options.api.replace(secret);
     if (recorded.ok || recorded.error.status === 409) return null;
     return retryAfter(SPEC_RETRY_MS, {
       text: `guacamole cannot record in the chart's Secret which passwords it has seen: ${recorded.error.why}.`,
@@ -249,8 +259,10 @@ export class ChartLoop extends LoopBase<ChartLoopOptions> implements SideLoop {
     const { consensus, log } = this.options;
     const { metadata } = secret;
     const applied = await this.#putSpec(secretValueOf(secret, "spec.yaml"), keys?.read, previousSections);
+    // The first reading is recorded with a refusal too, or a rotation before the next accepted spec would be lost.
+    const firstRead = keys?.changed === null ? keys.recordedExcept() : secret;
     if (!applied.ok && applied.error.status < 500)
-      await recordVerdict(this.options, secret, applied.error.why);
+      await recordVerdict(this.options, firstRead, applied.error.why);
     if (!applied.ok)
       return applied.error.status >= 500
         ? retryAfter(CHECK_INTERVAL_MS, {

@@ -72,11 +72,12 @@ export class FollowedKeys {
   }
 
   /**
-   * Returns the chart's Secret with a record of the keys, except for `pendingKeys`. The record of a key that is
-   * missing stays, so that its password is not set again when the key returns unchanged.
+   * Returns the chart's Secret with a record of the keys. The `pendingKeys` count as changed until they are
+   * recorded again, even if they return to their former values, because some of their passwords may be set. The
+   * record of a key that is missing stays, so that its password is not set again when the key returns unchanged.
    */
   recordedExcept(pendingKeys: readonly string[] = []): KubernetesObject {
-    const seen = Object.fromEntries(this.#digests.filter(([key]) => !pendingKeys.includes(key)));
+    const seen = Object.fromEntries([...this.#digests, ...pendingKeys.map((key) => [key, "pending"])]);
     return withRecord(this.#chartSecret, btoa(JSON.stringify({ ...this.#recorded, ...seen })));
   }
 }

@@ -154,6 +154,15 @@ export function withPresentRotationsAndDrops(earlier: ClusterSpec, present: Clus
   return { ...earlier, declared: { ...earlier.declared, roles: { ...orders, ...roles } } };
 }
 
+/** Returns a notice for each role that a rollback gives an earlier password, which its clients may have retired. */
+export function earlierPasswordNotices(earlier: ClusterSpec, present: ClusterSpec): readonly string[] {
+  return Object.entries(earlier.declared?.roles ?? {})
+    .filter(
+      ([name, { password }]) => password != null && password !== roleSpecOf(present.declared, name)?.password,
+    )
+    .map(([name]) => `The role ${name} gets the password that it had in that version.`);
+}
+
 /**
  * Returns an earlier version of the spec without its drops of databases and extensions, unless the present
  * spec declares the same drop. The earlier drops meant the objects of that time, and these objects hold data.

@@ -12,7 +12,11 @@ import { queryFlag } from "../http/schema.ts";
 import { describeTags, members, tagChangesOf } from "../members/members-section.ts";
 import { hidingRuleForCaller, hidingRuleForExport } from "../parameters/hiding-rules.ts";
 import { withCurrentArchiving } from "../parameters/postgres-section.ts";
-import { withoutPastDrops, withPresentRotationsAndDrops } from "../roles/declared-section.ts";
+import {
+  earlierPasswordNotices,
+  withoutPastDrops,
+  withPresentRotationsAndDrops,
+} from "../roles/declared-section.ts";
 import { withVerifiers } from "../roles/role-requests.ts";
 import { skipMirroredSections } from "../site/skip-mirrored.ts";
 import { describeBlame, describeChanges, describeVersion } from "./describe-versions.ts";
@@ -211,7 +215,7 @@ export const specRoutes = [
       return {
         change,
         reason: `rollback to spec version ${generation}`,
-        result: [...dropNotices, ...notices],
+        result: [...dropNotices, ...earlierPasswordNotices(target, call.state.spec), ...notices],
       };
     },
     show: ({ state, caller }, notices) => ({

@@ -1,8 +1,9 @@
 /** The chart's loop with `followSpecSecret`, between a model of Kubernetes' Secrets and the real API. */
 
-import { beforeEach, expect, test } from "bun:test";
+import { beforeEach, expect, spyOn, test } from "bun:test";
 import { ChartLoop } from "../../../src/agent/kubernetes/chart-loop.ts";
 import type { KubernetesApi, KubernetesObject } from "../../../src/agent/kubernetes/kubernetes-port.ts";
+import type { Idle } from "../../../src/agent/wakeable-loop.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import { saltOf, scramVerifier } from "../../../src/base/scram.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
@@ -183,9 +184,9 @@ test("does not approve what a caller without the scope admin has declared", asyn
 
 test.each([
   [
-    "in a standby cluster",
-    () => Object.assign(state(), { following: {} }),
-    () => Object.assign(state(), { following: null }),
+    "in a linked standby cluster",
+    () => Object.assign(state(), { following: {}, link: {} }),
+    () => Object.assign(state(), { following: null, link: null }),
   ],
   [
     "with the option off",
@@ -208,4 +209,54 @@ test("a missing Secret refuses only a spec that needs it", async () => {
   patchSecret("wanted", { "spec.yaml": "declared: {roles: {other: {login: true}}}" });
   expect(await check()).toEqual([]);
   expect(state().spec.declared?.roles).toHaveProperty("other");
+});
+
+test("a key that changes in a standby cluster without a link is set as soon as that is promoted", async () => {
+  Object.assign(state(), { following: {} });
+  patchSecret("passwords", { app: "second" });
+  const { until } = (await loop.iterate()) as Idle;
+  expect([loop.troubles, until()]).toEqual([[], false]);
+  Object.assign(state(), { following: null });
+  expect(until()).toBe(true);
+  expect(await check()).toEqual([]);
+  expect(await hasPassword("app", "second")).toBe(true);
+});
+
+test("a key that is put back after a refusal is set again, because other roles may have got the change", async () => {
+  const roles = { app: SPEC.declared.roles.app, twin: SPEC.declared.roles.app };
+  patchSecret("wanted", { "spec.yaml": JSON.stringify({ declared: { roles } }) });
+  await check();
+  Object.assign(state().spec.declared?.roles?.["twin"] ?? {}, { isTrusted: undefined });
+  patchSecret("passwords", { app: "withdrawn" });
+  await check();
+  expect(await hasPassword("app", "withdrawn")).toBe(true);
+  patchSecret("passwords", { app: "first\n" });
+  await check();
+  expect(await hasPassword("app", "first")).toBe(true);
+});
+
+test("a rotation counts although the option was turned on together with a spec that is refused", async () => {
+  removeKey("wanted", "followed-secret");
+  await check();
+  patchSecret("wanted", { "followed-secret": "passwords", "spec.yaml": "nonsense: 1" });
+  expect(await check()).toEqual([expect.stringContaining("refused")]);
+  patchSecret("passwords", { app: "second" });
+  patchSecret("wanted", { "spec.yaml": JSON.stringify(SPEC) });
+  expect(await check()).toEqual([]);
+  expect(await hasPassword("app", "second")).toBe(true);
+});
+
+test("warns if the record cannot be removed when the option is turned off", async () => {
+  removeKey("wanted", "followed-secret");
+  using _ = spyOn(api, "replace").mockResolvedValue(err({ status: 403, why: "it is forbidden" }));
+  expect(await check()).toEqual([expect.stringContaining("it is forbidden")]);
+});
+
+test("a rollback past a rotation names the role whose password it sets back", async () => {
+  const { generation } = state();
+  patchSecret("passwords", { app: "second" });
+  await check();
+  expect(await asOwner("POST", `/v1/spec/history/${generation}/rollback`, {})).toMatchObject({
+    value: { notices: [expect.stringContaining("The role app gets the password")] },
+  });
 });
