@@ -7,7 +7,7 @@
  * the leader, and are as protected as the spec.
  */
 import { parseJsonObject } from "../../base/nesting.ts";
-import { ownProperty } from "../../base/records.ts";
+import { isRecord, ownProperty } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { databaseSpecOf, roleSpecOf } from "../../cluster/roles/declared.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -121,14 +121,17 @@ async function setPassword(
       status: 403,
       why: `${name} was last changed without the scope 'admin'. Check its declaration, and set its password once as an admin.`,
     });
+  const ownerUrl = `/v1/access/${kind}/${encodeURIComponent(name)}`;
+  // A changed declaration is enforced whole. That would undo what the drift policy keeps, such as a NOLOGIN.
+  const found = declared?.drift === "report" ? await asOwner("GET", ownerUrl) : ok(null);
+  if (!found.ok) return found;
+  if (isRecord(found.value) && found.value["state"] === "drift")
+    return err({
+      status: 409,
+      why: `it would undo a change that SQL made to ${name}. Declare or revert that change.`,
+    });
   if (kind === "roles" && part === "password")
-    return asOwner(
-      "PATCH",
-      `/v1/access/roles/${encodeURIComponent(name)}`,
-      { password },
-      AUDIT_REASON,
-      generation,
-    );
+    return asOwner("PATCH", ownerUrl, { password }, AUDIT_REASON, generation);
   if (part !== "subscriptions") return ok(null);
   const all = await asOwner("GET", "/v1/replication/subscriptions");
   if (!all.ok) return all;

@@ -260,3 +260,16 @@ test("a rollback past a rotation names the role whose password it sets back", as
     value: { notices: [expect.stringContaining("The role app gets the password")] },
   });
 });
+
+test("under the drift policy report, a rotation waits while it would undo a change by SQL", async () => {
+  await asOwner("PATCH", "/v1/access/roles", { roles: {}, drift: "report" });
+  let problems = [{ kind: "role", name: "app", state: "drift", reason: "It cannot log in." } as const];
+  fake.hosts["declared-report"] = () => ok({ revision: state().generation, problems, corrected: [] });
+  patchSecret("passwords", { app: "second", b: "second of b" });
+  expect(await check()).toEqual([expect.stringContaining("a change that SQL made to app")]);
+  expect([await hasPassword("app", "first"), await hasPassword("a/b", "second of b")]).toEqual([true, true]);
+  problems = [];
+  nowMs += 60_000;
+  expect(await check()).toEqual([]);
+  expect(await hasPassword("app", "second")).toBe(true);
+});
