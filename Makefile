@@ -59,9 +59,12 @@ RELEASE_VERSION = $(if $(IS_TRIAL),$(VERSION)~0.untested.$(BUILD_NUMBER),$(PACKA
 # The packages' files have the time of the commit.
 package: export SOURCE_DATE_EPOCH = $(shell git log -1 --no-show-signature --format=%ct 2>/dev/null || date +%s)
 # These reach the scripts as they were typed: neither make nor a shell expands them.
-unexport ADDRESS KEY RESULTS UNTESTED
+unexport ADDRESS REGISTRY KEY PREVIOUS OLDEST RESULTS UNTESTED
 release: export RELEASE_ADDRESS := $(value ADDRESS)
 release release-key: export RELEASE_KEY := $(value KEY)
+release package: export RELEASE_REGISTRY := $(value REGISTRY)
+release: export RELEASE_PREVIOUS := $(value PREVIOUS)
+release: export RELEASE_OLDEST := $(value OLDEST)
 release: export RELEASE_RESULTS := $(value RESULTS)
 release: export RELEASE_UNTESTED := $(value UNTESTED)
 
@@ -71,6 +74,12 @@ POSTGRES_IMAGE ?= postgres:18
 IMAGE ?= guacamole:$(VERSION)
 # The directory with the executable.
 IMAGE_CONTEXT := dist
+# A release's images begin with the newest bases of one Debian release, because another may sort text differently.
+release: export BASE_IMAGE := docker.io/library/debian:trixie-slim
+release: export POSTGRES_IMAGE := docker.io/library/postgres:18-trixie
+release: export BUILDER := podman
+release: export BUILDER_ARGS := --pull=always --no-cache
+RELEASE_TAG = $(subst ~,-,$(RELEASE_VERSION))
 
 .DEFAULT_GOAL := help
 .PHONY: help setup demo check static format test test-full test-long test-table test-some simulate simulate-long mutants faults soak record record-release record-pages picture bench bench-failover bench-applications bench-api build build-arm64 majors prepare package site release release-key image clean distclean
@@ -229,7 +238,7 @@ build-arm64: setup $(ARM64_BUN) ## Compile the executable for arm64, dist/arm64/
 	@rm -f dist/arm64/*.js.map
 	@$(COMPILE) --target=bun-linux-arm64 --compile-executable-path=$(ARM64_BUN) --outfile dist/arm64/guacamole
 
-package: build build-arm64 ## Build packages for Debian and Red Hat (amd64, arm64), npm, Helm and Ansible, with SHA-256 sums, in dist/packages
+package: build build-arm64 ## Build packages for Debian and Red Hat (amd64, arm64), npm, Helm, Compose and Ansible, with SHA-256 sums, in dist/packages
 	@command -v dpkg-deb >/dev/null || { echo "make package: dpkg-deb is missing (Debian: apt-get install dpkg)" >&2; exit 1; }
 	@command -v rpmbuild >/dev/null || { echo "make package: rpmbuild is missing (Debian: apt-get install rpm)" >&2; exit 1; }
 	@$(BUN) src/packaging/make-package.ts $(PACKAGE_VERSION) dist/packages amd64=dist/guacamole arm64=dist/arm64/guacamole
@@ -241,10 +250,16 @@ site: setup ## Build the manual as a site with a search, in dist/site
 release-key: setup ## Create the key that signs releases: KEY=DIRECTORY
 	@$(BUN) src/packaging/release/make-key.ts
 
-release: setup ## Make everything that is published, in dist/release: ADDRESS=https://… KEY=DIRECTORY (RESULTS=DIRECTORY, UNTESTED=1)
+release: setup ## Make everything that is published, in dist/release: ADDRESS=https://… REGISTRY=HOST/PATH KEY=DIRECTORY (PREVIOUS, OLDEST, RESULTS, UNTESTED=1)
 	@$(BUN) src/packaging/release/make-release.ts check $(RELEASE_VERSION)
 	@$(if $(IS_TRIAL),,$(BUN) test/support/runner/release-gate.ts)
-	@$(MAKE) --no-print-directory package PACKAGE_VERSION=$(RELEASE_VERSION)
+	@$(MAKE) --no-print-directory package PACKAGE_VERSION=$(RELEASE_VERSION) REGISTRY="$$RELEASE_REGISTRY"
+	@$(MAKE) --no-print-directory --old-file=build image IMAGE="$$RELEASE_REGISTRY:$(RELEASE_TAG)"
+	@rm -rf dist/images && mkdir dist/images
+	@for kind in sidecar postgres; do \
+	  $(BUILDER) save --quiet --format=oci-archive --output=dist/images/guacamole-$(RELEASE_TAG)-$$kind-amd64.oci.tar \
+	    "$$RELEASE_REGISTRY:$(RELEASE_TAG)-$$kind" || exit; \
+	done
 	@$(BUN) src/packaging/release/make-release.ts assemble $(RELEASE_VERSION)
 
 image: build ## Build container images: the sidecar, and PostgreSQL with the supervisor (BASE_IMAGE, POSTGRES_IMAGE, SECOND_MAJOR, PACKAGES, MINIMAL, BUILDER)

@@ -4,15 +4,13 @@ import { join } from "node:path";
 import { manifestAt } from "./dependencies.ts";
 import { licences } from "./licences.ts";
 import { normalizeTree, run, write } from "./package-tree.ts";
+import { nameImages, semanticVersion } from "./released-names.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 const REPRODUCIBLE_TAR = [
   ...["tar", "--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"],
   "--use-compress-program=gzip -9n",
 ];
-
-/** npm and Helm mark a version before a release with a hyphen, where dpkg and rpm have a tilde. */
-const semanticVersion = (version: string): string => version.replace("~", "-");
 
 /** Builds the npm package. The package has no dependencies, because the executable contains everything. */
 export function buildNpmPackage(version: string, executable: string, output: string): void {
@@ -31,10 +29,12 @@ export function buildNpmPackage(version: string, executable: string, output: str
 }
 
 /** Builds what `helm package` builds, with `tar`, so that no Helm is needed and the bytes are reproducible. */
-export function buildChart(version: string, output: string): void {
+export function buildChart(version: string, output: string, registry: string | null): void {
   const chartVersion = semanticVersion(version);
   packFolder("helm", `helm-guacamole-${chartVersion}.tgz`, output, (folder) => {
-    const chart = readFileSync(join(folder, "Chart.yaml"), "utf8");
+    const named = (file: string) => nameImages(readFileSync(join(folder, file), "utf8"), version, registry);
+    write(join(folder, "values.yaml"), named("values.yaml"));
+    const chart = named("Chart.yaml");
     write(join(folder, "Chart.yaml"), chart.replace(/^version: .*/m, `version: ${chartVersion}`));
   });
 }

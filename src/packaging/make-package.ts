@@ -3,7 +3,7 @@
  * that needs neither a key nor an address. Anybody who builds the same commit gets the same bytes.
  *
  * Usage: `make-package.ts VERSION OUTPUT amd64=FILE arm64=FILE …`. The first executable must be able to run
- * on this machine.
+ * on this machine. With `RELEASE_REGISTRY`, the chart and the Compose file name the images there.
  */
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -12,8 +12,10 @@ import { buildChart, buildNpmPackage, buildRole } from "./make-archives.ts";
 import { buildDebianPackage } from "./make-debian.ts";
 import { buildRpmPackage } from "./make-rpm.ts";
 import { run, write, writeChecksums } from "./package-tree.ts";
+import { nameImages, parseRegistry } from "./released-names.ts";
 
 function main([version = "", output = "", ...executables]: readonly string[]): void {
+  const registry = process.env["RELEASE_REGISTRY"] ? parseRegistry(process.env["RELEASE_REGISTRY"]) : null;
   rmSync(output, { recursive: true, force: true });
   mkdirSync(output, { recursive: true });
   const [first = ""] = executables;
@@ -26,7 +28,9 @@ function main([version = "", output = "", ...executables]: readonly string[]): v
       build({ version, architecture, executable, contents, output });
   }
   buildNpmPackage(version, nativeExecutable, output);
-  buildChart(version, output);
+  buildChart(version, output, registry);
+  const compose = readFileSync(join(import.meta.dir, "containers/compose.yaml"), "utf8");
+  write(join(output, "compose.yaml"), nameImages(compose, version, registry));
   buildRole(version, output);
   writeChecksums(output);
 }

@@ -71,10 +71,11 @@ export function filesIn(directory: string): readonly string[] {
     .toSorted();
 }
 
+export const sha256Of = (path: string) => createHash("sha256").update(readFileSync(path)).digest("hex");
+
 /** Writes `SHA256SUMS` with a line for every file below the directory, as `sha256sum` does. */
 export function writeChecksums(directory: string): void {
-  const sha256 = (path: string) => createHash("sha256").update(readFileSync(path)).digest("hex");
-  const lines = filesIn(directory).map((path) => `${sha256(join(directory, path))}  ${path}\n`);
+  const lines = filesIn(directory).map((path) => `${sha256Of(join(directory, path))}  ${path}\n`);
   write(join(directory, "SHA256SUMS"), lines.join(""));
 }
 

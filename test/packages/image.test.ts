@@ -46,7 +46,7 @@ function build({ images, directory }: PodCluster, name: string, choices: ImageCh
   mkdirSync(context, { recursive: true });
   copyFileSync(ca.rootFile, join(context, "company.crt"));
   for (const kind of ["sidecar", "postgres"]) {
-    const text = block("own-ca").replace("guacamole:VERSION-postgres", `${name}-shipped-${kind}`);
+    const text = block("own-ca").replace("REGISTRY:VERSION-postgres", `${name}-shipped-${kind}`);
     writeFileSync(join(context, "Containerfile"), text);
     images.buildOwn(`${name}-${kind}`, context);
   }

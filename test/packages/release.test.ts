@@ -3,7 +3,16 @@
  * which follow docs/guide/install.md. Another clone rebuilds it as docs/releasing.md says.
  */
 import { afterAll, expect, test } from "bun:test";
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { filesIn, run } from "../../src/packaging/package-tree.ts";
 import { ManualHosts } from "../manual/runner/manual-hosts.ts";
@@ -11,6 +20,7 @@ import { flawsOf, Page, succeed } from "../manual/runner/page.ts";
 import { describeStory } from "../support/cluster-story.ts";
 import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
 import { type DebianHost, DebianHosts, MACHINE_ADDRESS } from "../support/hosts/debian-hosts.ts";
+import { PodImages } from "../support/hosts/pod-images.ts";
 import { COMMIT_SECONDS, GIT_IDENTITY, ReleaseClone, whyNoRelease } from "../support/hosts/release-clone.ts";
 import { REQUIRED_MAJORS } from "../support/postgres/find-postgres.ts";
 import { ALL_PARTS } from "../support/runner/release-gate.ts";
@@ -22,22 +32,27 @@ import { verbatim } from "../support/wording/wording.ts";
 
 const PORT = 8080;
 const RELEASE_URL = `http://${MACHINE_ADDRESS}:${PORT}/guacamole`;
-const environment = { RELEASE_URL };
+const REGISTRY = "registry.invalid/guacamole";
+const environment = { RELEASE_URL, REGISTRY };
 const DEMO_RESULT = /^demo: failovers=2 .* lost=0 rejoined=2$/m;
 const EXECUTABLE = "guacamole-linux-amd64";
 const page = new Page("docs/guide/install.md", "docs/releasing.md");
 
 let maker: ReleaseClone;
 let rebuilder: ReleaseClone;
+let images: PodImages | null = null;
 let key = "";
 let version = "";
 let server: Bun.Server<undefined> | null = null;
 /** The server changes one byte of the file whose path ends so. */
 let damaged: string | null = null;
-afterAll(() => server?.stop(true));
+afterAll(() => Promise.all([server?.stop(true), images?.remove()]));
 
 const published = (path = "") => join(maker.directory, "dist/release", path);
 const textOf = (path: string) => readFileSync(published(path), "utf8");
+/** `release-images.test.ts` runs the images, so the smallest ones do here. */
+const makeRelease = () => `${page.text("release").trim()} ${images?.releaseArguments(17)} MINIMAL=yes`;
+const versionInNotes = () => /^# guacamole (\S+)/.exec(textOf("RELEASE-NOTES.md"))?.[1] ?? "";
 const sh = (host: DebianHost, script: string) => host.run("sh", "-ec", script);
 const has = (host: DebianHost, path: string) => existsSync(join(host.root, path));
 
@@ -137,6 +152,8 @@ describeStory(
         join(story.directory, "another place/clone"),
         "umask 002; export TZ=America/Lima LC_ALL=C",
       );
+      images = new PodImages(mkdtempSync("/tmp/guacamole-pods-"));
+      images.makeBases();
       key = join(story.directory, "the key's $place");
       await maker.succeed(`umask 022; ${page.text("key")}`, { KEY_DIRECTORY: key });
       const secrets = () =>
@@ -152,13 +169,18 @@ describeStory(
       "is refused for a changed or untracked file, a wrong input, and tests that have not run",
       async () => {
         const refusal = async (script: string, variables = {}) => {
-          const inputs = { RELEASE_URL: "https://example.invalid", KEY_DIRECTORY: key, ...variables };
+          const inputs = {
+            RELEASE_URL: "https://example.invalid",
+            REGISTRY,
+            KEY_DIRECTORY: key,
+            ...variables,
+          };
           const { exitCode, stdout, stderr } = await maker.run(script, inputs);
           expect(exitCode).toBe(2);
           expect(readdirSync(maker.directory)).not.toContain("dist");
           return stdout + stderr;
         };
-        const make = page.text("release").trim();
+        const make = `${makeRelease()} PREVIOUS=none`;
         expect(await refusal(`echo >>LICENSE; ${make} UNTESTED=1`)).toContain("M LICENSE");
         expect(await refusal(`git checkout -q LICENSE; touch stray; ${make} UNTESTED=1`)).toContain(
           "?? stray",
@@ -168,6 +190,7 @@ describeStory(
           "$(shell",
         );
         expect(await refusal(make, { KEY_DIRECTORY: `${key}-not` })).toContain("minisign.key");
+        expect(await refusal(make, { REGISTRY: "" })).toContain("REGISTRY=HOST/PATH");
         expect(await refusal(`${make} RESULTS=nowhere`)).toContain("'nowhere'");
         expect(await refusal(make)).toMatch(/^test +0 +0 +0 +1 /m);
       },
@@ -209,9 +232,15 @@ describeStory(
     );
 
     part("is made as a trial, with a checksum for each file, and without a secret", async () => {
-      await maker.succeed(`${page.text("release").trim()} UNTESTED=1`, { RELEASE_URL, KEY_DIRECTORY: key });
       serve();
-      version = /^# guacamole (\S+)/.exec(textOf("RELEASE-NOTES.md"))?.[1] ?? "";
+      const [make, inputs] = [`${makeRelease()} UNTESTED=1`, { ...environment, KEY_DIRECTORY: key }];
+      // An address without a release may be a misspelt one, so the first release has to say that it is the first.
+      expect(await maker.run(make, inputs)).toMatchObject({
+        exitCode: 2,
+        stderr: expect.stringContaining("PREVIOUS=none"),
+      });
+      await maker.succeed(`${make} PREVIOUS=none`, inputs);
+      version = versionInNotes();
       expect(version).toContain("untested");
       for (const later of ["", "~1.g0"])
         run(["dpkg", "--compare-versions", version, "lt", version.replace(/~.*/, later)]);
@@ -234,6 +263,18 @@ describeStory(
       expect(
         await maker.succeed("git status --porcelain; find dist -maxdepth 1 -type d -name 'release*'"),
       ).toBe("dist/release\n");
+    });
+
+    part("has a manual with its address, and with the names that its files have", async () => {
+      const install = textOf("manual/docs/guide/install.html").replaceAll(/<[^>]*>/g, " ");
+      expect(install).toContain(`${RELEASE_URL}/install.sh`);
+      const files = new Set(install.match(/[\w-]*guacamole[_-]\d[\w.~-]*\.(?:deb|rpm|tgz|gz|tar)/g));
+      expect(files.size).toBeGreaterThan(5);
+      expect([...files].filter((name) => !existsSync(published(name)))).toEqual([]);
+      const withPlaceholder = filesIn(published("manual")).filter(
+        (path) => path.endsWith(".html") && /RELEASE_URL|guacamole[_-]VERSION/.test(textOf(`manual/${path}`)),
+      );
+      expect(withPlaceholder).toEqual(["docs/releasing.html"]);
     });
 
     part("has an SBOM with Bun and every package that was bundled", async () => {
@@ -388,8 +429,8 @@ describeStory(
           page.text("rebuild", { fill: { COMMIT, "=VERSION": `=${version}` } }),
           environment,
         );
-        expect(output.match(/: OK$/gm)).toHaveLength(9);
-        expect(readdirSync(join(rebuilder.directory, "dist/packages"))).toHaveLength(10);
+        expect(output.match(/: OK$/gm)).toHaveLength(10);
+        expect(readdirSync(join(rebuilder.directory, "dist/packages"))).toHaveLength(11);
         const rpm = published(`guacamole-${version}-1.x86_64.rpm`);
         expect(
           run(["rpm", "--dbpath", "/tmp/rpm", "--query", "--queryformat=%{BUILDTIME}", "--package", rpm]),
@@ -397,7 +438,40 @@ describeStory(
       },
     );
 
+    part("stays as it is if the next one finds a changed package there", async () => {
+      await maker.succeed(`git ${GIT_IDENTITY.join(" ")} commit -q --allow-empty -m next`);
+      const before = textOf("SHA256SUMS");
+      const { exitCode, stderr } = await withDamaged("arm64.deb", () =>
+        maker.run(`${makeRelease()} UNTESTED=1`, { ...environment, KEY_DIRECTORY: key }),
+      );
+      expect({ exitCode, stderr }).toEqual({
+        exitCode: 2,
+        stderr: expect.stringContaining("signed checksum"),
+      });
+      expect(textOf("SHA256SUMS")).toBe(before);
+      run(["sha256sum", "--check", "SHA256SUMS"], published());
+      expect(existsSync(published("../release.unfinished"))).toBe(false);
+    });
+
+    part("can still be installed by apt from the next one, as a pin and as a rollback", async (story) => {
+      await maker.succeed(`${makeRelease()} UNTESTED=1`, { ...environment, KEY_DIRECTORY: key });
+      const next = versionInNotes();
+      expect(next).not.toBe(version);
+      const host = story.host("m1");
+      await updateApt(host);
+      // apt would otherwise take the earlier package from its cache.
+      await sh(host, "rm -f /var/cache/apt/archives/guacamole_*");
+      const installed = () => host.succeed("guacamole", "version");
+      await host.install("guacamole");
+      expect(await installed()).toContain(next.slice(-12));
+      await page.inline("apt install guacamole=", host, {
+        fill: { EARLIER: version },
+        answers: { "[Y/n]": "" },
+      });
+      expect(await installed()).toContain(version.slice(-12));
+    });
+
     test("each block of the manual was run", () => expect(flawsOf("packages/release")).toEqual([]));
   },
-  DebianHosts.refusal() ?? whyNoRelease(),
+  DebianHosts.refusal() ?? PodImages.refusal() ?? whyNoRelease(),
 );

@@ -1,6 +1,6 @@
 /**
- * Implements `make release`, which passes its variables as `RELEASE_ADDRESS`, `RELEASE_KEY` and
- * `RELEASE_UNTESTED`. The Makefile checks the tests and builds the packages between the two steps.
+ * Implements `make release`, which passes each of its variables with the prefix `RELEASE_`. The Makefile
+ * checks the tests, and builds the packages and the images, between the two steps.
  *
  * Usage: `make-release.ts check|assemble VERSION`
  */
@@ -11,11 +11,16 @@ import { describeApi } from "../../api/server/openapi.ts";
 import { manifestAt } from "../dependencies.ts";
 import { licences } from "../licences.ts";
 import { type Files, normalizeTree, run, write, writeChecksums } from "../package-tree.ts";
+import { fillManualPage, parseRegistry } from "../released-names.ts";
+import { makeSite } from "../site/make-site.ts";
 import { aptSources, writeAptRepository } from "./apt-repository.ts";
+import { downloadPackages, type EarlierPackages, fromVersion, listPackages } from "./earlier-packages.ts";
+import { moveImageArchives } from "./image-archives.ts";
 import { notesOf, type Release, TRIAL_NOTICE } from "./notes.ts";
 import {
   parseAddress,
   parseKeyDirectory,
+  parsePrevious,
   parseUntested,
   ROOT,
   requireCleanCommit,
@@ -28,27 +33,35 @@ import { checkKey, type PublicKeys, signWithMinisign } from "./signing-key.ts";
 import { specFileSchema } from "./spec-schema.ts";
 
 const PACKAGES = join(ROOT, "dist/packages");
+const IMAGES = join(ROOT, "dist/images");
 const OUTPUT = join(ROOT, "dist/release");
 
 function main([step, version = ""]: readonly string[]): void {
   const isTrial = parseUntested(process.env["RELEASE_UNTESTED"] ?? "");
   const address = parseAddress(process.env["RELEASE_ADDRESS"] ?? "", isTrial);
+  const registry = parseRegistry(process.env["RELEASE_REGISTRY"] ?? "");
   const key = parseKeyDirectory(process.env["RELEASE_KEY"] ?? "");
   if (process.arch !== "x64")
     throw new Error("Only an x86-64 machine compiles both executables. Run it on one.");
   requirePrograms("git", "minisign", "gpg", "gpg-agent", "apt-ftparchive", "dpkg-deb", "rpmbuild");
-  const release = { version, commit: requireCleanCommit(), address, isTrial };
+  requirePrograms("podman", "curl");
+  const release = { version, commit: requireCleanCommit(), address, registry, isTrial };
   if (!isTrial) requireCountableHistory(version);
   const notes = notesOf(readFileSync(join(ROOT, "CHANGELOG.md"), "utf8"), release);
   const publicKeys = checkKey(key);
+  const previous = parsePrevious(process.env["RELEASE_PREVIOUS"] ?? "", address);
+  const listed = previous === null ? [] : listPackages(previous, key);
+  const earlier = fromVersion(listed, process.env["RELEASE_OLDEST"] ?? "");
   if (step === "check") return;
   requireBuiltFrom(release.commit);
-  assemble(release, key, [
+  assemble(release, key, earlier, [
     ["RELEASE-NOTES.md", notes],
     ...installationFiles(release, publicKeys),
     ...descriptions(version),
   ]);
   process.stdout.write(`release: dist/release has guacamole ${version}. Serve it at ${address}\n`);
+  process.stdout.write(`release: Push its images to ${registry}\n`);
+  for (const [url] of earlier) process.stdout.write(`release: It keeps ${url}\n`);
   if (isTrial) process.stdout.write(`release: ${TRIAL_NOTICE}\n`);
 }
 
@@ -61,16 +74,19 @@ function requireBuiltFrom(commit: string): void {
 }
 
 /** Replaces `dist/release` only by a directory that is complete and signed. */
-function assemble({ version, commit, address }: Release, key: string, files: Files): void {
+function assemble(release: Release, key: string, earlier: EarlierPackages, files: Files): void {
+  const { version, commit, address, registry } = release;
   const unfinished = `${OUTPUT}.unfinished`;
   rmSync(unfinished, { recursive: true, force: true });
   try {
     cpSync(PACKAGES, unfinished, { recursive: true });
     rmSync(join(unfinished, "SHA256SUMS"));
     for (const [path, content] of files) write(join(unfinished, path), content);
+    downloadPackages(earlier, unfinished);
+    moveImageArchives(IMAGES, unfinished);
     writeAptRepository(unfinished, key);
-    const makeSite = join(import.meta.dir, "../site/make-site.ts");
-    run([process.execPath, makeSite, join(unfinished, "manual"), new URL(`${address}/manual/`).pathname]);
+    const fill = (text: string) => fillManualPage(text, address, version, registry);
+    makeSite(ROOT, join(unfinished, "manual"), new URL(`${address}/manual/`).pathname, fill);
     writeChecksums(unfinished);
     signWithMinisign(key, join(unfinished, "SHA256SUMS"), `guacamole ${version}, commit ${commit}`);
     normalizeTree(unfinished);

@@ -1,4 +1,5 @@
 /** Writes the notes of a release from its section of the changelog. */
+import { semanticVersion } from "../released-names.ts";
 
 export interface Release {
   /** The version of the packages: `0.6.0`, or one with a tilde for a trial or a commit without the tag. */
@@ -6,6 +7,8 @@ export interface Release {
   readonly commit: string;
   /** The URL at which the release's directory is served, without a slash at its end. */
   readonly address: string;
+  /** The name of the images, without a tag. */
+  readonly registry: string;
   readonly isTrial: boolean;
 }
 
@@ -13,7 +16,7 @@ export const TRIAL_NOTICE =
   "This is a trial: it was made with UNTESTED=1, so its tests may not have passed. Do not use it in production.";
 
 /** @throws {Error} if the changelog has no section for the version. */
-export function notesOf(changelog: string, { version, commit, address, isTrial }: Release): string {
+export function notesOf(changelog: string, { version, commit, address, registry, isTrial }: Release): string {
   const [number = ""] = version.split("~");
   const section = changelog.split(/^## /m).find((each) => each.split(/\s/)[0] === number);
   if (section === undefined)
@@ -27,12 +30,15 @@ export function notesOf(changelog: string, { version, commit, address, isTrial }
     .replaceAll(/\]\(([^):#]+?)(?:\.md)?(?=[#)])/g, (_, path: string) => {
       return `](${address}/manual/${path.replace(/(?<=^|\/)README$/, "index")}.html`;
     });
+  const image = `${registry}:${semanticVersion(version)}`;
   const paragraphs = [
     `# guacamole ${version}`,
     ...(isTrial ? [`**${TRIAL_NOTICE}**`] : []),
     changes,
+    "## Images",
+    `\`${image}-sidecar\` and \`${image}-postgres\` are for x86-64 only.`,
     "## Source",
-    `Built from commit \`${commit}\`. There, \`make package PACKAGE_VERSION=${version}\` rebuilds the executables and packages.`,
+    `Built from commit \`${commit}\`. There, \`make package PACKAGE_VERSION=${version} REGISTRY=${registry}\` rebuilds the executables and packages.`,
   ];
   return `${paragraphs.join("\n\n")}\n`;
 }

@@ -16,6 +16,8 @@ const DEBIAN_PACKAGE_BY_PROGRAM = {
   "apt-ftparchive": "apt-utils",
   "dpkg-deb": "dpkg",
   rpmbuild: "rpm",
+  podman: "podman",
+  curl: "curl",
 } as const;
 
 /** @throws {Error} for any other value than 1, 0 and none. */
@@ -35,6 +37,13 @@ export function parseAddress(text: string, isTrial: boolean): string {
   if (protocol !== "https:" && !isTrial)
     throw new Error("ADDRESS must begin with https://, because users get the public keys from there.");
   return href.replace(/\/$/, "");
+}
+
+/** Returns the URL of the previous release's directory, or null for the first release. */
+export function parsePrevious(text: string, address: string): string | null {
+  if (text === "none") return null;
+  const url = /^(?:https?:\/\/|$)/.test(text) ? text || address : Bun.pathToFileURL(resolve(text)).href;
+  return url.replace(/\/$/, "");
 }
 
 /** Returns the absolute path of the key's directory. @throws {Error} if there is none, or it is in the clone. */

@@ -71,6 +71,11 @@ export function checkKey(key: string): PublicKeys {
 /** Writes `FILE.minisig`, and verifies it, because the public key might belong to another secret key. */
 export function signWithMinisign(key: string, file: string, comment: string): void {
   run(["minisign", "-S", "-s", join(key, MINISIGN_SECRET), "-t", comment, "-m", file]);
+  verifyWithMinisign(key, file);
+}
+
+/** @throws {Error} unless `FILE.minisig` is this key's signature of the file. */
+export function verifyWithMinisign(key: string, file: string): void {
   run(["minisign", "-V", "-p", join(key, MINISIGN_PUBLIC), "-m", file]);
 }
 

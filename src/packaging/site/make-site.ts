@@ -12,8 +12,14 @@ import { siteSources } from "./pages.ts";
 
 const USAGE = "usage: make-site.ts OUTPUT_DIRECTORY [BASE_PATH]";
 
-/** @param root is the repository whose pages the site has. */
-export function makeSite(root: string, output: string, base: string): void {
+/** The page on releasing keeps its placeholders, because it is about any release. */
+const FILLED_PAGE = /^(?!docs\/releasing\.md$).*\.md$/;
+
+/**
+ * @param root is the repository whose pages the site has.
+ * @param fill replaces the placeholders in a page.
+ */
+export function makeSite(root: string, output: string, base: string, fill = (text: string) => text): void {
   if (!/^\/(?:[\w.~-]+\/)*$/.test(base))
     throw new Error(`'${base}' is no base path: write it like /guacamole/manual/, with both slashes`);
   // VitePress empties the directory, and `hashmap.json` shows that it has built a site there.
@@ -26,7 +32,8 @@ export function makeSite(root: string, output: string, base: string): void {
   // The pages must lie below the generator's packages, which they import once they are compiled.
   const sources = mkdtempSync(join(GENERATOR_DIRECTORY, "sources-"));
   try {
-    for (const [path, content] of siteSources(root)) write(join(sources, path), content);
+    for (const [path, content] of siteSources(root))
+      write(join(sources, path), FILLED_PAGE.test(path) ? fill(content.toString()) : content);
     write(
       join(sources, ".vitepress/config.ts"),
       `import { vitepressConfig } from ${JSON.stringify(join(import.meta.dir, "vitepress-config.ts"))};\n` +

@@ -31,13 +31,17 @@ export class ComposeCluster extends ClusterStory {
     const all = names.flatMap((name) => [`${name}-sidecar`, `${name}-postgres`]);
     this.images.podman("save", "--multi-image-archive", `--output=${shared}/all.tar`, ...all);
     this.host.mount(shared, "/srv/images");
-    this.host.prepareForDocker();
     const file = readFileSync(join(ROOT, "src/packaging/containers/compose.yaml"), "utf8");
     this.host.write(`${PROJECT}/compose.yaml`, file);
-    await this.host.boot();
-    await this.host.install("docker.io", "docker-cli", "docker-compose");
+    await this.bootWithDocker();
     await this.host.succeed("docker", "load", "--input=/srv/images/all.tar");
     rmSync(join(shared, "all.tar"));
+  }
+
+  async bootWithDocker(): Promise<void> {
+    this.host.prepareForDocker();
+    await this.host.boot();
+    await this.host.install("docker.io", "docker-cli", "docker-compose");
   }
 
   /** @returns what it prints. @throws {Error} if it fails. */

@@ -45,10 +45,7 @@ export class PodImages {
   build(name: string, program: string, { major = 17, ...choices }: ImageChoices = {}): void {
     if (basename(program) !== "guacamole") throw new Error("the image takes a program of this name");
     const variables = Object.entries({
-      BUILDER: this.#command([]).join(" "),
-      BUILDER_ARGS: [...BUILD, `--volume=${this.#directory}/apt:${SOURCE_MOUNT}:ro`].join(" "),
-      BASE_IMAGE: "localhost/debian",
-      POSTGRES_IMAGE: `localhost/postgres:${major}`,
+      ...this.#makeVariables(major),
       IMAGE: name,
       IMAGE_CONTEXT: `'${dirname(program).replaceAll("'", "'\\''")}'`,
       ...choices,
@@ -56,6 +53,24 @@ export class PodImages {
     const command = ["make", "--old-file=build", "image", ...variables];
     const run = Bun.spawnSync(command, { cwd: ROOT, env: this.#environment });
     if (!run.success) throw new Error(`make image: ${run.stderr.toString().slice(-4_000)}`);
+  }
+
+  /** Returns the arguments, quoted for a shell, with which `make release` builds here and on the stand-ins. */
+  releaseArguments(major: 17 | 18): string {
+    return Object.entries(this.#makeVariables(major))
+      .map(([key, value]) => `'${key}=${value}'`)
+      .join(" ");
+  }
+
+  #makeVariables(major: 17 | 18): Record<string, string> {
+    return {
+      BUILDER: ["env", `HOME=${this.#directory}`, `TMPDIR=${this.#directory}`, ...this.#command([])].join(
+        " ",
+      ),
+      BUILDER_ARGS: [...BUILD, `--volume=${this.#directory}/apt:${SOURCE_MOUNT}:ro`].join(" "),
+      BASE_IMAGE: "localhost/debian",
+      POSTGRES_IMAGE: `localhost/postgres:${major}`,
+    };
   }
 
   /** Builds an image of a user's own from the Containerfile in this directory. */

@@ -403,7 +403,7 @@ export function needsNewestPostgres({ environment = {} }: TestRun): boolean {
 
 const ON_DEBIAN_13 = pathsOf([
   ...filesIn(MANUAL, "three-hosts", "keepalived", "moves/from-managed"),
-  ...filesIn(PACKAGES, "compose"),
+  ...filesIn(PACKAGES, "compose", "release-images"),
 ]);
 
 /** The release of the hosts of a run that needs Debian hosts. */
@@ -413,7 +413,7 @@ export function debianOf({ path }: TestRun): DebianRelease {
 
 /** Whether a run may build container images. */
 export function needsImages({ path }: TestRun): boolean {
-  return path.includes(PACKAGES) && !/rpm-|strict-/.test(path) && !needsRelease({ path });
+  return path.includes(PACKAGES) && !/rpm-|strict-/.test(path);
 }
 
 /** Whether a run makes a release. */
@@ -465,7 +465,7 @@ export function needsSeaweedFs({ path }: TestRun): boolean {
 export function needsKubernetes({ path }: TestRun): boolean {
   const own = path.replace(/^\.\//, "");
   const tests = [
-    ...filesIn(PACKAGES, "kubernetes", "kubernetes-checks", "kubelet", "kubelet-cluster"),
+    ...filesIn(PACKAGES, "kubernetes", "kubernetes-checks", "kubelet", "kubelet-cluster", "release-images"),
     ...filesIn("test/unit", "packaging/chart"),
   ];
   return pathsOf(tests).some((each) => each.startsWith(own));

@@ -55,14 +55,18 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
     expect(render(values).error).toContain(words);
   });
 
-  test("is published as an archive that Helm renders, with the release's version", () => {
+  test("is published as an archive that Helm renders, with the release's version and images", () => {
     const output = mkdtempSync(join(tmpdir(), "guacamole-chart-"));
     try {
-      buildChart("1.2.3~4.gabc", output);
+      buildChart("1.2.3~4.gabc", output, "registry.example:5000/a/b");
       const helm = (...args: readonly string[]) =>
         run([programPath("helm"), ...args, join(output, "helm-guacamole-1.2.3-4.gabc.tgz")]);
       expect(parse(helm("show", "chart"))).toMatchObject({ version: "1.2.3-4.gabc" });
-      expect(helm("template", "--set=existingSecret=orders", "orders")).toContain("kind: StatefulSet");
+      const rendered = helm("template", "--set=existingSecret=orders", "orders");
+      expect(rendered).toContain("kind: StatefulSet");
+      expect(new Set(rendered.match(/(?<=image: ).*/g))).toEqual(
+        new Set(["sidecar", "postgres"].map((kind) => `"registry.example:5000/a/b:1.2.3-4.gabc-${kind}"`)),
+      );
     } finally {
       rmSync(output, { recursive: true });
     }

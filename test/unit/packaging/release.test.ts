@@ -10,9 +10,11 @@ import { notesOf, TRIAL_NOTICE } from "../../../src/packaging/release/notes.ts";
 import {
   parseAddress,
   parseKeyDirectory,
+  parsePrevious,
   parseUntested,
 } from "../../../src/packaging/release/release-inputs.ts";
 import { specFileSchema } from "../../../src/packaging/release/spec-schema.ts";
+import { fillManualPage, parseRegistry } from "../../../src/packaging/released-names.ts";
 import { blocksIn, DOCUMENTS } from "../../support/documents.ts";
 import { listFiles, ROOT, readSource } from "../../support/source-tree.ts";
 
@@ -57,6 +59,27 @@ describe("the inputs of a release", () => {
     expect(parseKeyDirectory(`${ROOT}-key`)).toEndWith("-key");
   });
 
+  test.each(["registry.example/a", "registry.example:5000/a-b/c_d.e", "localhost/a", "registry:5000/a"])(
+    "take the registry %s",
+    (text) => expect(parseRegistry(text)).toBe(text),
+  );
+
+  test.each([
+    ...["", "guacamole", "user/guacamole", "registry.example", "https://registry.example/a"],
+    ...["A", "/", ":1", "@sha256", " b", "$&", "}", "\n", "..b", "b".repeat(255)].map(
+      (end) => `registry.example/a${end}`,
+    ),
+  ])("refuse the registry %j", (text) => expect(() => parseRegistry(text)).toThrow("REGISTRY"));
+
+  test.each([
+    ["", "https://example.org/r"],
+    ["none", null],
+    ["https://example.org/old/", "https://example.org/old"],
+    ["/srv/a b/", "file:///srv/a%20b"],
+  ])("take %j for the previous release", (text, url) =>
+    expect(parsePrevious(text, "https://example.org/r")).toBe(url),
+  );
+
   test("take no other value than 1 for a trial", () => {
     expect(["", "0", "1"].map(parseUntested)).toEqual([false, false, true]);
     expect(() => parseUntested("no")).toThrow("UNTESTED");
@@ -66,7 +89,13 @@ describe("the inputs of a release", () => {
 describe("the notes of a release", () => {
   const changelog =
     "# Changelog\n\n## 1.2.30\n\nlater\n\n## 1.2.3 (today)\n\n### Added\n\n[a](docs/a.md#b) [c](https://example.org/c.md) [d](docs/README.md)\n\n## 1.2.2\n\nearlier\n";
-  const release = { version: "1.2.3", commit: "abc", address: "https://example.org/r", isTrial: false };
+  const release = {
+    version: "1.2.3",
+    commit: "abc",
+    address: "https://example.org/r",
+    registry: "example.org/i",
+    isTrial: false,
+  };
 
   test("are its section, with links to the manual's site", () => {
     const notes = notesOf(changelog, release);
@@ -74,6 +103,12 @@ describe("the notes of a release", () => {
       "\n## Added\n\n[a](https://example.org/r/manual/docs/a.html#b) [c](https://example.org/c.md) [d](https://example.org/r/manual/docs/index.html)\n",
     );
     for (const absent of ["later", "earlier", TRIAL_NOTICE]) expect(notes).not.toContain(absent);
+  });
+
+  test("name the images, and the command that rebuilds the chart with them", () => {
+    const notes = notesOf(changelog, { ...release, version: "1.2.3~4.gabc" });
+    expect(notes).toContain("`example.org/i:1.2.3-4.gabc-sidecar`");
+    expect(notes).toContain("PACKAGE_VERSION=1.2.3~4.gabc REGISTRY=example.org/i`");
   });
 
   test("mark a trial", () => {
@@ -84,6 +119,26 @@ describe("the notes of a release", () => {
 
   test("need a section", () => {
     expect(() => notesOf(changelog, { ...release, version: "1.2.4" })).toThrow("## 1.2.4");
+  });
+});
+
+describe("the manual of a release", () => {
+  const fill = (text: string) => fillManualPage(text, "https://example.org/r", "1.2.3~4", "example.org/i");
+
+  test.each([
+    ["$RELEASE_URL/guacamole_VERSION_amd64.deb", "https://example.org/r/guacamole_1.2.3~4_amd64.deb"],
+    ["guacamole-VERSION-1.x86_64.rpm", "guacamole-1.2.3~4-1.x86_64.rpm"],
+    ["helm-guacamole-VERSION.tgz", "helm-guacamole-1.2.3-4.tgz"],
+    ["guacamole-VERSION-sidecar-amd64.oci.tar", "guacamole-1.2.3-4-sidecar-amd64.oci.tar"],
+    ["FROM REGISTRY:VERSION-postgres", "FROM example.org/i:1.2.3-4-postgres"],
+    ["ADDRESS  VERSION", "ADDRESS  VERSION"],
+  ])("has %s as %s", (text, filled) => expect(fill(text)).toBe(filled));
+
+  test("has no placeholder left", () => {
+    const left = DOCUMENTS.filter(({ path }) => path !== "docs/releasing.md").flatMap(
+      ({ text }) => fill(text).match(/\S*(?:RELEASE_URL|guacamole[_:-]VERSION|REGISTRY:)\S*/g) ?? [],
+    );
+    expect(left).toEqual([]);
   });
 });
 
