@@ -1,6 +1,6 @@
 # For a tag such as v0.6.0, runs all tests, hands their results to make release, and publishes dist/release:
-# its images in the repository's container registry, the whole directory on GitHub Pages, and its top files as a
-# GitHub release. CONTRIBUTING.md has the settings.
+# its images in the repository's container registry, the rest of the directory on GitHub Pages, and its top files
+# as a GitHub release. CONTRIBUTING.md has the settings.
 # This workflow is checked with actionlint, but untried on GitHub.
 name: Release
 
@@ -134,6 +134,8 @@ jobs:
         with:
           name: release
           path: release
+      # GitHub Pages supports 1 GB, and the images' archives would leave no room for earlier packages.
+      - run: rm release/*.oci.tar
       - uses: actions/upload-pages-artifact@v5
         with:
           path: release
