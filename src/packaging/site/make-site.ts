@@ -4,7 +4,7 @@
  * Usage: `make-site.ts OUTPUT_DIRECTORY [BASE_PATH]`. BASE_PATH is where the site will be served, such as
  * `/guacamole/manual/`, and `/` by default.
  */
-import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, realpathSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { run, write } from "../package-tree.ts";
 import { GENERATOR_DIRECTORY, installGenerator, ROOT } from "./generator.ts";
@@ -30,7 +30,7 @@ export function makeSite(root: string, output: string, base: string, fill = (tex
 
   installGenerator();
   // The pages must lie below the generator's packages, which they import once they are compiled.
-  const sources = mkdtempSync(join(GENERATOR_DIRECTORY, "sources-"));
+  const sources = mkdtempSync(join(realpathSync(GENERATOR_DIRECTORY), "sources-"));
   try {
     for (const [path, content] of siteSources(root))
       write(join(sources, path), FILLED_PAGE.test(path) ? fill(content.toString()) : content);
