@@ -59,12 +59,13 @@ export function markdown({ place, setUps, trials }: ApplicationsReport): string 
     return `${sum(own.map(({ lost }) => lost))} of ${sum(own.map(({ commits }) => commits)).toLocaleString("en-US")}`;
   };
   const times = trials.map(({ atWallMs }) => atWallMs);
+  const busy = trials.map(({ busyShare }) => Math.round(100 * busyShare));
   const facts = [...setUps, ...new Set(all.map(({ versions }) => versions)), place, runsText(trials)];
   return `${table(header, rows)}
 
 Acknowledged commits lost: ${tally(false)} with guacamole, and ${tally(true)} with Patroni.
 
-${facts.join("; ")}; measured ${minuteOf(Math.min(...times))} UTC.`;
+${facts.join("; ")}; measured ${minuteOf(Math.min(...times))} UTC, with the cores ${Math.min(...busy)} to ${Math.max(...busy)} % busy.`;
 }
 
 const SUMMARY_ROUTES: readonly (readonly [Route, title: string])[] = [
