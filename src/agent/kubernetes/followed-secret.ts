@@ -125,7 +125,10 @@ async function setPassword(
   // A changed declaration is enforced whole. That would undo what the drift policy keeps, such as a NOLOGIN.
   const found = declared?.drift === "report" ? await asOwner("GET", ownerUrl) : ok(null);
   if (!found.ok) return found;
-  if (isRecord(found.value) && found.value["state"] === "drift")
+  const state = isRecord(found.value) ? found.value["state"] : null;
+  if (state === "unknown" || state === "pending")
+    return err({ status: 503, why: `the primary has not yet compared ${name} with its declaration.` });
+  if (state === "drift")
     return err({
       status: 409,
       why: `it would undo a change that SQL made to ${name}. Declare or revert that change.`,

@@ -273,3 +273,17 @@ test("under the drift policy report, a rotation waits while it would undo a chan
   expect(await check()).toEqual([]);
   expect(await hasPassword("app", "second")).toBe(true);
 });
+
+test.each([
+  ["does not answer", err("it is being promoted")],
+  ["has not looked yet", ok({ revision: null, problems: [], corrected: [] })],
+])("under the drift policy report, a rotation waits while the primary %s", async (_, report) => {
+  await asOwner("PATCH", "/v1/access/roles", { roles: {}, drift: "report" });
+  fake.hosts["declared-report"] = () => report;
+  patchSecret("passwords", { app: "second" });
+  expect(await check()).toEqual([expect.stringContaining("has not yet compared app")]);
+  expect(await hasPassword("app", "first")).toBe(true);
+  fake.hosts["declared-report"] = () => ok({ revision: state().generation, problems: [], corrected: [] });
+  expect(await check()).toEqual([]);
+  expect(await hasPassword("app", "second")).toBe(true);
+});
