@@ -12,6 +12,7 @@ import { describeManual, tokenIn } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
 const page = new Page("docs/guide/install.md", "docs/reference/systemd-and-containers.md");
+const quickStart = new Page("docs/guide/quick-start.md");
 let packages: { readonly before: DebianPackage; readonly present: DebianPackage };
 
 function held(story: DebianCluster, sessions: readonly HeldSession[]): HeldSessions {
@@ -102,8 +103,11 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
       for (const host of story.hosts)
         host.write("/etc/guacamole/guacamole.toml", `${file.join("\n")}\n`, 0o640);
       const install = (host: DebianHost) =>
-        page.inline("apt install ./", host, {
-          fill: { "guacamole_VERSION_amd64.deb": basename(host.receive(packages.before.file)) },
+        quickStart.run("install", host, {
+          fill: {
+            "guacamole_VERSION_amd64.deb": basename(host.receive(packages.before.file)),
+            "postgresql-17": "postgresql-15",
+          },
           answers: { "[Y/n]": "" },
         });
       await Promise.all(story.hosts.map(install));
