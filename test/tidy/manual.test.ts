@@ -1,6 +1,7 @@
 /** Each block of the README and the manual is run by a test of test/manual, or says why not; and the runner reads them as they are meant. */
 import { describe, expect, test } from "bun:test";
 import { type Block, blocksOf, commandsOf, pathOf, withText } from "../manual/runner/blocks.ts";
+import { Page } from "../manual/runner/page.ts";
 import { fits, recorded } from "../manual/runner/samples.ts";
 import { DOCUMENTS } from "../support/documents.ts";
 import { readTypeScript, type SourceFile } from "../support/source-tree.ts";
@@ -57,6 +58,28 @@ describe("each block of the manual", () => {
     ["has another's name", [1, 2].flatMap(() => ["<!-- run: a -->", FENCE, FENCE]), "another block"],
     ["has other fences", ["~~~", "ls", "~~~"], "cannot read"],
   ])("is reported if it %s", (_what, lines, flaw) => expect(flawsOf(page(...lines))[0]).toContain(flaw));
+});
+
+const PAGE = /const (\w+) = new Page\(([^)]*)\)/g;
+const TAKEN_FROM_PROSE = /(\w+)\.(?:inline|code)\(\s*(["'])([^\\\n]*?)\2/g;
+
+/** Each command that a test takes from the prose of a page, as far as it names both with literals. */
+function takenFromProse({ path, text }: SourceFile) {
+  const pages = new Map(
+    [...text.matchAll(PAGE)].map(([, name, paths]) => [name, paths?.match(/[\w/-]+\.md/g)]),
+  );
+  return [...text.matchAll(TAKEN_FROM_PROSE)].flatMap(([, name, , beginning = ""]) => {
+    const paths = pages.get(name);
+    return paths ? [{ path, paths, beginning }] : [];
+  });
+}
+
+// Those tests are long ones, which CI does not run, so a reworded sentence would break them unnoticed.
+test("each command that a test takes from the manual's prose still stands there", () => {
+  const taken = readTypeScript("test").flatMap(takenFromProse);
+  expect(taken.length).toBeGreaterThan(50);
+  for (const { path, paths, beginning } of taken)
+    expect(() => new Page(...paths).code(beginning), path).not.toThrow("commands begin with");
 });
 
 describe("the runner", () => {
