@@ -74,12 +74,12 @@ function takenFromProse({ path, text }: SourceFile) {
   });
 }
 
-// Those tests are long ones, which CI does not run, so a reworded sentence would break them unnoticed.
+// CI does not run the long tests that use these commands, so a reworded sentence would break one unnoticed.
 test("each command that a test takes from the manual's prose still stands there", () => {
   const taken = readTypeScript("test").flatMap(takenFromProse);
   expect(taken.length).toBeGreaterThan(50);
   for (const { path, paths, beginning } of taken)
-    expect(() => new Page(...paths).code(beginning), path).not.toThrow("commands begin with");
+    expect(() => new Page(...paths).code(beginning), path).not.toThrow();
 });
 
 describe("the runner", () => {
