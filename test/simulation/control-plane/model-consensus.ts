@@ -15,7 +15,7 @@ import type {
   RaftStatus,
 } from "../../../src/cluster/consensus.ts";
 import { idleHeartbeatExtraMsOf } from "../../../src/cluster/failover/timeouts.ts";
-import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
+import { acceptsSessions, type MemberStatus, type Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { DigestEntry } from "../../../src/peer/status-codec.ts";
 import type { Group } from "./group.ts";
@@ -225,8 +225,7 @@ export class ModelConsensus implements Consensus {
   publish(status: MemberStatus): void {
     const nowMs = this.#world.hostMs(this.#host);
     const { reign } = this.state;
-    const { kind } = status.postgres;
-    if (kind === "standby" || kind === "primary") this.#host.supervisor.failedStarts = 0;
+    if (acceptsSessions(status.postgres)) this.#host.supervisor.failedStarts = 0;
     if (status.reason === "handing-over" && reign !== null) this.#process.handedOver = reign.epoch;
     this.#status = { status, atMs: nowMs };
     this.#invariants.checkReason(status.reason);
