@@ -126,6 +126,14 @@ describe("links", () => {
     expect(pages.flatMap(brokenLinks)).toEqual([]);
   });
 
+  test("lead to no picture, because the site has only the pictures that a page shows", () => {
+    const pictures = pages.flatMap(
+      ({ text }) => text.match(/!?\[[^\]]*\]\([^):]+\.(?:png|jpg|svg)\)/g) ?? [],
+    );
+    expect(pictures).not.toBeEmpty();
+    expect(pictures.filter((picture) => !picture.startsWith("!"))).toEqual([]);
+  });
+
   test("are reported if they lead nowhere", () => {
     const text = "# A page\n[a](b.md) [c](../README.md) [d](#a-page) [e](#b-page) [f](https://example.org)\n";
     expect(brokenLinks({ path: "docs/a.md", text })).toEqual(["docs/a.md: b.md", "docs/a.md: #b-page"]);
