@@ -58,13 +58,22 @@ export function loseEndOfPrimary(scene: Scene): void {
   scene.runUntil(hasLaterCommits);
   if (world.latest.members !== members || !hasLaterCommits()) return;
   for (const host of [primary, one]) losePower(host);
+  const ownVolume = primary.supervisor.volume();
   primary.supervisor.mount(snapshot);
+  primary.supervisor.otherVolume = "unnoticed";
   world.hadHiddenLoss = true;
   for (const host of [primary, other]) simulation.faults.boot(host);
   // The primary's recovery may be slow. A standby that started before its end would expose the snapshot.
   const hasFailedOver = () =>
     world.latest.reign?.epoch !== reign?.epoch && world.latest.reign?.lineage != null;
   scene.runUntil(hasFailedOver, 120_000);
+  primary.supervisor.otherVolume = null;
+  if (hasFailedOver()) return;
+  // The standby's last status may arrive late, and expose the snapshot. The failover then waits for the right volume.
+  losePower(primary);
+  primary.supervisor.mount(ownVolume);
+  world.hadHiddenLoss = false;
+  simulation.faults.boot(primary);
 }
 
 export function bestStandbyStartsLast(scene: Scene): void {
