@@ -9,13 +9,13 @@
  * Both follow from the failover's record and the timeline history. No member is rewound or cloned before it
  * knows that history, so each member sees the evidence by itself, without waiting for the leader.
  */
-import type { TimelineId } from "../../base/ids.ts";
+import type { MemberId, TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { type ApplyResult, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import type { KeptData, Member } from "../member.ts";
 import type { MemberStatus } from "../observation.ts";
-import { epochOfTimeline } from "../safety/timelines.ts";
+import { type EpochPosition, epochOfTimeline } from "../safety/timelines.ts";
 import { followedEpochStateOf } from "../site/source-epoch.ts";
 import { type ClusterState, type FailoverRecord, memberById } from "../state.ts";
 
@@ -80,6 +80,19 @@ export function isTimelineShort({ shortOfLsn }: MissingWal): boolean {
 export function keptDataOf({ kept, noted }: Member): KeptData | null {
   if (kept === undefined || kept.releasedBy !== undefined) return null;
   return (noted?.position.epoch ?? 0) > kept.position.epoch ? null : kept;
+}
+
+/**
+ * Checks whether a released member is still on the timeline of its lost WAL, because it has not been rewound.
+ *
+ * Such a member may lack commits that it has acknowledged. It connected to the successor before the short
+ * timeline was known, and PostgreSQL compares a standby's flush position with a commit's whatever their
+ * timelines are.
+ */
+export function awaitsRewindOfLostWal(state: ClusterState, id: MemberId, position: EpochPosition): boolean {
+  const kept = memberById(state, id)?.kept;
+  if (kept?.releasedBy === undefined || state.reign?.primaryId === id) return false;
+  return position.epoch === kept.position.epoch && position.timeline === kept.position.timeline;
 }
 
 /**

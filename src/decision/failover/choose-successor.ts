@@ -9,6 +9,7 @@
 import { assert } from "../../base/assert.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { RESTORE_LOSS_TEXT } from "../../cluster/backup/restore.ts";
+import { awaitsRewindOfLostWal } from "../../cluster/failover/lost-commits.ts";
 import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import type { EpochState, SyncStandbys } from "../../cluster/safety/epoch-state.ts";
@@ -171,8 +172,10 @@ function chooseByPledges(
 ): Succession {
   const { reign } = facts;
   const participantIds = pledgeParticipantIds(view, reign);
+  const pledged = pledgedCandidates(view, reign, countedIds);
+  const unrewound = pledged.filter((each) => awaitsRewindOfLostWal(view.state, each.memberId, each.position));
   const counted = [
-    ...pledgedCandidates(view, reign, countedIds),
+    ...pledged.filter((each) => !unrewound.includes(each)),
     ...nonSyncCandidatesWithStartWal(view, reign, participantIds),
   ];
   const nominee =
@@ -183,7 +186,8 @@ function chooseByPledges(
   const { ranked } = tally;
   // If none of the ranked members can be offered, an operator can still promote another pledged member by
   // accepting the loss of what it lacks.
-  const fallbackIds = lossyPromotionOptionOf(ranked) === null ? nonSyncMemberIds(view, participantIds) : [];
+  const uncountedIds = [...nonSyncMemberIds(view, participantIds), ...unrewound.map((each) => each.memberId)];
+  const fallbackIds = lossyPromotionOptionOf(ranked) === null ? uncountedIds : [];
   const offerable = [...ranked, ...pledgedCandidates(view, reign, fallbackIds).toSorted(byBestSuccessor)];
   const leaseWait = { kind: "lease", untilMs: view.leaseUntilMs } as const;
   const [consent] = offerable.flatMap((candidate) => permitByConsent(tally, candidate) ?? []);

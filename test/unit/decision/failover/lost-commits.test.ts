@@ -10,6 +10,7 @@ import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
+import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import { decideKeptData } from "../../../../src/decision/failover/keep-lost-commits.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import {
@@ -286,6 +287,29 @@ describe("of two members with lost WAL", () => {
       { m1, m3: copy("m3", 400, { whyShut: "no sessions" }) },
     ])
       expect(keptNames(settled(KEPT, seen))).toEqual(["m1", "m3"]);
+  });
+
+  test("the released one proves nothing in the next failover until it is rewound, but an operator may promote it", () => {
+    const released = settled(KEPT, { m3, m1: copy("m1", 600) });
+    // The flush position of m3 has settled the new rule, so that its pledge alone would suffice.
+    const ofM3Alone = { ...(released.reign ?? expect.unreachable()), inheritedRules: [] };
+    const fenced = applied({ ...released, reign: ofM3Alone }, fence(2));
+    const choiceWith = (postgres: StandbyStatus, state = fenced) => {
+      const own = { dataId: "m3", pledgedEpoch: epoch(2), walEpoch: epoch(2), timelines: TIMELINES };
+      const view = clusterView(state, { m3: { postgres, promises: own } }, { fenceSinceMs: 0 });
+      return chooseSuccessor(view, state.reign ?? expect.unreachable());
+    };
+    const memberId = id("m3");
+    expect(choiceWith(pledgedStandby(400))).toMatchObject({ kind: "waiting", offer: { memberId } });
+    const consent = { epoch: epoch(2), memberId, position: at(400), expiresAtMs: Number.MAX_SAFE_INTEGER };
+    expect(
+      choiceWith(pledgedStandby(400), applied(fenced, { kind: "accept-loss", ...consent })),
+    ).toMatchObject({
+      kind: "chosen",
+      permit: { proof: { kind: "accepted-loss" } },
+    });
+    const rewound = pledgedStandby(900, { timeline: timeline(3) });
+    expect(choiceWith(rewound)).toMatchObject({ kind: "chosen", memberId, loss: null });
   });
 
   test("WAL behind a damaged record does not count", () => {
