@@ -183,7 +183,11 @@ function whyNotCandidate(view: ClusterView, id: MemberId): string {
   if (!hasRecentContact(view, id)) return "not responding";
   const unknownData = whyMemberDataUnknown(view, id);
   if (unknownData !== null) return `its data is unknown: ${unknownData.why}`;
-  if (responsiveStandbyOf(view, id)?.isReplayingOwnWal === true) return "still replaying its local WAL";
+  const standby = responsiveStandbyOf(view, id);
+  if (standby?.isReplayingOwnWal === true) return "still replaying its local WAL";
+  const { kept } = memberById(view.state, id) ?? {};
+  if (kept !== undefined && standby?.timeline === kept.position.timeline)
+    return `not rewound yet: it has WAL that failover ${kept.failover} has lost`;
   const kind = view.observations.get(id)?.status.postgres.kind ?? "unknown";
   return `not ready for promotion (PostgreSQL's state: ${kind})`;
 }

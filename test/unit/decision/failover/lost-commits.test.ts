@@ -294,9 +294,10 @@ describe("of two members with lost WAL", () => {
     // The flush position of m3 has settled the new rule, so that its pledge alone would suffice.
     const ofM3Alone = { ...(released.reign ?? expect.unreachable()), inheritedRules: [] };
     const fenced = applied({ ...released, reign: ofM3Alone }, fence(2));
-    const choiceWith = (postgres: StandbyStatus, state = fenced) => {
-      const own = { dataId: "m3", pledgedEpoch: epoch(2), walEpoch: epoch(2), timelines: TIMELINES };
-      const view = clusterView(state, { m3: { postgres, promises: own } }, { fenceSinceMs: 0 });
+    const promised = { pledgedEpoch: epoch(2), walEpoch: epoch(2), timelines: TIMELINES };
+    const choiceWith = (postgres: StandbyStatus, state = fenced, others: Record<string, Seen> = {}) => {
+      const seen = { m3: { postgres, promises: { ...promised, dataId: "m3" } }, ...others };
+      const view = clusterView(state, seen, { fenceSinceMs: 0 });
       return chooseSuccessor(view, state.reign ?? expect.unreachable());
     };
     const memberId = id("m3");
@@ -309,6 +310,11 @@ describe("of two members with lost WAL", () => {
       permit: { proof: { kind: "accepted-loss" } },
     });
     const rewound = pledgedStandby(900, { timeline: timeline(3) });
+    const m2 = { postgres: rewound, promises: promised };
+    expect(choiceWith(pledgedStandby(400), fenced, { m2 })).toMatchObject({
+      memberId: id("m2"),
+      passedOver: expect.arrayContaining([{ memberId, reason: expect.stringContaining("not rewound") }]),
+    });
     expect(choiceWith(rewound)).toMatchObject({ kind: "chosen", memberId, loss: null });
   });
 
