@@ -35,6 +35,8 @@ export interface HaproxyRequest {
 
 /** The shortest time that a patient check allows for a handshake, and again for the answer. */
 const PATIENT_CHECK_MS_MIN = 2_000;
+/** The interval at which the primary is asked whether it still is the primary. */
+const PRIMARY_CHECK_MS = 500;
 /** The interval of the check of a host, which is also the time that its kernel has to accept a connection. */
 const HOST_CHECK_MS = 500;
 const HOST_RECHECK_MS_MIN = 50;
@@ -93,11 +95,14 @@ ${lines(
   return `# These checks find the primary. Their failure ends no session.
 backend ${prefix}_primary
   option httpchk OPTIONS /primary
-  default-server ${WITH_TLS} inter 500ms downinter 250ms fall 1
+  default-server ${WITH_TLS} inter ${PRIMARY_CHECK_MS}ms downinter 250ms fall 1
 ${lines(members, ({ name, apiAddress }) => server(name, apiAddress))}
 # Writers go to the primary, also while its commits wait or its host is too busy for the checks above.
 frontend ${prefix}_write
   bind ${bindAddress(request, request.writePort)}
+  # If two members pass, one result is outdated. A new session then waits for the next check.
+  tcp-request inspect-delay ${PRIMARY_CHECK_MS}ms
+  tcp-request content accept if { nbsrv(${prefix}_primary) le 1 } || WAIT_END
 ${routesToPrimary(prefix, members, "")}
 # A member's writers are disconnected as soon as another member is the primary. A refused connection is
 # not tried again, because it would then reach the former primary as a standby.

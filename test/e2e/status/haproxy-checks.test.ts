@@ -24,16 +24,18 @@ async function listen(serve: (socket: Socket) => void) {
   return { server, port: (server.address() as AddressInfo).port };
 }
 
-/** Its server and its pooler say the host's name. Its API begins each handshake after `delayMs`. */
+/** Its server and its pooler say the host's name. Its API begins each handshake after `delayMs`, and waits for `answers`. */
 async function startHost(name: string, authority: ClientAuthority, passes: readonly string[]) {
-  const state = { passes, delayMs: 0, checks: 0 };
+  const state = { passes, delayMs: 0, checks: 0, answers: Promise.resolve() };
   const { cert, key } = await authority.issue({ subject: [{ CN: [name] }], usage: "serverAuth" });
   const api = Bun.serve({
     hostname: "127.0.0.1",
     port: 0,
     tls: { cert, key },
-    fetch: ({ url }) =>
-      new Response(null, { status: state.passes.some((path) => url.endsWith(path)) ? 200 : 503 }),
+    fetch: async ({ url }) => {
+      await state.answers;
+      return new Response(null, { status: state.passes.some((path) => url.endsWith(path)) ? 200 : 503 });
+    },
   });
   endings.push(() => api.stop(true));
   const { port: apiPort } = await listen((socket) => {
@@ -132,6 +134,24 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
     await untilChecked(m2, m2.checks + 6);
     await once(m2.server.listen(m2.postgresPort, "127.0.0.1"), "listening");
     expect((await refused).host).toBe("");
+  });
+
+  test("a writer does not reach the former primary while its last check still says that it is the primary", async () => {
+    const { promise, resolve: answer } = Promise.withResolvers<void>();
+    const checks = m2.checks;
+    Object.assign(m2, { answers: promise, passes: STANDBY });
+    await untilChecked(m2, checks + 4);
+    m3.passes = PRIMARY;
+    await untilSaid("orders_primary/m3 is UP");
+    const session = open(haproxy.writePort);
+    // This round trip lets HAProxy accept the writer before the former primary answers.
+    await open(haproxy.readPort);
+    answer();
+    expect((await session).host).toBe("m3");
+    [m2.passes, m3.passes] = [PRIMARY, STANDBY];
+    await Promise.all(
+      ["orders_primary/m2 is UP", "orders_primary/m3 is DOWN"].map((each) => untilSaid(each)),
+    );
   });
 
   test("writers stay while commits wait for a standby, and leave when another member is the primary", async () => {
