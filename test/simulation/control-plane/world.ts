@@ -103,13 +103,14 @@ export const CASCADES: readonly Upstreams[] = [
 const SINCE_LEVEL_5: ReadonlySet<Theme> = new Set(["slots", "cascades", "consumers"]);
 export const FIRST_AUTHORITY = { certificatePem: "authority 1", privateKeyPem: "" };
 
-/** Of ten clusters two were formed by release 0.2.0, two by 0.3.0, and one each by 0.4.0, 0.5.0 and 0.6.0. */
+/** Of ten clusters two were formed by release 0.2.0, two by 0.3.0, and one by each release from 0.4.0 to 0.7.0. */
 function firstLevel(seed: number, theme: Theme): number {
   if (seed % 5 === 2) return SINCE_LEVEL_5.has(theme) ? 5 : 4;
   if (seed % 5 === 4) return 5;
   if (seed % 10 === 6) return 6;
   if (seed % 10 === 8) return 7;
-  return seed % 10 === 0 ? 8 : FEATURE_LEVEL;
+  if (seed % 10 === 0) return 8;
+  return seed % 10 === 5 ? 9 : FEATURE_LEVEL;
 }
 
 const LEASE_MS = 3_000;
