@@ -2,7 +2,15 @@
  * A scene is a host's disk at one moment, without the bulk of the data: the record files, and of each data directory its marker and its
  * control file. What the records mean is what a supervisor says and does that is started on them.
  */
-import { lstatSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { at } from "./plain-json.ts";
@@ -19,16 +27,21 @@ export interface Scene {
 }
 
 const HOME = "<home>";
+/** Begins the text of a `pg_wal` that is a symbolic link. Its target follows. */
+const LINK = "<link>";
 const KEPT =
   /(?:\.(?:json|signal|history)|\/(?:PG_VERSION|pg_control(?:\.old)?|distrusted-control)|\.guacamole\/\w+\.conf)$/;
 const ENTERED =
-  /^(?:[^/]+|[^/]+\/(?:global|pg_wal|local-access|pooler)|[^/]+\/(?:forked|unarchived)(?:\/.*)?|backups\/[^/]+)$/;
+  /^(?:[^/]+|[^/]+\/(?:global|pg_wal|local-access|pooler)|[^/]+\/(?:forked|unarchived)(?:\/.*)?|(?:backups|wal)\/[^/]+)$/;
 
 /** What stands in a host's directory now. */
 export function filesOf(home: string, below = ""): Files {
   const entries = readdirSync(join(home, below)).flatMap((name): (readonly [string, string | null])[] => {
     const path = join(below, name);
-    if (lstatSync(join(home, path), { throwIfNoEntry: false })?.isDirectory() === true)
+    const entry = lstatSync(join(home, path), { throwIfNoEntry: false });
+    if (name === "pg_wal" && entry?.isSymbolicLink() === true)
+      return [[path, LINK + readlinkSync(join(home, path)).replace(home, HOME)]];
+    if (entry?.isDirectory() === true)
       return [[path, null], ...Object.entries(ENTERED.test(path) ? filesOf(home, path) : {})];
     return KEPT.test(path) ? [[path, readFileSync(join(home, path), "latin1").replaceAll(home, HOME)]] : [];
   });
@@ -55,6 +68,7 @@ export function withRecord(files: Files, name: string, fields: object): Files {
 const OF_THE_VISIT: ReadonlySet<string> = new Set([
   "supervisor",
   "postgresVersion",
+  "installedVersion",
   "stampMs",
   "disks",
   "gaps",
@@ -67,7 +81,8 @@ export async function meaningOf(scene: Scene, home: string, programs: Programs):
   const { "data.guacamole/lease.json": _lease, ...files } = scene.files;
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(join(home, text === null ? path : dirname(path)), { recursive: true, mode: 0o700 });
-    if (text !== null)
+    if (text?.startsWith(LINK)) symlinkSync(text.slice(LINK.length).replace(HOME, home), join(home, path));
+    else if (text !== null)
       writeFileSync(join(home, path), text.replaceAll(HOME, home), { encoding: "latin1", mode: 0o600 });
   }
   const { uid, gid } = postgresUser();
@@ -89,6 +104,9 @@ export async function meaningOf(scene: Scene, home: string, programs: Programs):
     const said = JSON.stringify(Object.assign({}, ...answers), (name, value: unknown) => {
       // It covers the host's directory.
       if (name === "settingsHash") return value !== null;
+      // The supervisor tests rejected rules again, and then describes the problem anew.
+      if (name === "access" && at(value, "isPartial") === true)
+        return { ...(value as object), problem: true };
       if (name === "dataId" && !Object.values(files).join().includes(`${value}`)) return "a new one";
       return OF_THE_VISIT.has(name) ? undefined : value;
     });

@@ -4,6 +4,7 @@ import { livesOfFirstRelease } from "../first-release/lives.ts";
 import { livesOfLevel5, livesOfLevel6 } from "./later-lives.ts";
 import { livesOfLevel7 } from "./level-7-lives.ts";
 import { livesOfLevel8 } from "./level-8-lives.ts";
+import { livesOfLevel9 } from "./level-9-lives.ts";
 
 /** The name of a life is also the path of its recorded log. */
 function inFolder(folder: string, lives: Readonly<Record<string, Life>>): Readonly<Record<string, Life>> {
@@ -18,5 +19,6 @@ export function livesUpTo(level: number): Readonly<Record<string, Life>> {
     ...(level >= 6 ? livesOfLevel6() : {}),
     ...(level >= 7 ? inFolder("level-7", livesOfLevel7()) : {}),
     ...(level >= 8 ? inFolder("level-8", livesOfLevel8()) : {}),
+    ...(level >= 9 ? inFolder("level-9", livesOfLevel9()) : {}),
   };
 }

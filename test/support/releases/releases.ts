@@ -13,6 +13,7 @@ export const RELEASE_0_3_0: Release = { version: "0.3.0", commit: "3d2c3ade7022"
 export const RELEASE_0_4_0: Release = { version: "0.4.0", commit: "682cb6bd6f37", featureLevel: 6 };
 export const RELEASE_0_5_0: Release = { version: "0.5.0", commit: "eea61d36ce0c", featureLevel: 7 };
 export const RELEASE_0_6_0: Release = { version: "0.6.0", commit: "abdfb402e418", featureLevel: 8 };
+export const RELEASE_0_7_0: Release = { version: "0.7.0", commit: "6ccba9ea77b1", featureLevel: 9 };
 
 /** The oldest first. */
 export const RELEASES: readonly Release[] = [
@@ -21,6 +22,7 @@ export const RELEASES: readonly Release[] = [
   RELEASE_0_4_0,
   RELEASE_0_5_0,
   RELEASE_0_6_0,
+  RELEASE_0_7_0,
 ];
 
 export const LAST_RELEASE = defined(RELEASES.at(-1), "there are releases");

@@ -21,6 +21,7 @@ import { Witness } from "../../support/first-release/recorded-log.ts";
 import { livesOfLevel5, livesOfLevel6, requestsAt } from "../../support/releases/later-lives.ts";
 import { livesOfLevel7, stepToLevel7 } from "../../support/releases/level-7-lives.ts";
 import { livesOfLevel8 } from "../../support/releases/level-8-lives.ts";
+import { livesOfLevel9 } from "../../support/releases/level-9-lives.ts";
 import { command, inMemory, joinIn, openStore } from "./sample.ts";
 
 const LEVEL = 5;
@@ -147,6 +148,7 @@ describe("from feature level 5 on", () => {
       ...Object.values({ ...livesOfLevel5(), ...livesOfLevel6() }).map((life) => commandsOf(life)),
       ...[...Object.values(livesOfLevel7()), stepToLevel7()].map((life) => commandsOf(life, 6)),
       ...Object.values(livesOfLevel8()).map((life) => commandsOf(life, 7)),
+      ...Object.values(livesOfLevel9()).map((life) => commandsOf(life, 8)),
     ].map(agreedIn);
     const events = all.flatMap((agreed) => agreed.events).filter(({ audit }) => audit === undefined);
     const codes = new Set(all.flatMap(({ lines }) => lines.map(({ code }) => code)));
