@@ -90,6 +90,8 @@ interface Sender {
 
 /** A checkpoint comes after so many records, on every server at the same ones. */
 const CHECKPOINT_RECORDS = 90;
+/** A standby asks for WAL from the start of a segment, which has so many records. */
+const SEGMENT_RECORDS = 256;
 /** So much WAL a server writes while another one is rewound to it. */
 const WRITTEN_MEANWHILE = 3;
 /** `wal_receiver_timeout` and `wal_sender_timeout`, as guacamole sets them. */
@@ -176,6 +178,12 @@ export class ModelPostgres {
   vanished: "no" | "segments" | "switched" = "no";
   /** Where that start of the server began a new segment for the repair. */
   doubt: { readonly server: number; readonly lsn: Lsn } | null = null;
+  /** Its checkpointer reads no setting and finishes no checkpoint, as during a long checkpoint of a large server. */
+  isCheckpointerBusy = false;
+  /** Whether the checkpointer has told the sessions that there is a rule. Until then no commit waits for a standby. */
+  #isRulePublished = false;
+  /** It crashed as a primary after a checkpoint, so its control file has no minimum recovery point until it opens. */
+  #isInCrashRecovery = false;
   /** Its promotion takes a number above this one. */
   #takenTimeline = 0;
   /** Read when it thaws. */
@@ -216,6 +224,14 @@ export class ModelPostgres {
   /** It takes connections. */
   get isOpen(): boolean {
     return this.isRunning && this.consistentAt === null && this.replay.isOpen && this.shutBy === null;
+  }
+
+  /** The minimum recovery point in its control file, up to which a server that starts takes no connections. */
+  get minRecoveryPoint(): { readonly timeline: number; readonly lsn: number } | null {
+    if (this.consistentAt !== null) return this.consistentAt;
+    if (this.kind !== "standby" || (this.#isInCrashRecovery && !this.replay.isOpen)) return null;
+    const lsn = this.replay.opensAt;
+    return { timeline: this.ancestors.find(({ endLsn }) => lsn <= endLsn)?.timeline ?? this.timeline, lsn };
   }
 
   /** What keeps sessions out of a standby until it replays a record of a later time. */
@@ -275,8 +291,10 @@ export class ModelPostgres {
     this.isShutDownInRecovery = false;
     this.fatal = null;
     this.server += 1;
+    if (!this.hasStandbySignal && !this.isFinal) this.#recoverFromCrash();
     this.hasStandbySignal = true;
     this.effective = settings;
+    this.#publishRule();
     // A standby is not started with less than its WAL says.
     this.maxConnections.running = Math.max(this.maxConnections.wanted, this.maxConnections.inWal);
     const { records, pace } = this.#world.replayAgain();
@@ -288,6 +306,24 @@ export class ModelPostgres {
     this.flushed = this.wal.length;
     this.isFinal = false;
     return true;
+  }
+
+  /** A successor keeps the first record of its timeline as its minimum recovery point until its first checkpoint. */
+  #recoverFromCrash(): void {
+    const fork = this.checkpointTimeline === this.timeline ? undefined : this.ancestors.at(-1);
+    this.#isInCrashRecovery = fork === undefined;
+    if (fork !== undefined) this.replay.retreat(fork.endLsn + 1);
+  }
+
+  #publishRule(): void {
+    this.#isRulePublished = this.effective?.synchronousStandbyNames != null;
+  }
+
+  /** The checkpointer reads the settings before a checkpoint. */
+  checkpoint(): void {
+    this.#publishRule();
+    if (this.kind === "primary") this.checkpointTimeline = this.timeline;
+    if (this.vanished === "switched") this.vanished = "no";
   }
 
   /** A start and a promotion take the first damaged record for the end of the WAL. */
@@ -303,6 +339,7 @@ export class ModelPostgres {
     this.isFinal = false;
     this.hasStandbySignal = false;
     this.effective = settings;
+    this.#publishRule();
     this.maxConnections.running = this.maxConnections.wanted;
     this.maxConnections.inWal = this.maxConnections.running;
     return true;
@@ -358,6 +395,7 @@ export class ModelPostgres {
         this.effective.upstream?.host !== settings.upstream?.host ||
         this.effective.logical?.slotName !== settings.logical?.slotName);
     this.effective = settings;
+    if (!this.isCheckpointerBusy) this.#publishRule();
     if (settings.upstream === null || isOther) this.#disconnect();
   }
 
@@ -453,7 +491,7 @@ export class ModelPostgres {
   /** Which of the primary's records may be acknowledged now: up to this LSN. */
   acknowledgedUpTo(): number {
     const rule = this.effective?.synchronousStandbyNames ?? null;
-    if (rule === null) return this.wal.length;
+    if (rule === null || !this.#isRulePublished) return this.wal.length;
     const counted: number[] = [];
     for (const [standby, sender] of this.#senders) {
       if (!rule.names.includes(sender.name)) continue;
@@ -548,7 +586,8 @@ export class ModelPostgres {
   lookAtReceiver(): WalReceiver | null {
     if (this.#receiver === null) return null;
     const forMs = Math.round(this.#world.nowMs() - this.#receiver.broughtAtMs);
-    const receiver = { upstream: `${this.#receiver.host}:5432`, status: "streaming" };
+    const status = this.isBeyondForkOf(this.#receiver.from) ? "waiting" : "streaming";
+    const receiver = { upstream: `${this.#receiver.host}:5432`, status };
     const isReplayed = this.replay.at >= this.flushed;
     return forMs >= QUIET_MS ? { ...receiver, quiet: { forMs, isReplayed } } : receiver;
   }
@@ -594,6 +633,7 @@ export class ModelPostgres {
     // While it streams it waits for the sync. Otherwise it reads its files, and in these is all that was written.
     this.replay.run(Math.min(this.readable, this.isReceiving ? this.flushed : this.wal.length));
     this.#becomeConsistent();
+    if (this.replay.isOpen) this.#isInCrashRecovery = false;
     if (this.isOpen) this.#openedServer = this.server;
   }
 
@@ -710,9 +750,20 @@ export class ModelPostgres {
     });
   }
 
+  /** Whether it has WAL beyond the point at which the other server's history left its timeline. */
+  isBeyondForkOf({ ancestors }: ModelPostgres, end = this.wal.length): boolean {
+    return ancestors.some(({ timeline, endLsn }) => timeline === this.timeline && endLsn < end);
+  }
+
   /** As PostgreSQL decides: by the system identifier, timeline numbers and fork points alone. */
   #canFollow(upstream: ModelPostgres): boolean {
     if (this.system !== upstream.system) return false;
+    // A standby that has diverged connects once it has replayed its WAL, and is accepted while the fork lies in its last
+    // segment. It receives nothing, but reports its position, which the upstream compares without the timeline.
+    if (this.isBeyondForkOf(upstream)) {
+      const segmentStart = this.wal.length - (this.wal.length % SEGMENT_RECORDS);
+      return this.replay.at >= this.wal.length && segmentStart <= upstream.endOf(this.timeline);
+    }
     if (this.wal.length > upstream.wal.length || this.wal.length < upstream.walFrom) return false;
     return this.wal.length <= upstream.endOf(this.timeline);
   }

@@ -14,6 +14,10 @@ export class ModelReplay {
     return this.at < this.#ownEnd;
   }
 
+  get opensAt(): number {
+    return this.#opensAt;
+  }
+
   get isOpen(): boolean {
     return this.at >= this.#opensAt;
   }

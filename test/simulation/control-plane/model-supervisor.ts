@@ -367,6 +367,7 @@ export class ModelSupervisor {
       ...(this.#presence === null ? {} : { presence: this.#presence }),
       work: this.#resuming === null ? this.#progress() : RESTARTING,
       settingsHash: settings === null ? null : JSON.stringify(settings),
+      dialled: settings?.upstream == null ? null : { host: settings.upstream.host },
       needsClone: this.needsClone,
       ancestors,
       ancestorsOf: newestHistory as TimelineId,
@@ -417,20 +418,12 @@ export class ModelSupervisor {
     return this.#lie;
   }
 
-  #isConsistent(): boolean {
-    return this.#postgres.kind === "standby" && this.#postgres.replay.isOpen;
-  }
-
   #lookAtData(isStarting: boolean): DataDirectory {
-    const { kind, isFinal, wal, system, timeline, consistentAt } = this.#postgres;
+    const { kind, isFinal, wal, system, timeline, minRecoveryPoint } = this.#postgres;
     if (this.isOccupied) return { kind: "foreign", detail: "there is a PG_VERSION that nobody here wrote" };
     if (kind === "absent") return { kind };
-    const at = consistentAt === null ? null : positionOf(consistentAt);
     return {
-      // The control file of a standby that could open names a position that it has replayed.
-      ...(isStarting
-        ? { consistentAt: at ?? (this.#isConsistent() ? positionOf({ timeline, lsn: 0 }) : null) }
-        : {}),
+      ...(isStarting ? { consistentAt: minRecoveryPoint && positionOf(minRecoveryPoint) } : {}),
       ...(isStarting && this.#postgres.pausesAtLimit
         ? { limits: { ...neededLimits(), max_connections: this.#postgres.maxConnections.inWal } }
         : {}),

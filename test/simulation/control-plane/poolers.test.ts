@@ -149,8 +149,10 @@ function holdUp(seed: number, sabotage?: PoolerSabotage): void {
     expect([history.primary.name, primary.postgres.server]).toEqual([primary.name, server]);
   }
   poolerOf(through).isCalm = false;
-  expect(history.carryOut(history.switchover(true)).status).toBe("succeeded");
+  // The target's pledge may be so late that another standby is promoted, so the operation's status is not judged.
+  expect(JSON.stringify(history.carryOut(history.switchover(true)))).toContain(`interrupts pid ${pid} `);
   history.untilPooled();
+  expect(history.primary.name).not.toBe(primary.name);
   expect(history.total(({ counts }) => counts.expiredPauses)).toBe(0);
 }
 

@@ -291,6 +291,7 @@ export class Simulation {
 
   /** From the primary, or from others that are. */
   #isReceivingWal(postgres: ModelPostgres, primary: ModelPostgres): boolean {
+    if (postgres.isBeyondForkOf(primary)) return false;
     let at: ModelPostgres | null = postgres;
     for (let steps = 0; at !== null && at !== primary && steps < this.#world.hosts.length; steps += 1)
       at = at.source?.isRunning === true && at.isReceivingFrom(at.source) ? at.source : null;
