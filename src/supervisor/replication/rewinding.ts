@@ -15,7 +15,11 @@ import { firstSpaceShortage, type SpaceNeed } from "../../disk/disk-space.ts";
 import { isPresent, unlessMissing } from "../../disk/missing.ts";
 import { syncArchiveStatusFiles } from "../../postgres/backup/archive-status.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
-import { ensureStandbySignal, markDataDirectory } from "../../postgres/data-directory.ts";
+import {
+  ensureStandbySignal,
+  markDataDirectory,
+  removeStandbySignal,
+} from "../../postgres/data-directory.ts";
 import { syncData } from "../../postgres/file-system-sync.ts";
 import { psql } from "../../postgres/psql.ts";
 import {
@@ -28,6 +32,7 @@ import {
   removeAbandonedSegments,
   runRewind,
 } from "../../postgres/replication/rewind.ts";
+import { runScratch } from "../../postgres/scratch-server.ts";
 import { saveLocalConfigFiles } from "../../postgres/site/source-files.ts";
 import type { JobProgramOptions, ProgramFailure } from "../../system/program.ts";
 import { endAsyncArchiving } from "../backup/archive-spool.ts";
@@ -37,7 +42,7 @@ import { requireSuccess } from "../current-task.ts";
 import type { SpareWal } from "../failover/spare-wal.ts";
 import type { HostJob } from "../host-jobs.ts";
 import { refusePledged, withNewestEpoch, withWalEpoch } from "../safety/fencing-state.ts";
-import type { SupervisorRequest } from "../socket/protocol.ts";
+import type { DataDirectory, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { dropCopiedLogs, putLogsAside, putLogsBack } from "./preserve-logs.ts";
@@ -145,6 +150,10 @@ export class Rewinding {
             task.passPointOfNoReturn();
           },
         });
+      if (installation.major === 15 && control.timeline > control.checkpointTimeline) {
+        isModified = true;
+        await this.#checkpointOnOwnTimeline(program, directory);
+      }
       let rewound = await rewindViaDatabase(firstDatabase);
       if (!rewound.ok && mayWorkInOtherDatabase(rewound.error.stderr))
         rewound = await rewindViaDatabase(secondDatabase);
@@ -183,6 +192,28 @@ export class Rewinding {
       putLogsBack(this.#paths.keptLogsDirectory, this.#paths.dataDirectory, log);
       this.#recover();
     }
+  }
+
+  /**
+   * Runs a single-user server, whose recovery ends with a checkpoint. The `pg_rewind` of PostgreSQL 15 takes the
+   * data's timeline from its last checkpoint, and so fails on data that has changed its timeline since. That
+   * checkpoint is WAL which no primary wrote, so the data is unusable unless the rewind then succeeds.
+   */
+  async #checkpointOnOwnTimeline(program: JobProgramOptions, directory: DataDirectory): Promise<void> {
+    const { configuration, data, installation, task } = this.#parts;
+    const { dataDirectory } = this.#paths;
+    task.passPointOfNoReturn();
+    removeStandbySignal(dataDirectory);
+    // The checkpoint must not remove the WAL since the last common checkpoint, which `pg_rewind` reads.
+    const settings = { wal_keep_size: "1TB" };
+    const scratch = { binDirectory: installation.binDirectory, dataDirectory, settings };
+    const run = await runScratch(
+      { ...scratch, commandLine: configuration.commandLine(), ...program },
+      "SELECT",
+    );
+    data.invalidateControl();
+    if (!run.ok) data.distrustNow(`a rewind failed: ${run.error.message}`, directory);
+    requireSuccess(run);
   }
 
   /** Durably leaves in `pg_wal` only whole segments of the source's history, including the preserved ones. */
