@@ -569,11 +569,12 @@ export class MemberLoop {
   }
 
   #watchPrimary(probed: Extract<ProbedStatus, { kind: "primary" }>): ReturnType<WatchPrimary> {
-    const [{ spec }, nowMs] = [this.#options.consensus.state, this.#options.clock.nowMs()];
+    const [{ spec, reign }, nowMs] = [this.#options.consensus.state, this.#options.clock.nowMs()];
+    const isChanging = this.#runningPlan?.plan.reason === "configuring";
     const isEstablished = this.#primaryWatch.servingMs(probed, nowMs) >= failureTimeoutsOf(spec).commitsMs;
     return {
       ...(isEstablished ? { isEstablished } : {}),
-      synchronous: this.#synchronousWatch.observe(probed, this.#runningPlan?.plan.reason === "configuring"),
+      synchronous: this.#synchronousWatch.observe(probed, isChanging, reign),
       ...this.#primaryWatch.observe(probed, nowMs, standbyGoneAfterMsOf(spec)),
     };
   }
@@ -763,6 +764,7 @@ export class MemberLoop {
     this.#syncStandbysOfPlans.add(knownAtDecision);
     let currentAction: Action["kind"] | null = null;
     let failure: string | null = null;
+    this.#synchronousWatch.recordPlanStart(plan);
     const performStep = createPlanExecutor(plan.actions, local, log);
     try {
       for (const action of plan.actions) {
@@ -785,6 +787,7 @@ export class MemberLoop {
         if (action.kind === "reload") this.#healthChecks?.recordReload();
       }
       this.#lastPlanFailure = null;
+      this.#synchronousWatch.recordPlanSuccess(plan);
       this.#remedies.recordPlan(plan, clock.nowMs());
       log.info("member.acted", {
         reason: plan.reason,

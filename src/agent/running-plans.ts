@@ -59,16 +59,18 @@ const WATCH_PROGRESS_AFTER_MS = 1_000;
  * @param waitedMs for how long the plan has had its current reason.
  */
 export function workToWatch(
-  lastStatus: Pick<MemberStatus, "postgres"> | null,
+  lastStatus: Pick<MemberStatus, "postgres" | "reason"> | null,
   currentAction: Action["kind"] | null,
   waitedMs: number,
 ): WatchedWork | null {
   if (lastStatus === null || waitedMs < WATCH_PROGRESS_AFTER_MS) return null;
   if (currentAction === "checkpoint") return "checkpoint";
-  const { postgres } = lastStatus;
+  const { postgres, reason } = lastStatus;
+  const isPromoting =
+    reason === "promoting" || (postgres.kind === "standby" && postgres.isPromoting === true);
   const isRecovering =
     postgres.kind === "standby"
-      ? postgres.isPromoting === true || (postgres.isReplayingOwnWal === true && postgres.late === undefined)
+      ? isPromoting || (postgres.isReplayingOwnWal === true && postgres.late === undefined)
       : postgres.kind === "starting" || postgres.kind === "unresponsive";
   return isRecovering ? "recovery" : null;
 }

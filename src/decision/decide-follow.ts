@@ -4,13 +4,13 @@
  * The standby's WAL is compared with the primary's timeline history. A standby that is only behind follows as
  * it is, one with diverged WAL is rewound, and one with an unrelated history is cloned. Before it follows or
  * is rewound, the standby is disconnected from any earlier primary, so that the end of its WAL cannot change
- * after the comparison.
+ * after the comparison. It stays disconnected while it may have WAL beyond the fork (`safety/upstream-gate.ts`).
  */
 
 import { unreachable } from "../base/assert.ts";
 import type { TimelineId } from "../base/ids.ts";
 import { formatLsn } from "../base/lsn.ts";
-import type { ManagedSettings } from "../cluster/managed-settings.ts";
+import { type ManagedSettings, receivesWal } from "../cluster/managed-settings.ts";
 import type { StandbyStatus } from "../cluster/observation.ts";
 import { type EpochState, epochFieldsOf } from "../cluster/safety/epoch-state.ts";
 import { memberById } from "../cluster/state.ts";
@@ -46,7 +46,8 @@ import {
 } from "./safety/lineage.ts";
 import { configureAndReload, disconnectFromFormerPrimary } from "./safety/member-fencing.ts";
 import { isConfigured } from "./safety/rule-settings.ts";
-import { whyTimelineDiffersFromSource } from "./site/follow-source.ts";
+import { mayHaveWalBeyondFork } from "./safety/upstream-gate.ts";
+import { isAheadOfRecordedSource, whyTimelineDiffersFromSource } from "./site/follow-source.ts";
 import { divergedWalProtectionOf } from "./site/keep-standby-cluster-data.ts";
 
 const BEHIND: WalRelation = { kind: "behind" };
@@ -80,7 +81,9 @@ function isOnPrimarysTimeline(
  */
 export function decideFollow(view: MemberView, reign: EpochState, postgres: StandbyStatus): Plan {
   const otherTimelineReason = whyTimelineDiffersFromSource(view, postgres.timeline);
-  if (otherTimelineReason !== null) return decideClone(view, otherTimelineReason);
+  if (otherTimelineReason !== null)
+    return disconnectDiverged(view, reign) ?? decideClone(view, otherTimelineReason);
+  if (isAheadOfRecordedSource(view, postgres)) return wait("waiting-for-lineage");
   const localWal = {
     timeline: postgres.timeline,
     replayedLsn: postgres.replayedLsn,
@@ -97,9 +100,11 @@ export function decideFollow(view: MemberView, reign: EpochState, postgres: Stan
     case "unknown":
       return wait("waiting-for-lineage");
     case "alien":
-      return decideClone(view, relation.detail);
+      return disconnectDiverged(view, reign) ?? decideClone(view, relation.detail);
     case "forked": {
-      const keepDataPlan = planToKeepData(view, reign, `its WAL diverged at ${formatLsn(relation.atLsn)}`);
+      const keepDataPlan =
+        disconnectDiverged(view, reign) ??
+        planToKeepData(view, reign, `its WAL diverged at ${formatLsn(relation.atLsn)}`);
       if (keepDataPlan !== null) return keepDataPlan;
       if (!isPrimaryReadyAsCopySource(view, reign)) return wait("waiting-for-primary", REASONS.rewinding);
       const disconnectPlan = disconnectFromFormerPrimary(view, reign, postgres, () =>
@@ -113,7 +118,9 @@ export function decideFollow(view: MemberView, reign: EpochState, postgres: Stan
         if (next === "wait") return wait("disk-full", why);
         if (next === "clone") return decideClone(view, `${CLONE_REASONS.notRewound}: ${why}`);
       }
-      const settings = followingSettings(view, reign.primaryId);
+      // The server starts without an upstream, because `pg_rewind` changes nothing if the control file does not
+      // show the divergence yet.
+      const settings = standbySettings(view, null);
       const divergence = {
         forkTimeline: relation.timeline,
         forkLsn: relation.atLsn,
@@ -150,6 +157,7 @@ function decideStream(view: MemberView, reign: EpochState, postgres: StandbyStat
   const settings = followingSettings(view, upstreamId);
   const delayPlan = decideDelayedStandby(postgres, effectiveDelayOf(view));
   if (delayPlan === "restart") return restartStandby(view, reign);
+  if (!receivesWal(settings) && mayHaveWalBeyondFork(view)) return awaitComparison(view, reign, postgres);
   if (!isFollowing(view, reign, settings)) return planFollowing(view, reign, settings, postgres.timeline);
   if (delayPlan !== null) return delayPlan;
   if (postgres.damagedAtLsn !== undefined) return wait("wal-damaged", null, "soon");
@@ -169,6 +177,25 @@ function decideStream(view: MemberView, reign: EpochState, postgres: StandbyStat
   }
   const isDataReady = memberById(view.state, view.selfId)?.data === "ready";
   return view.hasAside && isDataReady ? act("cleaning-up", { kind: "discard-aside" }) : wait("streaming");
+}
+
+/**
+ * Waits until the standby's replay, or the record of the promotion, shows whether the standby has diverged. The
+ * standby gets its settings meanwhile, because they may end a delay that holds the replay back.
+ */
+function awaitComparison(view: MemberView, reign: EpochState, { replayedLsn }: StandbyStatus): Plan {
+  if (reign.lineage === null) return wait("waiting-for-lineage", null, "soon");
+  const detail = `it replays its own WAL first, now at ${formatLsn(replayedLsn)}`;
+  return disconnect(view, reign) ?? wait("configuring", detail, "soon");
+}
+
+/**
+ * Takes the upstream from a standby that has diverged, because its position would confirm commits that it lacks
+ * (F28). Returns null if it has no upstream.
+ */
+export function disconnectDiverged(view: MemberView, reign: EpochState): Plan | null {
+  const isPledged = view.promises.pledgedEpoch >= view.promises.walEpoch;
+  return isPledged || view.dialled === null ? null : disconnect(view, reign);
 }
 
 /** Configures the standby without an upstream. Returns null if it is configured so already. */

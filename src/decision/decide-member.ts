@@ -14,6 +14,7 @@ import { unreachable } from "../base/assert.ts";
 import { formatLsn, type Lsn } from "../base/lsn.ts";
 import { timelinesToSkip } from "../cluster/backup/histories.ts";
 import { failureTimeoutsOf } from "../cluster/failover/timeouts.ts";
+import { receivesWal } from "../cluster/managed-settings.ts";
 import { isDataToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
 import { type EpochState, epochFieldsOf } from "../cluster/safety/epoch-state.ts";
@@ -26,6 +27,7 @@ import {
   decideMissingWal,
   decideOwnWalReplay,
   disconnect,
+  disconnectDiverged,
   isFollowing,
   planFollowing,
 } from "./decide-follow.ts";
@@ -71,10 +73,11 @@ import {
   whyDivergedBeyondGap,
   whyNeverConsistent,
 } from "./replication/stuck-standby.ts";
-import { relateRecoveringServer } from "./safety/lineage.ts";
+import { relateRecoveringServer, relateToHistory } from "./safety/lineage.ts";
 import { decideFencing, decideStalledSupervisor, isAppointed } from "./safety/member-fencing.ts";
 import { decidePromotion } from "./safety/promote-member.ts";
 import { isConfigured } from "./safety/rule-settings.ts";
+import { mayHaveWalBeyondFork } from "./safety/upstream-gate.ts";
 import { decideFinishedReclone, decideStandbyLeaderReclone } from "./site/decide-major-reclone.ts";
 import { decideDropStaleSlots } from "./site/drop-stale-slots.ts";
 import {
@@ -293,6 +296,7 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
       return damage === null ? keepWaiting : decideDamagedWal(view, reign, damage);
     }
     const settings = followingSettings(view, reign.primaryId);
+    if (!receivesWal(settings) && mayHaveWalBeyondFork(view)) return keepWaiting;
     if (!isFollowing(view, reign, settings))
       return planFollowing(view, reign, settings, recovery.newestTimeline);
     // A delayed standby can get the WAL that it needs from the archive, even if the primary has removed that
@@ -303,8 +307,13 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
     return missingWal === null ? keepWaiting : decideMissingWal(view, reign, missingWal);
   }
   const isOutsideHistory = relation.kind === "forked" || relation.kind === "alien";
-  if (!isOutsideHistory || (view.startingMs ?? 0) < CONSISTENCY_WAIT_MS_MAX) return keepWaiting;
+  if (!isOutsideHistory) return keepWaiting;
   const { timeline, lsn } = recovery.consistentAt;
+  // A server that only aims at an abandoned timeline keeps its upstream, from which it learns of the present one.
+  const dataRelation = relateToHistory({ timeline, replayedLsn: lsn, promises: view.promises }, reign);
+  const disconnectPlan = dataRelation.kind === "behind" ? null : disconnectDiverged(view, reign);
+  if (disconnectPlan !== null) return disconnectPlan;
+  if ((view.startingMs ?? 0) < CONSISTENCY_WAIT_MS_MAX) return keepWaiting;
   return decideClone(
     view,
     `${CLONE_REASONS.timelineGone} ${formatLsn(lsn)} of timeline ${timeline}, which no longer exists`,

@@ -39,6 +39,7 @@ import {
 } from "./replication/decide-delayed.ts";
 import { slotsToAwait } from "./replication/slots-to-await.ts";
 import { primaryRuleOf, standbyRuleOf } from "./safety/rule-settings.ts";
+import { mayHaveWalBeyondFork } from "./safety/upstream-gate.ts";
 import { isSlotSynchronizer, mayCopySlots } from "./site/copy-slots.ts";
 import { mayStreamFromSiteUpstream, observedSourcePrimary, siteUpstreamIdOf } from "./site/follow-source.ts";
 import { awaitsWalComparison } from "./site/same-history.ts";
@@ -66,6 +67,8 @@ export function standbySettings(
  * reads each WAL segment from the archive when it needs the segment, because WAL that was received long
  * before may belong to a timeline that has been abandoned since. A delayed standby does stream until it
  * accepts connections, because it may need WAL that is not archived yet.
+ *
+ * The settings have no upstream while the standby may have WAL beyond the fork (F28).
  */
 export function followingSettings(view: MemberView, wantedUpstreamId: MemberId): ManagedSettings {
   const { following } = view.state;
@@ -78,7 +81,8 @@ export function followingSettings(view: MemberView, wantedUpstreamId: MemberId):
   // while replay is paused.
   const needsNoStream = delay?.untilMs !== undefined || canDelayedStandbyStopStreaming(view.postgres);
   const readsArchive = restoreCommand !== "" && needsNoStream;
-  const upstream = readsArchive ? null : withUsableSlot(view, upstreamWithAddresses(view, upstreamId));
+  const mayStream = !readsArchive && !mayHaveWalBeyondFork(view);
+  const upstream = mayStream ? withUsableSlot(view, upstreamWithAddresses(view, upstreamId)) : null;
   const settings = standbySettings(view, upstream, restoreCommand);
   if (upstreamId === SOURCE_ID && upstream !== null) return withRemoteSlotSync(view, settings);
   const { logical } = settings;

@@ -69,7 +69,7 @@ export interface MemberView extends Omit<ReportedData, "memberId"> {
    * it.
    */
   readonly awaitedByCommitsMs?: number;
-  /** While commits wait for this standby, for how long its replay has made no progress. */
+  /** For how long this standby's replay has made no progress. */
   readonly replayStalledMs?: number;
   /**
    * The member that should be this standby's upstream, but has sent it no WAL for a while. Absent or null if

@@ -473,7 +473,7 @@ export class Supervisor {
     if (!this.hasServer || this.#task.work !== null)
       throw unavailable("PostgreSQL has not finished starting");
     if (!this.#isDisconnectedStandby) return;
-    await this.#standbyFiles.refuseDivergedBeyondGap(fork);
+    await this.#standbyFiles.refuseWalBeyondFork(fork);
     await this.#standbyFiles.endTornRecord(fork);
   }
 

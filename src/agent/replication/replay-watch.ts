@@ -13,7 +13,7 @@ export class ReplayWatch {
 
   /**
    * Records an observation.
-   * @returns the view, with both durations added while commits wait for this standby.
+   * @returns the view with these durations.
    */
   observe(view: MemberView, nowMs: number): MemberView {
     const replayedLsn = view.postgres.kind === "standby" ? view.postgres.replayedLsn : null;
@@ -22,11 +22,9 @@ export class ReplayWatch {
     this.#commitsWaitingSinceMs = areCommitsWaitingForSelf(view)
       ? (this.#commitsWaitingSinceMs ?? nowMs)
       : null;
-    if (this.#commitsWaitingSinceMs === null) return view;
-    return {
-      ...view,
-      awaitedByCommitsMs: nowMs - this.#commitsWaitingSinceMs,
-      replayStalledMs: nowMs - this.#replayAdvancedAtMs,
-    };
+    const replayStalledMs = nowMs - this.#replayAdvancedAtMs;
+    return this.#commitsWaitingSinceMs === null
+      ? { ...view, replayStalledMs }
+      : { ...view, replayStalledMs, awaitedByCommitsMs: nowMs - this.#commitsWaitingSinceMs };
   }
 }

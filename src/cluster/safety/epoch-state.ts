@@ -161,6 +161,9 @@ export interface EpochRenumbering {
   readonly timeline: TimelineId;
 }
 
+/** The `loss` of a failover that needed an operator's consent. Members recognize the text, so it cannot be reworded. */
+export const ACCEPTED_LOSS_TEXT = "an operator accepted the loss of commits that the new primary lacks";
+
 /**
  * An operator's consent to lose commits in a failover. The consent is valid for a limited time, and only for
  * one epoch, one member and the WAL position that the operator was shown.

@@ -10,13 +10,13 @@ import { assert } from "../../base/assert.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { RESTORE_LOSS_TEXT } from "../../cluster/backup/restore.ts";
 import { awaitsRewindOfLostWal } from "../../cluster/failover/lost-commits.ts";
-import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
-import type { EpochState, SyncStandbys } from "../../cluster/safety/epoch-state.ts";
+import { ACCEPTED_LOSS_TEXT, type EpochState, type SyncStandbys } from "../../cluster/safety/epoch-state.ts";
 import { nextUnusedEpoch } from "../../cluster/safety/epoch-transitions.ts";
-import type { EpochPosition, TimelineEpoch } from "../../cluster/safety/timelines.ts";
+import { compareWal, type EpochPosition, type TimelineEpoch } from "../../cluster/safety/timelines.ts";
 import { isRecoveredFromMember } from "../../cluster/site/promotion-point.ts";
-import { type ClusterView, stayingDataMembers } from "../cluster-view.ts";
+import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
+import type { ClusterView } from "../cluster-view.ts";
 import { hasEpochStartWal, hasPrimaryStopped } from "../safety/pledges.ts";
 import {
   type FailoverFacts,
@@ -45,10 +45,12 @@ import {
   pledgedMembers,
   pledgeParticipantIds,
   preferredIdOf,
+  ZONE_PREFERENCE_BACKLOG_BYTES_MAX,
 } from "./candidate.ts";
-import { nextSyncStandbys } from "./first-rule.ts";
+import { nextSyncStandbys, spareStandbyIds, wouldLackStandbys } from "./first-rule.ts";
 import {
   awaitRecoveringStandbys,
+  awaitSpareStandby,
   decideGracePeriod,
   type GracePeriod,
   PLEDGE_WAIT_MS_MAX,
@@ -180,7 +182,7 @@ function chooseByPledges(
   ];
   const nominee =
     preferredIdOf(view, reign) === null
-      ? nonSyncCandidateInPreferredZone(view, reign, counted)
+      ? bestSpareStandby(view, reign, counted)
       : namedNonSyncTarget(view, reign);
   const tally = tallyPledges(facts, counted, nominee, byBestSuccessor);
   const { ranked } = tally;
@@ -205,6 +207,7 @@ function chooseByPledges(
   const offer = lossyPromotionOptionOf(offerable);
   const gracePeriod =
     decideGracePeriod(view, reign, pledgedIds) ??
+    awaitSpareStandby(view, reign, mostAdvanced, ranked) ??
     (tally.isProvenByStandbys ? null : awaitRecoveringStandbys(view, reign)) ??
     (ranked.some((each) => each.isEligible && hasShutdownRecord(facts, each))
       ? null
@@ -350,7 +353,7 @@ function describeLoss(view: ClusterView, reign: EpochState, proof: Proof): strin
         ? "asynchronous replication: the old primary's latest commits may be lost"
         : `asynchronous replication: at least ${proof.lacksBytes} bytes of the old primary's WAL are lost`;
     case "accepted-loss":
-      return "an operator accepted the loss of commits that the new primary lacks";
+      return ACCEPTED_LOSS_TEXT;
     case "restore":
       return RESTORE_LOSS_TEXT;
   }
@@ -389,24 +392,27 @@ function namedNonSyncTarget(view: ClusterView, reign: EpochState): Candidate | n
 }
 
 /**
- * Returns the best pledged standby in the preferred zone that is not a synchronous standby. With
- * `acrossZones`, the standbys in that zone are not synchronous while the primary is there. The choice does
- * not wait for their pledges.
+ * Returns the best pledged standby outside the rules, if it would be the better primary. With `acrossZones`, such
+ * standbys are those in the old primary's zone. One is better in two cases:
+ * - It is in the preferred zone.
+ * - It has more WAL than every synchronous standby, and commits would wait for its rewind if one of those took over.
  */
-function nonSyncCandidateInPreferredZone(
+function bestSpareStandby(
   view: ClusterView,
   reign: EpochState,
   quorumCandidates: readonly Candidate[],
 ): Candidate | null {
-  const ids = stayingDataMembers(view.state)
-    .filter(
-      (member) => !isNeverSynchronous(view.state, member) && isNonSyncStandbyOfEpoch(view, reign, member.id),
-    )
-    .map(({ id }) => id);
   const [mostAdvanced] = quorumCandidates.toSorted(byBestSuccessor);
+  if (mostAdvanced === undefined) return null;
+  const lacksStandbys = wouldLackStandbys(view, reign, mostAdvanced, quorumCandidates);
+  // With `degrade`, commits would go on without this standby, so they do not wait for a long replay on it either.
+  const backlogBytesMax = mayDegradeQuorum(view.state.spec) ? ZONE_PREFERENCE_BACKLOG_BYTES_MAX : Infinity;
+  const isNeeded = ({ position, replayLeftBytes }: Candidate) =>
+    lacksStandbys && compareWal(position, mostAdvanced.position) > 0 && replayLeftBytes <= backlogBytesMax;
   // This standby may win by its WAL position alone, so it must have no known defect.
-  const [best = null] = pledgedCandidates(view, reign, ids)
-    .filter((each) => each.isInPreferredZone && each.isEligible && !each.isLeaving && !each.isUnfit)
+  const [best = null] = pledgedCandidates(view, reign, spareStandbyIds(view, reign))
+    .filter((each) => each.isInPreferredZone || isNeeded(each))
+    .filter((each) => each.isEligible && !each.isLeaving && !each.isUnfit && each.confirmed === null)
     .filter((each) => !each.isDamaged && !each.isHostNameUnresolved)
     .filter((each) => !each.hasOtherCollation && !each.lacksSocket && hasAllWalOf(each, mostAdvanced))
     .toSorted(byBestSuccessor);

@@ -44,8 +44,8 @@ import type { Reason } from "../reasons.ts";
 import {
   connectionOf,
   connectionsOf,
+  followsEpoch,
   hasDuplicateApplicationName,
-  hasRecordedEpoch,
   settleRule,
 } from "../safety/settle-rule.ts";
 
@@ -100,9 +100,7 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
   const eligibleIds = dataMembersThatShouldRun(view.state)
     .filter(
       (member) =>
-        keepsUp(member) &&
-        !isNeverSynchronous(view.state, member) &&
-        hasRecordedEpoch(view, reign, member.id),
+        keepsUp(member) && !isNeverSynchronous(view.state, member) && followsEpoch(view, reign, member.id),
     )
     // A standby that is about to be cloned does not join. Its clone's source may be a standby that lacks the
     // commits that it would acknowledge from now on (F1).
@@ -303,7 +301,7 @@ function replaceUnsettledRule(
   const mayJoin = (id: MemberId) =>
     !canRuleBeMet || (mayBeSynchronous(view, id) && !isAboutToBeRecloned(view, id));
   const added = remainingStandbyIds.filter(
-    (id) => !standbyIds.includes(id) && isStreaming(id) && hasRecordedEpoch(view, reign, id) && mayJoin(id),
+    (id) => !standbyIds.includes(id) && isStreaming(id) && followsEpoch(view, reign, id) && mayJoin(id),
   );
   if (added.length > 0) return change({ standbyIds: [...standbyIds, ...added].sort(), k }, "cohort-growing");
   if (remainingStandbyIds.length < k) return change({ standbyIds, k: k - 1 }, "cohort-releasing");

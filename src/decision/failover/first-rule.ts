@@ -8,16 +8,10 @@ import {
   LEASED_SYNC_STANDBYS,
   type SyncStandbys,
 } from "../../cluster/safety/epoch-state.ts";
+import { compareWal } from "../../cluster/safety/timelines.ts";
 import { isAsyncDurability, mayDegradeQuorum, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
-import { memberById } from "../../cluster/state.ts";
-import type { ClusterView } from "../cluster-view.ts";
-import {
-  type Candidate,
-  isNonSyncStandbyOfEpoch,
-  nonSyncMemberIds,
-  pledgedCandidates,
-  pledgeParticipantIds,
-} from "./candidate.ts";
+import { type ClusterView, stayingDataMembers } from "../cluster-view.ts";
+import { type Candidate, isNonSyncStandbyOfEpoch, pledgedCandidates } from "./candidate.ts";
 
 /**
  * Returns the next primary's first synchronous standbys. They are the other pledged members, because those
@@ -51,6 +45,17 @@ export function nextSyncStandbys(
   return { standbyIds: availableIds.sort(), k: mayDegradeQuorum(spec) ? availableIds.length : k };
 }
 
+/** Checks whether this successor would have fewer standbys that can follow it than its commits should wait for. */
+export function wouldLackStandbys(
+  view: ClusterView,
+  reign: EpochState,
+  successor: Candidate,
+  candidates: readonly Candidate[],
+): boolean {
+  const { standbyIds, isLeased } = nextSyncStandbys(view, reign, successor, candidates);
+  return isLeased !== true && standbyIds.length < nextRequiredStandbyCount(view, reign);
+}
+
 /**
  * Returns for how many standbys the next primary's commits wait at first. That is the smallest k of the
  * epoch's rules and the spec. A rule with a lease has no k, and is ignored.
@@ -63,17 +68,20 @@ export function nextRequiredStandbyCount({ state: { spec } }: ClusterView, reign
 /**
  * Returns the members that are not synchronous standbys, but have followed the old epoch and pledged, such as
  * a cascaded standby. They can acknowledge the next primary's commits immediately, when those commits would
- * otherwise have too few standbys to wait for.
+ * otherwise have too few standbys to wait for. A member with more WAL than the successor is left out, because
+ * it must be rewound first.
  */
 function extraSyncStandbyIds(view: ClusterView, reign: EpochState, chosen: Candidate): readonly MemberId[] {
-  const { state } = view;
-  const followerIds = nonSyncMemberIds(view, pledgeParticipantIds(view, reign)).filter((id) => {
-    const member = memberById(state, id);
-    return (
-      member !== undefined && !isNeverSynchronous(state, member) && isNonSyncStandbyOfEpoch(view, reign, id)
-    );
-  });
-  return pledgedCandidates(view, reign, followerIds)
+  return pledgedCandidates(view, reign, spareStandbyIds(view, reign))
     .filter(({ memberId, isLeaving }) => memberId !== chosen.memberId && !isLeaving)
+    .filter(({ position, confirmed }) => compareWal(confirmed ?? position, chosen.position) <= 0)
     .map(({ memberId }) => memberId);
+}
+
+/** Returns the members that have followed the epoch outside its rules, but may be synchronous. */
+export function spareStandbyIds(view: ClusterView, reign: EpochState): readonly MemberId[] {
+  return stayingDataMembers(view.state)
+    .filter((member) => !isNeverSynchronous(view.state, member))
+    .map(({ id }) => id)
+    .filter((id) => isNonSyncStandbyOfEpoch(view, reign, id));
 }

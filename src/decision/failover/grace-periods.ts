@@ -3,11 +3,18 @@
 import type { MemberId } from "../../base/ids.ts";
 import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { EpochState } from "../../cluster/safety/epoch-state.ts";
-import { failoverOf } from "../../cluster/spec/spec.ts";
+import { failoverOf, mayDegradeQuorum } from "../../cluster/spec/spec.ts";
 import { type ClusterView, responsiveStandbyOf } from "../cluster-view.ts";
 import { isLeasedEpoch } from "../safety/quorum.ts";
-import { isNonSyncStandbyOfEpoch, pledgeParticipantIds, shouldRestartPrimaryFirst } from "./candidate.ts";
-import { nextRequiredStandbyCount } from "./first-rule.ts";
+import {
+  type Candidate,
+  isNonSyncStandbyOfEpoch,
+  isSwitchover,
+  pledgeParticipantIds,
+  preferredIdOf,
+  shouldRestartPrimaryFirst,
+} from "./candidate.ts";
+import { nextRequiredStandbyCount, spareStandbyIds, wouldLackStandbys } from "./first-rule.ts";
 import { waitForStandbysUntilMs } from "./recovering.ts";
 
 /** The old primary, or a standby that is about to pledge, gets until `untilMs` to do so. */
@@ -71,6 +78,31 @@ export function decideGracePeriod(
     : isSyncStandbyPledgePending(view, reign, pledgedIds, aboutToPledgeIds);
   const untilMs = fencedAtMs + (isLeased ? PLEDGE_WAIT_MS_MAX : SYNC_STANDBY_PLEDGE_WAIT_MS_MAX);
   return isWaitUseful && view.nowMs < untilMs
+    ? { kind: "patience", reason: "standbys-pledging", untilMs }
+    : null;
+}
+
+/**
+ * Returns the wait for the pledge of a standby outside the rules, or null. It applies if the successor's commits
+ * would need that standby, which may have more WAL than the successor, and should then be promoted instead. No
+ * standby has more WAL than the old primary, or than a target has in a switchover.
+ */
+export function awaitSpareStandby(
+  view: ClusterView,
+  reign: EpochState,
+  successor: Candidate,
+  candidates: readonly Candidate[],
+): GracePeriod | null {
+  if (isSwitchover(reign) || successor.memberId === reign.primaryId || preferredIdOf(view, reign) !== null)
+    return null;
+  // Unless they may go on alone, commits would wait for that standby's member anyway.
+  const waitMs = mayDegradeQuorum(view.state.spec) ? SYNC_STANDBY_PLEDGE_WAIT_MS_MAX : PLEDGE_WAIT_MS_MAX;
+  const untilMs = (view.fenceSinceMs ?? view.nowMs) + waitMs;
+  const isAwaited = spareStandbyIds(view, reign).some(
+    (id) =>
+      isNonSyncStandbyAboutToPledge(view, reign, id) && view.observations.get(id)?.isConnected !== false,
+  );
+  return view.nowMs < untilMs && isAwaited && wouldLackStandbys(view, reign, successor, candidates)
     ? { kind: "patience", reason: "standbys-pledging", untilMs }
     : null;
 }

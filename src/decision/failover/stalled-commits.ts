@@ -34,6 +34,8 @@ export function judgeCommits(
     if (standby.damagedAtLsn !== undefined) return false;
     // A standby that was kept for its lost commits has not tried to connect, and is about to be rewound.
     if (standby.timeline === memberById(view.state, id)?.kept?.position.timeline) return false;
+    // A standby that has diverged does not try to connect while it waits for the checkpoint that its rewind needs.
+    if (recentStatusOf(view, id)?.reason === "waiting-for-primary") return false;
     // The network is not to blame either if the primary has removed the WAL that the standby needs. As a
     // successor, that standby would lack everything that was written since.
     if (standby.isReplayingOwnWal !== true && standby.receivedLsn < (walFromLsn ?? 0)) return false;

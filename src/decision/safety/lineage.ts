@@ -33,8 +33,8 @@ export type WalRelation =
   | { readonly kind: "unknown" };
 
 /**
- * What a member knows of its own WAL. Only the WAL up to `replayedLsn` matters, because WAL that is not
- * replayed yet can be received again.
+ * What a member knows of its own WAL, up to `replayedLsn`. PostgreSQL replays all WAL that it has, so a member
+ * that is only behind at that position can still diverge (`upstream-gate.ts`).
  */
 export interface MemberWal {
   readonly timeline: TimelineId;

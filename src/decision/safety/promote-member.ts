@@ -1,9 +1,11 @@
 /** Decides how the appointed member's standby becomes the primary. */
 
 import { assert } from "../../base/assert.ts";
+import { formatLsn } from "../../base/lsn.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
-import { type EpochState, epochFieldsOf } from "../../cluster/safety/epoch-state.ts";
+import { ACCEPTED_LOSS_TEXT, type EpochState, epochFieldsOf } from "../../cluster/safety/epoch-state.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Action, act, type Plan, wait } from "../plan.ts";
 import { wasPromotedInEpoch } from "./lineage.ts";
@@ -24,8 +26,23 @@ export interface PromotionFacts extends Pick<EpochState, "takenTimeline"> {
 const PROMOTE_RETRY_MS = 1_000;
 
 /**
- * Promotes the appointed member. The member sets `synchronous_standby_names` first, and is promoted
- * afterwards (invariants F1 and F4). That happens once per epoch. If the server has crashed since its
+ * A server is restarted if its replay stays blocked for this long. Nothing else unblocks one that accepts no
+ * session, so that server gets only as long as it needs to show that it is really blocked.
+ */
+const RESTART_IF_BLOCKED_AFTER_MS = { withSessions: 10_000, withoutSessions: 2_000 };
+
+/**
+ * Checks whether the epoch's primary is promoted with whatever WAL it can replay. That is so with asynchronous
+ * replication and after an accepted loss, where no commit is promised, and damaged WAL must not delay writes.
+ */
+export function mayPromotionStopShort({ failovers }: ClusterState, reign: EpochState): boolean {
+  const record = failovers?.findLast(({ nextEpoch }) => nextEpoch === reign.epoch);
+  return isLeasedEpoch(reign) || record?.loss === ACCEPTED_LOSS_TEXT;
+}
+
+/**
+ * Promotes the appointed member. The member replays its WAL and sets `synchronous_standby_names` first, and is
+ * promoted afterwards (invariants F1, F4 and F23). That happens once per epoch. If the server has crashed since its
  * promotion, the member waits for the leader to end the epoch.
  */
 export function decidePromotion(
@@ -37,10 +54,9 @@ export function decidePromotion(
   assert(reign.primaryId === view.selfId && reign.fence === null, "only the appointed member is promoted");
   if (wasPromotedInEpoch(postgres, view.promises, reign)) return wait("waiting-for-primary");
   if (view.promises.walEpoch === reign.epoch && reign.lineage !== null) return wait("waiting-for-primary");
-  // The WAL was damaged after the appointment. The promote signal cannot be taken back, so it is not sent,
-  // and the leader ends the epoch (invariant F23).
-  const isShort = (postgres.damagedAtLsn ?? Infinity) < (reign.appointedAt?.lsn ?? 0);
-  if (isShort && !isLeasedEpoch(reign)) return wait("wal-damaged");
+  const hasReplayed = postgres.replayedLsn >= (reign.appointedAt?.lsn ?? 0);
+  if (!hasReplayed && postgres.isPromoting !== true && !mayPromotionStopShort(view.state, reign))
+    return awaitReplay(view, reign, postgres, { settings, isReplayBlocked });
   const isLeaseNeeded = needsLease(view.state);
   const promote: Action = {
     kind: "promote",
@@ -75,6 +91,31 @@ export function decidePromotion(
     ? [configure, reload]
     : [configure, reload, { kind: "checkpoint" }];
   return act("promoting", ...prepare, ...(isLeaseNeeded && !hasLease ? [] : [promote]));
+}
+
+/**
+ * Waits until the server has replayed up to its appointment. A promotion silently ends at damage in WAL that was not
+ * replayed before the signal, and the signal cannot be taken back. If the replay does not get there, the leader
+ * ends the epoch. All writes wait meanwhile, so whatever holds the replay back is ended.
+ */
+function awaitReplay(
+  view: MemberView,
+  reign: EpochState,
+  { replayedLsn, damagedAtLsn, late, whyShut }: StandbyStatus,
+  { settings, isReplayBlocked }: Pick<PromotionFacts, "settings" | "isReplayBlocked">,
+): Plan {
+  if ((damagedAtLsn ?? Infinity) < (reign.appointedAt?.lsn ?? 0)) return wait("wal-damaged");
+  if (late !== undefined && !isConfigured(view, settings)) return restartForPromotion(reign, settings);
+  const replayWait = wait(
+    "promoting",
+    `it replays its WAL first, now at ${formatLsn(replayedLsn)}`,
+    "urgent",
+  );
+  if (!isReplayBlocked) return replayWait;
+  const blockedMs = Math.min(view.reignKnownMs, view.replayStalledMs ?? 0);
+  if (blockedMs >= RESTART_IF_BLOCKED_AFTER_MS[whyShut === undefined ? "withSessions" : "withoutSessions"])
+    return act("promoting", { kind: "stop", mode: "immediate", freesReplay: true });
+  return whyShut === undefined ? act("promoting", { kind: "free-replay", replayedLsn }) : replayWait;
 }
 
 function restartForPromotion(reign: EpochState, settings: ManagedSettings): Plan {

@@ -3,6 +3,7 @@
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import { type EpochState, epochFieldsOf } from "../../cluster/safety/epoch-state.ts";
+import { isAsyncDurability } from "../../cluster/spec/spec.ts";
 import { standbyNameOf } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Action, act, type Plan, wait } from "../plan.ts";
@@ -20,12 +21,17 @@ export function primaryRuleOf({ state }: MemberView, reign: EpochState): RuleSet
  * Returns the rule that a standby has long before it is promoted. PostgreSQL's checkpointer publishes to all
  * sessions that commits must wait, and it may notice a change late. If the setting were empty until the
  * promotion, the new primary could acknowledge commits without standbys for that moment.
+ *
+ * So a standby also has a rule while the primary's commits need no standby for a time, as with `degrade`. Only
+ * that primary starts without one, because a late checkpointer would keep its commits waiting.
  */
 export function standbyRuleOf({ state, selfId }: MemberView): RuleSetting {
   const others = state.members.filter(({ id, kind }) => kind === "data" && id !== selfId);
+  const expectsRule = !isAsyncDurability(state.spec) && state.reign?.primaryId !== selfId;
+  const wantedK = Math.max(state.reign?.cohort.k ?? 0, expectsRule ? 1 : 0);
   // After a recovery the cluster may have no other data member, and `ANY 1 ()` would keep PostgreSQL from
   // starting.
-  const k = Math.min(state.reign?.cohort.k ?? 0, others.length);
+  const k = Math.min(wantedK, others.length);
   return k === 0 ? null : { k, names: others.map(({ id }) => standbyNameOf(state, id)).sort() };
 }
 

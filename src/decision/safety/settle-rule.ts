@@ -85,12 +85,19 @@ function knowsNewestRule(view: ObservedCluster, reign: EpochState): boolean {
 }
 
 /**
- * Checks whether the standby has recorded this epoch on disk. A standby whose member is frozen or cut off may
- * receive WAL with the settings of an earlier epoch. It must not acknowledge commits, because later nobody
- * would know that its WAL is of this epoch.
+ * Checks whether the standby has recorded this epoch on disk, and is not known to be on another timeline. Only
+ * then may it join a rule.
+ *
+ * A standby whose member is frozen or cut off may receive WAL with the settings of an earlier epoch, and later
+ * nobody would know that its WAL is of this epoch. A standby on another timeline may have diverged, and its WAL
+ * sender shows as streaming all the same (F28).
  */
-export function hasRecordedEpoch(view: ObservedCluster, { epoch }: EpochState, id: MemberId): boolean {
-  return view.observations.get(id)?.status.promises.walEpoch === epoch;
+export function followsEpoch(view: ObservedCluster, { epoch, lineage }: EpochState, id: MemberId): boolean {
+  const status = view.observations.get(id)?.status;
+  if (status?.promises.walEpoch !== epoch) return false;
+  const { postgres } = status;
+  const position = postgres.kind === "starting" ? postgres.recovery?.consistentAt : postgres;
+  return position === undefined || !("timeline" in position) || position.timeline === lineage?.timeline;
 }
 
 /**

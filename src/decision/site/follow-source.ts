@@ -171,6 +171,18 @@ export function mayStreamFromSiteUpstream(
 }
 
 /**
+ * Checks whether this member's stream has led it onto a newer timeline of the source than the leader has recorded.
+ * It only seems to have diverged then, and the next record shows whether it has.
+ */
+export function isAheadOfRecordedSource(
+  { state: { following }, promises }: MemberView,
+  { timeline, walReceiver }: StandbyStatus,
+): boolean {
+  if (following?.address == null || promises.walEpoch !== following.epoch) return false;
+  return timeline > following.history.timeline && walReceiver !== null;
+}
+
+/**
  * Returns why this member's timeline is not the source's timeline with the same number, whatever the member
  * has recorded. Null if the fingerprints show no difference.
  */

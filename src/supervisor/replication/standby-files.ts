@@ -154,12 +154,15 @@ export class StandbyFiles {
   }
 
   /**
-   * Keeps a standby from following a new primary if it has a gap before `fork`, and records beyond `fork`. It
-   * would fill the gap from that primary, and then replay the abandoned records. The end of its WAL is recorded
-   * instead, from which the member sees that the data needs a clone.
-   * @throws {RequestRefused} once for such a standby, and while its WAL is being read.
+   * Keeps a standby from following a new primary if its replay would pass `fork` (F28). The member cannot always
+   * see that, because a server that admits no session does not say where its WAL ends.
+   *
+   * A standby with a gap before `fork`, and records beyond it, would fill the gap from that primary, and then
+   * replay the abandoned records. The end of its WAL is recorded, from which the member sees that the data needs
+   * a clone.
+   * @throws {RequestRefused} for such standbys, and while the WAL is being read.
    */
-  async refuseDivergedBeyondGap(fork: Position): Promise<void> {
+  async refuseWalBeyondFork(fork: Position): Promise<void> {
     const { data, postmaster } = this.#parts;
     const server = postmaster.running;
     const control = await data.readControl();
@@ -176,7 +179,9 @@ export class StandbyFiles {
       );
     // A finished scan without any record means that the gap begins at the redo point.
     const gap = end ?? { timeline: fork.timeline, lsn: control.redoLsn };
-    if (gap.timeline !== fork.timeline || gap.lsn >= fork.lsn) return;
+    if (gap.timeline !== fork.timeline || gap.lsn === fork.lsn) return;
+    if (gap.lsn > fork.lsn)
+      throw unavailable(`its WAL goes beyond the new primary's timeline switch, up to ${formatLsn(gap.lsn)}`);
     data.recordConfirmedWal({ timeline: fork.timeline, lsn: beyond.endLsn });
     throw unavailable(`its WAL has a gap at ${formatLsn(gap.lsn)}, and has diverged beyond it`);
   }

@@ -541,11 +541,27 @@ export class Invariants {
     }
   }
 
+  /** F28: a standby that has recorded the present epoch has no upstream while it has WAL beyond that epoch's fork. */
+  #checkFollowers(): void {
+    const { hosts, latest, hadHiddenLoss, hadCopies } = this.#world;
+    const primary = hosts.find(({ id }) => id === latest.reign?.primaryId);
+    const epoch = latest.reign?.epoch;
+    if (primary?.postgres.kind !== "primary" || primary.supervisor.promises.walEpoch !== epoch) return;
+    // These faults move the fork, or bring other data, after a standby was compared.
+    if (hadHiddenLoss || hadCopies) return;
+    for (const { name, postgres, supervisor } of hosts) {
+      const hasUpstream = supervisor.promises.walEpoch === epoch && supervisor.settings?.upstream != null;
+      if (hasUpstream && postgres.isBeyondForkOf(primary.postgres, postgres.readable))
+        this.#world.broken("F28", `${name} has an upstream of epoch ${epoch}, and WAL beyond the fork`);
+    }
+  }
+
   /** After every event. */
   check(): void {
     this.#checkTrust();
     this.#checkPledges();
     this.#checkTimelines();
+    this.#checkFollowers();
     this.#checkCommits();
   }
 }

@@ -36,6 +36,17 @@ export class MemberSabotage {
   }
 }
 
+/** A standby that has yet to follow the newest epoch seems to have only the WAL that it has replayed. */
+export function hidesUnreplayedWal({ sabotage, latest: { reign } }: World, { supervisor }: Host): boolean {
+  const hasYetToFollow = reign?.fence === null && supervisor.promises.walEpoch < reign.epoch;
+  return sabotage === "follow-by-the-replayed-position" && hasYetToFollow;
+}
+
+/** A server that replays towards its minimum recovery point seems to have no more WAL. */
+export function hidesStartingReplay({ sabotage }: World, { postgres }: Host): boolean {
+  return sabotage === "follow-by-the-minimum-recovery-point" && !postgres.replay.isOpen;
+}
+
 /** Another request than the one that was made. */
 export function insteadOfRequest(
   { sabotage, chance, latest, hosts }: World,

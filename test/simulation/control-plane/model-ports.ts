@@ -25,7 +25,12 @@ import type {
 import type { Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
 import type { MemberProcess } from "./member-process.ts";
-import { insteadOfRequest, MemberSabotage } from "./member-sabotage.ts";
+import {
+  hidesStartingReplay,
+  hidesUnreplayedWal,
+  insteadOfRequest,
+  MemberSabotage,
+} from "./member-sabotage.ts";
 import type { ModelPostgres } from "./model-postgres.ts";
 import { type ChangeRequest, isMachineRequest, type Performed } from "./model-supervisor.ts";
 import type { World } from "./world.ts";
@@ -260,10 +265,11 @@ export class ModelSupervisorPort implements SupervisorPort {
     if (beyond !== undefined) return this.#beyondGap();
     if (endFrom === undefined) {
       const isLate = postgres.effective?.late !== undefined;
-      const isWaiting = at >= postgres.flushed;
+      const isWaiting = at >= postgres.flushed || hidesStartingReplay(this.#world, this.#host);
       const replay = { segmentLsn: isWaiting ? null : (at as Lsn), isAsleep: isWaiting, isWaiting, isLate };
       return isStarting === true ? { replay } : {};
     }
+    if (hidesStartingReplay(this.#world, this.#host)) return {};
     if (isStarting === true) postgres.flushed = postgres.wal.length;
     if (postgres.isSlowToRead && at < postgres.readable) return {};
     const readable = sabotage === "take-received-for-replayable" ? postgres.wal.length : postgres.readable;
@@ -433,15 +439,15 @@ export class ModelProbePort implements ProbePort {
   ): Promise<void> {
     const { postgres, supervisor } = this.#host;
     this.#world.observer?.acts(this.#host, { kind: "checkpoint" });
-    const isThrough = () => (supervisor.isSlowAt("checkpoint", this.#world.nowMs) ? null : true);
+    const { server } = postgres;
+    if (postgres.isCheckpointerBusy && this.#world.sabotage === "skip-the-first-rules-checkpoint") return;
+    const isBusy = () => postgres.isCheckpointerBusy && postgres.isRunning && postgres.server === server;
+    const isThrough = () => (isBusy() || supervisor.isSlowAt("checkpoint", this.#world.nowMs) ? null : true);
     for (let leftMs = deadlineMs; isThrough() === null && !(await this.#ask(leftMs, false, isThrough)); ) {
       leftMs = (await moreMs?.()) ?? 0;
       if (leftMs <= 0) throw new Error("no answer in time");
     }
-    await this.#work(deadlineMs, () => {
-      if (postgres.kind === "primary") postgres.checkpointTimeline = postgres.timeline;
-      if (postgres.vanished === "switched") postgres.vanished = "no";
-    });
+    await this.#work(deadlineMs, () => postgres.checkpoint());
   }
 
   /** What writes waits for the disk; it fails when the server does, or when it took too long. */
@@ -501,7 +507,8 @@ export class ModelProbePort implements ProbePort {
       // As PostgreSQL has it: before a server has read its own WAL to the end, nobody there knows where that is.
       const { isReplayingOwnWal } = postgres.replay;
       const received = Math.max(supervisor.lie ?? postgres.flushed, replayedLsn);
-      const receivedLsn = isReplayingOwnWal ? replayedLsn : (received as Lsn);
+      const isUnsaid = isReplayingOwnWal || hidesUnreplayedWal(this.#world, this.#host);
+      const receivedLsn = isUnsaid ? replayedLsn : (received as Lsn);
       const walReceiver = supervisor.lie === null ? postgres.lookAtReceiver() : null;
       const isDelayed = postgres.effective?.late !== undefined;
       const late = isDelayed

@@ -46,6 +46,9 @@ export const SABOTAGES = [
   "forget-where-a-primary-was-appointed",
   "forget-the-old-primarys-pledge",
   "keep-the-first-copy",
+  "follow-by-the-replayed-position",
+  "follow-by-the-minimum-recovery-point",
+  "skip-the-first-rules-checkpoint",
 ] as const;
 
 /** These show only in the histories of `poolers.test.ts`. */

@@ -21,6 +21,7 @@ import {
   secondFailoverTooSoon,
   slowStandbysAfterThePowerCut,
 } from "./ambushes.ts";
+import { crashLoop, firstRuleDuringCheckpoint, standbyAheadOfSuccessor } from "./false-confirmations.ts";
 import { bestStandbyStartsLast, promotionStopsShort } from "./hidden-losses.ts";
 import { live, liveAmbush } from "./history.ts";
 import { SABOTAGES, type Sabotage } from "./sabotage.ts";
@@ -51,6 +52,9 @@ const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
   "move-slots-past-their-members": "slots",
   "send-consumers-what-no-standby-has": "consumers",
   "recover-in-the-old-epoch": "recoveries",
+  "follow-by-the-replayed-position": "patient",
+  "follow-by-the-minimum-recovery-point": "patient",
+  "skip-the-first-rules-checkpoint": "patient",
 };
 
 /** Random faults expose these sabotages too rarely. */
@@ -76,6 +80,9 @@ const AMBUSHES: Partial<Readonly<Record<Sabotage, Ambush>>> = {
   "forget-where-a-primary-was-appointed": promotionStopsShort,
   "forget-the-old-primarys-pledge": bestStandbyStartsLast,
   "keep-the-first-copy": promotionStopsShort,
+  "follow-by-the-replayed-position": standbyAheadOfSuccessor,
+  "follow-by-the-minimum-recovery-point": crashLoop,
+  "skip-the-first-rules-checkpoint": firstRuleDuringCheckpoint,
 };
 
 test.each([...SABOTAGES])(`finds the sabotage '%s' within ${SEED_MAX} histories`, (sabotage) => {

@@ -142,6 +142,7 @@ const COMPUTING_TESTS: Runs = [
     "patience",
     "preferred-zone",
     "damaged-wal",
+    "false-confirmations",
     "local-faults",
   ),
   ...units("main", "host", "config", "doctor", "recovery", "logging"),

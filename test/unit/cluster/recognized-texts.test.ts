@@ -14,6 +14,7 @@ import {
   PHASE_AWAITING_CHECKPOINT,
   PHASE_LISTING_FILES,
 } from "../../../src/cluster/replication/copy-status.ts";
+import { ACCEPTED_LOSS_TEXT } from "../../../src/cluster/safety/epoch-state.ts";
 import { EXITS_AT_START_PREFIX } from "../../../src/cluster/status/start-failure.ts";
 
 test.each([
@@ -31,4 +32,8 @@ test.each([
   [DATA_UNCHANGED_PHRASE, "is kept as it is"],
 ])("'%s' is worded as release 0.5.0 writes and recognizes it", (present, released) => {
   expect(present).toBe(released);
+});
+
+test("an accepted loss is worded as release 0.6.0 records it", () => {
+  expect(ACCEPTED_LOSS_TEXT).toBe("an operator accepted the loss of commits that the new primary lacks");
 });

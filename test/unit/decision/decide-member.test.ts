@@ -401,7 +401,7 @@ const table: readonly (readonly [string, MemberView, string])[] = [
   [
     "rewinds what it wrote beyond the fork",
     view(pledgedStandby(101), m3Reigns, after),
-    "rewinding: stop fast, rewind m3 2:100, configure m3/m1,m3, start",
+    "rewinding: stop fast, rewind m3 2:100, configure none/m1,m3, start",
   ],
   [
     "is cut off from the reign before first, where it never pledged: what comes after the look would be taken for this reign's",
@@ -745,16 +745,17 @@ describe("a standby that followed the next epoch while its member was away", () 
         timelineMark,
       },
     });
-  const decided = (timelineMark: string | null, end = 120) =>
-    say(decideMember(view(followed(end), m3Reigns, { timelineMark, primary: marked("theirs") })));
+  const decided = (timelineMark: string | null, end = 120, more: Partial<MemberView> = {}) =>
+    say(decideMember(view(followed(end), m3Reigns, { timelineMark, primary: marked("theirs"), ...more })));
 
   test("keeps its data, but is disconnected first", () =>
     expect(decided("theirs")).toStartWith("configuring: configure"));
   test("keeps it without a mark, too, if its WAL ends where the timeline begins", () =>
     expect(decided(null, 100)).toStartWith("configuring: configure"));
-  test.each([["another's"], [null]])("is cloned again if only the timeline's number is equal: %p", (mark) =>
-    expect(decided(mark)).toStartWith("recloning: clone m3"),
-  );
+  test.each([["another's"], [null]])("is cloned again if only the timeline's number is equal: %p", (mark) => {
+    expect(decided(mark)).toBe("configuring: configure none/m1,m3, reload");
+    expect(decided(mark, 120, { dialled: null })).toStartWith("recloning: clone m3");
+  });
 });
 
 describe("the source of a clone", () => {
@@ -890,7 +891,7 @@ describe("a standby that is not consistent yet", () => {
   test.each([
     [
       "fetches from the primary what it lacks, where that is in the present history",
-      recovery(2, 100),
+      { ...recovery(2, 100), isWaitingForWal: true },
       {},
       "configuring: configure m3/m1,m3, reload",
     ],

@@ -96,7 +96,7 @@ describe("a failover", () => {
       successor(seen, cohort(1, "m2"), { members: members(tags) });
     expect(outside({ m2: pledged(100), m3: pledged(100) })).toBe("m3");
     expect(outside({ m2: pledged(100), m3: pledged(99) })).toBe("m2");
-    expect(outside({ m2: pledged(100), m3: { postgres: standby() } })).toBe("m2");
+    expect(outside({ m2: pledged(100), m3: { postgres: standby() } })).toBe("patience");
     expect(outside({ m3: pledged(200) })).toBe("waiting");
     expect(outside({ m2: pledged(100), m3: pledged(200) }, { isNoFailover: true })).toBe("m2");
   });

@@ -233,6 +233,12 @@ describe("a primary that is heard, but in trouble", () => {
       expect(verdict({ m3: unfed(60_000, "fetching-wal") })).toStartWith("hold");
     });
 
+    test("stays, even with a commit that waits, while a diverged standby waits for its checkpoint", () => {
+      const waiting = unfed(60_000, "waiting-for-primary");
+      const m1 = primaryWith({}, { ...idle, commitWaitMs: 60_000 });
+      expect(verdict({ m1, m2: waiting, m3: waiting })).toStartWith("hold");
+    });
+
     test("stays if it keeps them out itself, because it is full", () => {
       const refusal = { cause: "full", why: "no connection is left", forMs: 60_000 } as const;
       expect(verdict({ m1: primaryWith({ checks: { ...WORKS, refusal } }, idle) })).toStartWith("hold");
@@ -833,8 +839,8 @@ describe("a failover that an operator requests", () => {
       expect(decide(state, stranger, { fenceSinceMs: NOW_MS })).toBe("appoint m3 any 1");
     });
 
-    test("never happens automatically, however much WAL it has", () => {
-      const seen = { m1: mute, m2: pledged(500), m3: pledged(100) };
+    test("does not happen automatically while it can follow the successor", () => {
+      const seen = { m1: mute, m2: pledged(100), m3: pledged(100) };
       expect(decide(by({}), seen)).toBe("appoint m3 any 1");
     });
   });

@@ -154,6 +154,7 @@ describe("a standby of an earlier epoch", () => {
     expect(outline(disconnecting(replaying, cutOff))).toBe("configuring: wait urgent");
     expect(disconnecting(replaying, cutOff)?.detail).toContain("its own WAL");
     expect(disconnecting({ ...replaying, ...late }, cutOff)).toBeNull();
+    expect(outline(disconnecting(replaying, PLEDGED))).toBe("configuring: wait urgent");
   });
 
   test("reloads again for a WAL receiver that has connected once more", () => {

@@ -79,6 +79,11 @@ describe("a pledge", () => {
     for (const postgres of [standby(), replaying, foreign, STOPPED, primary(1, [])])
       expect(read(postgres)).toBeNull();
   });
+
+  test.each(["starting", "waiting", "restarting", "stopping", "silent"])(
+    "F5: does not count beside a WAL receiver that is %s, which may still acknowledge WAL",
+    (status) => expect(read(standby({ walReceiver: { upstream: "", status } }))).toBeNull(),
+  );
 });
 
 describe("the old primary", () => {

@@ -317,3 +317,12 @@ describe("an operator's consent", () => {
     ).toEqual(["restore", "lease", "restore", undefined]);
   });
 });
+
+test("F1: WAL of a later epoch ranks first, even if another member has a higher timeline or position", () => {
+  const ofEarlierEpoch = (onTimeline: number): KnownPledge => ({
+    ...pledged("m3", 900),
+    position: { epoch: epoch(0), timeline: timeline(onTimeline), lsn: lsn(900) },
+  });
+  for (const onTimeline of [2, 3])
+    expect(judged(facts(), [ofEarlierEpoch(onTimeline), pledged("m2", 100)])).toEqual(["m2 quorum"]);
+});

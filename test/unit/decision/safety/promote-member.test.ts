@@ -1,9 +1,23 @@
 import { describe, expect, test } from "bun:test";
 import type { StandbyStatus } from "../../../../src/cluster/observation.ts";
-import { type EpochState, LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
+import {
+  ACCEPTED_LOSS_TEXT,
+  type EpochState,
+  LEASED_SYNC_STANDBYS,
+} from "../../../../src/cluster/safety/epoch-state.ts";
+import type { FailoverRecord } from "../../../../src/cluster/state.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import { decidePromotion, type PromotionFacts } from "../../../../src/decision/safety/promote-member.ts";
-import { epoch, id, lsn, pledgedStandby, promises, reign, timeline } from "../../../support/situation.ts";
+import {
+  clusterState,
+  epoch,
+  id,
+  lsn,
+  pledgedStandby,
+  promises,
+  reign,
+  timeline,
+} from "../../../support/situation.ts";
 import { configuredWith, outline, settingsWith, viewIn } from "./member-plans.ts";
 
 const settings = settingsWith({ k: 1, names: ["m3"] });
@@ -79,7 +93,7 @@ test("F23: WAL that is damaged before the appointed position is not promoted, ex
     steps({
       ofEpoch,
       view: { ...CONFIGURED, lease: { epoch: epoch(2), remainingMs: 1 } },
-      server: { damagedAtLsn: lsn(end) },
+      server: { damagedAtLsn: lsn(end), replayedLsn: lsn(end) },
     });
   expect(damagedAt(99)).toBe("wal-damaged: wait calm");
   expect([damagedAt(100), damagedAt(99, LEASED), damagedAt(99, { appointedAt: null })]).toEqual([
@@ -87,6 +101,68 @@ test("F23: WAL that is damaged before the appointed position is not promoted, ex
     PROMOTES,
     PROMOTES,
   ]);
+});
+
+describe("F23: a successor that has not replayed up to its appointment", () => {
+  const BEHIND = { replayedLsn: lsn(99) };
+  const BLOCKED = { isReplayBlocked: true };
+  const WAITS = "promoting: wait urgent";
+  const stalled = (ms: number) => ({ ...CONFIGURED, replayStalledMs: ms });
+
+  test("gets no promote signal, also after a restart that has left it with less WAL", () => {
+    for (const server of [BEHIND, { ...BEHIND, receivedLsn: lsn(99) }, { ...BEHIND, damagedAtLsn: lsn(100) }])
+      for (const view of [CONFIGURED, ASKED, stalled(60_000), {}])
+        expect(steps({ server, view })).toBe(WAITS);
+  });
+
+  test("does not wait for the rest of a torn record beyond the appointment", () => {
+    expect(steps({ server: { receivedLsn: lsn(8_192) }, view: CONFIGURED })).toBe(PROMOTES);
+  });
+
+  test("has its replay unblocked, and is restarted if that does not help", () => {
+    const blockedFor = (ms: number) => steps({ server: BEHIND, facts: BLOCKED, view: stalled(ms) });
+    expect([blockedFor(9_999), blockedFor(10_000)]).toEqual([
+      "promoting: free-replay",
+      "promoting: stop immediate",
+    ]);
+  });
+
+  test("is restarted soon if it is blocked and takes no SQL, counted from the appointment", () => {
+    const blocked = (view: Partial<MemberView>) =>
+      steps({ server: { ...BEHIND, whyShut: "a catalog is locked" }, facts: BLOCKED, view });
+    expect([blocked(stalled(1_999)), blocked({ ...stalled(60_000), reignKnownMs: 1_999 })]).toEqual([
+      WAITS,
+      WAITS,
+    ]);
+    expect(blocked(stalled(2_000))).toBe("promoting: stop immediate");
+  });
+
+  test("is restarted once without a delay that it still has", () => {
+    const server = { ...BEHIND, late: { untilMs: null, replayedAtMs: null } };
+    expect(steps({ server })).toBe("promoting: stop fast, configure, start");
+    expect(steps({ server, view: CONFIGURED })).toBe(WAITS);
+  });
+
+  test("is promoted at once, even with damaged WAL, under a lease and after an accepted loss", () => {
+    const server = { ...BEHIND, damagedAtLsn: lsn(99) };
+    const planAfter = (loss: string | null, nextEpoch = 2) => {
+      const failovers = [{ nextEpoch: epoch(nextEpoch), loss } as FailoverRecord];
+      return steps({ server, view: { ...CONFIGURED, state: clusterState({ failovers }) } });
+    };
+    expect(planAfter(ACCEPTED_LOSS_TEXT)).toBe(PROMOTES);
+    for (const plan of [
+      planAfter(null),
+      planAfter("synchronous_commit is lowered"),
+      planAfter(ACCEPTED_LOSS_TEXT, 1),
+    ])
+      expect(plan).toBe("wal-damaged: wait calm");
+    const lease = { epoch: epoch(2), remainingMs: 1 };
+    expect(steps({ server, ofEpoch: LEASED, view: { ...CONFIGURED, lease } })).toBe(PROMOTES);
+  });
+
+  test("goes on with a promotion that an earlier release has signalled", () => {
+    expect(steps({ server: { ...BEHIND, isPromoting: true }, view: ASKED })).toBe(PROMOTES);
+  });
 });
 
 test("F6: a primary that needs a lease is configured without it, but promoted only with it", () => {

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Member } from "../../../../src/cluster/member.ts";
 import { type EpochState, LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
+import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import {
   configurePrimary,
   holdsLease,
@@ -11,6 +12,7 @@ import {
   clusterState,
   cohort,
   epoch,
+  id,
   member,
   memberView,
   primary,
@@ -27,6 +29,20 @@ test("F1: the primary's rule is the pending one, or else the settled one", () =>
   expect(ruleIn({ cohort: LEASED_SYNC_STANDBYS })).toBeNull();
 });
 
+test("F1: a rule that names fewer standbys than it needs keeps its k, so that commits wait", () => {
+  expect(primaryRuleOf(memberView({}), reign({ cohort: cohort(2, "m3") }))).toEqual({ k: 2, names: ["m3"] });
+  expect(primaryRuleOf(memberView({}), reign({ cohort: cohort(1) }))).toEqual({ k: 1, names: [] });
+});
+
+test("F29: a standby keeps its rule while the primary's commits need none, unless replication is asynchronous", () => {
+  const alone = reign({ cohort: cohort(0) });
+  const ruleOf = (name: string, spec = DEFAULT_SPEC) =>
+    standbyRuleOf(memberView({ selfId: id(name), state: clusterState({ reign: alone, spec }) }));
+  expect(ruleOf("m2")).toEqual({ k: 1, names: ["m1", "m3"] });
+  expect(ruleOf("m1")).toBeNull();
+  expect(ruleOf("m2", { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 1 } })).toBeNull();
+});
+
 test("F1: a standby has a rule of the other data members long before it is promoted", () => {
   const ruleAmong = (others: readonly Member[], present: EpochState | null = reign()) =>
     standbyRuleOf(
@@ -35,7 +51,7 @@ test("F1: a standby has a rule of the other data members long before it is promo
   const witness = member("m4", { kind: "witness" });
   expect(ruleAmong([member("m3"), member("m1"), witness])).toEqual({ k: 1, names: ["m1", "m3"] });
   expect(ruleAmong([member("m3")], reign({ cohort: cohort(2, "m2", "m3") }))).toEqual(RULE);
-  expect([ruleAmong([witness]), ruleAmong([member("m3")], null)]).toEqual([null, null]);
+  expect([ruleAmong([witness]), ruleAmong([member("m3")], null)]).toEqual([null, RULE]);
 });
 
 test("F1: a checkpoint follows the reload exactly when commits begin to wait for standbys", () => {

@@ -1,7 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import type { MemberStatus, PrimaryStatus, StandbyConnection } from "../../../../src/cluster/observation.ts";
+import type {
+  MemberStatus,
+  PostgresStatus,
+  PrimaryStatus,
+  StandbyConnection,
+} from "../../../../src/cluster/observation.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
-import { connectionOf, hasRecordedEpoch, settleRule } from "../../../../src/decision/safety/settle-rule.ts";
+import { connectionOf, followsEpoch, settleRule } from "../../../../src/decision/safety/settle-rule.ts";
 import {
   clusterState,
   clusterView,
@@ -12,6 +17,7 @@ import {
   primary,
   reign,
   standby,
+  timeline,
 } from "../../../support/situation.ts";
 
 const PENDING = cohort(2, "m2", "m3");
@@ -51,6 +57,20 @@ describe("F1: earlier rules are forgotten", () => {
     ]);
     expect(withConnections()).toBe(WAITS);
     expect(withConnections({ name: "M3" })).toBe(SETTLED);
+  });
+
+  test("not for a standby that only the old rule names", () => {
+    const rule = cohort(1, "m3");
+    const withFlushed = (flushedLsn: number) => {
+      const shown = primary(1, ["m3"]);
+      const [m2, m3] = [READY.standbys[0], shown.standbys[0]] as [StandbyConnection, StandbyConnection];
+      const standbys = [
+        { ...m2, syncState: "async" },
+        { ...m3, flushedLsn: lsn(flushedLsn) },
+      ];
+      return decide({ ...shown, standbys }, {}, rule).reason;
+    };
+    expect([withFlushed(90), withFlushed(89)]).toEqual([SETTLED, WAITS]);
   });
 
   test("not for standbys that have reported no position, wherever the rule began", () => {
@@ -97,11 +117,27 @@ test("F1: a standby has recorded the epoch only if its status says so", () => {
     m2: { postgres: standby() },
     m3: { postgres: standby(), promises: { walEpoch: epoch(0) } },
   });
-  expect(["m2", "m3", "m4"].map((name) => hasRecordedEpoch(view, reign(), id(name)))).toEqual([
+  expect(["m2", "m3", "m4"].map((name) => followsEpoch(view, reign(), id(name)))).toEqual([
     true,
     false,
     false,
   ]);
+});
+
+test("F28: a standby that is known to be on another timeline does not follow the epoch", () => {
+  const follows = (postgres: PostgresStatus) =>
+    followsEpoch(clusterView(clusterState(), { m2: { postgres } }), reign(), id("m2"));
+  const startingOn = (number: number): PostgresStatus => ({
+    kind: "starting",
+    detail: "",
+    recovery: { consistentAt: { timeline: timeline(number), lsn: lsn(40) }, newestTimeline: timeline(2) },
+  });
+  expect([standby({ timeline: timeline(1) }), startingOn(1)].map(follows)).toEqual([false, false]);
+  const silent: PostgresStatus[] = [
+    { kind: "starting", detail: "" },
+    { kind: "unresponsive", detail: "" },
+  ];
+  for (const postgres of [startingOn(2), ...silent]) expect(follows(postgres)).toBe(true);
 });
 
 test("a member's connection is the one with its name", () => {

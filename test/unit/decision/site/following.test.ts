@@ -306,8 +306,17 @@ describe("a member", () => {
     });
   });
 
+  test("that streams a newer timeline than the recorded one waits for its record, and is rewound without a stream", () => {
+    const postgres = standby({ timeline: timeline(3) });
+    const seen = { state: followingState(), postgres };
+    expect(plan(seen)).toMatchObject({ reason: "waiting-for-lineage", actions: [] });
+    expect(plan({ ...seen, postgres: { ...postgres, walReceiver: null } }).actions).not.toEqual([]);
+  });
+
   test("on another timeline of the source's number is cloned, and keeps its WAL", () => {
-    expect(plan({ state: followingState(), timelineMark: "another" }).actions).toMatchObject([
+    const seen = { state: followingState(), timelineMark: "another" };
+    expect(plan(seen).actions).toMatchObject([{ kind: "configure", settings: { upstream: null } }, {}]);
+    expect(plan({ ...seen, dialled: null }).actions).toMatchObject([
       { kind: "clone", fork: { timeline: 1, lsn: 50 } },
     ]);
   });
@@ -336,7 +345,9 @@ describe("a member", () => {
       address: "s1:5432",
       history: HISTORY,
     });
-    expect(plan({ state }).actions).toMatchObject([{ kind: "clone", fork: { timeline: 1, lsn: 50 } }]);
+    expect(plan({ state, dialled: null }).actions).toMatchObject([
+      { kind: "clone", fork: { timeline: 1, lsn: 50 } },
+    ]);
   });
 
   test("that was primary stops at once when its site gives way", () => {
