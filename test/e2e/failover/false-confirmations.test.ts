@@ -1,6 +1,7 @@
 /** Failures during a long checkpoint, for which a stopped checkpointer stands in. No commit is acknowledged that no standby has (F28, F29). */
 
 import { expect } from "bun:test";
+import { rmSync } from "node:fs";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
@@ -111,9 +112,9 @@ describeLife(
       await writeTailWithout(life, second, third);
       await untilTrue(life, second, "SELECT pg_current_wal_flush_lsn() = pg_current_wal_insert_lsn()");
       await life.cluster.killEverything(second);
-      // The first primary returns only to vote, because the second would be the most advanced member.
+      // The first primary returns without its data, so that it votes but confirms nothing.
+      rmSync(first.dataDirectory, { recursive: true });
       await life.cluster.start(first);
-      await life.command("member", "set", first.name, "--sync", "no");
       await untilTrue(life, third, "SELECT NOT pg_is_in_recovery()");
       await life.cluster.start(second);
       await expectCommitToWait(life, third, second, checkpointers[thirdAt] ?? expect.unreachable());
@@ -163,7 +164,7 @@ describeLife(
         await untilTrue(life, primary, "SELECT current_setting('synchronous_standby_names') = ''");
         await life.sql(primary, "CHECKPOINT");
         const checkpointer = await stopCheckpointer(life, primary);
-        await life.command("topology", "set", "--durability", "quorum", "--yes");
+        const changed = life.ask(standbys[0], "topology", "set", "--durability", "quorum", "--yes");
         const requests = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'CheckpointStart'";
         await untilTrue(life, primary, `SELECT (${requests}) = 1`);
         await life.cluster.killMemberProcess(primary);
@@ -172,6 +173,7 @@ describeLife(
         expect((await life.now()).reign).toMatchObject({ cohort: { k: 0 }, pendingCohort: { k: 1 } });
         process.kill(checkpointer, "SIGCONT");
         await untilRule(life, ...standbys);
+        await changed;
       },
     );
   },
