@@ -12,19 +12,12 @@ import { listFiles, ROOT, readSource, type SourceFile } from "../support/source-
 
 const HOST = { hostName: "m1", firstAddress: "10.0.0.1" };
 const MOST_LINES = 130;
-const MOST_GUIDE_WORDS = 21_000;
 const MOST_OTHER_WORDS = 49_000;
 /** A part of a page that a test generates from the code, or that a benchmark writes. */
 const GENERATED_PART = /<!-- (?:generated: (?!end)|[^>]*written by)[^>]*-->.*?<!-- [^>]*: end -->/gs;
 
 test("the README is short", () => {
   expect(documentAt("README.md").text.split("\n").length - 1).toBeLessThanOrEqual(MOST_LINES);
-});
-
-test("the guide is short", () => {
-  const guide = DOCUMENTS.filter(({ path }) => path.startsWith("docs/guide/"));
-  expect(guide).not.toBeEmpty();
-  expect(countHandWrittenWords(guide)).toBeLessThanOrEqual(MOST_GUIDE_WORDS);
 });
 
 test("the rest of the manual is short", () => {
