@@ -60,6 +60,7 @@ const SENTENCES = Object.entries({
   "supervisor.member.(hung|.*started)": "guacamole hangs or has exited. The supervisor tries to restart it.",
   "rules.not-installed": "New pg_hba.conf rules could not be checked or written. That is tried again.",
   "directory-covered": "Another file system was mounted over {directory}.",
+  "supervisor.data-moved": "The data directory now leads to {directory}. A new supervisor will use it.",
   "connections.ended": "{ended} connections to guacamole's ports were closed, because there were too many.",
   "disk.low": "The disk of {path} is running out of space.",
   "clone.started": "Cloning the data directory.",

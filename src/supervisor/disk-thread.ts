@@ -37,8 +37,15 @@ import { killOldSupervisor, takeOverFromOldSupervisor } from "./process/replace-
 import { startMember } from "./process/start-member.ts";
 import { SelectedInstallation } from "./programs.ts";
 import { MemberConnections } from "./socket/member-connections.ts";
-import { isForMainThread, type SupervisorResponse } from "./socket/protocol.ts";
-import { createStateDirectory, StateLock, type StatePaths, statePaths } from "./state-directory.ts";
+import { MESSAGES } from "./socket/messages.ts";
+import { isForMainThread, type SupervisorRequest, type SupervisorResponse } from "./socket/protocol.ts";
+import {
+  createStateDirectory,
+  linkChangeOf,
+  StateLock,
+  type StatePaths,
+  statePaths,
+} from "./state-directory.ts";
 import { Supervisor } from "./supervisor.ts";
 
 declare const self: Worker;
@@ -222,6 +229,8 @@ class DiskWork {
   #hasListened = false;
   /** True once a volume was found to be mounted over the state directory. */
   #isStateDirectoryMountedOver = false;
+  /** True once this supervisor exits because the data directory's link leads elsewhere. */
+  #hasDataMoved = false;
 
   constructor(context: SupervisorContext) {
     const { settings, paths, installation, clock, log } = context;
@@ -292,10 +301,12 @@ class DiskWork {
     request,
     connectionId: line,
     disks,
+    isShuttingDown,
   }: ArgumentOf<"request">): Promise<SupervisorResponse | null> {
     const supervisor = this.#supervisor;
     this.#disks = disks;
     if (line !== null && this.#exitIfMountedOver()) return null;
+    if (line !== null && !isShuttingDown && this.#exitIfDataMoved(request)) return null;
     if (request.kind === "install-certificates" && line !== null) this.#memberConnections.claim(line);
     if (request.kind === "hand-over") this.#successorDropsWatchdog = request.dropsWatchdog === true;
     const carryOut = async (): Promise<SupervisorResponse> => {
@@ -377,5 +388,25 @@ class DiskWork {
       sendToMainThread({ kind: "covered" });
     }
     return this.#isStateDirectoryMountedOver;
+  }
+
+  /**
+   * Checks whether the data directory's link has changed since this supervisor started, and if so makes the
+   * supervisor exit as soon as it is at rest. All its components use the paths of its start, so a clone would
+   * return to the old disk. The next supervisor resolves the link again.
+   *
+   * The exit leaves the request unanswered, so it is taken only at a status request or at long work, both of
+   * which the member repeats.
+   */
+  #exitIfDataMoved({ kind }: SupervisorRequest): boolean {
+    if (this.#hasDataMoved) return true;
+    const isRepeated = kind === "look" || MESSAGES[kind].lane === "queue";
+    if (!isRepeated || this.#supervisor.hasServer || !this.#handOver.isIdle) return false;
+    const change = linkChangeOf(this.#context.paths);
+    if (change?.isUsable !== true || !this.#supervisor.isAtRest) return false;
+    this.#context.log.info("supervisor.data-moved", { directory: change.target });
+    this.#hasDataMoved = true;
+    sendToMainThread({ kind: "covered" });
+    return true;
   }
 }

@@ -7,7 +7,7 @@
  * member had, as when somebody has restored a backup by hand.
  */
 import { existsSync, linkSync, readFileSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import type { ClusterId, TimelineId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
@@ -40,7 +40,7 @@ import type { Postmaster } from "./postmaster.ts";
 import type { SelectedInstallation } from "./programs.ts";
 import type { DataDirectory, SupervisorReport } from "./socket/protocol.ts";
 import { RequestRefused, unavailable } from "./socket/refused.ts";
-import type { StatePaths } from "./state-directory.ts";
+import { linkChangeOf, type StatePaths } from "./state-directory.ts";
 
 /** The contents of the marker file of a data directory that only a clone can repair. */
 interface DistrustMarker {
@@ -297,14 +297,27 @@ export class LocalData {
 
   /**
    * Requires that the data directory can be renamed, which is how a copy replaces it.
-   * @throws {RequestRefused} if a file system is mounted on the directory or below it.
+   * @throws {RequestRefused} if a file system is mounted on the directory or below it, or if the copy would
+   * not go where the data directory's link leads now.
    */
   requireRenamable(): void {
+    this.#requireUnchangedLink();
     const { dataDirectory } = this.#paths;
     const [mountPoint] = existsSync(dataDirectory) ? mountPointsUnder(dataDirectory) : [];
     if (mountPoint === undefined) return;
     throw unavailable(
-      `not replaced: ${mountPoint} is a mount point, which cannot be renamed; mount that disk elsewhere, and replace the mount point with a symbolic link to a directory on it`,
+      `not replaced: ${mountPoint} is a mount point, which cannot be renamed; stop PostgreSQL with 'guacamole maintenance on NAME', mount that disk elsewhere, and replace the mount point with a symbolic link to a directory on it`,
+    );
+  }
+
+  #requireUnchangedLink(): void {
+    const change = linkChangeOf(this.#paths);
+    if (change === null) return;
+    const remedy = change.isUsable
+      ? "guacamole follows the link once PostgreSQL is stopped, as by 'guacamole maintenance on NAME'"
+      : `${dirname(change.target)} must exist and be writable by PostgreSQL's system user, because copies are made there`;
+    throw unavailable(
+      `not replaced: ${this.#paths.configuredDirectory} now leads to ${change.target}; ${remedy}`,
     );
   }
 

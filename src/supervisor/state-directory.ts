@@ -17,15 +17,21 @@ import {
 } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { messageOf } from "../base/message-of.ts";
+import { nullOnError } from "../base/on-error.ts";
 import { WAL_KEEP_SIZE_FILE } from "../postgres/parameters/wal-keep-size-query.ts";
 import { JOBS } from "./job-kinds.ts";
 import { tryLock } from "./process/libc.ts";
+
+/** Linux follows this many symbolic links before it reports a loop. */
+const LINKS_MAX = 40;
 
 /**
  * The paths of the supervisor's files. They are beside the data directory and not inside it, so that base
  * backups and rewinds never copy them.
  */
 export interface StatePaths {
+  /** The data directory as it is configured, which may be a symbolic link. */
+  readonly configuredDirectory: string;
   /**
    * The data directory itself. It is never a symbolic link, because a directory cannot be renamed onto a
    * link.
@@ -168,10 +174,11 @@ export interface StatePaths {
  * files are beside the link, and copies of the data are beside the link's target.
  */
 export function statePaths(configuredDirectory: string): StatePaths {
-  const dataDirectory = resolveLink(configuredDirectory);
+  const dataDirectory = resolveLink(configuredDirectory) ?? configuredDirectory;
   const stateDirectory = `${configuredDirectory}.guacamole`;
   const inside = (name: string): string => join(stateDirectory, name);
   return {
+    configuredDirectory,
     dataDirectory,
     stateDirectory,
     configFile: inside("postgresql.conf"),
@@ -265,12 +272,33 @@ export function pathsForCopy(paths: StatePaths, directory: string, workDirectory
 
 /**
  * Returns the target of a symbolic link, even if the target does not exist yet. Any other path is returned
- * unchanged.
+ * unchanged. Returns null if the links form a loop.
  */
-function resolveLink(path: string): string {
+function resolveLink(path: string, remainingLinks = LINKS_MAX): string | null {
   const stat = lstatSync(path, { throwIfNoEntry: false });
   if (stat?.isSymbolicLink() !== true) return path;
-  return existsSync(path) ? realpathSync(path) : resolveLink(resolve(dirname(path), readlinkSync(path)));
+  if (existsSync(path)) return realpathSync(path);
+  return remainingLinks === 0
+    ? null
+    : resolveLink(resolve(dirname(path), readlinkSync(path)), remainingLinks - 1);
+}
+
+/** The directory to which the data directory's link has been pointed since a supervisor started. */
+export interface LinkChange {
+  readonly target: string;
+  /** Whether a new supervisor could start there, for which it must be able to write beside the target. */
+  readonly isUsable: boolean;
+}
+
+/** Returns where the configured data directory leads now, or null if that is still `paths.dataDirectory`. */
+export function linkChangeOf({ configuredDirectory, dataDirectory }: StatePaths): LinkChange | null {
+  const target = nullOnError(() => resolveLink(configuredDirectory));
+  if (target === null || target === dataDirectory) return null;
+  const isUsable = nullOnError(() => {
+    accessSync(dirname(target), constants.W_OK | constants.X_OK);
+    return true;
+  });
+  return { target, isUsable: isUsable === true };
 }
 
 /**

@@ -337,6 +337,13 @@ export class Supervisor {
     return this.#postmaster.running !== null;
   }
 
+  /** Whether no server runs, and no task, job or upgrade has work in or beside the data directory. */
+  get isAtRest(): boolean {
+    const hasWork =
+      this.#task.work !== null || this.#jobs.busyWith !== null || this.#hostUpgrade.lent !== null;
+    return !hasWork && !this.#data.isRunning;
+  }
+
   /** The facts from which the main thread answers health checks while the member does not answer them. */
   get facts(): DiskFacts {
     const { state: pooler, closedFor } = this.pooler.report;

@@ -34,7 +34,8 @@ export async function nullIfInaccessible<T>(work: Promise<T>): Promise<T | null>
 /** Lists the member's directories, except the one for backups. */
 export async function localDirectories({ own, postgres }: MemberPaths): Promise<readonly MemberDirectory[]> {
   if (postgres === null) return [["member", own]];
-  const { dataDirectory, stateDirectory } = postgres;
+  // The configured path is used, because its link may lead to another disk than at the member's start.
+  const { configuredDirectory: dataDirectory, stateDirectory } = postgres;
   return [
     ["data", dataDirectory],
     ["wal", join(dataDirectory, "pg_wal")],
@@ -65,7 +66,7 @@ async function categorizedPathsOf({
     ...(backups === null ? [] : categorize("backups", backups)),
   ];
   if (postgres === null) return commonPaths;
-  const { dataDirectory: data, postgresLogFile, supervisorLogFile } = postgres;
+  const { configuredDirectory: data, postgresLogFile, supervisorLogFile } = postgres;
   const copies = [
     postgres.asideDirectory,
     postgres.cloneWorkDirectory,

@@ -41,7 +41,7 @@ export interface MainThreadOptions {
   readonly onEvent: (event: SupervisorEvent) => void;
   /**
    * Called when this supervisor is to be replaced. With `granted`, the next supervisor may take over. With
-   * `covered`, the data volume was mounted over this supervisor's directory.
+   * `covered`, the data volume was mounted over this supervisor's directory, or the data has moved.
    */
   readonly onReplaced: (why: "granted" | "covered") => void;
 }
@@ -315,7 +315,12 @@ export class MainThread {
   ): Promise<SupervisorResponse | null> {
     this.#pendingRequestCount += 1;
     try {
-      const response = await this.link.call("request", { request, connectionId, disks: this.#diskStatus });
+      const response = await this.link.call("request", {
+        request,
+        connectionId,
+        disks: this.#diskStatus,
+        isShuttingDown: this.#shutdown !== null,
+      });
       if (response?.ok !== true) return response;
       const { hasStandbySignal = true, promises } = response.look;
       if (!("isUnchanged" in response)) this.#diskFacts = { ...this.#diskFacts, hasStandbySignal, promises };

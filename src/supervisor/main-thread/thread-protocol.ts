@@ -61,6 +61,8 @@ export interface DiskCalls {
     readonly request: SupervisorRequest;
     readonly connectionId: number | null;
     readonly disks: readonly DiskStatus[];
+    /** Whether the host's shutdown keeps PostgreSQL stopped, which a new supervisor would not know. */
+    readonly isShuttingDown: boolean;
   }) => SupervisorResponse | null;
   readonly facts: (argument: { readonly wantsExisting: boolean }) => DiskFacts;
   readonly log: (line: {
@@ -106,7 +108,7 @@ export type DiskThreadUpdate =
   | { readonly kind: "granted" }
   /**
    * The data volume was mounted after this supervisor started, and hides the directory that this supervisor
-   * uses.
+   * uses, or the data directory's link leads elsewhere now.
    */
   | { readonly kind: "covered" };
 

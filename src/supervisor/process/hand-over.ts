@@ -36,6 +36,11 @@ export class SupervisorHandover {
     return this.#grantSent.promise;
   }
 
+  /** Whether no request runs that must not be interrupted, and no other supervisor is taking over. */
+  get isIdle(): boolean {
+    return this.#runningRequestCount === 0 && !this.#isGranted;
+  }
+
   /**
    * Carries out a request, or refuses it if the handover is already granted. No handover is granted while a
    * request runs, unless the request is interruptible.

@@ -38,7 +38,7 @@ import { refusePledged, withNewData, withNewestEpoch, withWalEpoch } from "../sa
 import { prepareCloneOfNewMajor } from "../site/check-major.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
-import type { StatePaths } from "../state-directory.ts";
+import { linkChangeOf, type StatePaths } from "../state-directory.ts";
 import { swapData } from "../swap-data.ts";
 import {
   BackupCopies,
@@ -189,6 +189,9 @@ export class Cloning {
    */
   async clone(request: CloneRequest): Promise<void> {
     const { fencing, task, log } = this.#parts;
+    // Only a new supervisor follows a changed link, and this one exits for that once no server runs. The
+    // request is refused below, and the member repeats it.
+    if (linkChangeOf(this.#paths)?.isUsable === true) await this.#parts.stopStandby();
     this.#requireReplaceable(request);
     fencing.save(withNewestEpoch(fencing.current, request.epoch));
     log.info("supervisor.clone.started", { epoch: request.epoch, replace: request.replace });

@@ -117,6 +117,21 @@ describe.skipIf(mountRefusal() !== null)("the watch of a host's disks (needs mou
     ]);
   });
 
+  test("follows the data directory's link to where it leads now", async () => {
+    for (const name of ["small", "large"]) mount(name);
+    put("small/pg/base/5/1259", 1);
+    put("large/pg/base/5/1259", 30);
+    const link = join(root, "pg");
+    symlinkSync(join(root, "small/pg"), link);
+    const postgres = statePaths(link);
+    rmSync(link);
+    symlinkSync(join(root, "large/pg"), link);
+    start({ own: join(root, "small"), postgres, backups: null });
+    expect((await measured(1)).map((each) => [each.path, taken(each)])).toEqual([
+      [join(root, "large/pg"), ["tables 30"]],
+    ]);
+  });
+
   test("counts files where a witness runs out of inodes", async () => {
     const { directory } = mount("own");
     expect(Bun.spawnSync(["mount", "-o", "remount,nr_inodes=100", directory]).exitCode).toBe(0);
