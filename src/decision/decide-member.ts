@@ -156,7 +156,7 @@ function decideServer(view: MemberView): Plan {
 }
 
 const MISSING_FENCING_STATE_REMEDY =
-  "if the data directory was moved, stop guacamole and 'guacamole supervise' here, move that directory beside it too, and start guacamole. If it is lost, 'guacamole member reinit NAME' makes a new clone";
+  "if the data directory was moved, stop guacamole and 'guacamole supervise' here, move the new PGDATA.guacamole away, put the directory of that name from beside the old data directory in its place, and start guacamole. If it is lost, 'guacamole member reinit NAME' makes a new clone";
 
 /**
  * Carries out a switchover, restart or clone that an operator has requested while the server is `starting` or

@@ -76,7 +76,8 @@ export function examineData(
   const [mountPoint] = contents.kind === "ours" ? mountPointsUnder(dataDirectory) : [];
   if (mountPoint !== undefined) {
     const detail = `${mountPoint} is a mount point, so this member cannot be cloned again`;
-    const hint = "Mount that disk elsewhere, and put a symbolic link to a directory on it in this place.";
+    const hint =
+      "Stop PostgreSQL with 'guacamole maintenance on NAME', mount that disk elsewhere, and put a symbolic link to a directory on it in this place.";
     return { subject, state: "doubtful", detail, hint };
   }
   const detail =

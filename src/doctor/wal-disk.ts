@@ -37,7 +37,7 @@ export function examineWalDisk({
           subject,
           state: "doubtful",
           detail: `[postgres] wal-disk is ${walDisk}, but the WAL is in ${wal}, and is not moved automatically`,
-          hint: `Run 'guacamole maintenance on NAME', move that directory into ${walDisk}, and make ${join(dataDir, "pg_wal")} a symbolic link to it. On a standby, 'guacamole member reinit NAME' also does it.`,
+          hint: `Stop PostgreSQL with 'guacamole maintenance on NAME'. Then move that directory into ${walDisk}, and make ${join(dataDir, "pg_wal")} a symbolic link to it. On a standby, 'guacamole member reinit NAME' also does it.`,
         };
   return [finding, ...examineUnusedWal(walDisk, dataDir)];
 }

@@ -63,6 +63,13 @@ export async function readControlDataCached(
   return control;
 }
 
+/** Checks whether the bytes of a control file are those that a clean shutdown leaves. */
+export function isCleanShutdown(control: Buffer): boolean {
+  const view = new DataView(control.buffer, control.byteOffset, control.length);
+  const state = DB_STATE_NAMES[view.getUint32(CHANGING_BYTE_RANGE.from, IS_LITTLE_ENDIAN)];
+  return state === "shut down" || state === "shut down in recovery";
+}
+
 /**
  * Returns the bytes of the control file before its checksum, if the checksum is valid. Returns null if the
  * file is missing, torn, damaged or of an unknown layout; `pg_controldata` then reports the problem.

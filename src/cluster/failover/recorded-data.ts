@@ -8,6 +8,7 @@
  */
 import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import { formatLsn, formatPosition, type Lsn, type Position } from "../../base/lsn.ts";
+import { COPIED_WHILE_RUNNING } from "../members/data-copy.ts";
 import type { Ancestor } from "../safety/timelines.ts";
 
 /**
@@ -86,6 +87,11 @@ export interface RecordedData extends DataFacts {
    * protect, or if an older release made this record.
    */
   readonly hasSentinel?: true;
+  /**
+   * The `server` that last ran on the data, if it has shut down cleanly. Absent while it runs, after a crash,
+   * and if an older release made this record.
+   */
+  readonly stoppedServer?: string;
 }
 
 /** What the data directory contains now, for the comparison with `RecordedData`. */
@@ -114,6 +120,8 @@ export interface FoundData extends DataFacts {
    * there, or was not recorded.
    */
   readonly lacksSentinel?: true;
+  /** Set if the control file is that of a clean shutdown. */
+  readonly isShutDown?: true;
 }
 
 /** The finding that a data directory is not the data that the member had. */
@@ -165,6 +173,7 @@ export function findDataMismatch(
     const { tails = [] } = found;
     if (tail !== undefined && tails.length > 0 && !tails.some(({ hash }) => hash === tail.hash))
       return erasableMismatch(`its WAL at ${formatLsn(tail.lsn)} is other than this member had`);
+    if (wasCopiedWhileRunning(recorded, found)) return erasableMismatch(COPIED_WHILE_RUNNING);
   }
   if (found.marker === null) return erasableMismatch("it has no guacamole.json");
   const hasOtherId = dataId !== undefined && (found.marker.dataId ?? dataId) !== dataId;
@@ -186,6 +195,24 @@ function wasWalReset(recorded: RecordedData, found: FoundData): boolean {
   const isAhead =
     found.checkpoint.lsn > recorded.checkpoint.lsn && found.newestTimeline <= recorded.newestTimeline;
   return isAhead && !isSameServer;
+}
+
+/**
+ * Returns the server that has left this data with a clean shutdown, or undefined if none is known to have.
+ * @param recorded the record that the data has just been found to match.
+ */
+export function stoppedServerOf(recorded: RecordedData | null, found: FoundData): string | undefined {
+  const hasExited = found.isShutDown === true && found.server === undefined;
+  return hasExited ? (recorded?.server ?? recorded?.stoppedServer) : undefined;
+}
+
+/**
+ * Checks whether the data shows a server as running that is known to have shut down cleanly since. The
+ * `postmaster.pid` alone proves nothing, because a second pass of `rsync` without `--delete` leaves it behind.
+ */
+function wasCopiedWhileRunning({ stoppedServer }: RecordedData, found: FoundData): boolean {
+  const hasItsPidFile = stoppedServer !== undefined && found.server === stoppedServer;
+  return hasItsPidFile && found.isShutDown !== true && !found.isBackup;
 }
 
 /** Checks whether the history of the data that was found includes the recorded checkpoint. */

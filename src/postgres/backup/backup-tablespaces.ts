@@ -49,7 +49,7 @@ export function tablespaceLocationsOf(dataDirectory: string): TablespaceLocation
 export function whyTablespacesCannotBeCopied(locations: TablespaceLocations): string | null {
   const [oid, location] = [...locations].find(([, each]) => !isAbsolute(each)) ?? [];
   if (oid === undefined) return null;
-  return `pg_tblspc/${oid} is a relative link, to ${location}. Move that tablespace to a directory outside the data, and link to it by its absolute path`;
+  return `pg_tblspc/${oid} is a relative link, to ${location}. Stop PostgreSQL with 'guacamole maintenance on NAME', move that tablespace to a directory outside the data, and link to it by its absolute path`;
 }
 
 /**

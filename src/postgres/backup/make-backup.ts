@@ -83,7 +83,7 @@ export async function takeBasebackup(run: BasebackupOptions): Promise<Result<Com
   });
   if (abortOnSkippedFile.signal.aborted)
     return err(
-      `pg_basebackup leaves out ${abortOnSkippedFile.signal.reason}, which is a link or a special file. Put the data itself there, or move it with a tablespace`,
+      `pg_basebackup leaves out ${abortOnSkippedFile.signal.reason}, which is a link or a special file. Put the data itself there while PostgreSQL is stopped ('guacamole maintenance on NAME'), or move it with a tablespace`,
     );
   if (!copied.ok) return err(copied.error.message);
   await makeTablespaceLinksRelative(target, run.tablespaces);

@@ -98,6 +98,7 @@ export async function readDataDirectoryState(
     ...(tail && { tails: hashWalPagesAt(walDirectory, tail.lsn, form, tail.bytes) }),
     ...(server !== null && { server }),
     ...(lacksSentinel && { lacksSentinel }),
+    ...(state.startsWith("shut down") && { isShutDown: true }),
   };
   const newest = newestWalPage(walDirectory, form, checkpointLsn);
   const growing = [walDirectory, ...nextWalFiles(walDirectory, form, checkpointLsn)];

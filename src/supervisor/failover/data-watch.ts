@@ -16,7 +16,12 @@ import type { Clock } from "../../base/clock.ts";
 import { EPOCH_ZERO } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { findDataMismatch, type RecordedData, type WalTail } from "../../cluster/failover/recorded-data.ts";
+import {
+  findDataMismatch,
+  type RecordedData,
+  stoppedServerOf,
+  type WalTail,
+} from "../../cluster/failover/recorded-data.ts";
 import { statFingerprintOf } from "../../disk/file-stamp.ts";
 import { DATA_MARKER_FILE } from "../../postgres/data-conventions.ts";
 import { majorOfData, markDataDirectory } from "../../postgres/data-directory.ts";
@@ -225,7 +230,12 @@ export class DataWatch {
       log.warn("supervisor.restore.found", { why: other.why });
     // Data that needs a clone is not recorded, because a copy of a damaged directory passes the comparison
     // too. The recorded tail is retained, because a newer one may not be on disk yet.
-    if (other === null && data.needsClone === null) this.#record(read, record?.tail);
+    if (other !== null || data.needsClone !== null) return;
+    this.#record(read, record?.tail);
+    // With this fact, a copy that was made before the shutdown is recognized when it takes this data's place.
+    const stoppedServer = stoppedServerOf(record, found);
+    if (stoppedServer !== undefined && data.noted !== null)
+      data.saveDataFacts({ ...data.noted, stoppedServer });
   }
 
   /**

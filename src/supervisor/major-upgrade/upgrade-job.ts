@@ -89,7 +89,7 @@ export function requireTablespacesAndWalOutside(dataDirectory: string): void {
   const inside = directories.find((directory) => isWithin(directory, dataDirectory));
   if (inside !== undefined)
     throw new Error(
-      `${inside} is a tablespace or the WAL directory, and lies inside the data directory. Move it out first`,
+      `${inside} is a tablespace or the WAL directory, and lies inside the data directory. Stop PostgreSQL with 'guacamole maintenance on NAME', move it out, and change its link`,
     );
 }
 

@@ -4,7 +4,9 @@ import {
   type FoundData,
   findDataMismatch,
   type RecordedData,
+  stoppedServerOf,
 } from "../../../../src/cluster/failover/recorded-data.ts";
+import { COPIED_WHILE_RUNNING } from "../../../../src/cluster/members/data-copy.ts";
 import { CLUSTER_ID } from "../../../support/postgres/postgres-farm.ts";
 import { epoch, lsn, SYSTEM, timeline } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -162,5 +164,34 @@ describe("other data", () => {
   test("is marked for its start only if that removes the signs: a copy that lacks WAL may still be completed", () => {
     expect(findDataMismatch(STANDBY, SAME)?.isFading).toBe(true);
     expect(findDataMismatch(NOTED, { ...SAME, pages: [] })?.isFading).toBe(false);
+  });
+});
+
+describe("after a clean shutdown", () => {
+  const server = "70 1700000000";
+  const stopped: RecordedData = { ...NOTED, stoppedServer: server };
+
+  test("the server is recorded as stopped, and stays so, but not after a crash or an immediate stop", () => {
+    expect(stoppedServerOf({ ...NOTED, server }, { ...SAME, isShutDown: true })).toBe(server);
+    expect(stoppedServerOf(stopped, { ...SAME, isShutDown: true })).toBe(server);
+    expect(stoppedServerOf({ ...NOTED, server }, { ...SAME, server })).toBeUndefined();
+    expect(stoppedServerOf({ ...NOTED, server }, SAME)).toBeUndefined();
+    expect(stoppedServerOf(stopped, { ...SAME, isShutDown: true, server: "71 1700000900" })).toBeUndefined();
+  });
+
+  test("a copy from while that server ran is other data", () => {
+    expect(findDataMismatch(stopped, { ...SAME, server })).toEqual({
+      why: COPIED_WHILE_RUNNING,
+      isFading: true,
+    });
+  });
+
+  test.each<readonly [string, FoundData]>([
+    ["a second pass of rsync has left the pid file", { ...SAME, server, isShutDown: true }],
+    ["the next server runs", { ...SAME, server: "71 1700000900" }],
+    ["the next server was stopped at once", SAME],
+    ["a base backup has the pid file", { ...SAME, server, isBackup: true }],
+  ])("it is the member's own data if %s", (_what, found) => {
+    expect(findDataMismatch(stopped, found)).toBeNull();
   });
 });
