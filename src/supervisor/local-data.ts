@@ -33,6 +33,7 @@ import { repairShortSegments } from "../postgres/wal/short-segments.ts";
 import { readTimelineFingerprint } from "../postgres/wal/timeline-fingerprint.ts";
 import { newestTimelineWithHistory, readAncestors } from "../postgres/wal/timeline-history.ts";
 import { oldestSegmentStartLsn, readBackupStartLsn } from "../postgres/wal/wal-range.ts";
+import { directoryId } from "../system/own-processes.ts";
 import { inspectExistingData } from "./adopt/other-manager.ts";
 import { withPatroniFacts } from "./adopt/patroni-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
@@ -301,7 +302,7 @@ export class LocalData {
    * not go where the data directory's link leads now.
    */
   requireRenamable(): void {
-    this.#requireUnchangedLink();
+    this.#requireUnchangedLink("not replaced");
     const { dataDirectory } = this.#paths;
     const [mountPoint] = existsSync(dataDirectory) ? mountPointsUnder(dataDirectory) : [];
     if (mountPoint === undefined) return;
@@ -310,15 +311,24 @@ export class LocalData {
     );
   }
 
-  #requireUnchangedLink(): void {
+  /**
+   * Refuses to start a server on a directory to which the data directory's link no longer leads. An operator
+   * would take that directory for unused, and delete it.
+   * @throws {RequestRefused}
+   */
+  refuseFormerTarget(): void {
+    const { configuredDirectory, dataDirectory } = this.#paths;
+    if (!this.isRunning && directoryId(configuredDirectory) !== directoryId(dataDirectory))
+      this.#requireUnchangedLink("PostgreSQL is not started");
+  }
+
+  #requireUnchangedLink(what: string): void {
     const change = linkChangeOf(this.#paths);
     if (change === null) return;
     const remedy = change.isUsable
-      ? "guacamole follows the link once PostgreSQL is stopped, as by 'guacamole maintenance on NAME'"
+      ? "guacamole follows the link once PostgreSQL is stopped ('guacamole maintenance on NAME') and no other work runs on this host"
       : `${dirname(change.target)} must exist and be writable by PostgreSQL's system user, because copies are made there`;
-    throw unavailable(
-      `not replaced: ${this.#paths.configuredDirectory} now leads to ${change.target}; ${remedy}`,
-    );
+    throw unavailable(`${what}: ${this.#paths.configuredDirectory} now leads to ${change.target}; ${remedy}`);
   }
 
   requireTrusted(what: string): void {

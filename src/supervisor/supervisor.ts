@@ -507,6 +507,7 @@ export class Supervisor {
 
   async #start(request: SupervisorRequest<"start">, stopCountAtRequest: number) {
     const { epoch, dropsLogicalSlots = false } = request;
+    this.#data.refuseFormerTarget();
     await this.#beforeStart();
     refuseIf(refuseStale(this.#fencing.current, epoch));
     this.#restoring.recoverFoundData();

@@ -206,6 +206,18 @@ describeLife(
       await expectServedFrom(life, standby, before);
     });
 
+    part("starts no server on the former target while the link leads to a missing disk", async (life) => {
+      const standby = await standbyOf(life);
+      const before = readlinkSync(standby.dataDirectory);
+      await life.command("maintenance", "on", standby.name);
+      relink(standby, join(newPlaceOf(standby), "data"));
+      await life.command("maintenance", "off", standby.name, "--no-wait");
+      await life.seen("status names the link", (seen) => JSON.stringify(seen).includes("now leads to"));
+      expect(life.cluster.postmasterPid(standby)).toBeNull();
+      relink(standby, before);
+      await expectServedFrom(life, standby, before);
+    });
+
     part("clones behind a link that was changed under the running server", async (life) => {
       const standby = await standbyOf(life);
       const [before, place] = [readlinkSync(standby.dataDirectory), newPlaceOf(standby)];
