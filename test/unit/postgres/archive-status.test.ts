@@ -1,10 +1,19 @@
 import { afterAll, beforeAll, expect, jest, test } from "bun:test";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readlinkSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { exists, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
+import { unlessMissingSync } from "../../../src/disk/missing.ts";
 import {
   firstSegmentAfterArchiveGap,
   lastWalOnHistory,
@@ -161,10 +170,11 @@ test.each([
 test("a comparison with a missing file leaves no file open", () => {
   const [present, missing] = [join(directory, "present"), join(directory, "missing")];
   writeFileSync(present, "");
-  const openFiles = () => readdirSync("/proc/self/fd").length;
-  const before = openFiles();
+  // Files of earlier tests may be closed at any moment, so only this one is looked for.
+  const openFiles = () =>
+    readdirSync("/proc/self/fd").map((fd) => unlessMissingSync(() => readlinkSync(`/proc/self/fd/${fd}`)));
   const sizes = { segmentBytes: SEGMENT, pageBytes: 8192 };
   expect(() => haveSameWal(present, missing, name(1, 2), sizes)).toThrow("ENOENT");
   expect(() => isTruncatedCopyOf(present, missing)).toThrow("ENOENT");
-  expect(openFiles()).toBe(before);
+  expect(openFiles()).not.toContain(realpathSync(present));
 });
