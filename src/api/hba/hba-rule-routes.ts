@@ -1,8 +1,9 @@
 import { defaultPosition } from "../../cluster/hba/hba-lint.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
+import { checkRule } from "../../cluster/hba/hba-rule.ts";
 import { HbaRuleAdditionSchema, HbaRuleChangeSchema, HbaRuleShownSchema } from "./access-documents.ts";
 import { accessItemRoutes } from "./access-item-routes.ts";
-import { checkUnmaskedRule } from "./requested-rules.ts";
+import { unmaskedRules } from "./unmasked-rules.ts";
 import { buildAccessSpec } from "./validate-rules.ts";
 
 export const hbaRuleRoutes = accessItemRoutes({
@@ -10,8 +11,13 @@ export const hbaRuleRoutes = accessItemRoutes({
     noun: "rule",
     word: "rule",
     itemsOf: (state) => accessInForce(state).hba,
-    accessWith: (state, rules) => buildAccessSpec(state, rules, state.spec.access?.identMaps ?? []),
-    check: checkUnmaskedRule,
+    accessWith: (state, rules) =>
+      buildAccessSpec(
+        state,
+        unmaskedRules(rules, accessInForce(state).hba, "rules"),
+        state.spec.access?.identMaps ?? [],
+      ),
+    check: checkRule,
     defaultIndexFor: defaultPosition,
   },
   path: "rules",

@@ -1,5 +1,5 @@
 /** Parses and validates the `pg_hba.conf` rules and `pg_ident.conf` entries in a request. */
-import { err, type Result } from "../../base/result.ts";
+import type { Result } from "../../base/result.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import {
   type AccessSpec,
@@ -7,13 +7,12 @@ import {
   checkRule,
   type HbaRule,
   type IdentMap,
-  SECRET_OPTIONS,
 } from "../../cluster/hba/hba-rule.ts";
 import { parseHba, parseIdent } from "../../cluster/hba/hba-text.ts";
-import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { FieldError } from "../http/problem.ts";
 import type { HbaRequest } from "./access-documents.ts";
+import { unmaskedRules } from "./unmasked-rules.ts";
 import { buildAccessSpec, invalidRulesProblem } from "./validate-rules.ts";
 
 /**
@@ -25,7 +24,8 @@ export function requestedAccess(state: ClusterState, request: HbaRequest): Acces
   const { rules, text, identMaps, identText } = request;
   const currentAccess = state.spec.access;
   const keepsRules = rules === undefined && text === undefined;
-  const hba = keepsRules ? accessInForce(state).hba : requestedRules(request);
+  const currentRules = accessInForce(state).hba;
+  const hba = keepsRules ? currentRules : unmaskedRules(requestedRules(request), currentRules, "rules");
   const maps =
     identMaps === undefined && identText === undefined
       ? (currentAccess?.identMaps ?? [])
@@ -41,7 +41,7 @@ export function requestedRules({ rules, text }: Pick<HbaRequest, "rules" | "text
   if (rules !== undefined && text !== undefined)
     throw invalidRulesProblem([{ field: "text", message: "cannot be combined with rules" }]);
   if (text !== undefined) return requireAnyRule(requireParsed(parseHba(text), "text"), text);
-  return canonicalRules(rules ?? [], "rules", checkUnmaskedRule);
+  return canonicalRules(rules ?? [], "rules");
 }
 
 /**
@@ -56,26 +56,12 @@ function requireAnyRule(rules: readonly HbaRule[], text: string): readonly HbaRu
   ]);
 }
 
-/** Validates a rule like `checkRule`, and also refuses a rule whose secret is masked. */
-export function checkUnmaskedRule(rule: HbaRule): Result<HbaRule, string> {
-  const maskedOption = Object.entries(rule.options ?? {}).find(
-    ([name, value]) => SECRET_OPTIONS.has(name) && value === MASK,
-  );
-  return maskedOption === undefined
-    ? checkRule(rule)
-    : err(`the value of ${maskedOption[0]} is masked; send the secret itself`);
-}
-
 /**
  * Validates rules and returns them in canonical form.
  * @throws {ApiProblem} 422 that lists all errors, each under `field` and the rule's number.
  */
-export function canonicalRules(
-  rules: readonly HbaRule[],
-  field: string,
-  check: (rule: HbaRule) => Result<HbaRule, string> = checkRule,
-): readonly HbaRule[] {
-  return requireValidItems(rules, field, check);
+export function canonicalRules(rules: readonly HbaRule[], field: string): readonly HbaRule[] {
+  return requireValidItems(rules, field, checkRule);
 }
 
 /**

@@ -25,7 +25,7 @@ import {
   namesMissingOnSomeMembers,
 } from "./describe-parameters.ts";
 import { ParametersChangeSchema, type ParametersDocument, ParametersSchema } from "./parameter-documents.ts";
-import { parseChange, parseNames } from "./requested-parameters.ts";
+import { parseChange, parseNames, withoutUnchangedSecrets } from "./requested-parameters.ts";
 import { readSettingsOfAllMembers, validateParameters } from "./validate-parameters.ts";
 
 /** The routes that show and change PostgreSQL's parameters (`roadmap/0004-postgres-configuration.md`). */
@@ -65,7 +65,7 @@ export const parameterRoutes = [
     answers: { 200: ParametersSchema },
     repeatAs: "parameters",
     async change({ ports, caller, snapshot, state, body }) {
-      const requestedChange = parseChange(state, body);
+      const requestedChange = withoutUnchangedSecrets(state, parseChange(state, body));
       const { after, notices } = await validateParameters(
         ports,
         snapshot,

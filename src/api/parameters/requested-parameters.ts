@@ -1,4 +1,5 @@
 /** Parses the parameter names and changes in a request. */
+import { mapValues, ownProperty } from "../../base/records.ts";
 import { isFixedValue } from "../../cluster/parameters/parameter-rules.ts";
 import { textOfValue } from "../../cluster/parameters/parameter-value.ts";
 import {
@@ -6,6 +7,7 @@ import {
   type ParameterLayersChange,
   parseParameterName,
 } from "../../cluster/parameters/parameters.ts";
+import { defaultHidingRule, hasMask, MASK, unmasked } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { conflict, invalidInput } from "../http/problem.ts";
 import { requireMemberNamed } from "../http/read-snapshot.ts";
@@ -57,4 +59,29 @@ function parseChanges(changes: NonNullable<ParametersChange["cluster"]>): Parame
       return [name, value === null || isFixedValue(name, textOfValue(value)) ? null : textOfValue(value)];
     }),
   );
+}
+
+/** Returns the change without the masked values that stand for present ones, because those stay as they are. */
+export function withoutUnchangedSecrets(
+  state: ClusterState,
+  change: ParameterLayersChange,
+): ParameterLayersChange {
+  const layers = state.spec.postgres?.parameters ?? {};
+  const hides = defaultHidingRule(state);
+  const changedIn = (sent: ParameterChanges, present: ParameterChanges | undefined) =>
+    Object.fromEntries(
+      Object.entries(sent).filter(([name, value]) => {
+        const isMasked = value !== null && (value === MASK ? hides(name) : hasMask(value));
+        return !isMasked || unmasked(value, ownProperty(present, name) ?? undefined) === null;
+      }),
+    );
+  const { cluster, primary, standby, members } = change;
+  return {
+    ...(cluster && { cluster: changedIn(cluster, layers.cluster) }),
+    ...(primary && { primary: changedIn(primary, layers.primary) }),
+    ...(standby && { standby: changedIn(standby, layers.standby) }),
+    ...(members && {
+      members: mapValues(members, (sent, id) => changedIn(sent, ownProperty(layers.members, id))),
+    }),
+  };
 }

@@ -11,11 +11,11 @@ import {
   withSubscriptionPasswords,
 } from "../../cluster/roles/check-database.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
-import { defaultHidingRule, type HidingRule } from "../../cluster/spec/secrets.ts";
+import { defaultHidingRule, type HidingRule, MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, includesScope } from "../http/access.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { unmaskedValues } from "../spec/masked-values.ts";
+import { maskWithoutValueProblem, unmaskedValues } from "../spec/masked-values.ts";
 import type { DatabaseRequest } from "./database-documents.ts";
 import { invalidDeclarationProblem, needsAdminProblem, settingsAsTexts } from "./declare.ts";
 
@@ -53,7 +53,7 @@ function requestedDatabase(
     ...fields,
     ...(subscriptions === undefined
       ? {}
-      : { subscriptions: withSubscriptionPasswords(present?.subscriptions, subscriptions) }),
+      : { subscriptions: unmaskedSubscriptions(name, present?.subscriptions, subscriptions) }),
   };
   const { since: _, ...spec } = mergedDatabase(isReplaced ? null : present, withPasswords) as DatabaseSpec;
   requireValidDatabase(caller, state, name, spec);
@@ -74,6 +74,26 @@ export function databaseFieldsOf(
     ...(state === "absent" ? { isAbsent: true } : {}),
     ...(settings && { settings: unmaskedValues(settingsAsTexts(settings), present?.settings, hides) }),
   };
+}
+
+type Subscriptions = NonNullable<DatabaseSpec["subscriptions"]>;
+
+/**
+ * Returns the sent subscriptions with their present passwords filled in.
+ * @throws {ApiProblem} 422 for a mask that stands for no present password of the same user.
+ */
+export function unmaskedSubscriptions(
+  database: string,
+  present: Subscriptions | undefined,
+  sent: Subscriptions,
+): Subscriptions {
+  const filled = withSubscriptionPasswords(present, sent);
+  for (const [name, each] of Object.entries(sent))
+    if (each?.password === MASK && filled[name]?.password === undefined)
+      throw maskWithoutValueProblem(
+        `declared.databases.${database.slice(0, 80)}.subscriptions.${name.slice(0, 80)}.password`,
+      );
+  return filled;
 }
 
 /** @throws {ApiProblem} 422 if PostgreSQL cannot have such a database, 403 if the change needs `admin`. */

@@ -2,8 +2,6 @@
 import { t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
 import { mapValues, ownProperty } from "../../base/records.ts";
-import { isScramVerifier } from "../../base/scram.ts";
-import { withSubscriptionPasswords } from "../../cluster/roles/check-database.ts";
 import {
   type DatabaseSpec,
   DECLARATIONS_MAX,
@@ -26,10 +24,9 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { includesScope } from "../http/access.ts";
 import { outcomeProblem } from "../http/problem.ts";
 import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
-import { maskWithoutValueProblem } from "../spec/masked-values.ts";
 import { section } from "../spec/section.ts";
 import { type DatabaseRequest, DatabaseRequestSchema } from "./database-documents.ts";
-import { databaseFieldsOf, requireValidDatabase } from "./database-requests.ts";
+import { databaseFieldsOf, requireValidDatabase, unmaskedSubscriptions } from "./database-requests.ts";
 import {
   invalidDeclarationProblem,
   requireSizeAcceptedByAll,
@@ -38,7 +35,7 @@ import {
 } from "./declare.ts";
 import { describeDatabaseSpec, describeRoleSpec } from "./describe-declared.ts";
 import { type RoleRequest, RoleRequestSchema } from "./role-documents.ts";
-import { requireValidRole, roleFieldsOf } from "./role-requests.ts";
+import { isPlainPassword, passwordFieldOf, requireValidRole, roleFieldsOf } from "./role-requests.ts";
 
 export const declared = section("declared", {
   scope: "access",
@@ -212,10 +209,10 @@ function withEntry<T>(
 }
 
 function roleFrom(name: string, request: RoleRequest, before: RoleSpec | null) {
-  const { password } = request;
+  requireNoPlainPassword(name, request.password);
   return withRotationStateCarriedOver(before, {
     ...roleFieldsOf(name, request, before),
-    ...(password === undefined ? {} : { password: verifierOf(name, password, before) }),
+    ...passwordFieldOf(name, request.password, before),
   });
 }
 
@@ -230,7 +227,8 @@ function databaseFrom(
   return {
     ...fields,
     ...(subscriptions && {
-      subscriptions: withSubscriptionPasswords(
+      subscriptions: unmaskedSubscriptions(
+        name,
         before?.subscriptions,
         hasPasswords ? subscriptions : requireNoPasswords(name, subscriptions),
       ),
@@ -247,20 +245,14 @@ function keepIfUnchanged<Spec extends RoleSpec | DatabaseSpec>(before: Spec | nu
   return before !== null && isSameJson(fieldsOf(before), fieldsOf(spec)) ? before : spec;
 }
 
-/**
- * Returns the verifier for a role's `password` in a spec. A spec file is often in git, so a password in plain
- * text is refused.
- */
-function verifierOf(name: string, password: string | null, before: RoleSpec | null): string | null {
-  if (password === null || isScramVerifier(password)) return password;
-  if (password !== MASK)
+/** Refuses a role's password in plain text, because a spec file is often in git. */
+function requireNoPlainPassword(name: string, password: string | null | undefined): void {
+  if (isPlainPassword(password))
     throw invalidDeclarationProblem(
       "role",
       name,
       "a file cannot contain a password: use {file: PATH}, *** for the current one, or a SCRAM-SHA-256 verifier; 'guacamole role password ROLE' sets one",
     );
-  if (typeof before?.password === "string") return before.password;
-  throw maskWithoutValueProblem(`declared.roles.${name.slice(0, 80)}.password`);
 }
 
 type Subscriptions = NonNullable<DatabaseSpec["subscriptions"]>;

@@ -4,7 +4,9 @@
  */
 import { t } from "elysia";
 import { isScramVerifier } from "../../base/scram.ts";
+import { PASSWORD_PLACEHOLDERS, verifiersInUse } from "../../cluster/roles/password-placeholder.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
+import { toInstant } from "../http/instant.ts";
 import { invalidInput } from "../http/problem.ts";
 import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { isSameText } from "../http/text-signature.ts";
@@ -13,7 +15,7 @@ import { describeDeclaration } from "./declared-routes.ts";
 import { ROLE_PARAM, RoleSchema } from "./role-documents.ts";
 import { roleSpecsFromRequests } from "./role-requests.ts";
 import { ROLES } from "./role-routes.ts";
-import { presentVerifiers } from "./same-password.ts";
+import { isVerifierOfAny, presentVerifiers } from "./same-password.ts";
 
 const SaltSchema = t.Object(
   {
@@ -45,7 +47,37 @@ const PasswordRequestSchema = t.Object(
   },
 );
 
+/** The number of roles that one request checks. Each password takes three slow hashes. */
+const ROLES_CHECKED_MAX = 200;
+
+const PlaceholderPasswordsSchema = t.Object(
+  {
+    roles: t.Array(t.String(), { description: "The roles on this page that have such a password" }),
+    next: orNull(t.Integer({ description: "The `from` of the next page. Null: this is the last one" })),
+  },
+  { title: "PlaceholderPasswords" },
+);
+
 export const passwordRoutes = [
+  read("GET /v1/access/placeholder-passwords", {
+    // The answer tells how to log in as these roles, and some of them may be superusers.
+    scope: "admin",
+    group: "roles",
+    summary: "List the managed roles whose password is a placeholder of the API",
+    description: `Releases up to 0.7.0 stored \`***\`, \`scram-sha-256\` or \`none\` as the password of a role that was read and written back. A request checks ${ROLES_CHECKED_MAX} roles.`,
+    query: { from: t.Optional(t.Integer({ minimum: 0, description: "`next` of the previous page" })) },
+    answers: { 200: PlaceholderPasswordsSchema },
+    async show({ ports, state, query: { from = 0 } }) {
+      const now = toInstant(ports.clock.wallMs());
+      const all = Object.entries(state.spec.declared?.roles ?? {});
+      const end = from + ROLES_CHECKED_MAX;
+      const found = new Set<string>();
+      for (const [name, role] of all.slice(from, end))
+        for (const verifier of verifiersInUse(role, now))
+          if (await isVerifierOfAny(verifier, PASSWORD_PLACEHOLDERS)) found.add(name);
+      return { roles: [...found], next: end < all.length ? end : null };
+    },
+  }),
   read("GET /v1/access/roles/:name/password", {
     scope: "access",
     group: "roles",

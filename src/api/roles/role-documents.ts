@@ -79,7 +79,7 @@ export const RoleRequestSchema = t.Object(
     ...roleFields,
     password: nullable(
       t.String({ minLength: 1, maxLength: 1_000 }),
-      "A SCRAM-SHA-256 verifier, or a password, of which only the verifier is stored. A spec takes no password, and `***` keeps the present one. Null: the role has no password",
+      "A SCRAM-SHA-256 verifier, or a password, of which only the verifier is stored. A spec takes no password. Null: the role has no password. `***`, `scram-sha-256` and `none` are never a password: they keep the present value if they describe it, and are refused otherwise",
     ),
   },
   {

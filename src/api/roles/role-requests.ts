@@ -14,13 +14,14 @@ import {
 } from "../../cluster/roles/check-role.ts";
 import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import { validateRotation, withRotationStateCarriedOver } from "../../cluster/roles/login-pair.ts";
-import { defaultHidingRule, type HidingRule, MASK } from "../../cluster/spec/secrets.ts";
+import { HAS_NO_PASSWORD, isPasswordPlaceholder } from "../../cluster/roles/password-placeholder.ts";
+import { defaultHidingRule, type HidingRule } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, includesScope, scopesText } from "../http/access.ts";
 import type { ClusterCall } from "../http/endpoint.ts";
 import { parseInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { lacksScope } from "../http/problem.ts";
+import { ApiProblem, lacksScope } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { unmaskedValues } from "../spec/masked-values.ts";
 import { invalidDeclarationProblem, needsAdminProblem, settingsAsTexts } from "./declare.ts";
@@ -46,9 +47,8 @@ export async function roleSpecsFromRequests(
       specs.push([name, null]);
       continue;
     }
-    const password = verifiers.get(name) ?? request.password;
-    const verifier = password === undefined ? {} : { password };
     const present = roleSpecOf(state.spec.declared, name);
+    const verifier = passwordFieldOf(name, verifiers.get(name) ?? request.password, present);
     const change = { ...roleFieldsOf(name, request, present, defaultHidingRule(state)), ...verifier };
     const merged = withRotationStateCarriedOver(present, mergedRole(isReplaced ? null : present, change));
     requireValidRole(caller, name, merged);
@@ -68,8 +68,7 @@ export async function withVerifiers<Body extends { readonly declared?: DeclaredB
     throw lacksScope(`Passwords need a token of scope 'access'; this one has ${scopesText(caller)}.`);
   const { roles } = body.declared ?? {};
   if (roles === undefined) return body;
-  const sent = Object.entries(roles).filter(([, { password }]) => password !== MASK);
-  const verifiers = await verifiersOf(ports, caller, state, sent);
+  const verifiers = await verifiersOf(ports, caller, state, Object.entries(roles));
   const hashedRoles = mapValues(roles, (role, name) => {
     const password = verifiers.get(name);
     return password === undefined ? role : { ...role, password };
@@ -118,8 +117,48 @@ export function requireValidRole(caller: Caller, name: string, role: RoleFields)
     throw needsAdminProblem(name, adminOnlyParts, caller);
 }
 
-function isPlainPassword(password: string | null | undefined): password is string {
-  return typeof password === "string" && !isScramVerifier(password);
+export function isPlainPassword(password: string | null | undefined): password is string {
+  return typeof password === "string" && !isScramVerifier(password) && !isPasswordPlaceholder(password);
+}
+
+/**
+ * Returns the field `password` of a declaration. A placeholder stands for the present value that it describes.
+ * @throws {ApiProblem} 422 for a placeholder that does not describe the present declaration.
+ */
+export function passwordFieldOf(
+  name: string,
+  sent: string | null | undefined,
+  present: RoleSpec | null,
+): Pick<RoleSpec, "password"> {
+  if (sent === undefined) return {};
+  if (!isPasswordPlaceholder(sent)) return { password: sent };
+  const stored = present?.password;
+  if (sent === HAS_NO_PASSWORD) {
+    if (stored === null) return { password: null };
+    throw placeholderProblem(
+      name,
+      `'${sent}' is what the API shows for a role without a password, and the role is not declared so`,
+      "Send null to remove the password, or leave the field out.",
+    );
+  }
+  if (typeof stored === "string") return { password: stored };
+  if (present?.logins !== undefined && present.isAbsent !== true) return {};
+  throw placeholderProblem(
+    name,
+    `the password is masked as '${sent}', and the role has no declared password to keep`,
+    "Send the password itself, or leave the field out.",
+  );
+}
+
+function placeholderProblem(name: string, message: string, hint: string): ApiProblem {
+  const field = `declared.roles.${name.slice(0, 80)}.password`;
+  return new ApiProblem({
+    status: 422,
+    code: "invalid-request",
+    detail: `${field}: ${message}. Nothing was changed.`,
+    hint,
+    errors: [{ field, message }],
+  });
 }
 
 /**
@@ -150,9 +189,15 @@ export function roleFieldsOf(
 
 /**
  * Returns the verifier to store for a password. A verifier is returned unchanged.
- * @throws {ApiProblem} 422 for an MD5 hash, or for a password that no client can send.
+ * @throws {ApiProblem} 422 for a placeholder, an MD5 hash, or a password that no client can send.
  */
 export async function verifierOf(ports: ApiPorts, state: ClusterState, name: string, password: string) {
+  if (isPasswordPlaceholder(password))
+    throw invalidDeclarationProblem(
+      "role",
+      name,
+      `'${password}' is what the API shows in place of a password, so it cannot be one: choose another password`,
+    );
   const iterations = isPlainPassword(password) ? await scramIterations(ports, state) : SCRAM_ITERATIONS;
   return asVerifier(ports, name, password, iterations);
 }

@@ -1,6 +1,7 @@
 /** The routes of declared roles. `declared-routes.ts` builds them from the description in this file. */
 import type { LoginPair, RoleSpec } from "../../cluster/roles/declared.ts";
 import { loginName, previousLoginState } from "../../cluster/roles/login-pair.ts";
+import { HAS_NO_PASSWORD, HAS_PASSWORD } from "../../cluster/roles/password-placeholder.ts";
 import { type DeclaredKind, type DescribeContext, declaredRoutes } from "./declared-routes.ts";
 import type { DeclarationState } from "./declared-state.ts";
 import { describeRoleSpec } from "./describe-declared.ts";
@@ -74,7 +75,7 @@ function describeRole(
     wish: {
       state: "present",
       ...fields,
-      ...(password === undefined ? {} : { password: password === null ? "none" : "scram-sha-256" }),
+      ...(password === undefined ? {} : { password: password === null ? HAS_NO_PASSWORD : HAS_PASSWORD }),
     },
     ...(isOnce && { isOnce }),
     ...(logins === undefined || isAbsent === true ? {} : { logins: describeLogins(name, logins, now) }),

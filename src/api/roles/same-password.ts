@@ -56,6 +56,16 @@ export async function presentVerifiers(
   );
 }
 
+/** Checks whether a verifier is that of one of these passwords. */
+export async function isVerifierOfAny(verifier: string, passwords: readonly string[]): Promise<boolean> {
+  const salt = saltOf(verifier);
+  if (salt === null || salt.iterations > ITERATIONS_MAX) return false;
+  const computed = await Promise.all(
+    passwords.map((each) => scramVerifier(each, salt.salt, salt.iterations)),
+  );
+  return computed.some((each) => isSameText(each, verifier));
+}
+
 /**
  * Returns the present verifier if it matches the password and has at least as many iterations as a new one
  * would. Returns null if a new verifier is needed.

@@ -23,7 +23,12 @@ export const SourceSchema = t.Object(
       }),
     ),
     password: t.Optional(
-      t.String({ minLength: 1, maxLength: 500, pattern: ONE_LINE, description: "It is never shown" }),
+      t.String({
+        minLength: 1,
+        maxLength: 500,
+        pattern: ONE_LINE,
+        description: "It is never shown. `***` keeps the present one",
+      }),
     ),
     tls: t.Optional(
       t.Union(

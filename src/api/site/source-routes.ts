@@ -13,6 +13,7 @@ import type { SiteData } from "../../cluster/site/link.ts";
 import { differingSiteDataOf } from "../../cluster/site/site-major.ts";
 import { sourceOf } from "../../cluster/site/source-epoch.ts";
 import type { Source, SourcePrimary, StandbyClusterState } from "../../cluster/site/standby-cluster.ts";
+import { MASK } from "../../cluster/spec/secrets.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { majorRecloneOf } from "../../decision/site/decide-major-reclone.ts";
@@ -22,6 +23,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
 import { requireMemberNamed } from "../http/read-snapshot.ts";
 import { defaultFirstPrimary } from "../members/initialize-routes.ts";
+import { maskWithoutValueProblem } from "../spec/masked-values.ts";
 import { describeSite } from "./describe-site.ts";
 import { FollowRequestSchema, SiteSchema, type SourceBody, SourceChangeSchema } from "./site-documents.ts";
 
@@ -35,7 +37,7 @@ export const sourceRoutes = [
     body: FollowRequestSchema,
     async change({ ports, snapshot, state, body }, operationId) {
       if (state.initialization !== null) throw outcomeProblem({ ok: false, code: "already-initialized" });
-      const source = parseSource(body.source);
+      const source = parseSource(body.source, null);
       const standbyLeader =
         body.head === undefined
           ? defaultFirstPrimary(state, snapshot.selfId)
@@ -68,7 +70,8 @@ export const sourceRoutes = [
         throw outcomeProblem({ ok: false, code: "site-linked" });
       const other = differingSiteDataOf(snapshot.state);
       if (other !== null && body.anew === true) return planMajorReclone(ports, snapshot, following, other);
-      const source = body.source === undefined ? following.source : parseSource(body.source);
+      const source =
+        body.source === undefined ? following.source : parseSource(body.source, following.source);
       if (source !== null) await requireUsableSource(ports, snapshot, following.headId, source);
       return { kind: "change-source", source, ...(body.anew === true ? { isAnew: true } : {}) };
     },
@@ -107,16 +110,14 @@ async function planMajorReclone(
 /**
  * Validates and normalizes the source in a request.
  * @throws {ApiProblem} 422 if a port or the CA certificate is not valid, or the certificate does not match
- * the TLS mode.
+ * the TLS mode, or a masked password stands for no present password of the same user.
  */
-function parseSource({
-  hosts,
-  user = REPLICATION_ROLE,
-  password,
-  tls = "require",
-  caCertificate,
-  slot,
-}: SourceBody): Source {
+function parseSource(
+  { hosts, user = REPLICATION_ROLE, password, tls = "require", caCertificate, slot }: SourceBody,
+  present: Source | null,
+): Source {
+  const presentPassword = present?.user === user ? present.password : null;
+  if (password === MASK && presentPassword === null) throw maskWithoutValueProblem("source.password");
   const addresses = hosts.map(splitHost);
   if (addresses.some(({ port }) => port < 1 || port > 65_535))
     throw invalidField("source.hosts", "a port must be between 1 and 65535");
@@ -129,7 +130,7 @@ function parseSource({
       ...new Set(addresses.map(({ host, port }) => `${host.includes(":") ? `[${host}]` : host}:${port}`)),
     ],
     user,
-    password: password ?? null,
+    password: password === MASK ? presentPassword : (password ?? null),
     tls,
     ...(certificates === null ? {} : { caPem: certificates.value.join("") }),
     ...(slot === undefined ? {} : { slot }),

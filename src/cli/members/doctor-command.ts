@@ -1,12 +1,13 @@
 import { existsSync } from "node:fs";
 import { Command } from "@commander-js/extra-typings";
 import { megabytesOf } from "../../cluster/parameters/wal-sizes.ts";
+import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
 import { openClient, outputOption, printResult } from "../client/client-command.ts";
 import { findSocket } from "../client/connection.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
 import { MEMBER_CONFIG_OPTION } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
-import type { Client } from "../client/typed-client.ts";
+import { type Client, VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
 import type { HostFinding } from "./host-finding.ts";
 
 /** `guacamole doctor` */
@@ -14,7 +15,7 @@ export function doctorCommand(ports: CliPorts) {
   return new Command("doctor")
     .summary("check this host, and the cluster's readiness for production")
     .description(
-      "Checks this host before or while a member runs on it: the configuration, PostgreSQL's programs and system user, permissions, disk sync latency, ports, addresses, the clock, and the watchdog if one is configured. If a member of a cluster runs here, it also lists what the cluster still lacks for production, with the command for each: a backup that has passed a restore test, alerting, TLS, an explicit pool mode, a third failure domain, buffers that fit the memory. That list is advice, and does not affect the exit code. The command changes nothing, and asks only this host's member. Run it as the member's user or as root. Exit code 5 means that a check has failed.",
+      "Checks this host before or while a member runs on it: the configuration, PostgreSQL's programs and system user, permissions, disk sync latency, ports, addresses, the clock, and the watchdog if one is configured. If a member of a cluster runs here, it also lists what the cluster still lacks for production, with the command for each: a backup that has passed a restore test, alerting, TLS, an explicit pool mode, a third failure domain, buffers that fit the memory. It names each managed role whose password is one of the words that the API shows in place of a password. That list is advice, and does not affect the exit code. The command changes nothing, and asks only this host's member. Run it as the member's user or as root. Exit code 5 means that a check has failed.",
     )
     .addOption(outputOption())
     .option(...MEMBER_CONFIG_OPTION)
@@ -54,7 +55,10 @@ async function checkProductionReadiness(
     if (!existsSync(socket)) return [];
     const client = await openClient(ports, { socket });
     const production = await client.get("/v1/production", { deadlineMs: ANSWER_DEADLINE_MS });
-    const gaps = production.lacks.concat((await checkSharedBuffers(client)) ?? []);
+    const gaps = [
+      ...(await checkPasswords(client)),
+      ...production.lacks.concat((await checkSharedBuffers(client)) ?? []),
+    ];
     const detail = "no gaps were found in the setup; 'guacamole status' shows current failures";
     if (gaps.length === 0) return [{ subject, state: "good", detail, hint: null }];
     return gaps.map(({ code, text, command, note }) => ({
@@ -72,6 +76,33 @@ async function checkProductionReadiness(
     const detail = `the cluster's setup could not be checked: ${error.message}`;
     return [{ subject, state: "doubtful", detail, hint: null }];
   }
+}
+
+/** Returns a finding for each managed role whose password is a word that the API shows in place of one. */
+async function checkPasswords(client: Client) {
+  const code = "placeholder-password";
+  const roles: string[] = [];
+  try {
+    for (let from: number | null = 0; from !== null; ) {
+      const page: { roles: readonly string[]; next: number | null } = await client.get(
+        "/v1/access/placeholder-passwords",
+        { query: { from }, deadlineMs: VALIDATION_DEADLINE_MS },
+      );
+      roles.push(...page.roles);
+      from = page.next;
+    }
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    const text = `The passwords of the managed roles could not be checked: ${error.message}`;
+    const note = "The check needs the scope admin, and a member of release 0.8.0 or later.";
+    return [{ code: "passwords-unchecked", text, command: "guacamole doctor", note }];
+  }
+  return roles.map((role) => ({
+    code,
+    text: `Anybody can guess the password of the role ${role}: it is a word that the API shows in place of a password.`,
+    command: `guacamole role password ${quoteShellArgument(role)}`,
+    note: "If its password is rotated, use 'guacamole role rotate ROLE --again --overlap 0s'. Then look for unknown logins in the servers' logs.",
+  }));
 }
 
 /**

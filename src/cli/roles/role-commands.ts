@@ -24,7 +24,7 @@ import {
   TO_BE_DROPPED_SUMMARY,
 } from "./declared-commands.ts";
 import { roleCertificateCommand, warnOfValidCertificates } from "./role-certificate-command.ts";
-import { overlapCommand, renderLogins, rotateCommand } from "./rotation-commands.ts";
+import { overlapCommand, renderLogins, requireNoPlaceholder, rotateCommand } from "./rotation-commands.ts";
 
 const ROLE_PATH = "/v1/access/roles/:name";
 
@@ -172,7 +172,7 @@ async function readPassword(ports: CliPorts, isStdin: boolean): Promise<string> 
   const typed = isStdin ? await readPipedLine() : await ports.readNewSecret("Password: ");
   if (typed === null || typed === "")
     throw new CliError(EXIT.usage, "the password is empty; '--none' removes it");
-  return typed;
+  return requireNoPlaceholder(typed);
 }
 
 /**

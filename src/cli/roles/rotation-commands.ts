@@ -5,6 +5,7 @@
 
 import type { RoleDocument } from "../../api/roles/role-documents.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
+import { isPasswordPlaceholder } from "../../cluster/roles/password-placeholder.ts";
 import { awaitDeclarationApplied } from "../client/await-declared.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { YES_TO_POOLER_LOCKOUT } from "../client/confirm-consequences.ts";
@@ -138,7 +139,17 @@ function formatPreviousLogin({ login, until, state }: NonNullable<RotationResult
 async function readPipedPassword(): Promise<string> {
   const typed = await readPipedLine();
   if (typed === "") throw new CliError(EXIT.usage, "the password is empty");
-  return typed;
+  return requireNoPlaceholder(typed);
+}
+
+/** Refuses a placeholder as a password. The member cannot do that, because it gets only the verifier. */
+export function requireNoPlaceholder(password: string): string {
+  if (!isPasswordPlaceholder(password)) return password;
+  throw new CliError(
+    EXIT.usage,
+    `'${password}' is what guacamole shows in place of a password, so it cannot be one. Nothing was changed.`,
+    "Choose another password. 'guacamole role password ROLE --none' removes a password.",
+  );
 }
 
 function newPassword(): string {

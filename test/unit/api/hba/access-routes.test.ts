@@ -84,7 +84,8 @@ describe("GET /v1/access/hba", () => {
     expect(await seen(OPERATOR)).not.toContain("hush");
     const { rules } = JSON.parse(await seen(VIEWER)) as HbaDocument;
     const masked = rules.map(({ number: _, text: __, ...rule }) => rule);
-    expect(await problem(await ask(fake, "PUT", PATH, { rules: masked }))).toEqual([422, "invalid-request"]);
+    expect((await ask(fake, "PUT", PATH, { rules: masked })).status).toBe(200);
+    expect(await seen(ACCESS)).toContain("hush");
   });
 });
 

@@ -192,7 +192,14 @@ describe("single rules for connections", () => {
     const seen = await (await ask(fake, "GET", `${PATH}/dee`, undefined, {}, VIEWER)).text();
     expect(seen).not.toContain("hush");
     const masked = { options: { ...options, ldapbindpasswd: "***" } };
-    expect((await ask(fake, "PATCH", `${PATH}/dee`, masked)).status).toBe(422);
+    expect((await ask(fake, "PATCH", `${PATH}/dee`, masked)).status).toBe(200);
+    const { text } = await read<HbaDocument>(await ask(fake, "GET", "/v1/access/hba", undefined, {}, VIEWER));
+    expect((await ask(fake, "PUT", "/v1/access/hba", { text })).status).toBe(200);
+    expect(fake.state?.spec.access?.hba[3]?.options).toEqual(options);
+    const elsewhere = { options: { ...masked.options, ldapserver: "other" } };
+    expect((await ask(fake, "PATCH", `${PATH}/dee`, elsewhere)).status).toBe(422);
+    const otherText = text.replace("ldapserver=x", "ldapserver=other");
+    expect((await ask(fake, "PUT", "/v1/access/hba", { text: otherText })).status).toBe(422);
   });
 });
 

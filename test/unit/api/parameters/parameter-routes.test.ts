@@ -425,8 +425,10 @@ describe("parameters that may contain a secret", () => {
     }
   });
 
-  test("are refused if they come back masked", async () => {
-    const change = { cluster: { archive_command: "***" } };
+  test("stay if they come back masked, and a mask that stands for nothing is refused", async () => {
+    const same = { cluster: { archive_command: "***" } };
+    expect((await request(withCommand.fake, "PATCH", "/v1/parameters", same, {}, ADMIN)).status).toBe(200);
+    const change = { standby: { archive_command: "***" } };
     const answer = await request(withCommand.fake, "PATCH", "/v1/parameters", change, {}, ADMIN);
     expect([answer.status, (await read<ProblemDocument>(answer)).code]).toEqual([422, "invalid-request"]);
     expect(withCommand.fake.commands).toEqual([]);

@@ -39,6 +39,7 @@ const NEEDS: Readonly<Record<string, AccessRequirement>> = {
   "put /v1/access/roles/{name}": "access",
   "patch /v1/access/roles/{name}": "access",
   "delete /v1/access/roles/{name}": "access",
+  "get /v1/access/placeholder-passwords": "admin",
   "get /v1/access/roles/{name}/password": "access",
   "put /v1/access/roles/{name}/password": "access",
   "post /v1/access/roles/{name}/rotation": "access",

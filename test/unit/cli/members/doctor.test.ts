@@ -1,6 +1,8 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { scramVerifier } from "../../../../src/base/scram.ts";
 import type { HostFinding } from "../../../../src/cli/members/host-finding.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
+import { stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -55,4 +57,19 @@ test("exits with 5 if something is wrong", async () => {
 test("prints everything for programs", async () => {
   const { out } = await doctor([DOUBTFUL, WRONG], "--output", "json");
   expect(JSON.parse(out)).toEqual([DOUBTFUL, WRONG]);
+});
+
+test("names each role whose password is a placeholder, also on a later page", async () => {
+  const guessable = { since: 1, password: await scramVerifier("none", new Uint8Array(16)) };
+  const fillers = Object.fromEntries(Array.from({ length: 250 }, (_, at) => [`filler${at}`, { since: 1 }]));
+  const state = stateOf();
+  const declared = { revision: 1, roles: { app: guessable, ...fillers, reports: guessable } };
+  member.fake.state = { ...state, spec: { ...state.spec, declared } };
+  const { code, out } = await member.guacamole(["doctor", "--output", "json"]);
+  const found = (JSON.parse(out) as HostFinding[]).filter((each) => each.code === "placeholder-password");
+  expect([code, ...found.map(({ command }) => command)]).toEqual([
+    0,
+    "guacamole role password app",
+    "guacamole role password reports",
+  ]);
 });

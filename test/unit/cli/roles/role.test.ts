@@ -54,6 +54,7 @@ test("guacamole role: set, password, show, list, drop, forget", async () => {
   expect(isScramVerifier(wishOf("app")?.password ?? "")).toBe(true);
   expect(JSON.stringify(member.fake.commands)).not.toContain("typed-by-hand");
   expect((await guacamole(["role", "password", "app"])).code).toBe(2);
+  expect((await guacamole(["role", "password", "app"], "scram-sha-256")).code).toBe(2);
   const shown = await guacamole(["role", "show", "app", "--output", "json"]);
   expect((JSON.parse(shown.out) as RoleDocument).wish.password).toBe("scram-sha-256");
   expect((await guacamole(["role"])).out).toContain("in readers");
