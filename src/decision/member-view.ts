@@ -69,8 +69,10 @@ export interface MemberView extends Omit<ReportedData, "memberId"> {
    * it.
    */
   readonly awaitedByCommitsMs?: number;
-  /** For how long this standby's replay has made no progress. */
+  /** While commits wait for this standby, for how long its replay has made no progress. */
   readonly replayStalledMs?: number;
+  /** For how long every check has found this standby's replay blocked at one position. Absent if it is not. */
+  readonly replayBlockedMs?: number;
   /**
    * The member that should be this standby's upstream, but has sent it no WAL for a while. Absent or null if
    * there is none.

@@ -1,19 +1,20 @@
 import type { Lsn } from "../../base/lsn.ts";
 import type { MemberView } from "../../decision/member-view.ts";
-import { areCommitsWaitingForSelf } from "../../decision/replication/blocked-replay.ts";
+import { areCommitsWaitingForSelf, isReplayBlocked } from "../../decision/replication/blocked-replay.ts";
 
 /**
  * Measures for how long commits have been waiting for this standby, and for how long its replay has made no
- * progress.
+ * progress, or has been blocked.
  */
 export class ReplayWatch {
   #commitsWaitingSinceMs: number | null = null;
   #replayedLsn: Lsn | null = null;
   #replayAdvancedAtMs = Number.NEGATIVE_INFINITY;
+  #blockedSinceMs: number | null = null;
 
   /**
    * Records an observation.
-   * @returns the view with these durations.
+   * @returns the view, with the durations that apply.
    */
   observe(view: MemberView, nowMs: number): MemberView {
     const replayedLsn = view.postgres.kind === "standby" ? view.postgres.replayedLsn : null;
@@ -22,9 +23,17 @@ export class ReplayWatch {
     this.#commitsWaitingSinceMs = areCommitsWaitingForSelf(view)
       ? (this.#commitsWaitingSinceMs ?? nowMs)
       : null;
-    const replayStalledMs = nowMs - this.#replayAdvancedAtMs;
-    return this.#commitsWaitingSinceMs === null
-      ? { ...view, replayStalledMs }
-      : { ...view, replayStalledMs, awaitedByCommitsMs: nowMs - this.#commitsWaitingSinceMs };
+    // One observation of a block proves little, because a slow replay looks blocked now and then.
+    this.#blockedSinceMs = isReplayBlocked(view.postgres)
+      ? Math.max(this.#blockedSinceMs ?? nowMs, this.#replayAdvancedAtMs)
+      : null;
+    const seen =
+      this.#blockedSinceMs === null ? view : { ...view, replayBlockedMs: nowMs - this.#blockedSinceMs };
+    if (this.#commitsWaitingSinceMs === null) return seen;
+    return {
+      ...seen,
+      awaitedByCommitsMs: nowMs - this.#commitsWaitingSinceMs,
+      replayStalledMs: nowMs - this.#replayAdvancedAtMs,
+    };
   }
 }

@@ -146,7 +146,9 @@ export function acceptLoss(
   if (state.link?.own.offer != null) return refuse(state, "site-ceded");
   if (blocksPromotion(state.upgrade)) return refuseAsBlockedBy(state, state.upgrade?.operationId);
   if (member === undefined) return refuse(state, "member-unknown");
-  const isPrimary = member.id === reign.primaryId && change.isRestored !== true;
+  // The primary of a fenced epoch can be the member with the most WAL, although damage has cost it some.
+  const isReplaced = reign.fence !== null && state.featureLevel >= 10;
+  const isPrimary = member.id === reign.primaryId && change.isRestored !== true && !isReplaced;
   if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");
   if (member.isLeaving) return refuse(state, "member-leaving");
   if (command.atMs > change.expiresAtMs) return refuse(state, "stale-loss");

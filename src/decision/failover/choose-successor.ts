@@ -15,8 +15,7 @@ import { ACCEPTED_LOSS_TEXT, type EpochState, type SyncStandbys } from "../../cl
 import { nextUnusedEpoch } from "../../cluster/safety/epoch-transitions.ts";
 import { compareWal, type EpochPosition, type TimelineEpoch } from "../../cluster/safety/timelines.ts";
 import { isRecoveredFromMember } from "../../cluster/site/promotion-point.ts";
-import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
-import type { ClusterView } from "../cluster-view.ts";
+import { type ClusterView, hasRecentContact } from "../cluster-view.ts";
 import { hasEpochStartWal, hasPrimaryStopped } from "../safety/pledges.ts";
 import {
   type FailoverFacts,
@@ -405,8 +404,9 @@ function bestSpareStandby(
   const [mostAdvanced] = quorumCandidates.toSorted(byBestSuccessor);
   if (mostAdvanced === undefined) return null;
   const lacksStandbys = wouldLackStandbys(view, reign, mostAdvanced, quorumCandidates);
-  // With `degrade`, commits would go on without this standby, so they do not wait for a long replay on it either.
-  const backlogBytesMax = mayDegradeQuorum(view.state.spec) ? ZONE_PREFERENCE_BACKLOG_BYTES_MAX : Infinity;
+  // While the old primary's host is up, its server will return, and may confirm commits before a long replay ends.
+  const mayPrimaryReturn = hasRecentContact(view, reign.primaryId);
+  const backlogBytesMax = mayPrimaryReturn ? ZONE_PREFERENCE_BACKLOG_BYTES_MAX : Infinity;
   const isNeeded = ({ position, replayLeftBytes }: Candidate) =>
     lacksStandbys && compareWal(position, mostAdvanced.position) > 0 && replayLeftBytes <= backlogBytesMax;
   // This standby may win by its WAL position alone, so it must have no known defect.

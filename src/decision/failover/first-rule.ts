@@ -45,15 +45,15 @@ export function nextSyncStandbys(
   return { standbyIds: availableIds.sort(), k: mayDegradeQuorum(spec) ? availableIds.length : k };
 }
 
-/** Checks whether this successor would have fewer standbys that can follow it than its commits should wait for. */
+/** Checks whether this successor's commits would wait, because too few standbys can follow it as they are. */
 export function wouldLackStandbys(
   view: ClusterView,
   reign: EpochState,
   successor: Candidate,
   candidates: readonly Candidate[],
 ): boolean {
-  const { standbyIds, isLeased } = nextSyncStandbys(view, reign, successor, candidates);
-  return isLeased !== true && standbyIds.length < nextRequiredStandbyCount(view, reign);
+  const { standbyIds, k } = nextSyncStandbys(view, reign, successor, candidates);
+  return standbyIds.length < k;
 }
 
 /**

@@ -3,7 +3,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { EpochState } from "../../cluster/safety/epoch-state.ts";
-import { failoverOf, mayDegradeQuorum } from "../../cluster/spec/spec.ts";
+import { failoverOf } from "../../cluster/spec/spec.ts";
 import { type ClusterView, responsiveStandbyOf } from "../cluster-view.ts";
 import { isLeasedEpoch } from "../safety/quorum.ts";
 import {
@@ -95,9 +95,7 @@ export function awaitSpareStandby(
 ): GracePeriod | null {
   if (isSwitchover(reign) || successor.memberId === reign.primaryId || preferredIdOf(view, reign) !== null)
     return null;
-  // Unless they may go on alone, commits would wait for that standby's member anyway.
-  const waitMs = mayDegradeQuorum(view.state.spec) ? SYNC_STANDBY_PLEDGE_WAIT_MS_MAX : PLEDGE_WAIT_MS_MAX;
-  const untilMs = (view.fenceSinceMs ?? view.nowMs) + waitMs;
+  const untilMs = (view.fenceSinceMs ?? view.nowMs) + PLEDGE_WAIT_MS_MAX;
   const isAwaited = spareStandbyIds(view, reign).some(
     (id) =>
       isNonSyncStandbyAboutToPledge(view, reign, id) && view.observations.get(id)?.isConnected !== false,

@@ -4,7 +4,7 @@
  */
 import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { Observation } from "../../cluster/observation.ts";
+import type { Observation, PostgresStatus } from "../../cluster/observation.ts";
 import type { EpochState } from "../../cluster/safety/epoch-state.ts";
 import { lastProgressAtMs } from "../../cluster/status/progress-report.ts";
 
@@ -16,10 +16,10 @@ export interface PromotionProgress {
   readonly epoch: Epoch;
   readonly replayedLsn: Lsn;
   readonly sinceMs: number;
-  /** The id of the PostgreSQL instance that was asked to promote. Absent until one was asked. */
+  /** The id of the PostgreSQL instance that replays for the promotion, or was asked to promote. Absent until then. */
   readonly instance?: string;
   /**
-   * Set if the instance that was asked to promote has exited. The crash recovery of a later instance is not
+   * Set if that instance has exited. The crash recovery of a later instance is not
    * progress of the promotion.
    */
   readonly hasEnded?: true;
@@ -40,11 +40,22 @@ export function updatePromotionProgress(
   const previous = lastRecord?.epoch === epoch ? lastRecord : null;
   const observation = observations.get(primaryId);
   const progress = withLatestProgress(previous, epoch, observation, nowMs);
-  if (progress === null || observation?.status.promises.walEpoch !== epoch) return progress;
-  const { postgres, instance } = observation.status;
+  if (progress === null || observation === undefined) return progress;
+  const { postgres, instance, promises } = observation.status;
+  const hasBegun =
+    progress.instance !== undefined ||
+    promises.walEpoch === epoch ||
+    isReplayingForPromotion(postgres, reign);
+  if (!hasBegun) return progress;
   const isOtherInstance = instance !== undefined && instance !== (progress.instance ?? instance);
   if (postgres.kind === "stopped" || isOtherInstance) return { ...progress, hasEnded: true };
   return instance === undefined || instance === progress.instance ? progress : { ...progress, instance };
+}
+
+/** Checks whether the server has the WAL with which it was appointed, and has yet to replay some of it. */
+function isReplayingForPromotion(postgres: PostgresStatus, { appointedAt }: EpochState): boolean {
+  if (postgres.kind !== "standby" || appointedAt === null) return false;
+  return postgres.replayedLsn < appointedAt.lsn && appointedAt.lsn <= postgres.receivedLsn;
 }
 
 function withLatestProgress(

@@ -35,9 +35,11 @@ const RESTART_IF_BLOCKED_AFTER_MS = { withSessions: 10_000, withoutSessions: 2_0
  * Checks whether the epoch's primary is promoted with whatever WAL it can replay. That is so with asynchronous
  * replication and after an accepted loss, where no commit is promised, and damaged WAL must not delay writes.
  */
-export function mayPromotionStopShort({ failovers }: ClusterState, reign: EpochState): boolean {
+export function mayPromotionStopShort({ failovers, restorePause }: ClusterState, reign: EpochState): boolean {
   const record = failovers?.findLast(({ nextEpoch }) => nextEpoch === reign.epoch);
-  return isLeasedEpoch(reign) || record?.loss === ACCEPTED_LOSS_TEXT;
+  // A standby cluster's promotion has no such record, but only one with an accepted loss pauses the subscriptions.
+  const isForcedPromotion = reign.reason === "site-promoted" && restorePause?.epoch === reign.epoch;
+  return isLeasedEpoch(reign) || record?.loss === ACCEPTED_LOSS_TEXT || isForcedPromotion;
 }
 
 /**
@@ -112,7 +114,7 @@ function awaitReplay(
     "urgent",
   );
   if (!isReplayBlocked) return replayWait;
-  const blockedMs = Math.min(view.reignKnownMs, view.replayStalledMs ?? 0);
+  const blockedMs = Math.min(view.reignKnownMs, view.replayBlockedMs ?? 0);
   if (blockedMs >= RESTART_IF_BLOCKED_AFTER_MS[whyShut === undefined ? "withSessions" : "withoutSessions"])
     return act("promoting", { kind: "stop", mode: "immediate", freesReplay: true });
   return whyShut === undefined ? act("promoting", { kind: "free-replay", replayedLsn }) : replayWait;

@@ -1,13 +1,27 @@
 /** A failover loses commits that a standby still has. That standby's data must stay until an operator decides (F24). */
-import { expect } from "bun:test";
+import { afterAll, expect } from "bun:test";
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
-import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
+import { InstalledBinary } from "../../support/releases/installed-binary.ts";
+import { releasedBinary } from "../../support/releases/released-binary.ts";
+import { RELEASE_0_7_0, whyNoHistory } from "../../support/releases/releases.ts";
+import { moveMembers, stopMember } from "../../support/releases/upgrade-steps.ts";
+import { testedBinary } from "../../support/tested-binary.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const ROWS = "100";
 const count = (table: string) => `SELECT count(*) FROM ${table}`;
+
+const installed = new InstalledBinary(testedBinary());
+afterAll(() => installed.remove());
+
+/** A cluster of 0.7.0, whose successors get the promote signal before their replay has ended. */
+function makeOldCluster() {
+  installed.replace(releasedBinary(RELEASE_0_7_0));
+  return makeCluster(3, newestPostgres(), undefined, installed.path);
+}
 
 async function run(life: ClusterLife, member: LocalMember, ...statements: readonly string[]): Promise<void> {
   for (const statement of statements) expect(await life.sql(member, statement)).not.toContain("ERROR");
@@ -40,11 +54,10 @@ async function untilSynchronous(life: ClusterLife, standbys: number): Promise<vo
 }
 
 /**
- * Loses the primary, and removes a WAL segment from its successor between the promote signal and the replay of that segment. The sound
+ * Loses the primary, and removes a WAL segment from its successor between its appointment and the replay of that segment. The sound
  * standby has every row of the table, and the old primary has WAL that no standby has.
  */
-async function promoteShort(life: ClusterLife, table: string) {
-  await life.untilWhole();
+async function damageSuccessor(life: ClusterLife, table: string, untilRemoval: () => Promise<void>) {
   await untilSynchronous(life, 2);
   const former = await life.primary();
   const [successor, sound] = (await life.standbys()) as [LocalMember, LocalMember];
@@ -68,22 +81,55 @@ async function promoteShort(life: ClusterLife, table: string) {
   while ((await life.sql(former, "SELECT (pg_current_wal_flush_lsn() - '0/0') % 1024")) === "0");
   await stopSenderOf(successor);
   await run(life, former, "CHECKPOINT");
-  const signals = life.countEvents(successor, "supervisor.promote.signalled");
   await life.cluster.killEverything(former);
-  await life.until(
-    `${successor.name} has the promote signal`,
-    async () => life.countEvents(successor, "supervisor.promote.signalled") > signals,
-  );
+  await untilRemoval();
   await untilIs(life, sound, "SELECT current_setting('primary_conninfo') <> ''", "t");
   rmSync(join(successor.dataDirectory, "pg_wal", segment));
   process.kill(Number(replay), "SIGCONT");
-  await untilIs(life, successor, `SELECT pg_is_in_recovery(), (${count(table)})`, "f|0");
   return { former, successor, sound };
 }
 
+const signalCount = (life: ClusterLife, member: LocalMember) =>
+  life.countEvents(member, "supervisor.promote.signalled");
+
+/** The successor runs 0.7.0, and the other members run this build. Its WAL is damaged after the promote signal. */
+async function promoteShort(life: ClusterLife, table: string) {
+  await life.untilWhole();
+  const [old, standby] = (await life.standbys()) as [LocalMember, LocalMember];
+  await moveMembers(life, installed, RELEASE_0_7_0, [old]);
+  await moveMembers(life, installed, null, [standby, await life.primary()]);
+  const signals = signalCount(life, old);
+  const members = await damageSuccessor(life, table, () =>
+    life.until(`${old.name} has the promote signal`, async () => signalCount(life, old) > signals),
+  );
+  await untilIs(life, old, `SELECT pg_is_in_recovery(), (${count(table)})`, "f|0");
+  await life.seen("its promotion is recorded", ({ reign }) => reign?.timeline != null);
+  await stopMember(old);
+  await life.cluster.start(old);
+  return members;
+}
+
+describeLife(
+  "a successor whose WAL is damaged after its appointment",
+  () => makeCluster(3),
+  (part) => {
+    part("gets no promote signal, and a member with every commit takes over", async (life) => {
+      await life.bringUp();
+      const [damaged] = (await life.standbys()) as [LocalMember];
+      const { former } = await damageSuccessor(life, "kept", async () => {
+        await life.seen("it is appointed", ({ reign }) => reign?.primary === damaged.name);
+      });
+      await life.cluster.start(former);
+      await life.seen("writes go on", ({ isWritable }) => isWritable);
+      expect(await life.sql(await life.primary(), count("kept"))).toBe(ROWS);
+      expect(signalCount(life, damaged)).toBe(0);
+    });
+  },
+);
+
 describeLife(
   "commits that a failover has lost",
-  () => makeCluster(3),
+  makeOldCluster,
   (part) => {
     part("stay on the most advanced member after a promotion that stopped short", async (life) => {
       await life.bringUp();
@@ -158,4 +204,5 @@ describeLife(
       },
     );
   },
+  whyNoHistory(RELEASE_0_7_0),
 );

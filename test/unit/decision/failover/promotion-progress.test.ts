@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
+import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
 import { updatePromotionProgress } from "../../../../src/decision/failover/promotion-progress.ts";
-import { epoch, id, lsn, observation, pledgedStandby, reign } from "../../../support/situation.ts";
+import { epoch, id, lsn, observation, pledgedStandby, reign, timeline } from "../../../support/situation.ts";
 
 const PROMOTING = reign({ lineage: null });
 const at = (replayed: number) =>
@@ -39,4 +40,23 @@ test("seeReplay() notes the end of the server that was told to promote, and of n
     )?.hasEnded;
   expect(hasEnded([0, "a"], [0, "b"], [1, "b"], [1, "b"])).toBeUndefined();
   expect(hasEnded([0, "a"], [1, "a"], [1, "b"])).toBe(true);
+});
+
+test("a server that exits while it replays up to its appointment has ended the promotion", () => {
+  const appointed = reign({
+    epoch: epoch(2),
+    lineage: null,
+    appointedAt: { timeline: timeline(2), lsn: lsn(500) },
+  });
+  const hasEndedAfter = (first: PostgresStatus) => {
+    const look = (postgres: PostgresStatus, instance: string) =>
+      new Map([[id("m1"), observation("m1", { postgres, more: { instance } })]]);
+    const seen = updatePromotionProgress(null, appointed, look(first, "a"), 1_000);
+    return updatePromotionProgress(seen, appointed, look({ kind: "starting", detail: "" }, "b"), 2_000)
+      ?.hasEnded;
+  };
+  expect(hasEndedAfter(pledgedStandby(500, { replayedLsn: lsn(499) }))).toBe(true);
+  // A server that has replayed everything may be restarted for its rule, and one with less WAL is an earlier one.
+  for (const first of [pledgedStandby(500), pledgedStandby(499)])
+    expect(hasEndedAfter(first)).toBeUndefined();
 });

@@ -79,9 +79,8 @@ test("F28: if it has more WAL and cannot succeed, the first rule does not name i
 });
 
 test("the choice waits a limited time for its pledge, while its member is connected", () => {
-  const planAfter = (fencedMs: number, state = {}) => choice({ m3: NOT_PLEDGED }, { fencedMs, state });
+  const planAfter = (fencedMs: number) => choice({ m3: NOT_PLEDGED }, { fencedMs });
   expect([planAfter(3_999), planAfter(4_000)]).toEqual(["patience", "m2 with nobody"]);
-  expect([planAfter(499, DEGRADE), planAfter(500, DEGRADE)]).toEqual(["patience", "m2 with nobody"]);
   expect(choice({ m3: { ...NOT_PLEDGED, isConnected: false } })).toBe("m2 with nobody");
 });
 
@@ -90,8 +89,14 @@ test("it does not wait where nobody can have more WAL than the successor", () =>
   expect(choice({ m3: NOT_PLEDGED }, { fence: { reason: "switchover" } })).toBe("m2 with nobody");
 });
 
-test("with degrade, commits do not wait for a long replay on it", () => {
+test("its long replay is awaited only while the old primary's host is silent", () => {
   const m3 = pledged(99_000_000, { replayedLsn: lsn(90), isReplayUnproven: true });
-  expect([choice({ m3 }), choice({ m3 }, { state: DEGRADE })]).toEqual(["replaying", "m2 with nobody"]);
-  expect(choice({ m3: pledged(101) }, { state: DEGRADE })).toBe("m3 with m2");
+  const m1: Seen = { postgres: { kind: "starting", detail: "" } };
+  expect([choice({ m3 }), choice({ m1, m3 })]).toEqual(["replaying", "m2 with nobody"]);
+  expect(choice({ m1, m3: pledged(101) })).toBe("m3 with m2");
+});
+
+test("with degrade, commits go on without it, so the choice neither waits for it nor takes it", () => {
+  for (const m3 of [NOT_PLEDGED, pledged(101)])
+    expect(choice({ m3 }, { state: DEGRADE })).toBe("m2 with nobody");
 });

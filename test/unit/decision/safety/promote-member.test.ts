@@ -107,7 +107,7 @@ describe("F23: a successor that has not replayed up to its appointment", () => {
   const BEHIND = { replayedLsn: lsn(99) };
   const BLOCKED = { isReplayBlocked: true };
   const WAITS = "promoting: wait urgent";
-  const stalled = (ms: number) => ({ ...CONFIGURED, replayStalledMs: ms });
+  const stalled = (ms: number) => ({ ...CONFIGURED, replayBlockedMs: ms });
 
   test("gets no promote signal, also after a restart that has left it with less WAL", () => {
     for (const server of [BEHIND, { ...BEHIND, receivedLsn: lsn(99) }, { ...BEHIND, damagedAtLsn: lsn(100) }])
@@ -158,6 +158,13 @@ describe("F23: a successor that has not replayed up to its appointment", () => {
       expect(plan).toBe("wal-damaged: wait calm");
     const lease = { epoch: epoch(2), remainingMs: 1 };
     expect(steps({ server, ofEpoch: LEASED, view: { ...CONFIGURED, lease } })).toBe(PROMOTES);
+  });
+
+  test("is promoted at once if it ends a standby cluster's replication, but only with an accepted loss", () => {
+    const [server, ofEpoch] = [{ ...BEHIND, damagedAtLsn: lsn(99) }, { reason: "site-promoted" }];
+    const forced = clusterState({ restorePause: { epoch: epoch(2), atMs: 0, declared: [] } });
+    expect(steps({ server, ofEpoch, view: { ...CONFIGURED, state: forced } })).toBe(PROMOTES);
+    expect(steps({ server, ofEpoch, view: CONFIGURED })).toBe("wal-damaged: wait calm");
   });
 
   test("goes on with a promotion that an earlier release has signalled", () => {
