@@ -249,6 +249,7 @@ export class Supervisor {
       isOnlyDataMember: () => this.#configuration.effective?.memberIds?.length === 1,
       hasUnmanagedServer: () => this.#postmaster.foreignServerPid !== null,
       isRunning: () => this.#postmaster.running !== null,
+      runningPid: () => this.#postmaster.running?.pid ?? null,
       remainsStandby: () => {
         const { running } = this.#postmaster;
         return running !== null && !this.#promotionRecord.isOn(running);

@@ -208,11 +208,12 @@ export function stoppedServerOf(recorded: RecordedData | null, found: FoundData)
 
 /**
  * Checks whether the data shows a server as running that is known to have shut down cleanly since. The
- * `postmaster.pid` alone proves nothing, because a second pass of `rsync` without `--delete` leaves it behind.
+ * control file decides, because people leave `postmaster.pid` out of a copy, and a second pass of `rsync` without
+ * `--delete` leaves it behind. Only the `postmaster.pid` of another server shows that the data has run since.
  */
 function wasCopiedWhileRunning({ stoppedServer }: RecordedData, found: FoundData): boolean {
-  const hasItsPidFile = stoppedServer !== undefined && found.server === stoppedServer;
-  return hasItsPidFile && found.isShutDown !== true && !found.isBackup;
+  const isLastServer = stoppedServer !== undefined && (found.server ?? stoppedServer) === stoppedServer;
+  return isLastServer && found.isShutDown !== true && !found.isBackup;
 }
 
 /** Checks whether the history of the data that was found includes the recorded checkpoint. */

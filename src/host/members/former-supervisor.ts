@@ -130,7 +130,7 @@ export function whyServerWouldBeLost(config: MemberConfig): string | null {
 /**
  * Returns the configuration to run with: `config`, with the recorded values put back if the new ones cannot
  * take effect. The member does not refuse to start instead, because that would stop a primary that depends on
- * a lease. A torn copy is marked as such.
+ * a lease. A bad copy is marked as such.
  */
 export function configForRunningServer(
   config: MemberConfig,
@@ -139,8 +139,7 @@ export function configForRunningServer(
   const [verdict, newDirectory] = [copyVerdictOf(config), config.postgres?.dataDir];
   const refusal = refusalOf(config, verdict);
   // A copy that has filled its disk must not prevent a member from starting.
-  if (verdict !== null && newDirectory !== undefined)
-    nullOnError(() => recordVerdict(newDirectory, verdict, refusal === null));
+  if (verdict !== null && newDirectory !== undefined) nullOnError(() => recordVerdict(newDirectory, verdict));
   if (refusal === null) return ok(config);
   const { recorded: change, text: notInForce } = refusal;
   const reloaded = load({

@@ -2,12 +2,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { nullOnError } from "../../base/on-error.ts";
-import {
-  COPIED_WHILE_RUNNING,
-  type CopyVerdict,
-  type DataDirectoryFacts,
-  judgeCopy,
-} from "../../cluster/members/data-copy.ts";
+import { type CopyVerdict, type DataDirectoryFacts, judgeCopy } from "../../cluster/members/data-copy.ts";
 import { readRedoPosition } from "../../postgres/control-data.ts";
 import { isCleanShutdown } from "../../postgres/control-file.ts";
 import {
@@ -19,8 +14,13 @@ import {
 import { findServer } from "../../supervisor/postmaster.ts";
 import { directoryId } from "../../system/own-processes.ts";
 
-/** Matches the files of tables and indexes. Their maps, caches and temporary files need not be copied. */
-const RELATION_FILE = /^\d+(\.\d+)?$/;
+/**
+ * Matches the files of tables, indexes and transaction states. Maps, caches and temporary files need not be
+ * copied.
+ */
+const DATA_FILE = /^[\dA-F]+(\.\d+)?$/;
+/** These directories say which transactions have committed, and so which rows exist. */
+const TRANSACTION_DIRECTORIES = ["pg_xact", "pg_multixact/offsets", "pg_multixact/members", "pg_twophase"];
 
 /**
  * Returns the verdict on the copy in `newDirectory`. Returns null if there is nothing to compare: one of the
@@ -38,21 +38,18 @@ export function inspectCopy(oldDirectory: string, newDirectory: string): CopyVer
 }
 
 /**
- * Records in a torn copy's marker file that it is torn, so that the supervisor treats it as unknown data even
+ * Records in a bad copy's marker file why it is bad, so that the supervisor treats it as unknown data even
  * after the old directory is gone. Copying again overwrites that file. Some programs skip a newer file, so
  * the record is also removed once the copy is found to be the same as the old directory.
- *
- * @param isUsed true if the member changes to the copy now. An outdated copy is recorded only then, because
- * it may still be in progress.
  * @throws errors of the file system.
  */
-export function recordVerdict(newDirectory: string, verdict: CopyVerdict, isUsed: boolean): void {
+export function recordVerdict(newDirectory: string, verdict: CopyVerdict): void {
   const marker = readMarker(newDirectory);
   if (marker === null) return;
   const { clusterId, foundBy, ...otherFields } = marker;
-  if ("why" in verdict && (verdict.kind === "torn" || isUsed) && foundBy === undefined)
+  if ("why" in verdict && foundBy === undefined)
     markDataDirectory(newDirectory, clusterId, { ...otherFields, foundBy: verdict.why });
-  if (verdict.kind === "same" && foundBy === COPIED_WHILE_RUNNING)
+  if (verdict.kind === "same" && foundBy !== undefined)
     markDataDirectory(newDirectory, clusterId, otherFields);
 }
 
@@ -80,7 +77,7 @@ function readFacts(dataDirectory: string): DataDirectoryFacts {
 }
 
 /**
- * Returns a table file that the copy lacks, or that has changed since it was copied. This reveals a copy that
+ * Returns a data file that the copy lacks, or that has changed since it was copied. This reveals a copy that
  * began before the stop, and reached the control file after it. Times are compared in whole seconds, because
  * `tar` keeps no fractions.
  */
@@ -92,8 +89,12 @@ function findOutdatedFile(oldDirectory: string, newDirectory: string): string | 
     const copy = statSync(join(newDirectory, path), { throwIfNoEntry: false });
     return copy === undefined || copy.size !== old.size || secondsOf(copy) < secondsOf(old);
   };
-  for (const directory of ["global", ...databases.map((name) => join("base", name))]) {
-    const names = readdirSync(join(oldDirectory, directory)).filter((name) => RELATION_FILE.test(name));
+  for (const directory of [
+    "global",
+    ...databases.map((name) => join("base", name)),
+    ...TRANSACTION_DIRECTORIES,
+  ]) {
+    const names = readdirSync(join(oldDirectory, directory)).filter((name) => DATA_FILE.test(name));
     const file = names.map((name) => join(directory, name)).find(isOutdated);
     if (file !== undefined) return file;
   }

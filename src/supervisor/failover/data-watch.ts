@@ -37,6 +37,7 @@ import type { LocalData } from "../local-data.ts";
 import type { FencingStore } from "../safety/fencing-store.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { PresenceStore } from "./presence.ts";
+import { RunningCopyWatch } from "./running-copy.ts";
 import { syncLiveFile } from "./sync-or-stop.ts";
 
 export interface DataWatchOptions {
@@ -49,6 +50,8 @@ export interface DataWatchOptions {
   /** Returns true if a PostgreSQL that guacamole does not manage runs in the data directory. */
   readonly hasUnmanagedServer: () => boolean;
   readonly isRunning: () => boolean;
+  /** Returns the process id of this supervisor's postmaster, or null if it runs none. */
+  readonly runningPid: () => number | null;
   /**
    * Returns true if a server runs and was not asked to promote. A server that was asked can still become a
    * primary, even after its postmaster was killed.
@@ -86,6 +89,7 @@ const NOT_CHECKED: ControlFileVersion = { inode: 0, writtenAtMs: 0 };
 export class DataWatch {
   readonly #options: DataWatchOptions;
   readonly presence: PresenceStore;
+  readonly #copies: RunningCopyWatch;
   #comparison: Promise<void> | null = null;
   #checkedControlFile = NOT_CHECKED;
   #isRecording = false;
@@ -107,6 +111,7 @@ export class DataWatch {
 
   constructor(options: DataWatchOptions) {
     this.#options = options;
+    this.#copies = new RunningCopyWatch(options.paths);
     this.presence = new PresenceStore(options.paths.presenceFile, Math.floor(options.clock.wallMs()));
   }
 
@@ -126,7 +131,21 @@ export class DataWatch {
   checkAfterExit(): Promise<void> {
     if (this.#wasSeenWithSentinel && this.#options.data.other === null) this.#createSentinel();
     this.#wasSeenWithSentinel = false;
+    try {
+      this.#copies.checkAfterExit();
+      this.#forgetCleanStop();
+    } catch (error) {
+      this.#options.log.warn("supervisor.data.not-watched", { why: messageOf(error) });
+    }
     return this.look();
+  }
+
+  /** Forgets an earlier server's clean shutdown, because the one that has just exited may have crashed. */
+  #forgetCleanStop(): void {
+    const { data } = this.#options;
+    if (data.noted?.stoppedServer === undefined) return;
+    const { stoppedServer: _earlier, ...record } = data.noted;
+    data.saveDataFacts(record);
   }
 
   /**
@@ -155,6 +174,8 @@ export class DataWatch {
     const { data, fencing, clock, isChanging, hasUnmanagedServer, isRunning } = this.#options;
     const file = this.#controlFile();
     if (isChanging()) return;
+    // The files at the data directory's path are then a copy, and say nothing about the server that runs.
+    if (this.#copies.check(this.#options.runningPid()) === "displaced") return;
     if (file === null || data.isDistrusted || hasUnmanagedServer()) {
       data.other = null;
       this.#checkedControlFile = NOT_CHECKED;
@@ -266,6 +287,7 @@ export class DataWatch {
 
   async #recordRunningServer(): Promise<void> {
     const { fencing, paths, isChanging, isFollowing, clock } = this.#options;
+    if (this.#copies.check(this.#options.runningPid()) === "displaced") return;
     const { walEpoch } = fencing.current;
     const last = this.#lastRecord;
     const signs = this.#changeFingerprint(last?.read.walPathsToWatch ?? []);

@@ -172,6 +172,40 @@ describeLife(
       await expectServedFrom(life, standby, place);
     });
 
+    part(
+      "refuses a copy that has taken the data's place under the running server, also after a crash",
+      async (life) => {
+        const standby = await standbyOf(life);
+        const [place, original] = [newPlaceOf(standby), newPlaceOf(standby)];
+        const pid = life.cluster.postmasterPid(standby) ?? expect.unreachable();
+        await life.cluster.killMemberProcess(standby);
+        await copyWhileRunning(life, standby, place);
+        renameSync(standby.dataDirectory, original);
+        renameSync(place, standby.dataDirectory);
+        process.kill(pid, "SIGKILL");
+        await life.cluster.start(standby);
+        await untilWarned(life, "restored-by-hand", COPIED_WHILE_RUNNING);
+        await life.command("maintenance", "on", standby.name);
+        renameSync(standby.dataDirectory, place);
+        renameSync(original, standby.dataDirectory);
+        await life.command("maintenance", "off", standby.name);
+        await expectServedFrom(life, standby, standby.dataDirectory);
+      },
+    );
+
+    part("takes its own data after a clean stop that an immediate one has followed", async (life) => {
+      const standby = await standbyOf(life);
+      await life.command("maintenance", "on", standby.name);
+      await life.command("maintenance", "off", standby.name);
+      const pid = life.cluster.postmasterPid(standby) ?? expect.unreachable();
+      process.kill(pid, "SIGQUIT");
+      await life.until(
+        "another server runs",
+        async () => (life.cluster.postmasterPid(standby) ?? pid) !== pid,
+      );
+      await expectServedFrom(life, standby, standby.dataDirectory);
+    });
+
     part("clones behind a link that was made in maintenance", async (life) => {
       const standby = await standbyOf(life);
       const place = newPlaceOf(standby);

@@ -45,6 +45,7 @@ class Notes {
 
 function watch(data: Notes, changes: Partial<DataWatchOptions> = {}): DataWatch {
   return new DataWatch({
+    runningPid: () => null,
     paths: server.paths,
     installation: farm.installation,
     fencing: new FencingStore(server.paths.promisesFile),

@@ -54,6 +54,9 @@ class Move {
     putControl(this.old, SHUT_DOWN_IN_RECOVERY);
     put(this.old, TABLE, "rows");
     put(this.old, "base/5/pg_internal.init", "cache");
+    put(this.old, "pg_xact/000A", "commits");
+    for (const name of ["pg_multixact/offsets", "pg_multixact/members", "pg_twophase"])
+      mkdirSync(join(this.old, name), { recursive: true });
     markDataDirectory(this.old, CLUSTER_ID, { dataId: "own" });
     put(`${this.old}.guacamole`, "promises.json", '{"walEpoch":3}');
     const of = join(this.#home, "member");
@@ -149,6 +152,11 @@ describe("the old directory stays in use", () => {
     ],
     ["if a table has changed after it was copied", ({ old }) => put(old, TABLE, "ROWS", 1_001), TABLE],
     ["if a table is cut short", ({ copy }) => put(copy, TABLE, "ro", 2_000), TABLE],
+    [
+      "if a transaction has committed since",
+      ({ old }) => put(old, "pg_xact/000A", "COMMITS", 4e9),
+      "pg_xact",
+    ],
     ["if a table is missing", ({ copy }) => rmSync(join(copy, TABLE)), TABLE],
   ])("%s", (_what, change, why) => {
     const move = new Move();
@@ -159,7 +167,7 @@ describe("the old directory stays in use", () => {
     expect(said).toContain(`'cp -a ${move.old}/. ${move.copy}'`);
     expect(said).toContain(`'cp -a ${move.old}.guacamole/. ${move.copy}.guacamole'`);
     expect(move.start()).toEqual({ dataDir, said });
-    expect(readMarker(move.copy)?.foundBy).toBe(why === COPIED_WHILE_RUNNING ? why : undefined);
+    expect(readMarker(move.copy)?.foundBy).toContain(why);
   });
 });
 
@@ -177,6 +185,14 @@ test("a torn copy is marked by the member, and not by the doctor, until it is co
   putControl(move.copy, SHUT_DOWN_IN_RECOVERY);
   expect(move.start().dataDir).toBe(move.copy);
   expect(readMarker(move.copy)).toEqual({ clusterId: CLUSTER_ID, dataId: "own" });
+});
+
+test("a copy that was still in progress loses its mark once it is complete", () => {
+  const move = new Move();
+  rmSync(join(move.copy, TABLE));
+  move.start();
+  put(move.copy, TABLE, "rows");
+  expect([move.start().dataDir, readMarker(move.copy)?.foundBy]).toEqual([move.copy, undefined]);
 });
 
 test("another member's data is never marked", () => {

@@ -184,12 +184,12 @@ describe("after a clean shutdown", () => {
       why: COPIED_WHILE_RUNNING,
       isFading: true,
     });
+    expect(findDataMismatch(stopped, SAME)?.why).toBe(COPIED_WHILE_RUNNING);
   });
 
   test.each<readonly [string, FoundData]>([
     ["a second pass of rsync has left the pid file", { ...SAME, server, isShutDown: true }],
     ["the next server runs", { ...SAME, server: "71 1700000900" }],
-    ["the next server was stopped at once", SAME],
     ["a base backup has the pid file", { ...SAME, server, isBackup: true }],
   ])("it is the member's own data if %s", (_what, found) => {
     expect(findDataMismatch(stopped, found)).toBeNull();
