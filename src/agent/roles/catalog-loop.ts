@@ -50,6 +50,7 @@ import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step
 import { dropTargetsToRecord, withoutDropsOfOtherObjects } from "../../decision/roles/guard-drops.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
 import { planRoles } from "../../decision/roles/plan-roles.ts";
+import { withdrawalFieldOf } from "../../decision/roles/withdrawals.ts";
 import { proposeFinding, recordFact, tryRecordChange } from "../members/record-facts.ts";
 import type { CatalogPort } from "../ports.ts";
 import type { SubscriptionWatch } from "../replication/subscription-watch.ts";
@@ -333,7 +334,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     // After a change the observed catalogs are out of date, so the check is repeated at once. Only a check
     // that changes nothing publishes its result.
     if (await this.#runSteps(due, declared)) return 0;
-    this.#publishReport(plan, drifted, declared);
+    this.#publishReport(plan, drifted, declared, observed);
     this.#replicaIdentityProblems = [...contentsToRead.keys()].flatMap((name) =>
       this.#replicaIdentityProblemsIn(name, observed),
     );
@@ -618,6 +619,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     { steps, impossible }: CatalogPlan,
     drifted: readonly CatalogStep[],
     declared: DeclaredSpec,
+    observed: ObservedCatalog,
   ): void {
     const driftProblems = drifted.map(({ item, what }) => ({
       ...item,
@@ -629,7 +631,12 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       const failure = this.#failedSteps.get(stepKeyOf(step, declared));
       if (failure === undefined) return [];
       const state = failure.isPassing ? "pending" : "impossible";
-      return [{ ...step.item, what: step.what, state, reason: failure.message }];
+      const { statement } = step;
+      const isLocked = statement.kind === "drop-role" && observed.roles.get(statement.role)?.login === false;
+      const reason = isLocked
+        ? `${failure.message.replace(/\.$/, "")}. Meanwhile ${statement.role} cannot log in.`
+        : failure.message;
+      return [{ ...step.item, what: step.what, state, reason, ...withdrawalFieldOf([step], observed) }];
     });
     this.#report = {
       ...this.#report,

@@ -5,6 +5,7 @@ import { lintRules } from "../../cluster/hba/hba-lint.ts";
 import { accessForMembers, accessInForce, internalRules } from "../../cluster/hba/hba-own.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderHbaText, renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
+import { formatToken } from "../../cluster/hba/hba-token.ts";
 import { isReplicationPasswordRequired } from "../../cluster/identity/custom-tls.ts";
 import type { Member } from "../../cluster/member.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
@@ -13,6 +14,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { type Caller, includesScope } from "../http/access.ts";
 import { poolerRuleWarnings } from "../pooler/describe-pooler-rules.ts";
+import { rulesMissingNewestLogins } from "../roles/describe-lockouts.ts";
 import type { Warning } from "../status/warning.ts";
 import type { HbaDocument } from "./access-documents.ts";
 
@@ -45,6 +47,11 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
     warnings: [
       ...lintRules(committedRules, oldestMajor(snapshot)),
       ...passwordlessRuleWarnings(state),
+      ...rulesMissingNewestLogins(state.spec.declared, committedRules).map(({ rule, role, login }) => ({
+        rule,
+        code: "misses-login",
+        message: `it does not match ${login}, with which ${role} logs in since its password is rotated. Write ${formatToken(`+${role}`, false)} as the user, to match the role and both logins`,
+      })),
       ...poolerRuleWarnings(state),
     ].map((warning) => ({
       ...warning,

@@ -3,11 +3,15 @@ import { matchRule, mayMatchUser } from "../../cluster/hba/hba-match.ts";
 import { accessInForce, internalRules, rulesFor } from "../../cluster/hba/hba-own.ts";
 import type { HbaRole, HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
+import { formatToken } from "../../cluster/hba/hba-token.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
+import type { DeclaredSpec } from "../../cluster/roles/declared.ts";
+import { roleOfLogin } from "../../cluster/roles/login-pair.ts";
 import { defaultHidingRule } from "../../cluster/spec/secrets.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { type ApiProblem, conflict, invalidInput, notFound } from "../http/problem.ts";
+import { rulesMissingNewestLogins } from "../roles/describe-lockouts.ts";
 import type { HbaExplainRequest, HbaExplanationDocument } from "./access-documents.ts";
 import { maskedRule } from "./describe-hba.ts";
 
@@ -68,7 +72,23 @@ export function explainHba(
   const isUnencryptedRemote = network?.encryption === "none" && !isLoopback(network.address);
   const isAsConfigured = access.hba.some((each) => match.index !== null && each === allRules[match.index]);
   const sentence = `${describeMatchOutcome(rule, open)}${isUnencryptedRemote && open.length === 0 ? tlsAdvice(rule, isAsConfigured) : ""}`;
-  return { outcome, sentence, rule, open, member, role };
+  return {
+    outcome,
+    sentence: `${sentence}${loginAdvice(snapshot.state.spec.declared, user, access.hba)}`,
+    rule,
+    open,
+    member,
+    role,
+  };
+}
+
+/** Returns a sentence if the user is a rotated role, or its login, and rules that name it miss the newest login. */
+function loginAdvice(declared: DeclaredSpec | undefined, user: string, rules: readonly HbaRule[]): string {
+  const role = roleOfLogin(declared, user);
+  const missing = rulesMissingNewestLogins(declared, rules).filter((each) => each.role === role);
+  if (missing[0] === undefined) return "";
+  const numbers = missing.map(({ rule }) => rule).join(", ");
+  return ` The password of ${role} is rotated, and its login ${missing[0].login} is not matched by rule ${numbers}: write ${formatToken(`+${role}`, false)} as the user there.`;
 }
 
 /**

@@ -11,9 +11,7 @@ import { END_POOLED_CLIENTS, RECONNECT_POOLER } from "../../cluster/pooler/calls
 import type { DisconnectResult } from "../../cluster/pooler/renewal.ts";
 import { END_SESSIONS } from "../../cluster/roles/calls.ts";
 import { validateName, validateRoleName } from "../../cluster/roles/check-role.ts";
-import { roleSpecOf } from "../../cluster/roles/declared.ts";
-import { loginName } from "../../cluster/roles/login-pair.ts";
-import type { ClusterState } from "../../cluster/state.ts";
+import { namesOfRole } from "../../cluster/roles/login-pair.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { includesScope } from "../http/access.ts";
@@ -94,7 +92,7 @@ export const connectionRoutes = [
       if (problem !== null) throw invalidField("name", problem, NOTHING_CHANGED);
       const snapshot = readSnapshot(ports);
       const { state } = snapshot;
-      const roles = loginsOf(state, name);
+      const roles = namesOfRole(state.spec.declared, name);
       if (!includesScope(caller.scopes, "admin")) await requireUnprivileged(ports, snapshot, name, roles);
       // The poolers' clients are disconnected first, because they would otherwise open new sessions on the
       // servers.
@@ -138,11 +136,6 @@ async function requireUnprivileged(
     names.some((role) => Object.hasOwn(powerfulRoles ?? {}, role))
   )
     throw refusal(`${name} has the rights of a superuser`);
-}
-
-function loginsOf({ spec }: ClusterState, name: string): string[] {
-  const isRotated = roleSpecOf(spec.declared, name)?.logins !== undefined;
-  return isRotated ? [name, loginName(name, "a"), loginName(name, "b")] : [name];
 }
 
 /** Returns the members that may have a pooler, including those that have never reported a status. */

@@ -12,7 +12,7 @@ import {
 } from "../../cluster/roles/grants.ts";
 import { NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 import { logicalReplicationFields } from "../replication/logical-documents.ts";
-import { DeclaredStateSchema, SettingsSchema } from "./role-documents.ts";
+import { DeclaredStateSchema, SettingsSchema, UnmetWithdrawalSchema } from "./role-documents.ts";
 
 const optionalName = (description: string) =>
   t.Optional(t.String({ minLength: 1, maxLength: 200, description }));
@@ -179,6 +179,7 @@ export const DatabaseSchema = t.Object(
     name: t.String(),
     state: DeclaredStateSchema,
     reason: t.Union([t.String(), t.Null()]),
+    hasUnmetWithdrawal: UnmetWithdrawalSchema,
     generation: t.Number({ description: "The version of the configuration that last changed it" }),
     wish: t.Object(databaseFields),
   },

@@ -8,8 +8,9 @@ import {
   type DeclaredChanges,
   declaredLogicalSlots,
   type RoleSettings,
+  roleSpecOf,
 } from "../../cluster/roles/declared.ts";
-import { validateLoginNames } from "../../cluster/roles/login-pair.ts";
+import { COVERED_LOGINS_LEVEL, restrictsLogins, validateLoginNames } from "../../cluster/roles/login-pair.ts";
 import { newSessionSettings, validateSessionSetting } from "../../cluster/roles/session-settings.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
@@ -33,6 +34,7 @@ export async function prepareDeclaredChange(
   refuseInStandbyCluster(snapshot, "to apply this change");
   requireUniqueNames(snapshot.state, changes);
   requireSizeAcceptedByAll(snapshot.state, changes);
+  requireLoginsCoveredByAll(snapshot.state, changes);
   await requireValidSessionSettings(ports, snapshot, changes);
   return { change: { kind: "declare", generation: snapshot.state.generation, changes } };
 }
@@ -48,6 +50,21 @@ export function requireSizeAcceptedByAll({ featureLevel }: ClusterState, changes
   for (const kind of featureLevel < 9 ? (["role", "database"] as const) : [])
     for (const [name, spec] of Object.entries(changes[`${kind}s`] ?? {}))
       if (isLarge(spec)) throw invalidDeclarationProblem(kind, name, flaw);
+}
+
+/** @throws {ApiProblem} 409 if a member of an older release would ignore the lock or expiry of a rotated role. */
+export function requireLoginsCoveredByAll(
+  { featureLevel, spec }: ClusterState,
+  changes: DeclaredChanges,
+): void {
+  if (featureLevel >= COVERED_LOGINS_LEVEL) return;
+  for (const [name, role] of Object.entries(changes.roles ?? {}))
+    if (role !== null && restrictsLogins(roleSpecOf(spec.declared, name), role))
+      throw conflict(
+        "feature-level-low",
+        `${name.slice(0, 80)} would have both a rotated password and a lock or an expiry, which members of older releases do not apply to its logins. Nothing was changed.`,
+        "Run 'guacamole upgrade finish' first. Until then, 'guacamole role set ROLE --connection-limit 0' shuts out a role with its logins.",
+      );
 }
 
 /**

@@ -8,6 +8,7 @@ import { t } from "elysia";
 import { didYouMean } from "../../base/nearest.ts";
 import type { DeclaredChanges, DeclaredSpec, RoleSpec } from "../../cluster/roles/declared.ts";
 import { DROP_TARGETS_LEVEL } from "../../cluster/roles/drop-targets.ts";
+import { omittedRotatedRoles } from "../../cluster/roles/login-pair.ts";
 import type { HidingRule } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Caller } from "../http/access.ts";
@@ -179,7 +180,10 @@ async function declareAll<K extends CollectionKey, S extends Schemas>(
     const isOnce = isOrder && kind.noun === "role" && !isPermanentlyAbsent && state.featureLevel >= 8;
     return [[name, isOnce ? { ...spec, isOnce } : spec] as const];
   });
-  const omittedNames = Object.keys(present).filter((name) => !Object.hasOwn(requests, name));
+  const kept = kind.key === "roles" ? omittedRotatedRoles(state.spec.declared?.roles, requests) : {};
+  const omittedNames = Object.keys(present).filter(
+    (name) => !Object.hasOwn(requests, name) && !Object.hasOwn(kept, name),
+  );
   const removals = isCompleteList ? Object.fromEntries(omittedNames.map((name) => [name, null])) : {};
   return prepareDeclaredChange(ports, snapshot, {
     [kind.key]: { ...removals, ...Object.fromEntries(entries) },

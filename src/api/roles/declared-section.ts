@@ -17,7 +17,14 @@ import {
   objectKeyOfDrop,
   parseDropKey,
 } from "../../cluster/roles/drop-targets.ts";
-import { withRotationStateCarriedOver } from "../../cluster/roles/login-pair.ts";
+import {
+  omittedRotatedRoles,
+  rotationForLevel,
+  verifierBeforeRotation,
+  withoutPasswordBeforeRotation,
+  withoutRotation,
+  withRotationStateCarriedOver,
+} from "../../cluster/roles/login-pair.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -29,6 +36,7 @@ import { type DatabaseRequest, DatabaseRequestSchema } from "./database-document
 import { databaseFieldsOf, requireValidDatabase, unmaskedSubscriptions } from "./database-requests.ts";
 import {
   invalidDeclarationProblem,
+  requireLoginsCoveredByAll,
   requireSizeAcceptedByAll,
   requireUniqueNames,
   requireValidSessionSettings,
@@ -81,7 +89,10 @@ export const declared = section("declared", {
         ...splitOneTimeDrops(present?.roles).orders,
         ...mapValues(roles, (request, name) => {
           const before = roleSpecOf(present, name);
-          return keepIfUnchanged(before, { ...author, ...roleFrom(name, request, before) });
+          return keepIfUnchanged(before, {
+            ...author,
+            ...rotationForLevel(state.featureLevel, roleFrom(name, request, before)),
+          });
         }),
       },
       databases: mapValues(databases, (request, name) => {
@@ -99,6 +110,7 @@ export const declared = section("declared", {
       if (database !== null) requireValidDatabase(caller, state, name, database);
     requireUniqueNames(state, changes);
     requireSizeAcceptedByAll(state, changes);
+    requireLoginsCoveredByAll(state, changes);
   },
   async checkOnServers(target, { ports, snapshot, state }) {
     await requireValidSessionSettings(ports, snapshot, declaredChanges(state.spec.declared, target.declared));
@@ -141,14 +153,61 @@ function splitOneTimeDrops(roles: DeclaredSpec["roles"] = {}) {
  * Returns an earlier version of the spec with the present logins of rotated roles, and with the present
  * one-time drops of roles. A rollback must neither bring back an expired password nor repeat a drop.
  */
-export function withPresentRotationsAndDrops(earlier: ClusterSpec, present: ClusterSpec): ClusterSpec {
+export function withPresentRotationsAndDrops(
+  earlier: ClusterSpec,
+  { spec: present, featureLevel }: ClusterState,
+): ClusterSpec {
   if (earlier.declared?.roles === undefined) return earlier;
-  const roles = mapValues(splitOneTimeDrops(earlier.declared.roles).lasting, (role, name) => ({
-    ...withRotationStateCarriedOver(roleSpecOf(present.declared, name), role),
-    since: role.since,
-  }));
+  const roles = mapValues(splitOneTimeDrops(earlier.declared.roles).lasting, (role, name) => {
+    // The fields of a rotation that has been ended since were meant for its logins, not for the role itself.
+    const presentRole = roleSpecOf(present.declared, name);
+    const isEnded =
+      role.logins !== undefined && (presentRole?.logins === undefined || presentRole.isAbsent === true);
+    const carried = withRotationStateCarriedOver(presentRole, isEnded ? withoutRotation(role) : role);
+    const { password: _, ...withoutPassword } = carried;
+    const fields = carried.logins === undefined ? carried : rotationForLevel(featureLevel, withoutPassword);
+    return { ...fields, since: role.since };
+  });
   const { orders } = splitOneTimeDrops(present.declared?.roles);
   return { ...earlier, declared: { ...earlier.declared, roles: { ...orders, ...roles } } };
+}
+
+/**
+ * Adds the rotated roles that a spec omits. Without its declaration a role would lose its rotation, and the
+ * next file that names the role would bring the old password back.
+ */
+export function withOmittedRotatedRoles(
+  target: ClusterSpec,
+  present: ClusterSpec,
+): { readonly target: ClusterSpec; readonly notices: readonly string[] } {
+  const omitted = omittedRotatedRoles(present.declared?.roles, target.declared?.roles);
+  if (present.declared === undefined || Object.keys(omitted).length === 0) return { target, notices: [] };
+  const { revision } = present.declared;
+  const declared = { revision, ...target.declared, roles: { ...target.declared?.roles, ...omitted } };
+  return {
+    target: { ...target, declared },
+    notices: Object.keys(omitted).map(
+      (name) =>
+        `The role ${name} stays managed, because its password is rotated. 'guacamole role overlap ROLE --forget' ends that, and 'guacamole role drop ROLE' drops it.`,
+    ),
+  };
+}
+
+/** Returns a notice for each rotated role whose sent password was ignored without a comparison. */
+export function ignoredPasswordNotices(
+  sent: Readonly<Record<string, RoleRequest>> = {},
+  present: ClusterSpec,
+) {
+  return Object.entries(sent).flatMap(([name, { password }]) => {
+    const { logins, isAbsent } = roleSpecOf(present.declared, name) ?? {};
+    const isUnknown =
+      logins !== undefined && isAbsent !== true && verifierBeforeRotation(logins) === undefined;
+    return isUnknown && password !== undefined && password !== MASK
+      ? [
+          `The password of ${name} in the spec is ignored, because it is rotated: 'guacamole role rotate ROLE' changes it.`,
+        ]
+      : [];
+  });
 }
 
 /** Returns a notice for each role that a rollback gives an earlier password, which its clients may have retired. */
@@ -210,10 +269,11 @@ function withEntry<T>(
 
 function roleFrom(name: string, request: RoleRequest, before: RoleSpec | null) {
   requireNoPlainPassword(name, request.password);
-  return withRotationStateCarriedOver(before, {
+  const fields = {
     ...roleFieldsOf(name, request, before),
     ...passwordFieldOf(name, request.password, before),
-  });
+  };
+  return withoutPasswordBeforeRotation(withRotationStateCarriedOver(before, fields));
 }
 
 function databaseFrom(

@@ -11,6 +11,7 @@ import type { ApiPorts } from "../http/ports.ts";
 export interface DeclarationState {
   readonly state: "in-force" | "pending" | "impossible" | "drift" | "unknown";
   readonly reason: string | null;
+  readonly hasUnmetWithdrawal?: true;
 }
 
 /** Asks the primary's member for its report on the declarations. An error says why their state is unknown. */
@@ -34,6 +35,10 @@ export function stateLookupOf(
     const before = problemByItem.get(key);
     if (before === undefined) problemByItem.set(key, { state, reason });
     else if (before.state === state) problemByItem.set(key, { state, reason: `${before.reason} ${reason}` });
+  }
+  for (const { kind, name, isWithdrawal } of problems) {
+    const found = isWithdrawal === true ? problemByItem.get(`${kind} ${name}`) : undefined;
+    if (found !== undefined) problemByItem.set(`${kind} ${name}`, { ...found, hasUnmetWithdrawal: true });
   }
   return ({ kind, name }, since) => {
     if (revision === null || since > revision)

@@ -5,7 +5,8 @@ import { covers } from "../../cluster/hba/hba-lint.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { tokenOf } from "../../cluster/hba/hba-text.ts";
 import { formatToken } from "../../cluster/hba/hba-token.ts";
-import { loginName } from "../../cluster/roles/login-pair.ts";
+import { type DeclaredSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
+import { loginName, roleOfLogin } from "../../cluster/roles/login-pair.ts";
 import { newestCertificates } from "../../cluster/roles/role-certificate.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Warning } from "../status/warning.ts";
@@ -37,6 +38,19 @@ export function describeRotationLockouts(state: ClusterState, wallMs: number): W
       hint: `'guacamole role certificate issue ${role}' issues a new one. If no client uses it: 'guacamole role certificate revoke ${role} --all'.`,
     }));
   return [...ruleWarnings, ...certificateWarnings];
+}
+
+/** Returns each `pg_hba.conf` rule that names a rotated role or one of its logins, but misses the newest login. */
+export function rulesMissingNewestLogins(declared: DeclaredSpec | undefined, rules: readonly HbaRule[]) {
+  const named = new Set(
+    rules.flatMap(({ users }) => users.map((user) => roleOfLogin(declared, tokenOf(user).text))),
+  );
+  return [...named].flatMap((role) => {
+    const { logins, isAbsent } = roleSpecOf(declared, role) ?? {};
+    if (logins === undefined || isAbsent === true) return [];
+    const login = loginName(role, logins.newest);
+    return rulesMissingLogin(role, login, rules).map((rule) => ({ rule, role, login }));
+  });
 }
 
 /**

@@ -2,6 +2,7 @@ import { t } from "elysia";
 import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
 import { validateRoleName } from "../../cluster/roles/check-role.ts";
 import { roleSpecOf } from "../../cluster/roles/declared.ts";
+import { namesOfRole, roleOfLogin } from "../../cluster/roles/login-pair.ts";
 import type { RoleCertificate } from "../../cluster/roles/role-certificate.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -88,7 +89,7 @@ export const roleCertificateRoutes = [
   command("DELETE /v1/access/roles/:name/certificate", {
     scope: "access",
     group: "roles",
-    summary: "Revoke every certificate of a role",
+    summary: "Revoke every certificate of a role and of its logins",
     description: `${REVOKE_DESCRIPTION} Dropping a role revokes its certificates too.`,
     params: ROLE_PARAM,
     answers: { 200: RoleCertificatesSchema },
@@ -118,7 +119,7 @@ export const roleCertificateRoutes = [
 
 /**
  * Describes the certificates that have not expired and whose CA is still trusted.
- * @param name the role, or null for all roles.
+ * @param name the role, whose logins are included, or null for all roles.
  */
 function describeRoleCertificates(
   snapshot: ClusterSnapshot,
@@ -146,9 +147,10 @@ function describeRoleCertificates(
             pendingOn: loadedRevocations.flatMap((each) => (each.count < revoked.number ? [each.name] : [])),
           },
   });
+  const names = name === null ? null : namesOfRole(snapshot.state.spec.declared, name);
   const currentCertificates = (snapshot.state.roleCertificates ?? []).filter(
     ({ role, expiresAtMs, isEnded }) =>
-      (name === null || role === name) && expiresAtMs > wallMs && isEnded !== true,
+      (names === null || names.includes(role)) && expiresAtMs > wallMs && isEnded !== true,
   );
   return { certificates: currentCertificates.map(describe) };
 }
@@ -169,7 +171,8 @@ async function requireMayIssueCertificate(
   const flaw = validateRoleName(name);
   if (flaw !== null) throw invalidDeclarationProblem("role", name, flaw);
   const role = roleSpecOf(snapshot.state.spec.declared, name);
-  if (role?.isAbsent === true) throw notDeclaredProblem("role", name);
+  const holder = roleSpecOf(snapshot.state.spec.declared, roleOfLogin(snapshot.state.spec.declared, name));
+  if (holder?.isAbsent === true) throw notDeclaredProblem("role", name);
   if (includesScope(caller.scopes, "admin")) return;
   if (role === null) throw notDeclaredProblem("role", name);
   requireValidRole(caller, name, role);

@@ -64,7 +64,7 @@ const roleFields = {
       {
         ...NO_EXTRA_PROPERTIES,
         description:
-          "Set by the first password rotation: the role has two logins, which alternate. If a request that replaces the role leaves this out, rotation ends and the logins stay on the server",
+          "Set by the first password rotation: the role has two logins, which alternate. A request that leaves this out does not end the rotation",
       },
     ),
   ),
@@ -133,6 +133,13 @@ export const DeclaredStateSchema = t.Union(
   },
 );
 
+export const UnmetWithdrawalSchema = t.Optional(
+  t.Boolean({
+    description:
+      "True if a part that is not applied would take access away, such as a lock, a new password, a revocation or the drop of a role",
+  }),
+);
+
 const LoginsSchema = t.Object(
   {
     newest: t.String({ description: "The login with the newest password" }),
@@ -150,6 +157,7 @@ export const RoleSchema = t.Object(
     name: t.String(),
     state: DeclaredStateSchema,
     reason: t.Union([t.String(), t.Null()]),
+    hasUnmetWithdrawal: UnmetWithdrawalSchema,
     generation: t.Number({ description: "The version of the configuration that last changed it" }),
     wish: t.Object({
       ...roleFields,
@@ -197,7 +205,7 @@ export const RotationRequestSchema = t.Object(
     replacesNewest: t.Optional(
       t.Boolean({
         description:
-          "Replace the newest password, such as after losing it. The login stays the same, and the previous password keeps its expiry",
+          "Replace the newest password, such as after losing it. The login stays the same. The previous password keeps its expiry, unless `overlapSeconds` ends it earlier",
       }),
     ),
   },

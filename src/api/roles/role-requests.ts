@@ -13,7 +13,12 @@ import {
   validateRoleName,
 } from "../../cluster/roles/check-role.ts";
 import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
-import { validateRotation, withRotationStateCarriedOver } from "../../cluster/roles/login-pair.ts";
+import {
+  rotationForLevel,
+  validateRotation,
+  withoutPasswordBeforeRotation,
+  withRotationStateCarriedOver,
+} from "../../cluster/roles/login-pair.ts";
 import { HAS_NO_PASSWORD, isPasswordPlaceholder } from "../../cluster/roles/password-placeholder.ts";
 import { defaultHidingRule, type HidingRule } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -50,7 +55,11 @@ export async function roleSpecsFromRequests(
     const present = roleSpecOf(state.spec.declared, name);
     const verifier = passwordFieldOf(name, verifiers.get(name) ?? request.password, present);
     const change = { ...roleFieldsOf(name, request, present, defaultHidingRule(state)), ...verifier };
-    const merged = withRotationStateCarriedOver(present, mergedRole(isReplaced ? null : present, change));
+    const carried = withRotationStateCarriedOver(present, mergedRole(isReplaced ? null : present, change));
+    const merged = rotationForLevel(
+      state.featureLevel,
+      isReplaced ? withoutPasswordBeforeRotation(carried) : carried,
+    );
     requireValidRole(caller, name, merged);
     specs.push([name, includesScope(caller.scopes, "admin") ? { ...merged, isTrusted: true } : merged]);
   }
@@ -102,7 +111,9 @@ async function verifiersOf(
   );
   const verifiers = new Map<string, string>();
   for (const [name, password] of plainPasswords) {
-    const reusedVerifier = await reusableVerifier(storedVerifiers.get(name), password, iterations);
+    // A rotated role's password is only compared and never stored, so its iterations do not matter.
+    const iterationsMin = roleSpecOf(state.spec.declared, name)?.logins === undefined ? iterations : 0;
+    const reusedVerifier = await reusableVerifier(storedVerifiers.get(name), password, iterationsMin);
     verifiers.set(name, reusedVerifier ?? (await asVerifier(ports, name, password, iterations)));
   }
   return verifiers;

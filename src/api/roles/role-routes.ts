@@ -37,7 +37,7 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
     ],
     putMany: [
       "Manage exactly these roles",
-      "Roles that are missing from the request are no longer managed, and stay as they are on the server.",
+      "Roles that are missing from the request are no longer managed, and stay as they are on the server. A role whose password is rotated stays managed.",
     ],
     show: ["Show a managed role, and whether the primary has applied its settings"],
     put: [
@@ -50,7 +50,7 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
     ],
     delete: [
       "Stop managing a role, or drop it",
-      "Without `drop` the role stays as it is on the server. A role that owns objects is not dropped: its `reason` says what to do.",
+      "Without `drop` the role stays as it is on the server. A role that owns objects is locked but not dropped: its `reason` says what to do.",
     ],
   },
   dropDescription: "Drop the role. Unlike `state: absent`, this spares a later role of the same name",

@@ -4,8 +4,10 @@ import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import {
   loginName,
   OVERLAP_SECONDS_DEFAULT,
+  rotationForLevel,
   withNewestPasswordReplaced,
   withOverlapEndingAt,
+  withoutRotation,
   withRotatedPassword,
 } from "../../cluster/roles/login-pair.ts";
 import { type Caller, includesScope } from "../http/access.ts";
@@ -47,7 +49,8 @@ export const rotationRoutes = [
       const { name } = call.params;
       const role = await showRole(call);
       const login = role.logins?.newest ?? name;
-      return { login, role, notices: ruleNoticesOf(name, login, call.state.spec.access?.hba ?? []) };
+      const ruleNotices = ruleNoticesOf(name, login, call.state.spec.access?.hba ?? []);
+      return { login, role, notices: [...restrictionNoticesOf(role), ...ruleNotices] };
     },
   }),
   specChange("PATCH /v1/access/roles/:name/rotation", {
@@ -80,9 +83,9 @@ export const rotationRoutes = [
     answers: { 200: RoleSchema },
     repeatAs: ({ params }) => `rotation-delete ${params.name}`,
     change: (call) =>
-      changeRole(call, ({ logins: _, rotation, ...rest }) => {
-        if (rotation === undefined) throw neverRotatedProblem(call.params.name);
-        return rest;
+      changeRole(call, (role) => {
+        if (role.rotation === undefined) throw neverRotatedProblem(call.params.name);
+        return withoutRotation(role);
       }),
     show: showRole,
   }),
@@ -104,7 +107,7 @@ async function changeRole(
   if (found === null || found.isAbsent === true)
     throw notDeclaredProblem("role", name, state.spec.declared?.roles);
   const { since: _, isTrusted: __, ...spec } = found;
-  const after = await applyChange(spec);
+  const after = rotationForLevel(state.featureLevel, await applyChange(spec));
   requireValidRole(caller, name, after);
   return prepareDeclaredChange(ports, snapshot, { roles: { [name]: markTrustedIfAdmin(caller, after) } });
 }
@@ -120,12 +123,13 @@ async function rotate(
 ): Promise<RoleFields> {
   const { logins, rotation } = role;
   const verifier = await verifierOf(ports, state, name, body.password);
+  const wallMs = ports.clock.wallMs();
   if (body.replacesNewest === true) {
     if (logins === undefined) throw neverRotatedProblem(name);
-    return withNewestPasswordReplaced(role, logins, verifier);
+    const until = body.overlapSeconds === undefined ? null : toInstant(wallMs + body.overlapSeconds * 1_000);
+    return withNewestPasswordReplaced(role, logins, verifier, until);
   }
   const seconds = body.overlapSeconds ?? rotation?.overlapSeconds ?? OVERLAP_SECONDS_DEFAULT;
-  const wallMs = ports.clock.wallMs();
   const after = withRotatedPassword(role, verifier, toInstant(wallMs), toInstant(wallMs + seconds * 1_000));
   if (after.ok) return after.value;
   throw overlapActiveProblem(name, role);
@@ -133,6 +137,20 @@ async function rotate(
 
 function markTrustedIfAdmin(caller: Caller, role: RoleFields): RoleFields {
   return includesScope(caller.scopes, "admin") ? { ...role, isTrusted: true } : role;
+}
+
+/** Returns a notice for the lock and for the expiry of a role, which also hold for its new password. */
+function restrictionNoticesOf({ name, wish: { login, validUntil } }: RoleDocument): string[] {
+  return [
+    ...(login === false
+      ? [`${name} is locked, so the new password works only after 'guacamole role set ROLE --login'.`]
+      : []),
+    ...(typeof validUntil === "string"
+      ? [
+          `The expiry of ${name}, ${validUntil}, holds for the new password too: 'guacamole role set ROLE --valid-until TIME' changes it.`,
+        ]
+      : []),
+  ];
 }
 
 /**

@@ -26,7 +26,8 @@ export interface PresentVerifier extends ScramSalt {
 
 /**
  * Returns the present verifier of each role: the one on the primary if the cluster has poolers and the
- * primary answers, and otherwise the declared one. A role whose password the caller may not set is left out.
+ * primary answers, and otherwise the declared one. For a rotated role it is the one from before the first
+ * rotation. A role whose password the caller may not set is left out.
  */
 export async function presentVerifiers(
   ports: ApiPorts,
@@ -47,7 +48,7 @@ export async function presentVerifiers(
         Object.hasOwn(state.powerfulRoles ?? {}, name) ||
         adminOnlyRoleParts(declared ?? {}).length > 0;
       if (isAdminOnly && !includesScope(caller.scopes, "admin")) return [];
-      const verifier = serverRole?.password ?? declared?.password ?? "";
+      const verifier = declared?.logins?.selfVerifier ?? serverRole?.password ?? declared?.password ?? "";
       const salt = saltOf(verifier);
       return salt === null || salt.iterations > ITERATIONS_MAX
         ? []

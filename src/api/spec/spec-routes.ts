@@ -14,6 +14,8 @@ import { hidingRuleForCaller, hidingRuleForExport } from "../parameters/hiding-r
 import { withCurrentArchiving } from "../parameters/postgres-section.ts";
 import {
   earlierPasswordNotices,
+  ignoredPasswordNotices,
+  withOmittedRotatedRoles,
   withoutPastDrops,
   withPresentRotationsAndDrops,
 } from "../roles/declared-section.ts";
@@ -103,7 +105,11 @@ export const specRoutes = [
       const { query } = call;
       const files = parseFromFilesQuery(call, query.fromFiles);
       const declaresSettings = query.declare === "true";
-      const sent = targetSpecOf({ ...call, hasPasswords }, body);
+      const { target: sent, notices: keptNotices } = withOmittedRotatedRoles(
+        targetSpecOf({ ...call, hasPasswords }, body),
+        state.spec,
+      );
+      const rotationNotices = [...keptNotices, ...ignoredPasswordNotices(body.declared?.roles, state.spec)];
       const withKeptArchive = query.keepArchive === "true" ? withCurrentArchiving(state, sent) : sent;
       const { target, notices: archiveNotices } = await withArchiveSetting(
         { ...call, isDryRun: query.dryRun === "true" },
@@ -122,7 +128,14 @@ export const specRoutes = [
       // The list of changes ends up in the log of whichever tool applies the file, so it is masked in the
       // same way for every caller, even for `admin`.
       const changes = describeChanges(state, differences, defaultHidingRule({ fromFiles: files.all }));
-      const allNotices = [...skipNotices, ...tagNotices, ...notices, ...archiveNotices, ...files.notices];
+      const allNotices = [
+        ...skipNotices,
+        ...tagNotices,
+        ...rotationNotices,
+        ...notices,
+        ...archiveNotices,
+        ...files.notices,
+      ];
       return { change, result: { changes, notices: allNotices, tried } };
     },
     show: ({ state, query }, result) => ({
@@ -201,13 +214,16 @@ export const specRoutes = [
     group: "spec",
     summary: "Roll back to an earlier version",
     description:
-      "The rollback creates a new version, and is checked like any change. Roles that were added since then are no longer managed, and stay on the server.",
+      "The rollback creates a new version, and is checked like any change. Roles that were added since then are no longer managed, and stay on the server. Password rotations stay as they are, with their roles.",
     params: { generation: generationSchema("The version to restore") },
     answers: { 200: SpecHistorySchema },
     repeatAs: ({ params }) => `spec-rollback ${params.generation}`,
     async change(call) {
       const { generation } = call.params;
-      const earlier = withPresentRotationsAndDrops(requireVersion(call.state, generation), call.state.spec);
+      const { target: earlier, notices: keptNotices } = withOmittedRotatedRoles(
+        withPresentRotationsAndDrops(requireVersion(call.state, generation), call.state),
+        call.state.spec,
+      );
       const { target, notices: dropNotices } = withoutPastDrops(earlier, call.state.spec);
       // The parameters of an earlier version were accepted at that time, so an unknown name is not a typing
       // error.
@@ -215,7 +231,12 @@ export const specRoutes = [
       return {
         change,
         reason: `rollback to spec version ${generation}`,
-        result: [...dropNotices, ...earlierPasswordNotices(target, call.state.spec), ...notices],
+        result: [
+          ...dropNotices,
+          ...keptNotices,
+          ...earlierPasswordNotices(target, call.state.spec),
+          ...notices,
+        ],
       };
     },
     show: ({ state, caller }, notices) => ({

@@ -18,7 +18,7 @@ export function admitCommand(ports: CliPorts) {
   return declaringCommand("admit")
     .summary("allow a privileged role to log in through the poolers")
     .description(
-      "Poolers refuse superusers and other privileged roles, such as members of pg_read_all_data, because each pooler can read the password hashes of the roles that it admits. This command makes an exception for one role. The exception does not cover the role's members, or a later role with the same name. It needs a token with the admin scope.",
+      "Poolers refuse superusers and other privileged roles, such as members of pg_read_all_data, because each pooler can read the password hashes of the roles that it admits. This command makes an exception for one role. It covers the logins of a rotated password, but not the role's other members, or a later role with the same name. It needs a token with the admin scope.",
     )
     .argument("<role>", "the role's name")
     .option("--revoke", "remove the exception")

@@ -103,7 +103,7 @@ function revokeCommand(ports: CliPorts) {
     )
     .argument("<role>", "name of the role")
     .argument("[serial]", "the serial number, or a unique prefix of it")
-    .option("--all", "every certificate of the role");
+    .option("--all", "every certificate of the role, and of its logins if its password is rotated");
   return withWaitOptions(command, "every member refuses it", CHANGE_IS_COMMITTED)
     .addHelpText(
       "after",
@@ -126,6 +126,13 @@ Examples:
             });
       const result = options.wait ? await awaitRevocation(ports, client, name) : revoked;
       printResult(ports, options.output, result, renderCertificates);
+      const missed = result.certificates.find((each) => each.revoked === null && each.role !== name);
+      if (serial === undefined && missed !== undefined)
+        throw new CliError(
+          EXIT.failed,
+          `The login ${withoutControls(missed.role)} still has a valid certificate.`,
+          "Until the guacamole upgrade is finished, each login needs its own 'guacamole role certificate revoke LOGIN --all'.",
+        );
     });
 }
 

@@ -34,7 +34,7 @@ export function roleCommand(ports: CliPorts) {
     noun: "role",
     example: "app",
     dropText:
-      "Drops a role, once: a restored or later role with that name is kept, unless the spec lists it as absent. A role that owns objects is not dropped: the output says what to do first.",
+      "Drops a role, once: a restored or later role with that name is kept, unless the spec lists it as absent. The role is locked first. If it owns objects or has privileges, it stays locked and is not dropped: the output says what to do.",
     dropWarning: (name) => `This drops the role ${name}: nobody can log in with it afterwards.`,
     readAll: (client) => client.get("/v1/access/roles"),
     read: (client, name) => client.get(ROLE_PATH, { params: { name } }),

@@ -6,15 +6,16 @@
 import type { RoleDocument } from "../../api/roles/role-documents.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
 import { isPasswordPlaceholder } from "../../cluster/roles/password-placeholder.ts";
-import { awaitDeclarationApplied } from "../client/await-declared.ts";
+import { awaitDeclarationApplied, DECLARED_WAIT_MS_MAX } from "../client/await-declared.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { YES_TO_POOLER_LOCKOUT } from "../client/confirm-consequences.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { renderLines, withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
 import { parseSeconds } from "../client/typed-values.ts";
-import { CHANGE_IS_COMMITTED, withWaitOptions } from "../client/wait.ts";
+import { CHANGE_IS_COMMITTED, waitUntil, withWaitOptions } from "../client/wait.ts";
 
 const ROLE_PATH = "/v1/access/roles/:name";
 const ROTATION_PATH = `${ROLE_PATH}/rotation` as const;
@@ -38,7 +39,7 @@ export function rotateCommand(ports: CliPorts) {
   const command = clientCommand("rotate")
     .summary("rotate a password while the old one keeps working")
     .description(
-      "Rotates a password while applications keep running. It prints a new login (app_a and app_b alternate for the role app) and its password, once. Give both to the applications; the old login and password work until the overlap ends. Objects that the new login creates belong to the role. Open sessions continue when the overlap ends, but a pooler then disconnects clients of the old login. Only the SCRAM-SHA-256 verifier is sent.",
+      "Rotates a password while applications keep running. It prints a new login (app_a and app_b alternate for the role app) and its password, once. Give both to the applications; the old login and password work until the overlap ends. Objects that the new login creates belong to the role. The role's lock and expiry hold for both logins. Open sessions continue when the overlap ends, but a pooler then disconnects clients of the old login. Only the SCRAM-SHA-256 verifier is sent.",
     )
     .argument("<role>", "name of the role")
     .option(
@@ -49,7 +50,7 @@ export function rotateCommand(ports: CliPorts) {
     .option("--stdin", "read the new password from the first line of standard input")
     .option(
       "--again",
-      "create the new password again, because it was lost; the old one works until the overlap ends",
+      "create the new password again, because it was lost; the old one works until the overlap ends, which --overlap can shorten",
     );
   return withWaitOptions(command, "the primary has the change", CHANGE_IS_COMMITTED)
     .option(...YES_TO_POOLER_LOCKOUT)
@@ -79,8 +80,25 @@ export function rotateCommand(ports: CliPorts) {
       // The change is committed, and the password is stored nowhere. So it is printed before the wait, which
       // may fail.
       printResult(ports, options.output, result, renderRotated);
-      if (options.wait) await awaitDeclarationApplied(ports, "role", () => client.get(ROLE_PATH, { params }));
+      if (!options.wait) return;
+      await awaitDeclarationApplied(ports, "role", () => client.get(ROLE_PATH, { params }));
+      await awaitPoolerAdmission(ports, client, name);
     });
+}
+
+/**
+ * Waits until the poolers admit the new login of an admitted role. The primary records an admission only once
+ * the login exists, which takes some seconds more.
+ */
+async function awaitPoolerAdmission(ports: CliPorts, client: Client, name: string): Promise<void> {
+  const isPending = () =>
+    client.get("/v1/pooler/roles/:name", { params: { name } }).then(
+      ({ admit, state }) => admit && state === "pending",
+      // The rotation has succeeded, and a member of an earlier release lacks this route.
+      (error: unknown) => (error instanceof CliError ? false : Promise.reject(error)),
+    );
+  if (await waitUntil(ports, DECLARED_WAIT_MS_MAX, isPending, (pending) => !pending))
+    ports.terminal.err("The poolers still refuse the new login. The primary goes on trying to admit it.\n");
 }
 
 export function overlapCommand(ports: CliPorts) {

@@ -7,6 +7,7 @@ import { positiveInteger } from "../client/typed-values.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
 import { awaitRulesOfSpec } from "../hba/show-rules.ts";
 import { awaitParametersInEffect, RESTART_OPTION, warnOfRestart } from "../parameters/config-commands.ts";
+import { awaitDeclarationsOfSpec } from "./await-declarations.ts";
 import { warnOfDropsAndDisconnects } from "./edit-command.ts";
 import { readSpecFile } from "./read-spec.ts";
 import { renderApplied } from "./render-spec.ts";
@@ -17,7 +18,7 @@ export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void
   return clientCommand("apply")
     .summary("apply a spec file with the cluster's desired state, atomically")
     .description(
-      "Applies a YAML spec, the desired state of the cluster: replication mode, timing, parameters, pg_hba.conf rules, roles and databases. 'guacamole spec export' writes such a file, which you can keep in git. A section in the file replaces all settings of that section, and sections that the file omits are unchanged. The file is applied completely or not at all.",
+      "Applies a YAML spec, the desired state of the cluster: replication mode, timing, parameters, pg_hba.conf rules, roles and databases. 'guacamole spec export' writes such a file, which you can keep in git. A section in the file replaces all settings of that section, and sections that the file omits are unchanged. The file is saved completely or not at all. The command then waits for the rules, roles and databases. It exits with 5 if access cannot be taken away, as when a role cannot be dropped, and warns of other roles and databases that fail.",
     )
     .requiredOption("-f, --file <file>", "the YAML file; '-' reads standard input")
     .option("--dry-run", "validate it and show what would change; exit code 7 if anything would")
@@ -56,6 +57,8 @@ Examples:
         // Declared extensions may have been waiting for the restart to load their libraries.
         await awaitDeclarationApplied(ports, "database", () => overallDatabaseState(client));
       }
+      const generation = applied.changes.length > 0 ? applied.generation : null;
+      if (!isDryRun) await awaitDeclarationsOfSpec(ports, client, Object.keys(spec.sections), generation);
       if (isDryRun && applied.changes.length > 0) finish(EXIT.differs);
     });
 }

@@ -8,6 +8,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { warnWithCountdown } from "../client/warn-first.ts";
 import { awaitRulesOfSpec } from "../hba/show-rules.ts";
+import { awaitDeclarationsOfSpec } from "./await-declarations.ts";
 import { parseSpecFile } from "./read-spec.ts";
 import { renderApplied } from "./render-spec.ts";
 import { sendSpec, specForConnectedCluster } from "./send-spec.ts";
@@ -75,7 +76,9 @@ export function editCommand(ports: CliPorts, onlySections?: readonly (keyof Spec
       });
       if (applied === null) ports.terminal.err("Nothing was changed.\n");
       else printResult(ports, options.output, applied, renderApplied);
-      await awaitRulesOfSpec(ports, client, applied?.changes.map(({ path }) => path) ?? []);
+      const paths = applied?.changes.map(({ path }) => path) ?? [];
+      await awaitRulesOfSpec(ports, client, paths);
+      await awaitDeclarationsOfSpec(ports, client, paths, applied?.generation ?? null);
     });
 }
 

@@ -13,6 +13,7 @@ import { type Client, VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
 import { positiveInteger } from "../client/typed-values.ts";
 import { YES_OPTION } from "../client/warn-first.ts";
 import { awaitRulesOfSpec } from "../hba/show-rules.ts";
+import { awaitDeclarationsOfSpec } from "./await-declarations.ts";
 import { editCommand, warnOfDropsAndDisconnects } from "./edit-command.ts";
 import { fullExportOf, renderFullExport } from "./full-file.ts";
 import { renderBlame, renderChanges, renderHistory } from "./render-spec.ts";
@@ -185,6 +186,8 @@ function rollbackCommand(ports: CliPorts) {
         deadlineMs: VALIDATION_DEADLINE_MS,
       });
       printResult(ports, options.output, history, renderHistory);
-      await awaitRulesOfSpec(ports, client, history.versions[0]?.changes.map(({ path }) => path) ?? []);
+      const paths = history.versions[0]?.changes.map(({ path }) => path) ?? [];
+      await awaitRulesOfSpec(ports, client, paths);
+      await awaitDeclarationsOfSpec(ports, client, paths, history.generation);
     });
 }

@@ -8,9 +8,8 @@ import {
   type DeclaredSpec,
   PRIVILEGED_PREDEFINED_ROLES,
   PRIVILEGED_ROLE_FLAGS,
-  roleSpecOf,
 } from "../roles/declared.ts";
-import { loginName } from "../roles/login-pair.ts";
+import { namesOfRole } from "../roles/login-pair.ts";
 import type { PoolerSpec } from "./pooler-spec.ts";
 
 /** The attributes of an existing role that decide whether a pooler refuses it. */
@@ -147,11 +146,7 @@ export function admittedNames(spec: {
   readonly declared?: DeclaredSpec;
 }): readonly string[] {
   return Object.entries(spec.pooler?.roles ?? {})
-    .flatMap(([name, { admit }]) => {
-      if (admit !== true) return [];
-      const isRotated = roleSpecOf(spec.declared, name)?.logins !== undefined;
-      return isRotated ? [name, loginName(name, "a"), loginName(name, "b")] : [name];
-    })
+    .flatMap(([name, { admit }]) => (admit === true ? namesOfRole(spec.declared, name) : []))
     .sort();
 }
 

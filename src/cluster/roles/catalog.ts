@@ -155,6 +155,12 @@ export interface ObservedMembership {
   readonly role: string;
   readonly isAdmin: boolean;
   readonly grantor: string;
+  /**
+   * Whether the member has the role's privileges without `SET ROLE`, and whether it may use `SET ROLE`. Both are
+   * absent before PostgreSQL 16, where the member's attribute `INHERIT` decides for all its memberships.
+   */
+  readonly inherits?: boolean;
+  readonly maySet?: boolean;
 }
 
 /** The attributes of a role that one statement can change. */
@@ -188,6 +194,13 @@ export type RoleStatement =
       readonly grantor: string | null;
       /** If true, only the `ADMIN OPTION` is revoked, and the role stays a member. */
       readonly isAdminOnly: boolean;
+    }
+  | {
+      readonly kind: "inherit-role";
+      readonly role: string;
+      readonly member: string;
+      readonly grantor: string;
+      readonly inherits: boolean;
     }
   | {
       readonly kind: "set-role";
@@ -322,6 +335,8 @@ export interface DeclaredProblem extends DeclaredItem {
    * particular part.
    */
   readonly what?: string;
+  /** Set if the part that is not in effect would take access away. Members up to 0.7.0 never set it. */
+  readonly isWithdrawal?: true;
 }
 
 /** A manual change that guacamole has reverted. */

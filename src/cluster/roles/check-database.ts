@@ -13,7 +13,7 @@ import {
 import { adminOnlySettings, mergedMapField, validateName, validateSettings } from "./check-role.ts";
 import { type DatabaseSpec, type SchemaSpec, SYSTEM_DATABASES } from "./declared.ts";
 import { validateEntryCount } from "./entry-limit.ts";
-import { mergedGrants, OBJECT_KINDS } from "./grants.ts";
+import { mergedGrants, OBJECT_KINDS, withoutRevokedExceptions } from "./grants.ts";
 
 type DatabaseFields = Omit<DatabaseSpec, "since">;
 
@@ -169,7 +169,9 @@ function mergedSchemas(
     const before = Object.hasOwn(present, name) ? (present[name] ?? null) : null;
     if (schema === null || before === null) return [name, schema];
     const grants = [...OBJECT_KINDS, "defaultPrivileges" as const].flatMap((key) => {
-      const merged = mergedGrants<object>(before[key], schema[key]);
+      const kept =
+        key === "defaultPrivileges" ? before[key] : withoutRevokedExceptions(before[key], schema[key]);
+      const merged = mergedGrants<object>(kept, schema[key]);
       return merged === undefined ? [] : [[key, merged] as const];
     });
     return [

@@ -104,7 +104,7 @@ export type Login = "self" | "a" | "b";
  * declaration do not.
  */
 export interface LoginPair {
-  /** The login that has the newest password. That password does not expire. */
+  /** The login that has the newest password. That password expires only with the role's `validUntil`. */
   readonly newest: Exclude<Login, "self">;
   /**
    * The previous login, and the time until which its password works. The time is in UTC with milliseconds, as
@@ -114,8 +114,11 @@ export interface LoginPair {
   /**
    * The SCRAM verifier of each login. `secrets.ts` masks these three fields by their names. If a field is
    * absent, that login keeps the password that it has on the server.
+   *
+   * `selfVerifier` outlives its login, because spec files from before the first rotation still have that
+   * password. Null records that no password was declared then, and needs feature level 10.
    */
-  readonly selfVerifier?: string;
+  readonly selfVerifier?: string | null;
   readonly aVerifier?: string;
   readonly bVerifier?: string;
 }

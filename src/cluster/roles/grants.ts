@@ -92,6 +92,26 @@ export function mergedGrants<T extends object>(present: T | undefined, change: T
   return mergeTrees(present as unknown as GrantTree, change as unknown as GrantTree) as unknown as T;
 }
 
+/**
+ * Removes the entries for named objects of each role from which a change takes all privileges on every object.
+ * Those entries would override the change.
+ */
+export function withoutRevokedExceptions(
+  present: ObjectGrants | undefined,
+  change: ObjectGrants | undefined,
+): ObjectGrants | undefined {
+  const revoked = Object.entries(change?.[EVERY_OBJECT] ?? {}).flatMap(([role, each]) =>
+    each.length === 0 ? [role] : [],
+  );
+  if (present === undefined || revoked.length === 0) return present;
+  return Object.fromEntries(
+    Object.entries(present).flatMap(([object, grants]) => {
+      const others = Object.entries(grants).filter(([role]) => !revoked.includes(role));
+      return others.length === 0 ? [] : [[object, Object.fromEntries(others)]];
+    }),
+  );
+}
+
 function mergeTrees(present: GrantTree, change: GrantTree): GrantTree {
   const entries = Object.entries(change).map(([key, value]) => {
     const before = Object.hasOwn(present, key) ? present[key] : undefined;

@@ -11,11 +11,26 @@ import { type DeclaredSpec, type Login, type LoginPair, type RoleSpec, roleSpecO
 export const OVERLAP_SECONDS_DEFAULT = 86_400;
 export const OVERLAP_SECONDS_MAX = 31_536_000;
 
+/** The feature level from which every member applies a role's lock, expiry and revocations to its logins. */
+export const COVERED_LOGINS_LEVEL = 10;
+
 type RoleFields = Omit<RoleSpec, "since">;
 
 /** Returns the name that a login has on the server. */
 export function loginName(role: string, login: Login): string {
   return login === "self" ? role : `${role}_${login}`;
+}
+
+/** Returns all names under which a role can log in: its own and, if its password is rotated, its logins'. */
+export function namesOfRole(declared: DeclaredSpec | undefined, role: string): string[] {
+  const isRotated = roleSpecOf(declared, role)?.logins !== undefined;
+  return isRotated ? [role, loginName(role, "a"), loginName(role, "b")] : [role];
+}
+
+/** Returns the rotated role whose login has this name, or else the name itself. */
+export function roleOfLogin(declared: DeclaredSpec | undefined, name: string): string {
+  const role = name.replace(/_[ab]$/, "");
+  return namesOfRole(declared, role).includes(name) ? role : name;
 }
 
 /**
@@ -38,7 +53,8 @@ export function expiredOldPasswordsKey({ roles = {} }: DeclaredSpec, now: string
 }
 
 /**
- * Rotates the password: the next login gets the new verifier, and the previous login gets an expiry.
+ * Rotates the password: the next login gets the new verifier, and the previous login gets an expiry. The
+ * role's lock and expiry stay.
  * @param until when the previous login expires.
  * @returns an error during an overlap, because a third password would end a login that may still be in use.
  */
@@ -48,7 +64,8 @@ export function withRotatedPassword(
   now: string,
   until: string,
 ): Result<RoleFields, "overlap-goes-on"> {
-  const { login, password, validUntil, rotation, logins, ...rest } = role;
+  const { password, rotation, logins, ...rest } = role;
+  const { login, validUntil } = role;
   const roleWithRotation = { ...rest, rotation: rotation ?? { overlapSeconds: OVERLAP_SECONDS_DEFAULT } };
   if (logins === undefined) {
     // A role that could not log in needs no overlap. If the role's password expires before `until`, that
@@ -62,24 +79,34 @@ export function withRotatedPassword(
     });
   }
   if (previousLoginState(logins, now) === "overlapping") return err("overlap-goes-on");
-  const { newest, selfVerifier: _, ...retainedFields } = logins;
+  const { newest, ...retainedFields } = logins;
+  const selfVerifier = verifierBeforeRotation(logins);
   const next = newest === "a" ? "b" : "a";
   const previous = { login: newest, until };
   return ok({
     ...roleWithRotation,
-    logins: { ...retainedFields, newest: next, previous, [`${next}Verifier`]: verifier },
+    logins: {
+      ...retainedFields,
+      ...(selfVerifier === null && { selfVerifier }),
+      newest: next,
+      previous,
+      [`${next}Verifier`]: verifier,
+    },
   });
 }
 
 /**
- * Replaces the newest password, for a user who has lost it. The expiry of the previous login does not change.
+ * Replaces the newest password, for a user who has lost it.
+ * @param until the time by which the previous login must have expired, or null. It never extends the overlap.
  */
 export function withNewestPasswordReplaced(
   role: RoleFields,
   logins: LoginPair,
   verifier: string,
+  until: string | null,
 ): RoleFields {
-  return { ...role, logins: { ...logins, [`${logins.newest}Verifier`]: verifier } };
+  const previous = { ...logins.previous, until: earlierOf(logins.previous.until, until) };
+  return { ...role, logins: { ...logins, previous, [`${logins.newest}Verifier`]: verifier } };
 }
 
 /**
@@ -97,22 +124,95 @@ export function withOverlapEndingAt(
 }
 
 /**
- * Carries the state of the rotation over to a new declaration of the role, which cannot set that state
- * itself. A declaration without `rotation` ends the rotation.
+ * Returns the verifier that was declared before the first rotation, or null if none was. The result is
+ * undefined if that is not known, because releases up to 0.7.0 discarded it at the second rotation.
+ */
+export function verifierBeforeRotation({ selfVerifier, previous }: LoginPair): string | null | undefined {
+  return previous.login === "self" ? (selfVerifier ?? null) : selfVerifier;
+}
+
+/**
+ * Carries a rotation over to a new declaration of the role, which can neither set its state nor end it. The
+ * lock and the expiry stay too unless the declaration sets them, as they would on the server for any other role.
  */
 export function withRotationStateCarriedOver(before: RoleFields | null, role: RoleFields): RoleFields {
   const { logins: _, ...rest } = role;
-  if (before?.logins === undefined || before.isAbsent === true) return rest;
+  if (before?.logins === undefined || before.isOnce === true) return rest;
   // A declaration that drops the role retains the rotation's state without the verifiers, so that the logins
   // are dropped too without being named.
   const { newest, previous } = before.logins;
   if (rest.isAbsent === true) return { ...rest, logins: { newest, previous } };
-  return rest.rotation === undefined ? rest : { ...rest, logins: before.logins };
+  if (before.isAbsent === true) return rest;
+  const { rotation, login, validUntil, logins } = before;
+  return {
+    ...(rotation !== undefined && { rotation }),
+    ...(login !== undefined && { login }),
+    ...(validUntil !== undefined && { validUntil }),
+    ...rest,
+    logins,
+  };
+}
+
+/**
+ * Removes the password from a rotated role's complete declaration, if it may be the one from before the first
+ * rotation. A spec file that was written then goes on applying, and must not bring that password back.
+ */
+export function withoutPasswordBeforeRotation(role: RoleFields): RoleFields {
+  const { password, ...rest } = role;
+  if (role.logins === undefined || role.isAbsent === true) return role;
+  const former = verifierBeforeRotation(role.logins);
+  return former === undefined || former === password ? rest : role;
+}
+
+/**
+ * Returns a declaration as the cluster may store it. A member of a release up to 0.7.0 refuses every change
+ * of a rotated role that has `login: true` or `validUntil`, so the values that restrict nothing are left out.
+ */
+export function rotationForLevel(featureLevel: number, role: RoleFields): RoleFields {
+  if (role.logins === undefined || featureLevel >= COVERED_LOGINS_LEVEL) return role;
+  const { login, validUntil, logins: allLogins, ...rest } = role;
+  const { selfVerifier, ...logins } = allLogins;
+  return {
+    ...rest,
+    ...(login === false && { login }),
+    ...(typeof validUntil === "string" && { validUntil }),
+    logins: { ...logins, ...(typeof selfVerifier === "string" && { selfVerifier }) },
+  };
+}
+
+/** Checks whether a change gives a rotated role's logins a lock or an expiry that they did not have. */
+export function restrictsLogins(before: RoleFields | null, after: RoleFields): boolean {
+  if (after.logins === undefined) return false;
+  const wasLocked = before?.logins !== undefined && before.login === false;
+  return typeof after.validUntil === "string" || (after.login === false && !wasLocked);
+}
+
+/**
+ * Ends a rotation without a change on the server. `login: true` and `validUntil` were meant for the logins, and
+ * would open the role itself again.
+ */
+export function withoutRotation({ logins, rotation: _, ...role }: RoleFields): RoleFields {
+  if (logins === undefined) return role;
+  const { login, validUntil: __, ...rest } = role;
+  return login === false ? { ...rest, login } : rest;
+}
+
+/** Returns the roles with a rotation that are missing from the next declarations, which must keep them. */
+export function omittedRotatedRoles(
+  present: DeclaredSpec["roles"] = {},
+  next: Readonly<Record<string, unknown>> = {},
+): NonNullable<DeclaredSpec["roles"]> {
+  return Object.fromEntries(
+    Object.entries(present).filter(
+      ([name, { logins, isAbsent }]) =>
+        logins !== undefined && isAbsent !== true && !Object.hasOwn(next, name),
+    ),
+  );
 }
 
 /** Returns what is wrong with the declaration of a role with password rotation, or null if it is valid. */
 export function validateRotation(name: string, role: RoleFields): string | null {
-  const { rotation, logins, login, password, validUntil, replication } = role;
+  const { rotation, logins, password, replication } = role;
   if (rotation === undefined) return null;
   const { overlapSeconds } = rotation;
   if (!Number.isInteger(overlapSeconds) || overlapSeconds < 0 || overlapSeconds > OVERLAP_SECONDS_MAX)
@@ -120,9 +220,8 @@ export function validateRotation(name: string, role: RoleFields): string | null 
   if (new TextEncoder().encode(loginName(name, "a")).length > 63)
     return `rotation: the login name ${loginName(name, "a")} would be longer than 63 bytes`;
   if (replication === true) return "rotation: not possible for a role with the REPLICATION attribute";
-  const setsLoginFields = login === true || password !== undefined || validUntil !== undefined;
-  return logins !== undefined && setsLoginFields
-    ? `its password is rotated between two logins, so login, password and validUntil cannot be set: use 'guacamole role rotate'`
+  return logins !== undefined && password !== undefined
+    ? "its password is rotated between two logins, so it cannot be set or removed: 'guacamole role rotate ROLE' gives it a new one, and 'guacamole role set ROLE --no-login' locks it"
     : null;
 }
 
@@ -142,6 +241,7 @@ export function validateLoginNames(declared: DeclaredSpec | null): string | null
   return null;
 }
 
-function earlierOf(a: string, b: string | null): string {
+/** Returns the earlier of two times. Null stands for never. */
+export function earlierOf(a: string, b: string | null): string {
   return b !== null && b < a ? b : a;
 }

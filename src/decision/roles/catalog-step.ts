@@ -22,6 +22,8 @@ export interface CatalogStep {
    * Set if the step is routine maintenance. Its cause is not a manual change, so it is not treated as drift.
    */
   readonly isUpkeep?: true;
+  /** Set if the step locks a role that is to be dropped, so that it is left out whenever the drop is. */
+  readonly precedesDrop?: true;
 }
 
 export interface CatalogPlan {
@@ -29,7 +31,7 @@ export interface CatalogPlan {
   readonly steps: readonly CatalogStep[];
   /**
    * The declarations, or parts of them, that cannot be carried out. The plan has no steps for an impossible
-   * declaration. If only single parts such as privileges are impossible, it has the steps for the other
+   * declaration. If only single parts such as privileges or memberships are impossible, it has the steps for the other
    * parts.
    */
   readonly impossible: readonly DeclaredProblem[];

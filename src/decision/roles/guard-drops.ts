@@ -57,9 +57,11 @@ export function withoutDropsOfOtherObjects(
   const impossible = [...plan.impossible];
   const replaced = new Set<string>();
   const steps = plan.steps.filter((step) => {
-    const drop = step.statement.kind.startsWith("drop-")
-      ? sparedDrops.get(objectKeyOfStep(step, declared))
-      : undefined;
+    const drop =
+      step.statement.kind.startsWith("drop-") || step.precedesDrop === true
+        ? sparedDrops.get(objectKeyOfStep(step, declared))
+        : undefined;
+    if (step.precedesDrop === true) return drop === undefined;
     if (drop?.isOnce === true && targets[drop.key] !== null) replaced.add(step.item.name);
     else if (drop !== undefined)
       impossible.push({ ...step.item, what: step.what, state: "drift", reason: whyNotDropped(drop) });
@@ -86,7 +88,10 @@ function oidOf({ sort, name, inside }: DeclaredDrop, { roles, databases }: Obser
  * login has its own target and its own key.
  */
 function objectKeyOfStep({ item, statement }: CatalogStep, declared: DeclaredSpec): string {
-  if (statement.kind === "drop-role" && roleSpecOf(declared, item.name)?.isOnce === true)
+  if (
+    (statement.kind === "drop-role" || statement.kind === "alter-role") &&
+    roleSpecOf(declared, item.name)?.isOnce === true
+  )
     return JSON.stringify(["role", statement.role, null]);
   if (!("inside" in statement)) return JSON.stringify([item.kind, item.name, null]);
   const sort = statement.kind.slice("drop-".length);

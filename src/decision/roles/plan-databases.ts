@@ -27,8 +27,9 @@ import {
 import { CREATABLE_KINDS, OBJECT_KINDS } from "../../cluster/roles/grants.ts";
 import { planLogical } from "../replication/plan-logical.ts";
 import type { CatalogStep } from "./catalog-step.ts";
-import { planGrants } from "./plan-grants.ts";
+import { IRREVOCABLE_TEXT, planGrants } from "./plan-grants.ts";
 import { powerfulRoles } from "./powerful-roles.ts";
+import { withdrawalFieldOf } from "./withdrawals.ts";
 
 interface DatabasePlan {
   readonly creations: readonly CatalogStep[];
@@ -75,7 +76,14 @@ export function planDatabases(
     const present = observed.databases.get(name);
     const why = whyImpossible({ name, spec, present, declared, observed });
     if (why !== null) {
-      impossible.push({ kind: "database", name, state: "impossible", reason: why });
+      const heldBack = present === undefined ? [] : heldBackSteps(name, spec, present, observed.major);
+      impossible.push({
+        kind: "database",
+        name,
+        state: "impossible",
+        reason: why,
+        ...withdrawalFieldOf(heldBack, observed),
+      });
       continue;
     }
     if (spec.isAbsent === true) {
@@ -103,12 +111,32 @@ export function planDatabases(
     inside.push(
       ...(logicalPlan?.steps ?? []).map((each) => ({ item: { kind: "database" as const, name }, ...each })),
     );
-    const reasons = [...grants.unmet.map((reason) => ({ reason })), ...(logicalPlan?.unmet ?? [])];
+    const reasons = [
+      ...grants.unmet.map((reason) => ({
+        reason,
+        ...(reason.includes(IRREVOCABLE_TEXT) && { isWithdrawal: true as const }),
+      })),
+      ...(logicalPlan?.unmet ?? []),
+    ];
     impossible.push(
       ...reasons.map((each) => ({ kind: "database" as const, name, state: "impossible" as const, ...each })),
     );
   }
   return { creations, changes, inside, drops, impossible };
+}
+
+/** Returns the steps that an existing database would get if its declaration were possible. */
+function heldBackSteps(name: string, spec: DatabaseSpec, present: ObservedDatabase, major: number) {
+  const { inside } = present;
+  if (inside === null) return changeSteps(name, spec, present);
+  const grants = planGrants(spec, {
+    database: name,
+    inside,
+    major,
+    isTrusted: true,
+    isPowerful: () => false,
+  });
+  return [...changeSteps(name, spec, present), ...contentSteps(name, spec, inside, []), ...grants.steps];
 }
 
 /**

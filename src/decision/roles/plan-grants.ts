@@ -56,6 +56,8 @@ const OBJECTS_PER_STATEMENT_MAX = 50;
 const NAMES_LISTED_MAX = 5;
 /** The maximum number of reasons that are reported for one database. */
 const UNMET_LISTED_MAX = 200;
+/** The words of the one reason in `unmet` that leaves a role with more privileges than are declared. */
+export const IRREVOCABLE_TEXT = "That cannot be revoked";
 const ONLY_ADMIN_TEXT = "only a token of scope 'admin' may grant this";
 const OBJECT_NOUNS: Readonly<Record<ObjectKind, string>> = {
   tables: "table",
@@ -298,7 +300,7 @@ function planDefaultPrivileges(
       const irrevocable = databaseWide.filter((each) => !(possible as readonly string[]).includes(each));
       if (schema !== null && irrevocable.length > 0)
         unmet.add(
-          `${role} has ${irrevocable.join(", ")} on ${objects} that ${creator} creates in any schema. That cannot be revoked for ${schema} alone: set the default privileges for the whole database.`,
+          `${role} has ${irrevocable.join(", ")} on ${objects} that ${creator} creates in any schema. ${IRREVOCABLE_TEXT} for ${schema} alone: set the default privileges for the whole database.`,
         );
       const presentPrivileges =
         schema === null

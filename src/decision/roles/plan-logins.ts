@@ -4,7 +4,7 @@
  */
 import type { ObservedCatalog, ObservedRole } from "../../cluster/roles/catalog.ts";
 import type { Login, LoginPair, RoleSettings, RoleSpec } from "../../cluster/roles/declared.ts";
-import { loginName, previousLoginState } from "../../cluster/roles/login-pair.ts";
+import { earlierOf, loginName, previousLoginState } from "../../cluster/roles/login-pair.ts";
 
 /** A role on the server, with its desired state. */
 export interface ServerRoleSpec {
@@ -28,7 +28,7 @@ export function serverRolesOf(
   spec: RoleSpec,
   observed: ObservedCatalog,
 ): readonly ServerRoleSpec[] {
-  const { logins, ...rest } = spec;
+  const { logins, validUntil = null, ...rest } = spec;
   if (logins === undefined) return [{ item, name: item, spec }];
   if (spec.isAbsent === true)
     return [...usedLoginNames(item, logins), item].map((name) => ({ item, name, spec: rest }));
@@ -40,7 +40,12 @@ export function serverRolesOf(
     serverRoles.push({ item, name: item, spec: { ...rest, ...LOCKED_ATTRIBUTES } });
   else if (overlapState === "ended")
     serverRoles.push({ item, name: item, spec: { ...rest, ...LOCKED_ATTRIBUTES }, dueAt });
-  else serverRoles.push({ item, name: item, spec: { ...rest, ...passwordAttributesOf(logins, "self") } });
+  else
+    serverRoles.push({
+      item,
+      name: item,
+      spec: { ...rest, ...passwordAttributesOf(logins, "self", validUntil) },
+    });
   const observedRole = observed.roles.get(item);
   for (const login of ["a", "b"] as const) {
     const name = loginName(item, login);
@@ -49,7 +54,12 @@ export function serverRolesOf(
       serverRoles.push({
         item,
         name,
-        spec: loginSpec(item, { ...rest, ...passwordAttributesOf(logins, login) }, observedRole),
+        spec: loginSpec(
+          item,
+          { ...rest, ...passwordAttributesOf(logins, login, validUntil) },
+          observedRole,
+          observed.roles.get(name),
+        ),
       });
     // The old login has expired, and is locked. If somebody has dropped it, it is not created again.
     else if (isPrevious && observed.roles.has(name))
@@ -78,37 +88,56 @@ export function whyLoginNameTaken(
 /** The attributes of a role that can no longer log in. */
 const LOCKED_ATTRIBUTES = { login: false, password: null } as const;
 
-/** Returns the expiry and, if it is known, the verifier of a login whose password still works. */
-function passwordAttributesOf(logins: LoginPair, login: Login) {
+/**
+ * Returns the expiry and, if it is known, the verifier of a login whose password is in use.
+ * @param validUntil the role's own expiry, which no login outlasts.
+ */
+function passwordAttributesOf(logins: LoginPair, login: Login, validUntil: string | null) {
   const password = logins[`${login}Verifier` as const];
   return {
-    validUntil: login === logins.newest ? null : logins.previous.until,
-    ...(password === undefined ? {} : { password }),
+    validUntil: login === logins.newest ? validUntil : earlierOf(logins.previous.until, validUntil),
+    ...(password == null ? {} : { password }),
   };
 }
 
 /**
- * Returns the desired state of a login. A login starts its sessions as the declared role, and has all
- * settings of that role.
+ * Returns the desired state of a login. A login starts its sessions as the declared role, and has the
+ * lock and exactly the settings of that role.
  */
-function loginSpec(role: string, spec: RoleSpec, observedRole: ObservedRole | undefined): RoleSpec {
+function loginSpec(
+  role: string,
+  spec: RoleSpec,
+  observedRole: ObservedRole | undefined,
+  observedLogin: ObservedRole | undefined,
+): RoleSpec {
   const { since, validUntil, password, settings, databaseSettings = {} } = spec;
   const databases: Record<string, RoleSettings> = {};
-  for (const [name, each] of observedRole?.databaseSettings ?? []) databases[name] = Object.fromEntries(each);
+  for (const [name, each] of observedLogin?.databaseSettings ?? []) databases[name] = resetsOf(each);
+  for (const [name, each] of observedRole?.databaseSettings ?? [])
+    databases[name] = { ...databases[name], ...Object.fromEntries(each) };
   for (const [name, each] of Object.entries(databaseSettings))
     databases[name] = { ...databases[name], ...each };
   return {
     since,
     ...isTrustedFieldOf(spec),
-    login: true,
+    login: spec.login !== false,
     inherit: true,
     connectionLimit: spec.connectionLimit ?? observedRole?.connectionLimit ?? -1,
     ...(validUntil === undefined ? {} : { validUntil }),
     ...(password === undefined ? {} : { password }),
     memberOf: { [role]: "member" },
-    settings: { ...Object.fromEntries(observedRole?.settings ?? []), ...settings, role },
+    settings: {
+      ...resetsOf(observedLogin?.settings),
+      ...Object.fromEntries(observedRole?.settings ?? []),
+      ...settings,
+      role,
+    },
     databaseSettings: databases,
   };
+}
+
+function resetsOf(settings: ReadonlyMap<string, string> = new Map()): RoleSettings {
+  return Object.fromEntries([...settings.keys()].map((name) => [name, null]));
 }
 
 function isTrustedFieldOf({ isTrusted }: RoleSpec): { readonly isTrusted?: true } {

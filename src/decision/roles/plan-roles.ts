@@ -20,6 +20,7 @@ import {
 import type { CatalogStep } from "./catalog-step.ts";
 import { type ServerRoleSpec, serverRolesOf, whyLoginNameTaken } from "./plan-logins.ts";
 import { powerfulRoles } from "./powerful-roles.ts";
+import { withdrawalFieldOf } from "./withdrawals.ts";
 
 interface RolePlan {
   readonly attributes: readonly CatalogStep[];
@@ -36,8 +37,8 @@ interface RolePlan {
 const MULTIPLE_GRANTORS_MAJOR_MIN = 16;
 
 /**
- * Compares the declared roles with the catalogs, and returns the steps grouped by kind. A declaration that is
- * impossible gets no steps.
+ * Compares the declared roles with the catalogs, and returns the steps grouped by kind. A missing group or
+ * database is reported and left out. A declaration that is impossible for another reason gets no steps.
  */
 export function planRoles(declared: DeclaredSpec, observed: ObservedCatalog): RolePlan {
   const roles = Object.entries(declared.roles ?? {});
@@ -56,32 +57,28 @@ export function planRoles(declared: DeclaredSpec, observed: ObservedCatalog): Ro
   const settings: CatalogStep[] = [];
   const drops: CatalogStep[] = [];
   for (const [item, spec] of roles) {
-    const serverRoles = serverRolesOf(item, spec, observed);
+    const all = serverRolesOf(item, spec, observed);
+    const plans = all.map((each) =>
+      planServerRole(withoutMissingObjects(each, hasRole, hasDatabase), observed),
+    );
+    const problem = { kind: "role", name: item, state: "impossible" } as const;
     const why = firstNonNullResult(
-      serverRoles,
+      all,
       (serverRole) =>
-        whyLoginNameTaken(serverRole, observed) ??
-        whyImpossible({
-          ...serverRole,
-          privilegedRoles,
-          isKnown: hasRole,
-          hasDatabase: isDeclaredRoleItself(serverRole) ? hasDatabase : acceptAnyDatabase,
-        }),
+        whyLoginNameTaken(serverRole, observed) ?? whyAdminIsNeeded(serverRole, privilegedRoles),
     );
     if (why !== null) {
-      impossible.push({ kind: "role", name: item, state: "impossible", reason: why });
+      const heldBack = plans.flatMap((plan) => Object.values(plan).flat());
+      impossible.push({ ...problem, reason: why, ...withdrawalFieldOf(heldBack, observed) });
       continue;
     }
-    for (const serverRole of serverRoles) {
-      const role = observed.roles.get(serverRole.name);
-      if (serverRole.spec.isAbsent === true) {
-        if (role !== undefined)
-          drops.push(step(serverRole, { kind: "drop-role", role: serverRole.name }, "it exists"));
-        continue;
-      }
-      attributes.push(...attributeSteps(serverRole, role));
-      memberships.push(...membershipSteps(serverRole, role, observed.major));
-      settings.push(...settingSteps(serverRole, role));
+    const missing = describeMissingObjects(spec, hasRole, hasDatabase);
+    if (missing !== null) impossible.push({ ...problem, reason: missing });
+    for (const plan of plans) {
+      attributes.push(...plan.attributes);
+      memberships.push(...plan.memberships);
+      settings.push(...plan.settings);
+      drops.push(...plan.drops);
     }
   }
   return { attributes, memberships, settings, drops, impossible };
@@ -95,42 +92,73 @@ function firstNonNullResult<T>(all: readonly T[], find: (each: T) => string | nu
   return null;
 }
 
-/** Checks whether the server role is the declared role itself, and not one of its two logins. */
-function isDeclaredRoleItself({ item, name }: ServerRoleSpec): boolean {
-  return item === name;
+function planServerRole(serverRole: ServerRoleSpec, observed: ObservedCatalog): Omit<RolePlan, "impossible"> {
+  const { name, spec } = serverRole;
+  const role = observed.roles.get(name);
+  if (spec.isAbsent !== true)
+    return {
+      attributes: [...inheritSteps(serverRole, role), ...attributeSteps(serverRole, role)],
+      memberships: membershipSteps(serverRole, role, observed.major),
+      settings: settingSteps(serverRole, role),
+      drops: [],
+    };
+  // PostgreSQL refuses to drop a role that has a privilege or an object, so the role is locked first.
+  const lock = step(serverRole, { kind: "alter-role", role: name, attributes: { login: false } }, "login");
+  return {
+    attributes: role?.login === true ? [{ ...lock, precedesDrop: true }] : [],
+    memberships: [],
+    settings: [],
+    drops: role === undefined ? [] : [step(serverRole, { kind: "drop-role", role: name }, "it exists")],
+  };
 }
 
-function acceptAnyDatabase(): boolean {
-  return true;
+type Exists = (name: string) => boolean;
+
+/** Leaves out the memberships in missing groups and the settings in missing databases. */
+function withoutMissingObjects(
+  serverRole: ServerRoleSpec,
+  hasRole: Exists,
+  hasDatabase: Exists,
+): ServerRoleSpec {
+  const { memberOf = {}, databaseSettings = {} } = serverRole.spec;
+  const spec = {
+    ...serverRole.spec,
+    memberOf: Object.fromEntries(
+      Object.entries(memberOf).filter(([group, membership]) => membership === "none" || hasRole(group)),
+    ),
+    databaseSettings: Object.fromEntries(
+      Object.entries(databaseSettings).filter(([name]) => hasDatabase(name)),
+    ),
+  };
+  return { ...serverRole, spec };
 }
 
-interface RoleContext {
-  readonly name: string;
-  readonly spec: RoleSpec;
-  readonly privilegedRoles: ReadonlySet<string>;
-  readonly isKnown: (name: string) => boolean;
-  readonly hasDatabase: (name: string) => boolean;
+/** Names a missing group or database that the declaration needs. Returns null if none is missing. */
+function describeMissingObjects(spec: RoleSpec, hasRole: Exists, hasDatabase: Exists): string | null {
+  const group = groupsOf(spec).find((role) => !hasRole(role));
+  if (group !== undefined)
+    return `The role ${group} does not exist: create it with 'guacamole role set ROLE' or with SQL, or remove the membership with --not-member-of. That does not hold back the role's other settings.`;
+  const [database] =
+    Object.entries(spec.databaseSettings ?? {}).find(
+      ([name, settings]) => !hasDatabase(name) && Object.values(settings).some((value) => value !== null),
+    ) ?? [];
+  return database === undefined
+    ? null
+    : `The database ${database} does not exist: create it, or remove the settings in it with --reset and --in-database. That does not hold back the role's other settings.`;
 }
 
-function whyImpossible({
-  name,
-  spec,
-  privilegedRoles,
-  isKnown: hasRole,
-  hasDatabase,
-}: RoleContext): string | null {
-  const groups = Object.entries(spec.memberOf ?? {}).flatMap(([role, membership]) =>
-    membership === "none" ? [] : [role],
-  );
-  const missingGroup = groups.find((role) => !hasRole(role));
-  if (missingGroup !== undefined)
-    return `The role ${missingGroup} does not exist: create it with 'guacamole role set ROLE' or with SQL.`;
-  const missingDatabase = Object.keys(spec.databaseSettings ?? {}).find((each) => !hasDatabase(each));
-  if (missingDatabase !== undefined) return `The database ${missingDatabase} does not exist.`;
+function groupsOf({ memberOf = {} }: RoleSpec): readonly string[] {
+  return Object.entries(memberOf).flatMap(([role, membership]) => (membership === "none" ? [] : [role]));
+}
+
+function whyAdminIsNeeded(
+  { name, spec }: ServerRoleSpec,
+  privilegedRoles: ReadonlySet<string>,
+): string | null {
   if (spec.isTrusted === true) return null;
   if (privilegedRoles.has(name))
     return "On the server this role has the rights of a superuser, or can get them: only a token of scope 'admin' may manage it.";
-  const privilegedGroup = groups.find((role) => privilegedRoles.has(role));
+  const privilegedGroup = groupsOf(spec).find((role) => privilegedRoles.has(role));
   return privilegedGroup === undefined
     ? null
     : `${privilegedGroup} has the rights of a superuser: only a token of scope 'admin' may add members to it.`;
@@ -170,6 +198,26 @@ function attributeSteps(serverRole: ServerRoleSpec, role: ObservedRole | undefin
     return [step(serverRole, { kind: "create-role", role: name, attributes }, "it is missing")];
   if (differingFields.length === 0) return [];
   return [step(serverRole, { kind: "alter-role", role: name, attributes }, differingFields.join(", "))];
+}
+
+/**
+ * From PostgreSQL 16 on, the attribute `INHERIT` is only the default for new memberships, so the existing ones
+ * are changed too. Inheritance is turned on only together with the attribute, and only where the member may use
+ * `SET ROLE` anyway, because a membership without it may be meant so.
+ */
+function inheritSteps(serverRole: ServerRoleSpec, role: ObservedRole | undefined): readonly CatalogStep[] {
+  const { name: member, spec } = serverRole;
+  const { inherit } = spec;
+  if (role === undefined || inherit === undefined || (inherit && role.inherit)) return [];
+  return role.memberOf
+    .filter(({ inherits, maySet }) => inherits === !inherit && (!inherit || maySet === true))
+    .map(({ role: group, grantor }) =>
+      step(
+        serverRole,
+        { kind: "inherit-role", role: group, member, grantor, inherits: inherit },
+        `inherit from ${group}`,
+      ),
+    );
 }
 
 function membershipSteps(

@@ -49,8 +49,9 @@ export const CATALOG_QUERY = `
         rolpassword, oid::bigint))
       FROM pg_authid) AS roles,
     (SELECT json_agg(json_build_array(
-        pg_get_userbyid(member), pg_get_userbyid(roleid), admin_option, pg_get_userbyid(grantor)))
-      FROM pg_auth_members) AS members,
+        pg_get_userbyid(member), pg_get_userbyid(roleid), admin_option, pg_get_userbyid(grantor),
+        to_json(membership)->'inherit_option', to_json(membership)->'set_option'))
+      FROM pg_auth_members AS membership) AS members,
     (SELECT json_agg(json_build_array(rolname, datname, setconfig))
       FROM pg_db_role_setting
         LEFT JOIN pg_authid ON pg_authid.oid = setrole
@@ -290,7 +291,14 @@ export interface CatalogRow {
   readonly databases: readonly DatabaseRow[];
   readonly roles: readonly RoleRow[];
   readonly members:
-    | readonly (readonly [member: string, role: string, isAdmin: boolean, grantor: string])[]
+    | readonly (readonly [
+        member: string,
+        role: string,
+        isAdmin: boolean,
+        grantor: string,
+        inherits: boolean | null,
+        maySet: boolean | null,
+      ])[]
     | null;
   readonly settings:
     | readonly (readonly [role: string | null, database: string | null, lines: readonly string[]])[]
@@ -300,9 +308,9 @@ export interface CatalogRow {
 /** Converts the row of `CATALOG_QUERY` to the observed roles and databases. */
 export function parseCatalogRow(row: CatalogRow): ObservedCatalog {
   const memberOf = new Map<string, ObservedMembership[]>();
-  for (const [member, role, isAdmin, grantor] of row.members ?? []) {
+  for (const [member, role, isAdmin, grantor, inherits, maySet] of row.members ?? []) {
     const all = memberOf.get(member) ?? [];
-    all.push({ role, isAdmin, grantor });
+    all.push({ role, isAdmin, grantor, ...(inherits !== null && { inherits, maySet: maySet === true }) });
     memberOf.set(member, all);
   }
   const settings = new Map<string, Map<string | null, ReadonlyMap<string, string>>>();

@@ -41,6 +41,10 @@ export function renderCatalogStatement(statement: Exclude<CatalogStatement, Logi
       const by = grantor === null ? "" : ` GRANTED BY ${quoteSqlIdentifier(grantor)}`;
       return `REVOKE ${option}${quoteSqlIdentifier(role)} FROM ${quoteSqlIdentifier(member)}${by}`;
     }
+    case "inherit-role": {
+      const { role, member, grantor, inherits } = statement;
+      return `GRANT ${quoteSqlIdentifier(role)} TO ${quoteSqlIdentifier(member)} WITH INHERIT ${inherits ? "TRUE" : "FALSE"} GRANTED BY ${quoteSqlIdentifier(grantor)}`;
+    }
     case "set-role": {
       const { role, database, name, value } = statement;
       const where = database === null ? "" : ` IN DATABASE ${quoteSqlIdentifier(database)}`;

@@ -218,6 +218,34 @@ describeLife(
       );
     });
 
+    part("an admission, its end and a lock cover the logins of a rotated password", async (life) => {
+      await life.command("role", "set", "reports", "--login", "--member-of", "pg_read_all_data");
+      const rotate = async (): Promise<Login> => {
+        const rotated = await life.command(
+          "role",
+          "rotate",
+          "reports",
+          "--overlap",
+          "0s",
+          "--output",
+          "json",
+        );
+        const { login: user, password } = JSON.parse(rotated);
+        return { user, password };
+      };
+      await rotate();
+      await life.command("pooler", "admit", "reports");
+      const newest = await rotate();
+      expect(await attempt(life, newest)).toBe("in");
+      await life.command("role", "set", "reports", "--no-login", "--yes");
+      expect(await attempt(life, newest)).toContain(WRONG);
+      await life.command("role", "set", "reports", "--login");
+      expect(await attempt(life, newest)).toBe("in");
+      await life.command("pooler", "admit", "reports", "--revoke", "--yes");
+      expect(await attempt(life, newest)).toContain(WRONG);
+      await life.command("role", "drop", "reports", "--yes");
+    });
+
     part("groups in rules admit and refuse, and follow their members", async (life) => {
       await run(
         life,

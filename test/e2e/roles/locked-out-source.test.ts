@@ -77,7 +77,7 @@ describeLife(
       const newest = { user: login, password };
       await expectLockOut(life, "shop", [old, newest]);
       const wayBack = argumentsOf("guacamole role set app --login --connection-limit", "shop");
-      await life.command(...wayBack.filter((each) => each !== "--login"));
+      await life.command(...wayBack);
       expect(await runAs(life, newest, "SELECT 1")).toBe("1");
     });
   },

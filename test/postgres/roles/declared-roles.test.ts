@@ -76,6 +76,28 @@ describePrimary((primary) => {
     );
   });
 
+  test("turns inheritance off and on for the memberships that a role already has", async () => {
+    primary.server.sql("CREATE ROLE staff; CREATE ROLE joe IN ROLE staff");
+    const inherits = () => primary.server.sql("SELECT pg_has_role('joe', 'staff', 'USAGE')");
+    await converge({ joe: { inherit: false } });
+    expect(inherits()).toBe("f");
+    await converge({ joe: { inherit: true } });
+    expect(inherits()).toBe("t");
+    if (major >= 16) {
+      primary.server.sql("GRANT staff TO joe WITH INHERIT FALSE");
+      await converge({ joe: { inherit: true } });
+      expect(inherits()).toBe("f");
+    }
+  });
+
+  test("locks a role that cannot be dropped", async () => {
+    primary.server.sql(
+      "CREATE ROLE kim LOGIN PASSWORD 'hers'; CREATE TABLE payroll (); GRANT SELECT ON payroll TO kim",
+    );
+    expect(await carriedOut({ kim: { isAbsent: true } })).toMatchObject([null, { isPassing: false }]);
+    expect(primary.logIn("kim", "hers")).toContain("not permitted to log in");
+  });
+
   test("changes nothing that was not declared, and removes what is declared as none", async () => {
     primary.server.sql(
       "CREATE ROLE old LOGIN CREATEDB CONNECTION LIMIT 3 PASSWORD 'x' VALID UNTIL '2999-01-01'",

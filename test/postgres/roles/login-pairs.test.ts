@@ -99,6 +99,19 @@ describePrimary((primary) => {
     expect(logIn("app_b", "second")).toContain("password authentication failed");
   });
 
+  test("the role's lock and expiry shut out its logins, also after another rotation", async () => {
+    const open = fields;
+    for (const limit of [{ login: false }, { validUntil: "2020-01-01T00:00:00.000Z" }]) {
+      fields = { ...open, ...limit };
+      await rotate("fourth", HOUR_MS);
+      for (const output of [logIn("app_a", "third"), logIn("app_b", "fourth")])
+        expect(output).toContain("FATAL");
+      fields = { ...fields, login: true, validUntil: null };
+      await converge();
+      expect([logIn("app_a", "third"), logIn("app_b", "fourth")]).toEqual(["app", "app"]);
+    }
+  });
+
   test("dropping a role drops its logins, once it owns nothing", async () => {
     const { logins } = fields;
     fields = { isAbsent: true, ...(logins === undefined ? {} : { logins }) };

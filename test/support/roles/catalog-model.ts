@@ -97,6 +97,15 @@ function ofRole(observed: ObservedCatalog, statement: RoleStatement): ObservedCa
         }),
       }));
       break;
+    case "inherit-role":
+      change(statement.member, ({ memberOf }) => ({
+        memberOf: memberOf.map((each) =>
+          each.role === statement.role && each.grantor === statement.grantor
+            ? { ...each, inherits: statement.inherits }
+            : each,
+        ),
+      }));
+      break;
     case "set-role":
       change(statement.role, ({ settings, databaseSettings }) => {
         const present = statement.database === null ? settings : databaseSettings.get(statement.database);

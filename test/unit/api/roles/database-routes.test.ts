@@ -199,3 +199,14 @@ describe("the limits of a database", () => {
     expect(await statusOf(fake, { schemas: { another: {} } })).toBe(422);
   });
 });
+
+test("no privileges on all tables remove the role's entries for named tables, and nobody else's", async () => {
+  const fake = living();
+  const grant = async (tables: object) => {
+    await request(fake, "PATCH", "/v1/access/databases/shop", { schemas: { public: { tables } } });
+    return fake.state?.spec.declared?.databases?.["shop"]?.schemas?.["public"]?.tables;
+  };
+  await grant({ orders: { ann: ["select"], bob: ["select"] }, payroll: { ann: [] } });
+  expect((await grant({ "*": { ann: ["select"] } }))?.["payroll"]).toEqual({ ann: [] });
+  expect(await grant({ "*": { ann: [] } })).toEqual({ "*": { ann: [] }, orders: { bob: ["select"] } });
+});

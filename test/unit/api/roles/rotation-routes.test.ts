@@ -1,9 +1,10 @@
 /** Passwords that overlap, over HTTP. */
 
 import { describe, expect, test } from "bun:test";
+import type { HbaDocument, HbaExplanationDocument } from "../../../../src/api/hba/access-documents.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { RoleDocument, RotationResultDocument } from "../../../../src/api/roles/role-documents.ts";
-import type { SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
+import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { parseHba } from "../../../../src/cluster/hba/hba-text.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -19,8 +20,8 @@ const roleOf = async (fake: Fake) => read<RoleDocument>(await request(fake, "GET
 const instant = (ms: number) => new Date(ms).toISOString();
 
 /** A clock that the test moves. */
-function declaring() {
-  const fake = living({ featureLevel: 4 });
+function declaring(featureLevel = 4) {
+  const fake = living({ featureLevel });
   const time = { nowMs: Date.parse("2027-01-01T00:00:00Z") };
   Object.assign(fake.ports, { clock: { ...fake.ports.clock, wallMs: () => time.nowMs } });
   return { fake, time };
@@ -58,7 +59,6 @@ describe("a rotation of a password", () => {
       newest: "app_b",
       previous: { login: "app_a", until: instant(time.nowMs + 60_000) },
     });
-    expect(wishOf(fake)?.logins).not.toHaveProperty("selfVerifier");
   });
 
   test("is refused during an overlap, unless the newest password was lost", async () => {
@@ -142,7 +142,7 @@ describe("a rotation of a password", () => {
     expect(wishOf(fake)).toMatchObject({ createdb: true });
     expect(logins()).toEqual(turned as never);
     await request(fake, "PUT", `${PATH}/app`, {});
-    expect(logins()).toBeUndefined();
+    expect(logins()).toEqual(turned as never);
   });
 
   test("ends when the role is dropped", async () => {
@@ -188,14 +188,22 @@ describe("a rotation of a password", () => {
     const { warnings } = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
     const text = warnings.find(({ code }) => code === "rule-misses-login")?.text;
     expect(text).toEqual(numbers && expect.stringContaining(wording("password-of-is-rotated", numbers)));
+    const hba = await read<HbaDocument>(await request(fake, "GET", "/v1/access/hba"));
+    const missing = hba.warnings.filter(({ code }) => code === "misses-login").map(({ rule }) => rule);
+    expect(missing.join(", ")).toBe(numbers ?? "");
+    for (const user of ["app", "app_a"]) {
+      const answer = await request(fake, "POST", "/v1/access/hba/explain", { user, address: "10.0.0.7" });
+      expect((await read<HbaExplanationDocument>(answer)).sentence.includes("+app")).toBe(
+        numbers !== undefined,
+      );
+    }
   });
 });
 
 describe("refused rotations", () => {
   test.each([
-    ["its own login", { login: true }],
     ["its own password", { password: "x" }],
-    ["its own end", { validUntil: "2027-01-01T00:00:00Z" }],
+    ["no password", { password: null }],
     ["replication", { replication: true }],
     ["a time without end", { rotation: { overlapSeconds: 31_536_001 } }],
   ])("%s, once its logins take turns", async (_what, body) => {
@@ -244,4 +252,129 @@ test("a repeated rotation with the same key takes effect once", async () => {
   const first = wishOf(fake);
   expect((await request(fake, "POST", ROTATION, { password: "first" }, key)).status).toBe(200);
   expect(wishOf(fake)).toBe(first as NonNullable<typeof first>);
+});
+
+describe("a spec from before the rotation", () => {
+  const apply = (fake: Fake, declared: object | null) =>
+    request(fake, "PUT", "/v1/spec?passwords=true", { declared });
+  const rotate = (fake: Fake) => request(fake, "POST", ROTATION, { password: "fresh", overlapSeconds: 0 });
+
+  test.each([
+    [9, "leaked"],
+    [10, "leaked"],
+    [10, null],
+  ])(
+    "changes nothing at level %d with the password %p, and is refused with another",
+    async (level, password) => {
+      const { fake } = declaring(level);
+      const roles = { app: { login: true, validUntil: null, password } };
+      await apply(fake, { roles });
+      for (const _ of ["first", "second", "third"]) {
+        expect((await rotate(fake)).status).toBe(200);
+        const before = fake.state?.spec;
+        expect(await read<SpecAppliedDocument>(await apply(fake, { roles }))).toMatchObject({
+          changes: [],
+          notices: [],
+        });
+        expect((await apply(fake, { roles: { app: { password: "***" } } })).status).toBe(200);
+        const refused = await read<ProblemDocument>(
+          await apply(fake, { roles: { app: { password: "another" } } }),
+        );
+        expect(refused).toMatchObject({
+          status: 422,
+          detail: expect.stringContaining("guacamole role rotate"),
+        });
+        expect(fake.state?.spec).toBe(before as never);
+      }
+      expect((await request(fake, "PATCH", `${PATH}/app`, { password })).status).toBe(422);
+    },
+  );
+
+  test("has its password ignored with a notice, if the one before the rotation is not known", async () => {
+    const { fake } = declaring(9);
+    await apply(fake, { roles: { app: {} } });
+    await rotate(fake);
+    await rotate(fake);
+    const { changes, notices } = await read<SpecAppliedDocument>(
+      await apply(fake, { roles: { app: { password: "x" } } }),
+    );
+    expect([changes.length, notices.length]).toEqual([0, 1]);
+  });
+
+  test("ends the rotation neither by omitting the role, nor in a rollback", async () => {
+    const { fake } = declaring(10);
+    const generations = [];
+    for (const roles of [{ other: {} }, { app: { password: "older" } }, { app: { password: "leaked" } }])
+      generations.push((await read<SpecAppliedDocument>(await apply(fake, { roles }))).generation);
+    await rotate(fake);
+    await request(fake, "PATCH", `${PATH}/app`, { login: false });
+    const { since: _, ...before } = wishOf(fake) ?? {};
+    const writes = [
+      () => apply(fake, { roles: { other: {} } }),
+      () => apply(fake, null),
+      () => request(fake, "PUT", PATH, { roles: {} }),
+      () => request(fake, "PUT", `${PATH}/app`, { password: "leaked" }),
+      ...generations.map((each) => () => request(fake, "POST", `/v1/spec/history/${each}/rollback`)),
+    ];
+    for (const write of writes) {
+      expect((await write()).status).toBe(200);
+      expect<unknown>(wishOf(fake)).toEqual({ ...before, since: expect.any(Number) });
+    }
+  });
+});
+
+describe("a role's lock and expiry", () => {
+  const validUntil = "2027-02-01T00:00:00.000Z";
+
+  test.each([[{ login: false }], [{ validUntil }]])(
+    "%j survives a rotation, which says so",
+    async (limit) => {
+      const { fake } = declaring(10);
+      await request(fake, "PUT", `${PATH}/app`, limit);
+      const { role, notices } = await read<RotationResultDocument>(
+        await request(fake, "POST", ROTATION, { password: "x" }),
+      );
+      expect(role.wish).toMatchObject(limit);
+      expect(notices).toHaveLength(1);
+      const lifted = { login: true, validUntil: null };
+      expect(
+        (await read<RoleDocument>(await request(fake, "PATCH", `${PATH}/app`, lifted))).wish,
+      ).toMatchObject(lifted);
+    },
+  );
+
+  test.each([[{ login: false }], [{ validUntil }]])(
+    "%j cannot meet a rotation while an older release may be primary",
+    async (limit) => {
+      const { fake } = declaring(9);
+      await request(fake, "PUT", `${PATH}/app`, limit);
+      expect(await codeOf(await request(fake, "POST", ROTATION, { password: "x" }))).toBe(
+        "409 feature-level-low",
+      );
+      await request(fake, "PUT", `${PATH}/app`, { login: true, validUntil: null });
+      await request(fake, "POST", ROTATION, { password: "x" });
+      expect(Object.keys(wishOf(fake) ?? {}).sort()).toEqual(["isTrusted", "logins", "rotation", "since"]);
+      expect(await codeOf(await request(fake, "PATCH", `${PATH}/app`, limit))).toBe("409 feature-level-low");
+    },
+  );
+
+  test("do not open the role itself once the rotation is forgotten", async () => {
+    const { fake } = declaring(10);
+    await request(fake, "PUT", `${PATH}/app`, { login: true, validUntil });
+    await request(fake, "POST", ROTATION, { password: "x" });
+    const generation = fake.state?.generation;
+    await request(fake, "DELETE", ROTATION);
+    await request(fake, "POST", `/v1/spec/history/${generation}/rollback`);
+    expect(wishOf(fake)).toEqual({ since: expect.any(Number), isTrusted: true });
+  });
+});
+
+test("replacing the newest password shortens the overlap on request, and never extends it", async () => {
+  const { fake, time } = declaring();
+  await request(fake, "PUT", `${PATH}/app`, {});
+  await request(fake, "POST", ROTATION, { password: "first" });
+  for (const overlapSeconds of [0, 60]) {
+    await request(fake, "POST", ROTATION, { password: "again", replacesNewest: true, overlapSeconds });
+    expect(wishOf(fake)?.logins?.previous.until).toBe(instant(time.nowMs));
+  }
 });

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ok } from "../../../../src/base/result.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
+import type { DeclaredProblem } from "../../../../src/cluster/roles/catalog.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -157,4 +158,43 @@ describe("a file of all settings", () => {
       wording("parameters-back-to-generation", "2"),
     );
   });
+});
+
+describe("the roles and databases of a file", () => {
+  const FAILED = { kind: "role", name: "kim", state: "impossible", reason: "It does not work." } as const;
+
+  /** The primary makes progress for longer than a command waits without any, and then reports these problems. */
+  async function apply(declared: string, problems: readonly DeclaredProblem[]) {
+    let polls = 0;
+    member.fake.hosts["declared-report"] = () => {
+      const revision = polls < 200 ? null : (member.fake.state?.spec.declared?.revision ?? null);
+      return ok({ revision, problems, corrected: [], progress: `Step ${polls}.` });
+    };
+    member.onSleep = () => {
+      polls += 1;
+    };
+    await writeFile(file, `declared: ${declared}\n`);
+    return guacamole(["apply", "-f", file]);
+  }
+
+  test("are awaited, and a failure that takes nothing away is only warned of", async () => {
+    expect(await apply("{roles: {kim: {login: true}}}", [])).toMatchObject({ code: 0, err: "" });
+    expect(await apply("{roles: {kim: {createdb: true}}}", [FAILED])).toMatchObject({
+      code: 0,
+      err: expect.stringContaining(FAILED.reason),
+    });
+  });
+
+  test.each([
+    ["{roles: {kim: {state: absent}}}", FAILED],
+    ["{roles: {kim: {login: false}}}", { ...FAILED, isWithdrawal: true }],
+    ["{databases: {kim: {privileges: {ann: []}}}}", { ...FAILED, kind: "database", isWithdrawal: true }],
+  ] as const)(
+    "fail the command if %s cannot be applied, also when it is repeated",
+    async (declared, problem) => {
+      const failed = { code: 5, err: expect.stringContaining(FAILED.reason) };
+      expect(await apply(declared, [problem])).toMatchObject(failed);
+      expect(await guacamole(["apply", "-f", file])).toMatchObject(failed);
+    },
+  );
 });

@@ -123,11 +123,44 @@ describe("a role whose password is rotated", () => {
     expect(step).not.toHaveProperty("dueAt");
   });
 
+  test("has its lock and its expiry on every login, through any rotation", () => {
+    let world = catalog(day(0), { app: { login: true, password: "old" } });
+    const openWith = (fields: Fields, today: number) => {
+      world = converged(fields, { ...world, now: day(today) });
+      return Object.keys(passwords(world));
+    };
+    const first = rotatedAt({ login: true }, "v1", day(0), day(2));
+    expect(openWith({ ...first, login: false }, 0)).toEqual([]);
+    expect(openWith({ ...first, validUntil: day(9) }, 0)).toEqual(["app", "app_a"]);
+    expect(passwords({ ...world, now: day(2) })).toEqual({ app_a: "v1" });
+    expect(openWith({ ...first, validUntil: day(1) }, 1)).toEqual([]);
+    for (const limit of [{ login: false }, { validUntil: day(1) }])
+      expect(openWith(rotatedAt({ ...first, ...limit }, "v2", day(3), day(5)), 3)).toEqual([]);
+    expect(openWith(rotatedAt(first, "v2", day(3), day(5)), 3)).toEqual(["app_a", "app_b"]);
+  });
+
+  test("loses a setting on its logins too", () => {
+    const settings = new Map([["work_mem", "8MB"]]);
+    const fields = rotatedAt({}, "v1", day(0), day(0));
+    let world = converged(
+      fields,
+      catalog(day(0), { app: { settings, databaseSettings: new Map([["postgres", settings]]) } }),
+    );
+    for (const database of [null, "postgres"])
+      world = carriedOut(world, { kind: "set-role", role: "app", database, name: "work_mem", value: null });
+    const login = converged(fields, world).roles.get("app_a");
+    expect([login?.settings, login?.databaseSettings.get("postgres")]).toEqual([
+      new Map([["role", "app"]]),
+      new Map(),
+    ]);
+  });
+
   test("is dropped after its logins", () => {
     const world = converged(rotatedAt({}, "v1", day(0), day(0)), catalog(day(0)));
     const { logins } = rotatedAt({}, "v1", day(0), day(0));
     const gone: Fields = { isAbsent: true, ...(logins === undefined ? {} : { logins }) };
     expect(planned(gone, world).steps.map(({ statement }) => statement)).toMatchObject([
+      { kind: "alter-role", role: "app_a", attributes: { login: false } },
       { kind: "drop-role", role: "app_a" },
       { kind: "drop-role", role: "app" },
     ]);
@@ -166,7 +199,7 @@ test("the newest password works, the old one works until its end, and no other d
         const { logins } = fields;
         const newest = told.at(-1);
         if (each.kind === "again" && logins !== undefined && newest !== undefined) {
-          fields = withNewestPasswordReplaced(fields, logins, verifier);
+          fields = withNewestPasswordReplaced(fields, logins, verifier, null);
           newest.verifier = verifier;
         }
         if (each.kind === "end-at" && logins !== undefined) {

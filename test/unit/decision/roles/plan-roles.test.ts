@@ -8,6 +8,8 @@ import {
   ROLE_FLAGS,
   type RoleSpec,
 } from "../../../../src/cluster/roles/declared.ts";
+import { declaredDrops } from "../../../../src/cluster/roles/drop-targets.ts";
+import { withoutDropsOfOtherObjects } from "../../../../src/decision/roles/guard-drops.ts";
 import { planCatalog } from "../../../../src/decision/roles/plan-catalog.ts";
 import { BLANK, carriedOut, NEW_DATABASE } from "../../../support/roles/catalog-model.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -104,7 +106,7 @@ describe("an impossible declaration", () => {
     ],
     [
       "a database that is none",
-      { app: { databaseSettings: { none: {} } } },
+      { app: { databaseSettings: { none: { jit: "off" } } } },
       wording("database-does-not-exist", "none"),
     ],
     [
@@ -134,6 +136,52 @@ describe("an impossible declaration", () => {
     const isAboutPower = sentence.includes("admin") || sentence.includes("superuser");
     expect(impossible(trusted, observed)).toHaveLength(isAboutPower ? 0 : said.length);
   });
+});
+
+test("a missing group or database holds back nothing else, and a reset in a missing database is in effect", () => {
+  const app = {
+    login: false,
+    memberOf: { ended: "member", pg_monitor: "member" },
+    databaseSettings: { gone: { jit: "off" }, sales: { jit: "off" } },
+  } as const;
+  const observed = catalog({ app: { login: true } });
+  expect(sentences({ app }, observed)).toEqual([
+    "alter-role app login",
+    "grant-role app memberOf pg_monitor",
+    "set-role app settings jit in sales",
+  ]);
+  expect(planCatalog(declared({ app }), observed).impossible).toEqual([
+    { kind: "role", name: "app", state: "impossible", reason: expect.any(String) },
+  ]);
+  const reset = declared({ app: { databaseSettings: { gone: { jit: null } } } });
+  expect(planCatalog(reset, observed)).toEqual({ steps: [], impossible: [] });
+});
+
+test.each([
+  [{ login: false }, true],
+  [{ password: "SCRAM-2" }, true],
+  [{ validUntil: NOW }, true],
+  [{ connectionLimit: 0 }, true],
+  [{ memberOf: { pg_monitor: "none" } }, true],
+  [{ isAbsent: true }, true],
+  [{ createdb: true, connectionLimit: 9, settings: { jit: "off" } }, undefined],
+] as const)("a declaration %j that is held back is a withdrawal: %p", (dba, isWithdrawal) => {
+  const memberOf = [{ role: "pg_monitor", isAdmin: false, grantor: "postgres" }];
+  const observed = catalog({ dba: { superuser: true, login: true, password: "SCRAM-1", memberOf } });
+  const { impossible } = planCatalog(declared({ dba }), observed);
+  expect(impossible.map((each) => each.isWithdrawal)).toEqual([isWithdrawal]);
+});
+
+test.each([
+  ["the role that was meant", BLANK.oid, ["alter-role", "drop-role"]],
+  ["a later role of that name", BLANK.oid + 1, []],
+  ["a restored role", null, []],
+])("the lock before a drop goes with the drop: %s", (_what, target, kinds) => {
+  const spec = declared({ kim: { isAbsent: true, isOnce: true } });
+  const observed = catalog({ kim: { login: true } });
+  const targets = Object.fromEntries(declaredDrops(spec).map(({ key }) => [key, target]));
+  const { steps } = withoutDropsOfOtherObjects(planCatalog(spec, observed), spec, observed, targets);
+  expect<unknown>(steps.map(({ statement }) => statement.kind)).toEqual(kinds);
 });
 
 const NAMES = ["a", "b", "c", "d"] as const;
