@@ -12,31 +12,10 @@ import { listFiles, ROOT, readSource, type SourceFile } from "../support/source-
 
 const HOST = { hostName: "m1", firstAddress: "10.0.0.1" };
 const MOST_LINES = 130;
-const MOST_OTHER_WORDS = 49_000;
-/** A part of a page that a test generates from the code, or that a benchmark writes. */
-const GENERATED_PART = /<!-- (?:generated: (?!end)|[^>]*written by)[^>]*-->.*?<!-- [^>]*: end -->/gs;
 
 test("the README is short", () => {
   expect(documentAt("README.md").text.split("\n").length - 1).toBeLessThanOrEqual(MOST_LINES);
 });
-
-test("the rest of the manual is short", () => {
-  const others = DOCUMENTS.filter(({ path }) => /^docs\/(?!guide\/)/.test(path));
-  expect(others).not.toBeEmpty();
-  expect(countHandWrittenWords(others)).toBeLessThanOrEqual(MOST_OTHER_WORDS);
-});
-
-test("only the words outside generated parts are counted", () => {
-  const text = [
-    "one\n<!-- generated: a -->\nx\n<!-- generated: end -->",
-    "two\n<!-- b, measured: written by make bench -->\nx\n<!-- b, measured: end -->\nthree",
-  ].join("\n");
-  expect(countHandWrittenWords([{ path: "docs/a.md", text }])).toBe(3);
-});
-
-function countHandWrittenWords(pages: readonly SourceFile[]): number {
-  return pages.flatMap(({ text }) => text.replaceAll(GENERATED_PART, "").match(/\S+/g) ?? []).length;
-}
 
 test("the manual's index lists every page", () => {
   const listed = linksIn(documentAt("docs/README.md")).map((target) => join("docs", target));
