@@ -6,6 +6,7 @@ import { assertAllFieldsHandled } from "../../base/assert.ts";
 import { isSameSetting } from "../../cluster/parameters/setting-list.ts";
 import type { SubscriptionRef } from "../../cluster/replication/paused-subscriptions.ts";
 import type {
+  CatalogStatement,
   DatabaseStatement,
   DeclaredProblem,
   InDatabaseStatement,
@@ -27,7 +28,7 @@ import {
 import { CREATABLE_KINDS, OBJECT_KINDS } from "../../cluster/roles/grants.ts";
 import { planLogical } from "../replication/plan-logical.ts";
 import type { CatalogStep } from "./catalog-step.ts";
-import { IRREVOCABLE_TEXT, planGrants } from "./plan-grants.ts";
+import { type GrantContext, IRREVOCABLE_TEXT, planGrants } from "./plan-grants.ts";
 import { powerfulRoles } from "./powerful-roles.ts";
 import { withdrawalFieldOf } from "./withdrawals.ts";
 
@@ -74,9 +75,23 @@ export function planDatabases(
   for (const [name, spec] of Object.entries(declared.databases ?? {})) {
     requireAllFieldsPlanned(spec);
     const present = observed.databases.get(name);
-    const why = whyImpossible({ name, spec, present, declared, observed });
+    const grantContext = {
+      database: name,
+      major: observed.major,
+      isTrusted: spec.isTrusted === true,
+      isPowerful: (role: string) => getPowerfulRoles().has(role),
+    };
+    const hasRole = (role: string) => role === PUBLIC_ROLE || willRoleExist(role, declared, observed);
+    const obstacle = whyImpossible({ name, spec, present });
+    const why = obstacle ?? describeMissingRole(spec, hasRole);
     if (why !== null) {
-      const heldBack = present === undefined ? [] : heldBackSteps(name, spec, present, observed.major);
+      // A role that has left must not keep the privileges of the other roles from being changed.
+      const { due = [], heldBack = [] } = Object.groupBy(
+        stepsIfPossible(spec, present, grantContext),
+        ({ statement }) =>
+          obstacle === null && isPossiblePrivilegeChange(statement, present, hasRole) ? "due" : "heldBack",
+      );
+      for (const each of due) ("inside" in each.statement ? inside : changes).push(each);
       impossible.push({
         kind: "database",
         name,
@@ -97,13 +112,7 @@ export function planDatabases(
     if (present?.inside === null && isReplicated)
       impossible.push({ kind: "database", name, state: "pending", reason: UNREADABLE_REASON });
     if (present === undefined || present.inside === null) continue;
-    const grants = planGrants(spec, {
-      database: name,
-      inside: present.inside,
-      major: observed.major,
-      isTrusted: spec.isTrusted === true,
-      isPowerful: (role) => getPowerfulRoles().has(role),
-    });
+    const grants = planGrants(spec, { ...grantContext, inside: present.inside });
     const grantSteps = grants.steps.map(({ statement, what }) => inDatabaseStep(name, statement, what));
     inside.push(...contentSteps(name, spec, present.inside, grantSteps));
     const { logical } = present.inside;
@@ -126,17 +135,38 @@ export function planDatabases(
 }
 
 /** Returns the steps that an existing database would get if its declaration were possible. */
-function heldBackSteps(name: string, spec: DatabaseSpec, present: ObservedDatabase, major: number) {
+function stepsIfPossible(
+  spec: DatabaseSpec,
+  present: ObservedDatabase | undefined,
+  context: Omit<GrantContext, "inside">,
+): readonly CatalogStep[] {
+  if (present === undefined) return [];
+  const { database } = context;
   const { inside } = present;
-  if (inside === null) return changeSteps(name, spec, present);
-  const grants = planGrants(spec, {
-    database: name,
-    inside,
-    major,
-    isTrusted: true,
-    isPowerful: () => false,
-  });
-  return [...changeSteps(name, spec, present), ...contentSteps(name, spec, inside, []), ...grants.steps];
+  if (inside === null) return changeSteps(database, spec, present);
+  const { steps } = planGrants(spec, { ...context, inside });
+  const grantSteps = steps.map(({ statement, what }) => inDatabaseStep(database, statement, what));
+  return [...changeSteps(database, spec, present), ...contentSteps(database, spec, inside, grantSteps)];
+}
+
+/** Checks whether a statement revokes a privilege, or grants one that needs no missing role or schema. */
+function isPossiblePrivilegeChange(
+  statement: CatalogStatement,
+  present: ObservedDatabase | undefined,
+  hasRole: (role: string) => boolean,
+): boolean {
+  if (!("privileges" in statement)) return false;
+  if (statement.kind.startsWith("revoke-")) return true;
+  const hasSchema =
+    statement.kind !== "grant-schema" || present?.inside?.schemas.has(statement.schema) === true;
+  return hasSchema && hasRole(statement.role) && (!("creator" in statement) || hasRole(statement.creator));
+}
+
+function describeMissingRole(spec: DatabaseSpec, hasRole: (role: string) => boolean): string | null {
+  const missing = requiredRolesOf(spec).find((role) => !hasRole(role));
+  return missing === undefined
+    ? null
+    : `The role ${missing} does not exist: create it with 'guacamole role set ROLE' or with SQL.`;
 }
 
 /**
@@ -169,16 +199,11 @@ interface DatabaseContext {
   readonly name: string;
   readonly spec: DatabaseSpec;
   readonly present: ObservedDatabase | undefined;
-  readonly declared: DeclaredSpec;
-  readonly observed: ObservedCatalog;
 }
 
-function whyImpossible({ name, spec, present, declared, observed }: DatabaseContext): string | null {
+function whyImpossible({ name, spec, present }: DatabaseContext): string | null {
   if (SYSTEM_DATABASES.has(name) && spec.isTrusted !== true)
     return "guacamole or CREATE DATABASE depends on this database: only a token of scope 'admin' may manage it.";
-  const missing = requiredRolesOf(spec).find((role) => !willRoleExist(role, declared, observed));
-  if (missing !== undefined)
-    return `The role ${missing} does not exist: create it with 'guacamole role set ROLE' or with SQL.`;
   if (present === undefined) return null;
   const { encoding = present.encoding, locale = present.locale } = spec;
   const hasOtherEncoding = encoding.toUpperCase() !== present.encoding.toUpperCase();

@@ -44,6 +44,22 @@ const kinds = (spec: DeclaredSpec, observed: ObservedCatalog) =>
   planCatalog(spec, observed).steps.map(({ statement, item }) => `${statement.kind} ${item.name}`);
 
 describe("a plan for databases", () => {
+  test("changes the privileges of the other roles while one is missing, and marks a revocation that is held back", () => {
+    const orders = {
+      privileges: { left: ["connect"], app: ["create"], public: [] },
+      schemas: { later: { privileges: { app: ["usage"] } } },
+    } as const;
+    const observed = catalog({ orders: {} });
+    const partial = planCatalog(declared({ orders }), observed);
+    expect(partial.steps.map(({ statement }) => statement)).toMatchObject([
+      { kind: "grant-database", role: "app" },
+      { kind: "revoke-database", role: "public" },
+    ]);
+    expect(partial.impossible.map(({ isWithdrawal }) => isWithdrawal)).toEqual([undefined]);
+    const heldBack = planCatalog(declared({ orders: { ...orders, encoding: "LATIN1" } }), observed);
+    expect(heldBack).toMatchObject({ steps: [], impossible: [{ isWithdrawal: true }] });
+  });
+
   test("creates owners before their objects, and drops databases before roles", () => {
     const spec = declared(
       { orders: { owner: "boss", privileges: { public: [] } }, old: { isAbsent: true } },
