@@ -210,6 +210,16 @@ export function ignoredPasswordNotices(
   });
 }
 
+/** Returns a notice for each role whose password a rollback leaves alone, because it has been rotated since. */
+export function keptRotationNotices(earlier: ClusterSpec, present: ClusterSpec): readonly string[] {
+  return Object.entries(earlier.declared?.roles ?? {}).flatMap(([name, { password }]) => {
+    const { logins, isAbsent } = roleSpecOf(present.declared, name) ?? {};
+    return password !== undefined && logins !== undefined && isAbsent !== true
+      ? [`The password of ${name} has been rotated since that version, and is not rolled back.`]
+      : [];
+  });
+}
+
 /** Returns a notice for each role that a rollback gives an earlier password, which its clients may have retired. */
 export function earlierPasswordNotices(earlier: ClusterSpec, present: ClusterSpec): readonly string[] {
   return Object.entries(earlier.declared?.roles ?? {})

@@ -15,6 +15,7 @@ import { withCurrentArchiving } from "../parameters/postgres-section.ts";
 import {
   earlierPasswordNotices,
   ignoredPasswordNotices,
+  keptRotationNotices,
   withOmittedRotatedRoles,
   withoutPastDrops,
   withPresentRotationsAndDrops,
@@ -220,8 +221,9 @@ export const specRoutes = [
     repeatAs: ({ params }) => `spec-rollback ${params.generation}`,
     async change(call) {
       const { generation } = call.params;
+      const version = requireVersion(call.state, generation);
       const { target: earlier, notices: keptNotices } = withOmittedRotatedRoles(
-        withPresentRotationsAndDrops(requireVersion(call.state, generation), call.state),
+        withPresentRotationsAndDrops(version, call.state),
         call.state.spec,
       );
       const { target, notices: dropNotices } = withoutPastDrops(earlier, call.state.spec);
@@ -234,6 +236,7 @@ export const specRoutes = [
         result: [
           ...dropNotices,
           ...keptNotices,
+          ...keptRotationNotices(version, call.state.spec),
           ...earlierPasswordNotices(target, call.state.spec),
           ...notices,
         ],

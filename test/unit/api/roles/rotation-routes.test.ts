@@ -320,6 +320,8 @@ describe("a spec from before the rotation", () => {
       expect((await write()).status).toBe(200);
       expect<unknown>(wishOf(fake)).toEqual({ ...before, since: expect.any(Number) });
     }
+    const back = await request(fake, "POST", `/v1/spec/history/${generations.at(-1)}/rollback`);
+    expect(await read<object>(back)).toMatchObject({ notices: [expect.stringContaining("app")] });
   });
 });
 
