@@ -11,6 +11,7 @@ import {
   withRotatedPassword,
 } from "../../cluster/roles/login-pair.ts";
 import { type Caller, includesScope } from "../http/access.ts";
+import { askPoolerAdmission } from "../http/ask-primary.ts";
 import type { PreparedChange } from "../http/change-spec.ts";
 import { type ClusterCall, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
@@ -44,13 +45,25 @@ export const rotationRoutes = [
     body: RotationRequestSchema,
     answers: { 200: RotationResultSchema },
     repeatAs: ({ params }) => `rotate ${params.name}`,
-    change: (call) => changeRole(call, (role) => rotate(call, role)),
-    async show(call) {
+    async change(call) {
+      let result: readonly string[] = [];
+      const prepared = await changeRole(call, async (declared) => {
+        const { role, notices } = await withRestrictionsOnServer(call, declared);
+        result = notices;
+        return rotate(call, role);
+      });
+      return { ...prepared, result };
+    },
+    async show(call, serverNotices) {
       const { name } = call.params;
       const role = await showRole(call);
       const login = role.logins?.newest ?? name;
       const ruleNotices = ruleNoticesOf(name, login, call.state.spec.access?.hba ?? []);
-      return { login, role, notices: [...restrictionNoticesOf(role), ...ruleNotices] };
+      return {
+        login,
+        role,
+        notices: [...(serverNotices ?? []), ...restrictionNoticesOf(role), ...ruleNotices],
+      };
     },
   }),
   specChange("PATCH /v1/access/roles/:name/rotation", {
@@ -110,6 +123,27 @@ async function changeRole(
   const after = rotationForLevel(state.featureLevel, await applyChange(spec));
   requireValidRole(caller, name, after);
   return prepareDeclaredChange(ports, snapshot, { roles: { [name]: markTrustedIfAdmin(caller, after) } });
+}
+
+/**
+ * Declares the lock and the expiry that a role has only on the server, because its first rotation would lift
+ * them. A role without a password is taken for a group or a new role, whose `NOLOGIN` is no lock.
+ */
+async function withRestrictionsOnServer(
+  { ports, snapshot, state, params: { name } }: RoleCall,
+  role: RoleFields,
+): Promise<{ readonly role: RoleFields; readonly notices: readonly string[] }> {
+  const isDeclared = role.login !== undefined && role.validUntil !== undefined;
+  if (role.logins !== undefined || isDeclared || state.initialization === null) return { role, notices: [] };
+  const answer = await askPoolerAdmission(ports, snapshot, { names: [name] });
+  if (!answer.ok) {
+    const notice = `A lock or an expiry that ${name} has only on the server is lifted, because ${answer.error}. 'guacamole role set ROLE' sets it again.`;
+    return { role, notices: [notice] };
+  }
+  const { password = null, refusal, validUntil } = answer.value[0]?.now ?? {};
+  if (password === null) return { role, notices: [] };
+  const onServer = { ...(refusal === "no-login" && { login: false }), ...(validUntil && { validUntil }) };
+  return { role: { ...onServer, ...role }, notices: [] };
 }
 
 async function rotate(

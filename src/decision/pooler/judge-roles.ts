@@ -74,6 +74,7 @@ export function roleAccessOf(
       refusal,
       isPowerful,
       password: role?.password ?? null,
+      ...(typeof role?.validUntil === "string" && { validUntil: role.validUntil }),
       groups: groupsOf(name, observed),
       closed,
     };

@@ -28,7 +28,8 @@ export function serverRolesOf(
   spec: RoleSpec,
   observed: ObservedCatalog,
 ): readonly ServerRoleSpec[] {
-  const { logins, validUntil = null, ...rest } = spec;
+  const { logins, ...rest } = spec;
+  const { validUntil = null } = spec;
   if (logins === undefined) return [{ item, name: item, spec }];
   if (spec.isAbsent === true)
     return [...usedLoginNames(item, logins), item].map((name) => ({ item, name, spec: rest }));

@@ -6,6 +6,7 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { RoleDocument, RotationResultDocument } from "../../../../src/api/roles/role-documents.ts";
 import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
+import { ok } from "../../../../src/base/result.ts";
 import { parseHba } from "../../../../src/cluster/hba/hba-text.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { type Fake, living, read, request, SECRET } from "../fixture.ts";
@@ -357,6 +358,33 @@ describe("a role's lock and expiry", () => {
       await request(fake, "POST", ROTATION, { password: "x" });
       expect(Object.keys(wishOf(fake) ?? {}).sort()).toEqual(["isTrusted", "logins", "rotation", "since"]);
       expect(await codeOf(await request(fake, "PATCH", `${PATH}/app`, limit))).toBe("409 feature-level-low");
+    },
+  );
+
+  test.each([
+    ["SCRAM-x", {}, { login: false, validUntil }],
+    ["SCRAM-x", { login: true }, { login: true, validUntil }],
+    [null, {}, {}],
+  ])(
+    "are taken from the server, with the password %p and the declaration %j",
+    async (password, declared, kept) => {
+      const { fake } = declaring(10);
+      const now = {
+        refusal: "no-login",
+        isPowerful: false,
+        password,
+        validUntil,
+        groups: [],
+        closed: [],
+      } as const;
+      fake.hosts["judge-roles"] = () => ok([{ name: "app", now, after: now }]);
+      await request(fake, "PUT", `${PATH}/app`, declared);
+      await request(fake, "POST", ROTATION, { password: "x" });
+      expect<unknown>((await roleOf(fake)).wish).toEqual({
+        state: "present",
+        rotation: expect.anything(),
+        ...kept,
+      });
     },
   );
 

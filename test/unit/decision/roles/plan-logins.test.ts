@@ -136,6 +136,7 @@ describe("a role whose password is rotated", () => {
     expect(openWith({ ...first, validUntil: day(1) }, 1)).toEqual([]);
     for (const limit of [{ login: false }, { validUntil: day(1) }])
       expect(openWith(rotatedAt({ ...first, ...limit }, "v2", day(3), day(5)), 3)).toEqual([]);
+    expect(world.roles.get("app")?.validUntil).toBe(day(1));
     expect(openWith(rotatedAt(first, "v2", day(3), day(5)), 3)).toEqual(["app_a", "app_b"]);
   });
 
