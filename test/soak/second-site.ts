@@ -4,6 +4,7 @@ import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts"
 import { DATA_DIRECTORY, type Host } from "./host.ts";
 import { joinAsPrinted, prepareHost, scrap } from "./joining.ts";
 import { type Answer, guacamole, insist } from "./operator.ts";
+import { hasArchive } from "./shape.ts";
 import { Finding } from "./subject.ts";
 import type { World } from "./world.ts";
 
@@ -51,6 +52,8 @@ export class SecondSite {
 
   /** One try, by the command that `site link` prints. */
   async link(): Promise<Answer> {
+    // The second site has no archive, which `status` rightly points out if the first has one.
+    if (hasArchive(this.#world.shape)) this.#world.expectedWarnings.add("site-unready");
     const made = await guacamole(this.#world, ["site", "link"]);
     if (made.outcome !== "done") return made;
     const [, token, address] =
