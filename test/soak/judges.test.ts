@@ -5,6 +5,7 @@ import { RULES } from "./judges/access.ts";
 import { guacamole } from "./operator.ts";
 import type { Scene } from "./scene.ts";
 import { action } from "./subject.ts";
+import { LEAKED_PASSWORD } from "./subjects/withdrawals.ts";
 import { whyNoSoak } from "./world.ts";
 
 const refusal = whyNoSoak();
@@ -53,5 +54,20 @@ describe.skipIf(refusal !== null)(`the soak${refusal === null ? "" : ` (${refusa
     });
     const script = "cluster major=18 archive=no logical=no\nround\n0 plant";
     expect(await failureOf(script, { actions: [planting] })).toStartWith(promise);
+  });
+
+  test("sees a planted fault: a withdrawn password works again", async () => {
+    const planting = action({
+      name: "plant",
+      kind: "trouble",
+      choices: {},
+      async run({ world }) {
+        await guacamole(world, ["role", "password", "leaver1", "--stdin"], { input: LEAKED_PASSWORD });
+      },
+    });
+    const script = "cluster major=18 archive=no logical=no\nround\n0 withdraw by=password\nround\n0 plant";
+    expect(await failureOf(script, { actions: [planting] })).toStartWith(
+      "a withdrawn credential stays refused",
+    );
   });
 });

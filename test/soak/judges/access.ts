@@ -40,7 +40,7 @@ export function verdictOn({ exitCode, stderr }: Run): "admitted" | "refused" | "
   return BY_THE_RULES.test(stderr) ? "refused" : "unknown";
 }
 
-interface Entrance {
+export interface Entrance {
   readonly host: Host;
   readonly port: number;
   readonly database: string;
@@ -63,18 +63,23 @@ async function tryLogins({ host, port, database }: Entrance): Promise<string | n
   return verdictOn(control) === "admitted" ? doubt : `${where}, ${CONTROL}: ${control.stderr}`;
 }
 
-/** Of a cluster that is whole, and whose second site follows it. @throws {Finding} */
-export async function judgeAccess(world: World): Promise<void> {
+/** The list has every server of both sites, and both databases of every pooler. */
+export async function entrancesOf(world: World): Promise<readonly Entrance[]> {
   const site = new SecondSite(world);
   // The soak upgrades no second site, so that of an earlier release may not copy the rules.
   const isLinked = formerRelease(world.shape) === null && site.exists && (await site.status()).site != null;
   const { database } = LOGIN;
-  const entrances = [
+  return [
     ...[...world.servers, ...(isLinked ? site.hosts : [])].map((host) => ({ host, port: 5432, database })),
     ...world.poolers.flatMap((host) =>
       [database, `${database}${READ_SUFFIX}`].map((name) => ({ host, port: POOLER_PORT, database: name })),
     ),
   ];
+}
+
+/** Of a cluster that is whole, and whose second site follows it. @throws {Finding} */
+export async function judgeAccess(world: World): Promise<void> {
+  const entrances = await entrancesOf(world);
   await world.comesTrue("the rules decide each login, and admit a client with TLS", async () => {
     const doubts = await Promise.all(entrances.map(tryLogins));
     return doubts.filter((doubt) => doubt !== null).join("; ") || null;
