@@ -30,6 +30,7 @@ const HIDDEN_LOSSES = "test/simulation/control-plane/hidden-losses.test.ts";
 const UNTHEMED = "test/simulation/control-plane/unthemed.test.ts";
 const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
+const WITHDRAWN_ACCESS = "test/e2e/roles/withdrawn-access.test.ts";
 const POSTGRES = "test/postgres";
 /** On hosts that are made before, because tests have no network. */
 const PACKAGES = "test/packages";
@@ -114,6 +115,7 @@ function postgresByFolder(): Runs {
 const REAL_TESTS: Runs = [
   ...using({ ...NEWEST, ...MAIN_RELEASE, MANY_ROLES: "200" }, postgresByFolder()),
   ...paths("test/soak/production-day.test.ts", "test/faults/faults.test.ts"),
+  ...using(OLDEST_AND_NEWEST, paths(WITHDRAWN_ACCESS)),
   ...using({ ...NEWEST, ...MAIN_RELEASE }, [
     ...e2e("upgrade", "in-a-browser", "consensus-partitions", "life-of-a-cluster", "outlived-lease"),
     ...using({ SWITCHOVERS: "3" }, e2e("planned-changes")),
@@ -271,6 +273,7 @@ const CROSS_PARTS = {
   soak: inShares(6, "test/soak/soak.test.ts"),
   "soak-judges": paths("test/soak/judges.test.ts"),
   "site-histories": inShares(2, "test/simulation/sites/sites.test.ts", { SITE_SEEDS: "150" }),
+  "access-histories": inShares(6, WITHDRAWN_ACCESS, { ...OLDEST_AND_NEWEST, ACCESS_SEEDS: "300" }),
   silences: inShares(3, "test/faults/silences.test.ts"),
   "major-histories": inShares(2, "test/simulation/major-upgrade/major.test.ts", { MAJOR_SEEDS: "3" }),
   raft: [
