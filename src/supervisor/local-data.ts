@@ -207,6 +207,22 @@ export class LocalData {
   }
 
   /**
+   * Removes the last clean shutdown from the data's record. It is forgotten in memory even if the disk is full,
+   * because the data of a server that crashes would otherwise seem to be a copy.
+   * @throws errors of the file system.
+   */
+  forgetCleanStop(): void {
+    if (this.#dataRecord?.stoppedServer === undefined) return;
+    const { stoppedServer: server, ...otherFacts } = this.#dataRecord;
+    const record = { ...otherFacts, server };
+    try {
+      this.saveDataFacts(record);
+    } finally {
+      this.#dataRecord = record;
+    }
+  }
+
+  /**
    * The position up to which this member had acknowledged WAL when some of that WAL was last found to be
    * damaged, or null. It is reported as `confirmedWal`.
    */

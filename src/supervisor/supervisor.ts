@@ -327,6 +327,7 @@ export class Supervisor {
       restarting: this.#restarter,
     };
     this.#logRotation.start(clock);
+    this.#dataWatch.startTicking();
     this.#spareWal.deleteMovedSegments();
     // A server that keeps running through an upgrade has no start at which its short segments are repaired,
     // and neither has the data of a rewind that was interrupted together with its supervisor.
@@ -359,6 +360,7 @@ export class Supervisor {
   /** Cancels the work that can be cancelled, and waits for the rest. PostgreSQL keeps running. */
   async close(): Promise<void> {
     this.#access.close();
+    this.#dataWatch.close();
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
     this.#task.stopAll();
@@ -538,6 +540,7 @@ export class Supervisor {
       if (this.#restoring.isUnadopted) await this.#starter.repairAfterResetwal(program);
       this.#postmaster.adopt();
       const wasRunning = this.#postmaster.running !== null;
+      this.#dataWatch.beforeSpawn();
       const started = await this.#starter.start(
         { command: await commandOf(), rebuildCommand: commandOf },
         isWanted,

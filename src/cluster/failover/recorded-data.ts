@@ -209,11 +209,13 @@ export function stoppedServerOf(recorded: RecordedData | null, found: FoundData)
 /**
  * Checks whether the data shows a server as running that is known to have shut down cleanly since. The
  * control file decides, because people leave `postmaster.pid` out of a copy, and a second pass of `rsync` without
- * `--delete` leaves it behind. Only the `postmaster.pid` of another server shows that the data has run since.
+ * `--delete` leaves it behind. Only the `postmaster.pid` of a later server shows that the data has run since.
  */
 function wasCopiedWhileRunning({ stoppedServer }: RecordedData, found: FoundData): boolean {
-  const isLastServer = stoppedServer !== undefined && (found.server ?? stoppedServer) === stoppedServer;
-  return isLastServer && found.isShutDown !== true && !found.isBackup;
+  if (stoppedServer === undefined || found.isShutDown === true || found.isBackup) return false;
+  const { server = stoppedServer } = found;
+  const startTimeOf = (identity: string) => Number(identity.split(" ")[1]);
+  return server === stoppedServer || startTimeOf(server) < startTimeOf(stoppedServer);
 }
 
 /** Checks whether the history of the data that was found includes the recorded checkpoint. */

@@ -8,6 +8,7 @@ import { comparePositions, type Position } from "../../base/lsn.ts";
 
 /** Why a copy is not the member's data, as a clause in which "it" is the copy. */
 export const COPIED_WHILE_RUNNING = "it was copied while PostgreSQL was running";
+export const HAS_RUN_SINCE_COPY = "PostgreSQL has run since it was copied";
 
 /** What a data directory's control file and processes show. */
 export interface DataDirectoryFacts {
@@ -43,7 +44,7 @@ export function judgeCopy(
   if (!copy.isShutDown && (old.isRunning || copy.control !== old.control))
     return { kind: "torn", why: COPIED_WHILE_RUNNING };
   if (old.isRunning || comparePositions(copy.redo, old.redo) < 0)
-    return { kind: "outdated", why: "PostgreSQL has run since it was copied" };
+    return { kind: "outdated", why: HAS_RUN_SINCE_COPY };
   const file = findOutdatedFile();
   return file === null ? { kind: "same" } : { kind: "outdated", why: `its ${file} is missing or outdated` };
 }

@@ -44,7 +44,10 @@ export interface DataWatchOptions {
   readonly paths: StatePaths;
   readonly installation: Installation;
   readonly fencing: FencingStore;
-  readonly data: Pick<LocalData, "isDistrusted" | "needsClone" | "saveDataFacts" | "noted" | "other">;
+  readonly data: Pick<
+    LocalData,
+    "isDistrusted" | "needsClone" | "saveDataFacts" | "forgetCleanStop" | "noted" | "other"
+  >;
   /** Returns true while the data is being replaced or repaired. */
   readonly isChanging: () => boolean;
   /** Returns true if a PostgreSQL that guacamole does not manage runs in the data directory. */
@@ -93,6 +96,7 @@ export class DataWatch {
   #comparison: Promise<void> | null = null;
   #checkedControlFile = NOT_CHECKED;
   #isRecording = false;
+  #timer: ReturnType<typeof setInterval> | null = null;
   /**
    * True once the running server was seen with the reset sentinel. `pg_resetwal` cannot run before that
    * server exits, so a sentinel that is deleted meanwhile is no evidence of a reset.
@@ -131,21 +135,46 @@ export class DataWatch {
   checkAfterExit(): Promise<void> {
     if (this.#wasSeenWithSentinel && this.#options.data.other === null) this.#createSentinel();
     this.#wasSeenWithSentinel = false;
-    try {
-      this.#copies.checkAfterExit();
-      this.#forgetCleanStop();
-    } catch (error) {
-      this.#options.log.warn("supervisor.data.not-watched", { why: messageOf(error) });
-    }
+    this.#logFailureOf(() => this.#copies.checkAfterExit());
+    // A server that was started by hand may have crashed before it was recorded.
+    this.#logFailureOf(() => this.#options.data.forgetCleanStop());
+    // A start that has failed early leaves the control file unchanged, and its clean stop is recorded again.
+    this.#checkedControlFile = { ...this.#checkedControlFile, writtenAtMs: 0 };
     return this.look();
   }
 
-  /** Forgets an earlier server's clean shutdown, because the one that has just exited may have crashed. */
-  #forgetCleanStop(): void {
-    const { data } = this.#options;
-    if (data.noted?.stoppedServer === undefined) return;
-    const { stoppedServer: _earlier, ...record } = data.noted;
-    data.saveDataFacts(record);
+  /** Forgets the last clean shutdown, because the server that is about to start may crash unseen. */
+  beforeSpawn(): void {
+    this.#logFailureOf(() => this.#options.data.forgetCleanStop());
+  }
+
+  /** Looks for a copy in the data's place on a timer, because people stop the member before they move data. */
+  startTicking(): void {
+    this.#timer = setInterval(
+      () => this.#logFailureOf(() => this.#checkForCopy()),
+      RECORD_INTERVAL_MS,
+    ).unref();
+  }
+
+  close(): void {
+    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#logFailureOf(() => this.#checkForCopy());
+  }
+
+  #checkForCopy(): "displaced" | "in-place" {
+    const { data, isChanging, runningPid } = this.#options;
+    if (data.other === null) return this.#copies.check(isChanging() ? null : runningPid());
+    // A server on unknown data is no standard for the directory that replaces it, which may be the right one.
+    this.#copies.forgetServer();
+    return "in-place";
+  }
+
+  #logFailureOf(action: () => void): void {
+    try {
+      action();
+    } catch (error) {
+      this.#options.log.warn("supervisor.data.not-watched", { why: messageOf(error) });
+    }
   }
 
   /**
@@ -175,7 +204,7 @@ export class DataWatch {
     const file = this.#controlFile();
     if (isChanging()) return;
     // The files at the data directory's path are then a copy, and say nothing about the server that runs.
-    if (this.#copies.check(this.#options.runningPid()) === "displaced") return;
+    if (this.#checkForCopy() === "displaced") return;
     if (file === null || data.isDistrusted || hasUnmanagedServer()) {
       data.other = null;
       this.#checkedControlFile = NOT_CHECKED;
@@ -287,7 +316,7 @@ export class DataWatch {
 
   async #recordRunningServer(): Promise<void> {
     const { fencing, paths, isChanging, isFollowing, clock } = this.#options;
-    if (this.#copies.check(this.#options.runningPid()) === "displaced") return;
+    if (this.#checkForCopy() === "displaced") return;
     const { walEpoch } = fencing.current;
     const last = this.#lastRecord;
     const signs = this.#changeFingerprint(last?.read.walPathsToWatch ?? []);

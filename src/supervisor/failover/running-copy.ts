@@ -1,11 +1,12 @@
 /**
  * Notices that a copy has taken the data directory's place while the server still runs on the original, behind a
  * new link or a new mount. Such a copy may lack rows, and after the server's exit nothing would tell it from the
- * data of a crashed server. So its marker file records what it is, and it counts as unknown data.
+ * member's data: PostgreSQL writes its control file by its absolute path, so even the copy's shows a clean stop.
+ * So the copy's marker file records what it is, and it counts as unknown data.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { COPIED_WHILE_RUNNING } from "../../cluster/members/data-copy.ts";
+import { COPIED_WHILE_RUNNING, HAS_RUN_SINCE_COPY } from "../../cluster/members/data-copy.ts";
 import { markDataDirectory, readMarker } from "../../postgres/data-directory.ts";
 import { type DirectoryId, directoryId, workingDirectoryOf } from "../../system/own-processes.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -26,31 +27,40 @@ export class RunningCopyWatch {
    */
   check(pid: number | null): "displaced" | "in-place" {
     if (pid === null) return "in-place";
-    const [ownDirectory, directory] = [directoryId(this.#paths.dataDirectory), workingDirectoryOf(pid)];
+    const directory = workingDirectoryOf(pid);
     // A postmaster that has just been started has not changed its working directory yet.
-    const isKnown = this.#server?.pid === pid || directory === ownDirectory;
+    const isKnown = this.#server?.pid === pid || directory === directoryId(this.#paths.dataDirectory);
     if (directory === null || !isKnown) return "in-place";
     this.#server = { pid, directory };
-    this.#markCopy();
-    return (ownDirectory ?? directory) === directory ? "in-place" : "displaced";
+    this.#markCopy(directory);
+    return this.#isDisplaced(directory) ? "displaced" : "in-place";
   }
 
   /** Makes the last check for a server that has just exited. @throws errors of the file system. */
   checkAfterExit(): void {
-    try {
-      this.#markCopy();
-    } finally {
-      this.#server = null;
-    }
+    const server = this.#server;
+    this.forgetServer();
+    if (server !== null) this.#markCopy(server.directory);
   }
 
-  #markCopy(): void {
+  forgetServer(): void {
+    this.#server = null;
+  }
+
+  #isDisplaced(serverDirectory: DirectoryId): boolean {
+    return (directoryId(this.#paths.dataDirectory) ?? serverDirectory) !== serverDirectory;
+  }
+
+  #markCopy(serverDirectory: DirectoryId): void {
     const { configuredDirectory: copy } = this.#paths;
-    if (this.#server === null || directoryId(copy) === this.#server.directory) return;
-    // A base backup of a running server is sound, because PostgreSQL replays the WAL from the backup's start.
-    const marker = existsSync(join(copy, "backup_label")) ? null : readMarker(copy);
+    const marker = directoryId(copy) === serverDirectory ? null : readMarker(copy);
     if (marker === null || marker.foundBy !== undefined) return;
+    // A base backup is sound, and the data's record shows whether it has all WAL. But the record of a displaced
+    // server stands still.
+    const isBackup = existsSync(join(copy, "backup_label"));
+    if (isBackup && !this.#isDisplaced(serverDirectory)) return;
     const { clusterId, ...otherFields } = marker;
-    markDataDirectory(copy, clusterId, { ...otherFields, foundBy: COPIED_WHILE_RUNNING });
+    const foundBy = isBackup ? HAS_RUN_SINCE_COPY : COPIED_WHILE_RUNNING;
+    markDataDirectory(copy, clusterId, { ...otherFields, foundBy });
   }
 }

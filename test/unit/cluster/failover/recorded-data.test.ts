@@ -185,6 +185,7 @@ describe("after a clean shutdown", () => {
       isFading: true,
     });
     expect(findDataMismatch(stopped, SAME)?.why).toBe(COPIED_WHILE_RUNNING);
+    expect(findDataMismatch(stopped, { ...SAME, server: "60 1699999000" })?.why).toBe(COPIED_WHILE_RUNNING);
   });
 
   test.each<readonly [string, FoundData]>([
