@@ -41,6 +41,10 @@ class Notes {
   saveDataFacts(noted: RecordedData): void {
     this.noted = noted;
   }
+
+  forgetCleanStop(): void {
+    throw new Error("no server starts or exits in these tests");
+  }
 }
 
 function watch(data: Notes, changes: Partial<DataWatchOptions> = {}): DataWatch {
