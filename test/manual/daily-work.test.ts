@@ -194,7 +194,7 @@ describeManual(import.meta.path, {}, (part) => {
 
   part("roles and databases are made and dropped", async (story) => {
     await type(story, "role set readers");
-    await type(story, "role set app");
+    await type(story, "role set app --login --member-of");
     await type(story, "role password app", { answers: newPassword(PASSWORD) });
     await type(story, "database set orders");
     await onPrimary(story, "SET ROLE app; CREATE TABLE shop.wares AS SELECT 'a=>1'::hstore", "orders");
@@ -202,7 +202,15 @@ describeManual(import.meta.path, {}, (part) => {
     await type(story, "database grant orders select");
     expect(await onPrimary(story, "SET ROLE readers; TABLE shop.wares", "orders")).toBe('"a"=>"1"');
     expect(await onPrimary(story, "SELECT pg_has_role('app', 'readers', 'MEMBER')")).toBe("t");
-    const rotated = await type(story, "role rotate app");
+    const mayRead = (role: string) =>
+      onPrimary(story, `SELECT has_table_privilege('${role}', 'shop.wares', 'SELECT')`, "orders");
+    await run(story, "role set ann --member-of readers");
+    expect(await mayRead("ann")).toBe("t");
+    await type(story, "role set ann --no-inherit");
+    expect([await mayRead("ann"), await mayRead("readers")]).toEqual(["f", "t"]);
+    await type(story, "database grant orders none");
+    expect(await mayRead("readers")).toBe("f");
+    const rotated = await type(story, "role rotate app --overlap");
     const [, login = "", password = ""] = /(app_[ab])\s+password\s+(\S+)/.exec(rotated) ?? [];
     expect([await logIn(story, "app", PASSWORD), await logIn(story, login, password)]).toEqual([
       "app",
