@@ -70,6 +70,7 @@ import { missingWalOf } from "./replication/missing-wal.ts";
 import {
   mayRefetchDamage,
   mustReplayPossiblyZeroedWal,
+  restartIfProgramReplaced,
   whyDivergedBeyondGap,
   whyNeverConsistent,
 } from "./replication/stuck-standby.ts";
@@ -269,7 +270,8 @@ const CONSISTENCY_WAIT_MS_MAX = 60_000;
  * the WAL. If the position belongs to an epoch that was lost, no server has that WAL, and the standby is
  * cloned.
  */
-function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }: StartingStatus): Plan {
+function decideStarting(view: MemberView, postgres: StartingStatus): Plan {
+  const { detail, recovery, isWaitingForWal } = postgres;
   const { reign } = view.state;
   const keepWaiting = wait("starting", detail, "soon");
   // An operator has removed this standby's delay so that it can be promoted, and that takes a restart.
@@ -299,6 +301,8 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
     if (!receivesWal(settings) && mayHaveWalBeyondFork(view)) return keepWaiting;
     if (!isFollowing(view, reign, settings))
       return planFollowing(view, reign, settings, recovery.newestTimeline);
+    const restart = restartIfProgramReplaced(view, postgres);
+    if (restart !== null) return restart;
     // A delayed standby can get the WAL that it needs from the archive, even if the primary has removed that
     // WAL.
     if (effectiveDelayOf(view) !== null && (view.startingMs ?? 0) < CONSISTENCY_WAIT_MS_MAX)

@@ -285,7 +285,7 @@ function whyCommitsStallWithout(
     acknowledging: standbysAbleToAcknowledge(snapshot, reign, primary),
     restartedFirst: targets.filter(({ id }) => {
       const postgres = statusOf(snapshot, id)?.postgres;
-      return postgres !== undefined && isOnlyWaitingForStream(postgres);
+      return postgres?.kind === "standby" && isOnlyWaitingForStream(postgres);
     }),
     isReached: (id) => !isUnreachable(snapshot, id),
   });

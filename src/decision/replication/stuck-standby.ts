@@ -49,6 +49,7 @@ export function restartIfStuck(view: MemberView, reign: EpochState, postgres: St
  * receiver only then, so replay that is behind, paused or blocked is no sign of a faulty receiver.
  */
 export function isOnlyWaitingForStream(postgres: PostgresStatus): boolean {
+  if (postgres.kind === "starting") return postgres.isWaitingForWal === true;
   if (postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming") return false;
   const { receivedLsn, replayedLsn, unfedMs = 0, isReplayingOwnWal, isPaused, isHeldUp } = postgres;
   if (isReplayingOwnWal || isPaused || isHeldUp) return false;
@@ -60,11 +61,12 @@ export function isOnlyWaitingForStream(postgres: PostgresStatus): boolean {
  * replaced under the running server. Otherwise returns null. The next server runs the installed programs, so
  * it is not restarted again.
  */
-export function restartIfProgramReplaced(view: MemberView, postgres: StandbyStatus): Plan | null {
+export function restartIfProgramReplaced(view: MemberView, postgres: PostgresStatus): Plan | null {
   const { receiverProblem, instance } = view;
   if (receiverProblem?.needsRestart !== true || receiverProblem.instance !== instance) return null;
   // A WAL receiver that exists may be about to stream. One that cannot load its library exits at once.
-  if (postgres.walReceiver !== null || !isOnlyWaitingForStream(postgres)) return null;
+  const hasReceiver = postgres.kind === "standby" && postgres.walReceiver !== null;
+  if (hasReceiver || !isOnlyWaitingForStream(postgres)) return null;
   const detail = "its WAL receiver does not start, and PostgreSQL was updated under the running server";
   return { ...act("restarting-stuck", stopStandby(view)), detail };
 }
