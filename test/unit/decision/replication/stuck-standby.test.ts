@@ -617,6 +617,17 @@ describe("a standby whose programs were replaced", () => {
     expect(decide(over)).not.toBe("stop");
   });
 
+  test("is restarted before it is consistent too, but only while it waits for WAL", () => {
+    const recovery = { consistentAt: { timeline: timeline(2), lsn: lsn(100) }, newestTimeline: timeline(2) };
+    const decideStarting = (isWaitingForWal: boolean, instance: string) => {
+      const postgres = { kind: "starting", detail: "", recovery, isWaitingForWal } as const;
+      return say(viewOf("m2", { postgres, receiverProblem, instance }));
+    };
+    expect(decideStarting(true, "old")).toBe("stop");
+    expect(decideStarting(true, "new")).toBe("starting");
+    expect(decideStarting(false, "old")).toBe("starting");
+  });
+
   test("does not get the primary replaced", () => {
     const stalled = { postgres: { ...primary(1, ["m2", "m3"]), standbys: [], commitWaitMs: 20_000 } };
     const reasonWith = (needsRestart: boolean) => {
