@@ -591,6 +591,7 @@ export class Supervisor {
   #reportSince(since: number): Promise<SuccessResponse<"look">> {
     const { hostTime, mainThread: front } = this.#options;
     this.#logRotation.runIfDue();
+    this.#dataWatch.checkForCopyIfDue();
     const buildReport = (isIdle: boolean) => this.#buildReport({}, isIdle);
     return reportChangesSince(
       this.#handlerComponents,

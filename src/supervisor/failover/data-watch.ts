@@ -34,6 +34,7 @@ import { createResetSentinel, hasResetSentinel } from "../../postgres/failover/r
 import type { Installation } from "../../postgres/versions.ts";
 import { hashWalTailAfter } from "../../postgres/wal/wal-tail.ts";
 import type { LocalData } from "../local-data.ts";
+import { PeriodicTask } from "../process/periodic-task.ts";
 import type { FencingStore } from "../safety/fencing-store.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { PresenceStore } from "./presence.ts";
@@ -80,6 +81,8 @@ export interface DataWatchOptions {
 const RECORD_INTERVAL_MS = 5_000;
 /** The shorter interval for data that has no id yet, because the Raft log records nothing about such data. */
 const UNIDENTIFIED_DATA_INTERVAL_MS = 500;
+/** With this interval, a supervisor whose member is stopped looks for a copy every 5 s. */
+const COPY_CHECK_INTERVAL_MS = 4_000;
 
 /** Identifies a version of the control file by its inode and its modification time. */
 interface ControlFileVersion {
@@ -96,7 +99,7 @@ export class DataWatch {
   #comparison: Promise<void> | null = null;
   #checkedControlFile = NOT_CHECKED;
   #isRecording = false;
-  #timer: ReturnType<typeof setInterval> | null = null;
+  readonly #copyCheck: PeriodicTask;
   /**
    * True once the running server was seen with the reset sentinel. `pg_resetwal` cannot run before that
    * server exits, so a sentinel that is deleted meanwhile is no evidence of a reset.
@@ -116,6 +119,9 @@ export class DataWatch {
   constructor(options: DataWatchOptions) {
     this.#options = options;
     this.#copies = new RunningCopyWatch(options.paths);
+    this.#copyCheck = new PeriodicTask(COPY_CHECK_INTERVAL_MS, options.clock, () =>
+      this.#logFailureOf(() => this.#checkForCopy()),
+    );
     this.presence = new PresenceStore(options.paths.presenceFile, Math.floor(options.clock.wallMs()));
   }
 
@@ -150,14 +156,16 @@ export class DataWatch {
 
   /** Looks for a copy in the data's place on a timer, because people stop the member before they move data. */
   startTicking(): void {
-    this.#timer = setInterval(
-      () => this.#logFailureOf(() => this.#checkForCopy()),
-      RECORD_INTERVAL_MS,
-    ).unref();
+    this.#copyCheck.start();
+  }
+
+  /** Looks for a copy if that is due. Call it when the thread is awake anyway (see `PeriodicTask`). */
+  checkForCopyIfDue(): void {
+    this.#copyCheck.runIfDue();
   }
 
   close(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#copyCheck.stop();
     this.#logFailureOf(() => this.#checkForCopy());
   }
 
