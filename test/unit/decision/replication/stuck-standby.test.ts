@@ -620,7 +620,12 @@ describe("a standby whose programs were replaced", () => {
   test("is restarted before it is consistent too, but only while it waits for WAL", () => {
     const recovery = { consistentAt: { timeline: timeline(2), lsn: lsn(100) }, newestTimeline: timeline(2) };
     const decideStarting = (isWaitingForWal: boolean, instance: string) => {
-      const postgres = { kind: "starting", detail: "", recovery, isWaitingForWal } as const;
+      const postgres = {
+        kind: "starting",
+        detail: "",
+        recovery,
+        ...(isWaitingForWal && { isWaitingForWal }),
+      } as const;
       return say(viewOf("m2", { postgres, receiverProblem, instance }));
     };
     expect(decideStarting(true, "old")).toBe("stop");
