@@ -80,8 +80,7 @@ export function requireEndpointAllowsTicket(
 ): void {
   const { route, scope: requiredScope, produces } = endpoint;
   if (requiredScope === "none" || requiredScope === "local") return;
-  // Event streams are refused, because a stream is authorized only when it is opened and would outlive a
-  // revocation.
+  // Event streams are refused, because a stream cannot renew its ticket. The console polls instead.
   const isStream = produces === "text/event-stream" && headers.get("accept")?.includes(produces) === true;
   const isListed = route.startsWith("GET ") ? !isStream : WRITES.has(route);
   if (!isListed || !includesScope(["operator"], requiredScope)) {

@@ -3,7 +3,7 @@ import { t } from "elysia";
 import type { Clock } from "../../base/clock.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { describeOperation, showOperation } from "../http/describe-operation.ts";
-import { read } from "../http/endpoint.ts";
+import { type Call, read } from "../http/endpoint.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import { invalidInput } from "../http/problem.ts";
 import { requireConsensus } from "../http/read-snapshot.ts";
@@ -36,7 +36,7 @@ export const historyRoutes = [
     scope: "viewer",
     group: "operations",
     summary: "List events, oldest first",
-    description: "With `Accept: text/event-stream` new events follow as Server-Sent Events.",
+    description: "With `Accept: text/event-stream` new events follow as Server-Sent Events, as long as the caller's token or certificate is valid.",
     query: {
       after: t.Optional(t.Integer({ minimum: 0, default: 0, description: "Only events after this id" })),
       limit: t.Optional(t.Integer({ minimum: 1, maximum: EVENTS_PER_PAGE_MAX, default: 100 })),
@@ -44,14 +44,14 @@ export const historyRoutes = [
     headers: { "last-event-id": t.Optional(t.String({ description: "Resume a stream after this event" })) },
     answers: { 200: EventPageSchema },
     produces: "text/event-stream",
-    async show({ ports, query, request }) {
+    async show({ ports, query, request, isStillAuthorized }) {
       const consensus = requireConsensus(ports);
       const after = Number(request.headers.get("last-event-id") ?? query.after ?? 0);
       if (!Number.isSafeInteger(after) || after < 0) {
         throw invalidInput("The header Last-Event-ID must be the id of an event, which is a whole number.");
       }
       if ((request.headers.get("accept") ?? "").includes("text/event-stream")) {
-        return new Response(streamEvents(consensus, ports.clock, after), {
+        return new Response(streamEvents(consensus, ports.clock, after, isStillAuthorized), {
           headers: { "content-type": "text/event-stream", "x-accel-buffering": "no" },
         });
       }
@@ -66,8 +66,11 @@ export const historyRoutes = [
   }),
 ];
 
-/** Streams the events after the id `after` as Server-Sent Events, until the client disconnects. */
-export function streamEvents(consensus: Consensus, clock: Clock, after: number): ReadableStream<Uint8Array> {
+/**
+ * Streams the events after the id `after` as Server-Sent Events, until the client disconnects or loses its
+ * access. A client that then reconnects is refused with the reason.
+ */
+function streamEvents(consensus: Consensus, clock: Clock, after: number, isStillAuthorized: Call["isStillAuthorized"]): ReadableStream<Uint8Array> {
   const encoder = new TextEncoder();
   const stopped = new AbortController();
   let lastEventId = after;
@@ -83,6 +86,12 @@ export function streamEvents(consensus: Consensus, clock: Clock, after: number):
         // The subscription starts before the read, so that an event that is stored in between is not missed.
         const nextApplied = awaitApplied(consensus, stopped.signal);
         const events = await consensus.readEvents(lastEventId, EVENTS_PER_PAGE_MAX);
+        // The check follows the read, so that no event is sent that was stored after a revocation.
+        if (!(await isStillAuthorized())) {
+          nextApplied.cancel();
+          if (!stopped.signal.aborted) controller.close();
+          return;
+        }
         const newest = events.at(-1);
         if (newest !== undefined) {
           nextApplied.cancel();

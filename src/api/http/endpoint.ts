@@ -150,6 +150,11 @@ export interface Call<P extends Fields = Fields, Q extends Fields = Fields, B ex
   readonly ports: ApiPorts;
   readonly impact: ImpactPorts;
   readonly caller: RequestCaller;
+  /**
+   * Checks the request's credential again. An endless answer needs this, because the credential may be
+   * revoked, expire or lose its scope while the answer is open.
+   */
+  readonly isStillAuthorized: () => Promise<boolean>;
   readonly params: Static<TObject<P>>;
   readonly query: Static<TObject<Q>>;
   readonly body: Static<B>;

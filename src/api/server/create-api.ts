@@ -106,6 +106,23 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     return caller;
   }
 
+  /** Checks whether a token or a client certificate gives access to the endpoint at present. */
+  async function acceptsNow(
+    { scope }: Endpoint,
+    authorization: string | null,
+    clientCertificate: PresentedCertificate | null,
+  ): Promise<boolean> {
+    try {
+      const externalCaller = await gate.authenticate(authorization, clientCertificate);
+      const tokens = ports.consensus()?.state.tokens ?? null;
+      authorize(scope, "network", authorization, tokens, ports.clock.wallMs(), externalCaller);
+      return true;
+    } catch (error) {
+      if (error instanceof ApiProblem) return false;
+      throw error;
+    }
+  }
+
   async function answer(
     request: Request,
     origin: Origin,
@@ -178,7 +195,8 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     // The host name has to be long enough, because the router searches for the path from the URL's 11th
     // character on.
     const url = `http://localhost${pathname}${search}`;
-    const authorizedRequest = new AuthorizedRequest({ ...caller, asked }, url, {
+    const isStillAuthorized = async () => !needsToken || acceptsNow(endpoint, authorization, clientCertificate);
+    const authorizedRequest = new AuthorizedRequest({ ...caller, asked }, isStillAuthorized, url, {
       method,
       headers,
       body: body?.text ?? null,
@@ -239,7 +257,7 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
         scopes: ["viewer"],
         asked: { address: null, request: `GET ${path}` },
       } as const;
-      const request = new AuthorizedRequest(caller, `http://localhost${path}`, { method: "GET" });
+      const request = new AuthorizedRequest(caller, async () => true, `http://localhost${path}`, { method: "GET" });
       try {
         return await route(routes.find("GET", new URL(request.url).pathname).endpoint, request);
       } catch (error) {

@@ -13,10 +13,17 @@ import { splitRoute } from "./route-table.ts";
 /** A request whose caller has been authorized. No other kind of request reaches an endpoint. */
 export class AuthorizedRequest extends Request {
   readonly caller: RequestCaller;
+  readonly isStillAuthorized: Call["isStillAuthorized"];
 
-  constructor(caller: RequestCaller, url: string, init: RequestInit) {
+  constructor(
+    caller: RequestCaller,
+    isStillAuthorized: Call["isStillAuthorized"],
+    url: string,
+    init: RequestInit,
+  ) {
     super(url, init);
     this.caller = caller;
+    this.isStillAuthorized = isStillAuthorized;
   }
 }
 
@@ -66,6 +73,7 @@ function appOf(
         ports,
         impact: IMPACT_PORTS,
         caller: request.caller,
+        isStillAuthorized: request.isStillAuthorized,
         request,
         params,
         query,

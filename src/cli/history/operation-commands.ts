@@ -142,7 +142,7 @@ function renderOperations(operations: readonly OperationDocument[]): string {
 export function eventsCommand(ports: CliPorts) {
   return clientCommand("events")
     .summary("print the events of the cluster")
-    .description("Prints events, oldest first. With --output json and --follow: one event per line.")
+    .description("Prints events, oldest first. With --output json and --follow: one event per line. --follow fails once its token or certificate is revoked or has expired.")
     .option("-f, --follow", "wait for new entries and print them, until Ctrl-C")
     .option("--after <id>", "only events after this id", parseEventId, 0)
     .addHelpText("after", "\nExample:\n  guacamole events --follow")
@@ -192,10 +192,22 @@ async function followEvents(
     } catch (error) {
       if (ports.interrupted.aborted) return;
       const isConnectionLost = error instanceof CliError ? error.exitCode === EXIT.unreachable : true;
-      if (isFirstRequest || !isConnectionLost) throw error;
+      if (isFirstRequest) throw error;
+      if (!isConnectionLost) throw explainEndOfStream(error, lastEventId);
       ports.terminal.err("The connection ended; trying again.\n");
     }
   } while (await sleepUnlessInterrupted(ports, RECONNECT_MS));
+}
+
+/** Explains a refused reconnection. The API's own hint would suggest that the credential was mistyped. */
+function explainEndOfStream(error: unknown, lastEventId: number): unknown {
+  if (!(error instanceof CliError) || ![401, 403].includes(error.problem?.status ?? 0)) return error;
+  return new CliError(
+    error.exitCode,
+    `The stream of events has ended, because its access was withdrawn or has expired. ${error.message}`,
+    `With a valid token or certificate, 'guacamole events --follow --after ${lastEventId}' continues it.`,
+    error.problem,
+  );
 }
 
 function renderEvent({ at, name, message }: EventDocument): string {
