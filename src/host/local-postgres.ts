@@ -11,7 +11,7 @@ import type { ConfiguredBackupTool } from "../cluster/backup/backup-tool.ts";
 import type { SessionsAndSlots, UnloggedTables } from "../cluster/failover/impact-facts.ts";
 import type { DataOrigin } from "../cluster/members/data-origin.ts";
 import type { Backend } from "../cluster/pooler/failed-deallocate.ts";
-import type { EndedSessions } from "../cluster/roles/calls.ts";
+import type { EndedSessions, SessionOwners } from "../cluster/roles/calls.ts";
 import type { ServerUsage } from "../cluster/status/host-survey.ts";
 import type { TransactionIdAges } from "../cluster/status/obstacles.ts";
 import type { PostgresConfig } from "../config/config.ts";
@@ -133,7 +133,7 @@ export interface MemberPostgres extends LocalPostgres {
   readonly usage: (deadlineMs: number) => Promise<ServerUsage>;
   readonly origin: (deadlineMs: number) => Promise<DataOrigin>;
   readonly codeAuthors: (deadlineMs: number) => Promise<readonly string[]>;
-  readonly endSessionsOf: (roles: readonly string[], deadlineMs: number) => Promise<EndedSessions>;
+  readonly endSessionsOf: (owners: SessionOwners, deadlineMs: number) => Promise<EndedSessions>;
   readonly backupTool: ConfiguredBackupTool | null;
 }
 
@@ -178,7 +178,7 @@ export function createMemberPostgres(
     usage: (deadlineMs) => readUsage(server, probe.home, deadlineMs),
     origin: (deadlineMs) => readInitdbOptions(server, probe.home, deadlineMs),
     codeAuthors: (deadlineMs) => readCodeAuthors(server, probe.home, deadlineMs),
-    endSessionsOf: (roles, deadlineMs) => endSessionsOf(server, probe.home, roles, deadlineMs),
+    endSessionsOf: (owners, deadlineMs) => endSessionsOf(server, probe.home, owners, deadlineMs),
     settings: listenLocations.afterNextStart,
     hashSettings,
     isResponding: pingPostgres,

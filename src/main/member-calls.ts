@@ -265,10 +265,10 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
       clock: systemClock,
       what: "PostgreSQL",
     }),
-  "end-sessions": async ({ local, status }, { roles }, deadlineMs) =>
+  "end-sessions": async ({ local, status }, owners, deadlineMs) =>
     status()?.postgres.kind === "stopped"
       ? { ...NOTHING_DISCONNECTED, isKnown: null }
-      : requirePostgres(local).endSessionsOf(roles, deadlineMs - REPLY_MARGIN_MS),
+      : requirePostgres(local).endSessionsOf(owners, deadlineMs - REPLY_MARGIN_MS),
 
   "describe-host": async (context, needs) => {
     const { host } = await askSupervisor(context, { ...needs, kind: "describe-host" });

@@ -11,6 +11,7 @@ import { END_POOLED_CLIENTS, RECONNECT_POOLER } from "../../cluster/pooler/calls
 import type { DisconnectResult } from "../../cluster/pooler/renewal.ts";
 import { END_SESSIONS } from "../../cluster/roles/calls.ts";
 import { validateName, validateRoleName } from "../../cluster/roles/check-role.ts";
+import { droppedSessionOwnersOf } from "../../cluster/roles/drop-targets.ts";
 import { namesOfRole } from "../../cluster/roles/login-pair.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
@@ -24,6 +25,8 @@ import { EmptyRequestSchema, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.
 import { ROLE_PARAM } from "../roles/role-documents.ts";
 
 const NOTHING_CHANGED = "Nothing was changed.";
+const UNKNOWN_ROLE_HINT =
+  "psql lists them with \\du. If it was dropped with SQL, its sessions may be open: run 'guacamole role drop' for it, and then this command again.";
 
 const ClosedConnectionsSchema = t.Object(
   {
@@ -82,7 +85,7 @@ export const connectionRoutes = [
     group: "roles",
     summary: "Terminate a role's connections to all poolers and servers",
     description:
-      "Its open transactions are rolled back. The role need not be managed by guacamole, and can log in again. A role with the rights of a superuser needs the scope `admin`. A host with a `problem` may still have connections.",
+      "Its open transactions are rolled back. The role need not be managed by guacamole, and can log in again. For a role that is declared as dropped, its remaining sessions are terminated; if its OID was not recorded, so are those of all other dropped roles. A role with the rights of a superuser needs the scope `admin`. A host with a `problem` may still have connections.",
     params: ROLE_PARAM,
     body: EmptyRequestSchema,
     answers: { 200: DisconnectedSchema },
@@ -99,18 +102,24 @@ export const connectionRoutes = [
       const poolers = await closeConnectionsOnHosts(poolerHosts(snapshot), (id) =>
         ports.ask(id, END_POOLED_CLIENTS, { roles }),
       );
+      const dropped =
+        state.featureLevel >= 10
+          ? droppedSessionOwnersOf(state.spec.declared, state.dropTargets, name)
+          : null;
       const roleExistsByMember = new Map<MemberId, boolean>();
       const servers = await closeConnectionsOnHosts(dataMembers(state), async (id) => {
-        const answer = await ports.ask(id, END_SESSIONS, { roles });
+        const answer = await ports.ask(id, END_SESSIONS, { roles, ...(dropped === null ? {} : { dropped }) });
         if (answer.ok && answer.value.isKnown !== null) roleExistsByMember.set(id, answer.value.isKnown);
         return answer;
       });
       const isFound =
-        [...roleExistsByMember.values()].includes(true) || poolers.some(({ ended }) => (ended ?? 0) > 0);
+        dropped !== null ||
+        [...roleExistsByMember.values()].includes(true) ||
+        poolers.some(({ ended }) => (ended ?? 0) > 0);
       // Only the primary's answer proves that the role does not exist.
       if (isFound || state.reign === null || !roleExistsByMember.has(state.reign.primaryId))
         return { logins: roles, poolers, servers };
-      throw notFound("role-unknown", `There is no role '${name}'.`, "psql lists them with \\du.");
+      throw notFound("role-unknown", `There is no role '${name}'.`, UNKNOWN_ROLE_HINT);
     },
   }),
 ];

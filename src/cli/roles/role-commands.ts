@@ -34,8 +34,9 @@ export function roleCommand(ports: CliPorts) {
     noun: "role",
     example: "app",
     dropText:
-      "Drops a role, once: a restored or later role with that name is kept, unless the spec lists it as absent. The role is locked first. If it owns objects or has privileges, it stays locked and is not dropped: the output says what to do.",
-    dropWarning: (name) => `This drops the role ${name}: nobody can log in with it afterwards.`,
+      "Drops a role, once: a restored or later role with that name is kept, unless the spec lists it as absent. The role is locked first. If it owns objects or has privileges, it stays locked and is not dropped: the output says what to do. Its open sessions continue until 'guacamole role disconnect' ends them.",
+    dropWarning: (name) =>
+      `This drops the role ${name}: nobody can log in with it afterwards. Its open sessions continue until 'guacamole role disconnect' ends them.`,
     readAll: (client) => client.get("/v1/access/roles"),
     read: (client, name) => client.get(ROLE_PATH, { params: { name } }),
     patch: (client, name, body: RoleRequest) => client.patch(ROLE_PATH, { params: { name }, body }),

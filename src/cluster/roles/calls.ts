@@ -2,6 +2,7 @@
 import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import { DISCONNECT_WAIT_MS_MAX, type DisconnectResult } from "../pooler/renewal.ts";
 import type { DeclaredReport, ObjectNames } from "./catalog.ts";
+import type { DroppedSessionOwners } from "./drop-targets.ts";
 
 /** Asks a member whether its server has the declared roles and databases. */
 export const DECLARED_REPORT = hostCall({
@@ -25,10 +26,17 @@ export interface EndedSessions extends DisconnectResult {
   readonly isKnown: boolean | null;
 }
 
+/** The roles whose sessions are to be terminated. */
+export interface SessionOwners {
+  readonly roles: readonly string[];
+  /** Set if the roles are declared as dropped. Needs feature level 10, because earlier releases ignore it. */
+  readonly dropped?: DroppedSessionOwners;
+}
+
 /** Terminates the sessions that some roles have on a member's server. */
 export const END_SESSIONS = hostCall({
   method: "end-sessions",
   deadlineMs: DISCONNECT_WAIT_MS_MAX + 5_000,
-  request: parseUnchecked<{ readonly roles: readonly string[] }>,
+  request: parseUnchecked<SessionOwners>,
   answer: parseUnchecked<EndedSessions>,
 });

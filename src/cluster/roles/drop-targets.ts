@@ -6,7 +6,7 @@
  * before that object is dropped. A later object of the same name is then not dropped.
  */
 import { parseJson } from "../../base/nesting.ts";
-import type { DeclaredSpec } from "./declared.ts";
+import { type DeclaredSpec, roleSpecOf } from "./declared.ts";
 import { loginName } from "./login-pair.ts";
 
 /**
@@ -100,4 +100,28 @@ export function declaredDrops({ roles = {}, databases = {} }: Partial<DeclaredSp
       );
     }),
   ];
+}
+
+/**
+ * The dropped roles whose sessions are to be ended: their OIDs, or `all`. PostgreSQL lets such sessions go on,
+ * and lists them with the role's OID, but without its name.
+ */
+export type DroppedSessionOwners = readonly number[] | "all";
+
+/**
+ * Returns which sessions belong to a role that is declared as dropped, and to its logins. The result is null
+ * for any other role. It is `all` if no OID was recorded, as for a drop by a spec file, because the role's
+ * sessions then look like those of every other dropped role.
+ */
+export function droppedSessionOwnersOf(
+  declared: DeclaredSpec | undefined,
+  targets: DropTargets | undefined,
+  role: string,
+): DroppedSessionOwners | null {
+  const spec = roleSpecOf(declared, role);
+  if (spec?.isAbsent !== true) return null;
+  const oids = declaredDrops({ roles: { [role]: spec } })
+    .map(({ key }) => targets?.[key] ?? 0)
+    .filter((oid) => oid !== 0);
+  return oids.length === 0 ? "all" : oids;
 }
