@@ -799,6 +799,8 @@ export interface AuditedChange extends Omit<RequestOrigin, "callerName"> {
   readonly values: readonly AuditedValue[];
   /** The number of further changed values that `values` omits. */
   readonly untold: number;
+  /** Set if the change's values are spread over several entries. The first entry has the number 1. */
+  readonly part?: { readonly number: number; readonly count: number };
 }
 
 /**

@@ -37,6 +37,7 @@ export function describeChange(event: StoredEvent, state: ClusterState): AuditRe
     kind: audit?.kind ?? null,
     values: (audit?.values ?? []).map((value) => maskAudited(value, defaultHidingRule(state))),
     untold: audit?.untold ?? 0,
+    ...(audit?.part === undefined ? {} : { part: audit.part }),
   };
 }
 

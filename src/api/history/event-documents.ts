@@ -59,9 +59,18 @@ export const AuditRecordSchema = t.Object(
         before: orNull(t.String({ description: "JSON. Null: it did not exist" })),
         after: orNull(t.String({ description: "JSON. Null: it no longer exists" })),
       }),
-      { description: "Values before and after. Secrets are masked, and long values are cut" },
+      {
+        description:
+          "Values before and after. Secrets are masked, and a text of more than 2,000 characters is cut",
+      },
     ),
     untold: t.Number({ description: "How many more values changed" }),
+    part: t.Optional(
+      t.Object(
+        { number: t.Integer({ description: "From 1" }), count: t.Integer() },
+        { description: "Present if the values of one change are spread over several records" },
+      ),
+    ),
   },
   { title: "AuditRecord" },
 );

@@ -53,6 +53,14 @@ export class AuditedRequest {
     this.#addressOf = addressOf;
   }
 
+  /**
+   * The query's flags that are set, such as `drop` and `dryRun`, which change what a request does. Other
+   * parameters are left out, because they may be secrets.
+   */
+  get flags(): string {
+    return ["drop", "dryRun"].filter((name) => this.target.searchParams.get(name) === "true").join(" ");
+  }
+
   get address(): string | null {
     return this.captureAddress();
   }
@@ -75,7 +83,7 @@ export class AuditedRequest {
 type RecordedAttempt = Pick<
   AuditedRequest,
   "address" | "request" | "isWrite" | "by" | "byName" | "why" | "body"
->;
+> & { readonly flags?: string };
 
 const REFUSED_EVENT = "audit.refused";
 /** The text that is recorded in place of a request if the connection failed before it sent one. */
@@ -196,8 +204,16 @@ export class RequestAuditor {
   }
 
   #log(event: string, attempt: RecordedAttempt, status: number | null, code: string | null): void {
-    const { address, request, by, why } = attempt;
-    const fields = { by, byName: this.#nameOf(attempt), address, request, status, code };
+    const { address, request, flags = "", by, why } = attempt;
+    const fields = {
+      by,
+      byName: this.#nameOf(attempt),
+      address,
+      request,
+      ...(flags === "" ? {} : { flags }),
+      status,
+      code,
+    };
     this.#ports.log.info(event, why === null ? fields : { ...fields, why });
   }
 

@@ -17,7 +17,7 @@ export function auditCommand(ports: CliPorts) {
   const command = clientCommand("audit")
     .summary("show the audit trail: who changed what, and which requests were refused")
     .description(
-      "Prints the audit trail, oldest first: changes with the values before and after, and refused requests. Changes are the same on every member. Refused requests are those of the member that answers, since it started. The complete trail is in the members' logs (events audit.change and audit.refused), and in syslog if [audit] syslog is set. --output jsonl prints one JSON object per line.",
+      "Prints the audit trail, oldest first: changes with the values before and after, and refused requests. A large change takes several entries. Changes are the same on every member, which keeps the latest 10,000 entries and events. Refused requests are those of the member that answers, since it started. To keep the trail for longer, set [audit] syslog. The members' logs name the requests (events audit.change and audit.refused), but not the values. --output jsonl prints one JSON object per line.",
     )
     .option("-f, --follow", "wait for new entries and print them, until Ctrl-C")
     .option(
@@ -96,7 +96,7 @@ function renderRecords(records: readonly AuditRecordDocument[]): string {
 
 function renderRecord(record: AuditRecordDocument): string {
   const { at, by, byName, address, request, reason, outcome, status, code, why, values, untold } = record;
-  const { named = [] } = record;
+  const { named = [], part } = record;
   const who = byName ?? by ?? "an unidentified client";
   const heading = [
     at,
@@ -106,6 +106,7 @@ function renderRecord(record: AuditRecordDocument): string {
     ...(address === null ? [] : [`from ${address}`]),
     ...(reason === null ? [] : [`because: ${reason}`]),
     ...(why === null ? [] : [`(${why})`]),
+    ...(part === undefined ? [] : [`(part ${part.number} of ${part.count})`]),
   ].join("  ");
   const lines = values.map(({ path, before, after }) => `    ${path}: ${before ?? "-"} -> ${after ?? "-"}`);
   const more = untold === 0 ? [] : [`    and ${untold} more`];

@@ -24,8 +24,18 @@ import {
 } from "../spec/secrets.ts";
 import type { ClusterState } from "../state.ts";
 
+/** The feature level from which a large change is spread over several entries, instead of being cut. */
+const COMPLETE_ENTRIES_LEVEL = 10;
+/** The number of values that a change records below that level. */
 const VALUES_PER_ENTRY_MAX = 20;
+/** The length to which a long value is cut. */
 const VALUE_LENGTH_MAX = 300;
+/** The size up to which a value is recorded whole. A larger object or list is recorded part by part. */
+const WHOLE_VALUE_SIZE_MAX = 2_000;
+/** The size of one entry's values. It lets the entry fit into one message to syslog. */
+const ENTRY_SIZE_MAX = 5_000;
+/** This limit keeps a single change from displacing all stored events. It is enough for 20,000 roles. */
+const ENTRIES_PER_CHANGE_MAX = 2_000;
 const MASK_JSON = JSON.stringify(MASK);
 /** The masking rule for a list of names, which contains no secrets. */
 const NAME_LIST_MASKING: SecretLayout = { kind: "fields", fields: {} };
@@ -43,7 +53,7 @@ const UNAUDITED_FIELDS: ReadonlySet<string> = new Set([
   "retentionShortenedAtMs",
   "signedOut",
 ]);
-/** Adds the audit entry for a change that came through the API. A refused change gets no entry. */
+/** Adds the audit entries for a change that came through the API. A refused change gets no entry. */
 export function withAuditEntry(
   before: ClusterState | null,
   command: Command,
@@ -54,7 +64,12 @@ export function withAuditEntry(
   // When a cluster is formed, every value would be listed as new, so the entry lists no values.
   const values = before === null ? [] : diffStates(before, applied.state, maskingOf(applied.state));
   const byName = before?.tokens.find(({ id }) => id === by)?.name ?? asked.callerName ?? null;
-  const entry = {
+  const parts =
+    applied.state.featureLevel >= COMPLETE_ENTRIES_LEVEL
+      ? splitBySize(values).slice(0, ENTRIES_PER_CHANGE_MAX)
+      : [values.slice(0, VALUES_PER_ENTRY_MAX)];
+  const untold = values.length - parts.flat().length;
+  const entries = parts.map((part, at) => ({
     name: `audit.${change.kind}`,
     atMs,
     fields: { by },
@@ -65,11 +80,35 @@ export function withAuditEntry(
       request: asked.request,
       ...(asked.reason === undefined ? {} : { reason: asked.reason }),
       ...(asked.member === undefined ? {} : { member: asked.member }),
-      values: values.slice(0, VALUES_PER_ENTRY_MAX),
-      untold: Math.max(0, values.length - VALUES_PER_ENTRY_MAX),
+      values: part,
+      untold: at === parts.length - 1 ? untold : 0,
+      ...(parts.length === 1 ? {} : { part: { number: at + 1, count: parts.length } }),
     },
-  };
-  return { ...applied, events: [...applied.events, entry] };
+  }));
+  return { ...applied, events: [...applied.events, ...entries] };
+}
+
+/** Divides the values among entries. There is always one entry, even without values. */
+function splitBySize(values: readonly AuditedValue[]): readonly AuditedValue[][] {
+  let part: AuditedValue[] = [];
+  const parts = [part];
+  let partSize = 0;
+  for (const value of values) {
+    const size = sizeOf(value);
+    if (part.length > 0 && partSize + size > ENTRY_SIZE_MAX) {
+      part = [];
+      parts.push(part);
+      partSize = 0;
+    }
+    part.push(value);
+    partSize += size;
+  }
+  return parts;
+}
+
+/** Returns the length of a value as JSON in ASCII, in which syslog gets it. */
+function sizeOf(value: AuditedValue | string): number {
+  return JSON.stringify(value).replace(/[^ -~]/g, "\\u0000").length;
 }
 
 /**
@@ -81,10 +120,18 @@ function maskingOf(state: ClusterState): Masking {
   const { featureLevel } = state;
   const hides =
     featureLevel >= 6 ? defaultHidingRule(state) : featureLevel < 5 ? isSecretParameter : hasSecretName;
-  return { hides, inText: featureLevel >= 8 ? maskedText : maskedTextBeforeLevel8 };
+  return {
+    hides,
+    inText: featureLevel >= 8 ? maskedText : maskedTextBeforeLevel8,
+    keepsLongValues: featureLevel >= COMPLETE_ENTRIES_LEVEL,
+  };
 }
 
-type Masking = { readonly hides: HidingRule; readonly inText: typeof maskedText };
+type Masking = {
+  readonly hides: HidingRule;
+  readonly inText: typeof maskedText;
+  readonly keepsLongValues: boolean;
+};
 
 function diffStates(before: ClusterState, after: ClusterState, masking: Masking): readonly AuditedValue[] {
   const [a, b] = [asRecord(before), asRecord(after)];
@@ -120,14 +167,7 @@ function diffValues(
   const parts = lists === null ? objectPairOf(before, after) : keyedListsOf(...lists);
   if (parts === null && lists !== null)
     return diffLists({ path, place: layoutOfListItems(place), masking }, ...lists);
-  if (parts === null)
-    return [
-      {
-        path,
-        before: formatMaskedValue(before, place, masking),
-        after: formatMaskedValue(after, place, masking),
-      },
-    ];
+  if (parts === null) return describeReplacement({ path, place, masking }, before, after);
   const [a, b] = parts;
   const differences = keysOf(a, b).flatMap((key) => {
     const partRule = lists === null ? layoutOfKey(place, key, masking.hides) : layoutOfListItems(place);
@@ -139,13 +179,29 @@ function diffValues(
   });
   if (differences.length > 0 || lists === null) return differences;
   // The two lists have the same items, and only the order of the items has changed.
-  return [
-    {
-      path,
-      before: formatMaskedValue(Object.keys(a), NAME_LIST_MASKING, masking),
-      after: formatMaskedValue(Object.keys(b), NAME_LIST_MASKING, masking),
-    },
-  ];
+  return describeReplacement({ path, place: NAME_LIST_MASKING, masking }, Object.keys(a), Object.keys(b));
+}
+
+/** Records that one value has replaced another. Objects and lists that are too long are compared in parts. */
+function describeReplacement(
+  context: ValueContext,
+  before: unknown,
+  after: unknown,
+): readonly AuditedValue[] {
+  const { path, place, masking } = context;
+  const [was = null, is = null] = [before, after].map((value) =>
+    value === undefined ? null : JSON.stringify(masked(value, place, masking.hides, masking.inText)),
+  );
+  const isWhole = (text: string | null) => text === null || sizeOf(text) <= WHOLE_VALUE_SIZE_MAX;
+  if (masking.keepsLongValues && !(isWhole(was) && isWhole(is))) {
+    const pair = listPairOf(before, after) ?? objectPairOf(before ?? {}, after ?? {});
+    if (pair !== null) return diffValues(context, pair[0], pair[1]);
+  }
+  const cut = (text: string | null) =>
+    text === null || text.length <= VALUE_LENGTH_MAX || (masking.keepsLongValues && isWhole(text))
+      ? text
+      : `${text.slice(0, VALUE_LENGTH_MAX)}…`;
+  return [{ path, before: cut(was), after: cut(is) }];
 }
 
 type JsonObject = Readonly<Record<string, unknown>>;
@@ -182,12 +238,13 @@ function diffLists(
   )
     suffixLength += 1;
   const count = Math.max(a.length, b.length) - suffixLength - start;
-  return Array.from({ length: count }, (_, at) => ({
-    path: `${path}[${start + at}]`,
-    before:
-      start + at < a.length - suffixLength ? formatMaskedValue(before[start + at], place, masking) : null,
-    after: start + at < b.length - suffixLength ? formatMaskedValue(after[start + at], place, masking) : null,
-  }));
+  return Array.from({ length: count }, (_, at) => start + at).flatMap((at) =>
+    describeReplacement(
+      { path: `${path}[${at}]`, place, masking },
+      at < a.length - suffixLength ? before[at] : undefined,
+      at < b.length - suffixLength ? after[at] : undefined,
+    ),
+  );
 }
 
 /**
@@ -218,12 +275,6 @@ function keyedBy(key: string, list: readonly unknown[]): JsonObject | null {
 
 function maskOf(value: unknown): string | null {
   return value === undefined || value === null ? null : MASK_JSON;
-}
-
-function formatMaskedValue(value: unknown, place: SecretLayout, masking: Masking): string | null {
-  if (value === undefined) return null;
-  const text = JSON.stringify(masked(value, place, masking.hides, masking.inText));
-  return text.length <= VALUE_LENGTH_MAX ? text : `${text.slice(0, VALUE_LENGTH_MAX)}…`;
 }
 
 function keysOf(a: JsonObject, b: JsonObject): readonly string[] {
