@@ -2,10 +2,11 @@ import { t } from "elysia";
 import { isExpired } from "../../cluster/identity/apply-tokens.ts";
 import type { ApiToken } from "../../cluster/state.ts";
 import { formatToken, hashSecret } from "../http/credential.ts";
-import { action, type ClusterCall, command, read } from "../http/endpoint.ts";
+import { action, type ClusterCall, command, read, withNotices } from "../http/endpoint.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
 import { invalidField } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
+import { noticesOnSurvivingAccess } from "./surviving-access.ts";
 import { NewTokenSchema, type TokenDocument, TokenRequestSchema, TokenSchema } from "./token-documents.ts";
 import type { TokenUseTracker } from "./token-use.ts";
 
@@ -62,12 +63,16 @@ export function tokenRoutes(tokenUse: TokenUseTracker) {
       scope: "admin",
       group: "api-access",
       summary: "Revoke an API token, and list the others",
-      description: "Even the last token can be revoked, because a member's Unix socket needs none.",
+      description:
+        "Even the last token can be revoked, because a member's Unix socket needs none. The header `X-Notice` names the tokens and break-glass access that stem from it, which stay valid.",
       params: { id: t.String({ maxLength: 64, description: "The token's id" }) },
       answers: { 200: t.Array(TokenSchema) },
       repeatAs: ({ params }) => `revoke ${params.id}`,
       change: ({ params }) => ({ kind: "revoke-token", tokenId: params.id }),
-      show: listTokens,
+      show(call) {
+        const notices = noticesOnSurvivingAccess(call.state, call.params.id, call.ports.clock.wallMs());
+        return withNotices(listTokens(call), notices, call.reply);
+      },
     }),
   ];
 }

@@ -154,7 +154,7 @@ function describeGrant(snapshot: ClusterSnapshot, id: string): BreakGlassDocumen
     role,
     reason,
     by,
-    byName: state.tokens.find((token) => token.id === by)?.name ?? null,
+    byName: grant.byName ?? state.tokens.find((token) => token.id === by)?.name ?? null,
     address,
     requestedAt: toInstant(grant.requestedAtMs),
     durationSeconds: grant.durationMs / 1_000,

@@ -32,6 +32,7 @@ export function requestBreakGlass(
   if (change.durationMs > policy.durationMsMax) return refuse(state, "break-glass-too-long");
   const { grantId: id, role, verifier, reason, address, durationMs } = change;
   const { by, atMs } = command;
+  const byName = state.featureLevel >= 10 ? state.tokens.find((token) => token.id === by)?.name : undefined;
   const approvalsNeeded = approvalsNeededFor(state, command);
   const grant: BreakGlassGrant = {
     id,
@@ -39,6 +40,7 @@ export function requestBreakGlass(
     verifier,
     reason,
     by,
+    ...(byName === undefined ? {} : { byName }),
     address,
     requestedAtMs: atMs,
     durationMs,

@@ -21,6 +21,8 @@ export interface BreakGlassGrant {
   readonly reason: string;
   /** The requester, as in `Command.by`: for example a token's id, or `local`. */
   readonly by: string;
+  /** The name of the requester's token, which is kept because the token may be revoked. Needs feature level 10. */
+  readonly byName?: string;
   /** The only address from which the role may connect, in CIDR notation. */
   readonly address: string;
   readonly requestedAtMs: number;

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
+import { hashSecret } from "../../../../src/api/http/credential.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, stateOf } from "../../api/fixture.ts";
+import { applyCommands, checkedApi, SECRET, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -37,4 +38,41 @@ test("the scope is required, and a duration must be valid", async () => {
   expect((await member.guacamole(["token", "create", "ann"])).code).toBe(2);
   const argv = ["token", "create", "ann", "--scope", "viewer", "--expires", "soon"];
   expect((await member.guacamole(argv)).err).toContain(wording("duration-looks-like-m-h-m-h"));
+});
+
+test("revoking a token names what stems from it, and its break-glass access keeps the name", async () => {
+  const token = (name: string, by: string, expiresAtMs = 9_000) =>
+    ({
+      id: `id-${name}`,
+      name,
+      by,
+      scope: "admin",
+      secretHash: hashSecret(SECRET),
+      createdAtMs: 0,
+      expiresAtMs,
+    }) as const;
+  const tokens = [
+    token("ann", "local"),
+    token("spare", "id-ann"),
+    token("lapsed", "id-ann", 1),
+    token("nested", "id-spare"),
+    token("bob", "local"),
+  ];
+  member.fake.state = stateOf({ featureLevel: 10, tokens });
+  const body = { reason: "the disk is full", address: "10.0.0.9" };
+  const granted = await checkedApi(member.fake.ports).handle(
+    new Request("http://localhost/v1/access/break-glass", {
+      method: "POST",
+      headers: { authorization: `Bearer gcm_id-ann_${SECRET}`, "content-type": "application/json" },
+      body: JSON.stringify(body),
+    }),
+    "network",
+  );
+  const { id } = (await granted.json()) as { id: string };
+  expect(await member.guacamole(["token", "revoke", "bob"])).toMatchObject({ code: 0, err: "" });
+  const { code, err } = await member.guacamole(["token", "revoke", "ann"]);
+  expect(code).toBe(0);
+  expect(err).toContain(": spare, nested.");
+  expect(err).toContain(id);
+  expect((await member.guacamole(["break-glass", "list"])).out).toMatch(/ ann /);
 });
