@@ -108,7 +108,7 @@ export function createProgram(
     .addCommand(statusCommand(ports, finish))
     .addCommand(consoleCommand(ports))
     .addCommand(dsnCommand(ports))
-    .addCommand(psqlCommand(ports, finish))
+    .addCommand(psqlCommand(ports, finish, argv))
     .addCommand(haproxyCommand(ports))
     .addCommand(explainCommand(ports))
     .addCommand(historyCommand(ports))

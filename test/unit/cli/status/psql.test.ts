@@ -11,6 +11,7 @@ test("psql gets the primary's address, the caller's arguments and variables, and
   const psql: CliPorts["psql"] = async (...call) => calls.push(call) * 3;
   const env = {
     GUACAMOLE_SOCKET: member.socketPath,
+    GUACAMOLE_TOKEN: "gcm_secret",
     PGUSER: "ann",
     PGHOST: "other",
     PGHOSTADDR: "::1",
@@ -35,6 +36,26 @@ test("psql gets the primary's address, the caller's arguments and variables, and
       },
     ],
   ]);
+});
+
+test.each([
+  ["-h db1 -c x", "-h db1 -c x"],
+  ["-U app -- -h db1", "-U app -h db1"],
+  ["-- -c x -- -orders", "-c x -- -orders"],
+  ["-U app -- -c -- orders", "-U app -c -- orders"],
+  ["orders -- -c --", "orders -c --"],
+])("'psql %s' passes on '%s'", async (typed, passed) => {
+  const calls: string[] = [];
+  const psql: CliPorts["psql"] = async (args) => calls.push(args.join(" ")) * 3;
+  expect((await member.guacamole(["psql", ...typed.split(" ")], { psql })).code).toBe(3);
+  expect(calls).toEqual([passed]);
+});
+
+test("-h without a host prints the help", async () => {
+  expect(await member.guacamole(["psql", "-h"])).toMatchObject({
+    code: 0,
+    out: expect.stringContaining("Usage:"),
+  });
 });
 
 test("says so if psql is missing, or if there is no primary", async () => {
