@@ -131,9 +131,9 @@ function readSection(prefix: string, request: HaproxyRequest): string {
   const intervalMs = patientMsOf(request.heartbeatTimeoutMs / FAILURES_MAX);
   return `listen ${prefix}_read
   bind ${bindAddress(request, request.readPort)}
+${balanceByHost(request)}
   acl no_standby nbsrv(${prefix}_read) eq 0
 ${routesToPrimary(prefix, request.members, "no_standby ")}\
-${balanceByHost(request)}
   option redispatch 1
   option httpchk OPTIONS /replica
   default-server ${WITH_TLS} inter ${intervalMs}ms fastinter 100ms downinter 1s fall ${FAILURES_MAX} on-marked-down shutdown-sessions

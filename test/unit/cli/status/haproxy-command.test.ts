@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { renderHaproxyConfig } from "../../../../src/cli/status/haproxy-config.ts";
 import { ClientAuthority } from "../../../support/identity/client-authority.ts";
+import { HAPROXY } from "../../../support/status/haproxy.ts";
 import { applyCommands, PRIMARY, stateOf, statusOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -88,4 +89,18 @@ test.each([
   ["10.0.0.1:8008", '"$HOME":5432'],
 ])("an address that HAProxy would misread is refused: %s %s", (api, postgres) => {
   expect(() => renderHaproxyConfig(request(api, postgres))).toThrow("HAProxy cannot read the address");
+});
+
+test.skipIf(HAPROXY === undefined)("HAProxy accepts the file without a warning", async () => {
+  const members = ["1", "2"].map((n) => ({
+    name: `m${n}`,
+    apiAddress: `127.0.0.${n}:8008`,
+    postgresAddress: `127.0.0.${n}:5432`,
+    poolerAddress: `127.0.0.${n}:6432`,
+  }));
+  const { pem: caPem } = await ClientAuthority.create([{ CN: ["cluster"] }]);
+  const file = join(directory, "haproxy.cfg");
+  writeFileSync(file, renderHaproxyConfig({ ...request("", ""), members, caPem }));
+  const { exitCode, stderr } = Bun.spawnSync([HAPROXY ?? "", "-c", "-f", file]);
+  expect([exitCode, stderr.toString()]).toEqual([0, ""]);
 });
