@@ -6,6 +6,8 @@ import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { PASSWORD_CHANGED, refusalRuleOf } from "../../cluster/pooler/refusals.ts";
 import { serversTrustOf, type UnverifiedReason } from "../../cluster/pooler/server-trust.ts";
 import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
+import { type DeclaredSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
+import { loginName, roleOfLogin } from "../../cluster/roles/login-pair.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 import { poolerStatusOf } from "./describe-pooler.ts";
@@ -20,22 +22,33 @@ export function describeRefusedRoles(snapshot: ClusterSnapshot): Warning[] {
   const reported = snapshot.state.members.flatMap(({ id }) => poolerStatusOf(snapshot, id)?.turnedAway ?? []);
   const roles = [...new Map(reported.map(({ role, why }) => [role, why]))].sort();
   if (roles.length === 0) return [];
-  const listed = roles.slice(0, ROLES_LISTED_MAX).map(([role, why]) => describeRefusedRole(role, why));
+  const listed = roles
+    .slice(0, ROLES_LISTED_MAX)
+    .map(([role, why]) => describeRefusedRole(role, why, snapshot.state.spec.declared));
   const more = roles.length > listed.length ? ` There are ${roles.length - listed.length} more roles.` : "";
   const text = `${listed.map((each) => each.text).join(" ")}${more}`;
   return [{ code: "pooler-role-refused", text, hint: listed.map(({ hint }) => hint).join(" ") }];
 }
 
-function describeRefusedRole(role: string, why: string): { readonly text: string; readonly hint: string } {
+function describeRefusedRole(
+  role: string,
+  why: string,
+  declared: DeclaredSpec | undefined,
+): { readonly text: string; readonly hint: string } {
   if (why === PASSWORD_CHANGED)
     return {
       text: `Poolers have disconnected idle clients of ${role}, because its password was changed.`,
       hint: `They have to log in again. 'guacamole role rotate ${quoteShellArgument(role)}' changes a password without disconnecting clients.`,
     };
   const { because, wayOut } = refusalRuleOf(why);
+  const owner = roleOfLogin(declared, role);
+  const logins = roleSpecOf(declared, owner)?.logins;
+  const newest = logins === undefined ? role : loginName(owner, logins.newest);
+  // An earlier login of a rotated password must not be opened again, because its password may have leaked.
+  const remedy = newest === role ? wayOut(quoteShellArgument(owner)) : `give its clients the login ${newest}`;
   return {
     text: `Poolers refuse logins of ${role}, because ${because}.`,
-    hint: `To let ${role} connect, ${wayOut(quoteShellArgument(role))}.`,
+    hint: `If ${role} is meant to stay out, stop the clients that still try it. Otherwise, ${remedy}.`,
   };
 }
 

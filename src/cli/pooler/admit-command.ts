@@ -1,4 +1,5 @@
 import type { PooledRoleDocument } from "../../api/pooler/pooled-role-routes.ts";
+import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
 import { declaringCommand } from "../client/await-declared.ts";
 import { checkNames } from "../client/check-names.ts";
 import { openClient, printResult } from "../client/client-command.ts";
@@ -56,6 +57,10 @@ export function admitCommand(ports: CliPorts) {
 
 function renderRole({ name, admit, state, detail }: PooledRoleDocument): string {
   const admissionText = `${name} is ${admit ? "admitted" : "not admitted"}`;
+  if (state === "comes" && !admit)
+    return renderLines([
+      `${admissionText}, but it is not privileged, so it needs no admission and can still log in through the poolers. 'guacamole role set ${quoteShellArgument(name)} --no-login' locks it.`,
+    ]);
   if (state === "comes") return renderLines([`${admissionText}, and may log in through the poolers.`]);
   return renderLines([
     state === "refused"

@@ -245,7 +245,7 @@ export const WARNINGS = {
   ),
   "pooler-role-refused": warning(
     "A pooler refuses a role that has clients or tries to log in, or has disconnected its clients after a password change.",
-    "`guacamole status` shows the reason and the fix. The warning clears when the role logs in again, or ten minutes after its last attempt.",
+    "`guacamole status` shows the reason. If the role was locked on purpose, stop the clients that still try it. The warning clears when the role logs in again, or ten minutes after its last attempt.",
   ),
   "pooler-servers-unverified": warning(
     "Poolers cannot verify a PostgreSQL server that presents your own certificate. Anyone who can redirect the traffic between the hosts can read it.",

@@ -185,3 +185,10 @@ test.each([
   expect(shown.notices).toHaveLength(lockingName === "orders_ro" ? 1 : 0);
   expect(shown.hosts[0]?.pools?.[0]).not.toHaveProperty("isRealName");
 });
+
+test("revoking the admission of a role that needs none says why it can still log in", async () => {
+  const { code, out } = await member.guacamole(["pooler", "admit", "app", "--revoke"]);
+  expect(code).toBe(0);
+  expect(out).toContain("needs no admission");
+  expect(out).toContain("guacamole role set app --no-login");
+});
