@@ -11,12 +11,12 @@ const PASSWORD = "only-for-this-test-of-roles";
 function sleepers(life: ClusterLife): Promise<string[]> {
   const names =
     "SELECT string_agg(application_name, ' ' ORDER BY application_name) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
-  return Promise.all(life.members.map((member) => life.sql(member, names)));
+  return Promise.all(life.cluster.members.map((member) => life.sql(member, names)));
 }
 
 /** Opens a session under `SET ROLE` on every server. It is named after its login. */
 async function connectEverywhere(life: ClusterLife, login: string, password = PASSWORD): Promise<void> {
-  for (const member of life.members) {
+  for (const member of life.cluster.members) {
     const exists = `SELECT pg_has_role(oid, 'owners', 'member') FROM pg_roles WHERE rolname = '${login}'`;
     await life.until(`${login} is replicated`, async () => (await life.sql(member, exists)) === "t");
     const conninfo = `host=127.0.0.1 port=${member.postgresPort} user=${login} dbname=postgres application_name=${login}`;
@@ -35,7 +35,7 @@ async function connectEverywhere(life: ClusterLife, login: string, password = PA
 
 async function awaitDropped(life: ClusterLife, role: string): Promise<void> {
   const count = `SELECT count(*) FROM pg_roles WHERE rolname = '${role}'`;
-  for (const member of life.members)
+  for (const member of life.cluster.members)
     await life.until(
       `the drop of ${role} is replicated`,
       async () => (await life.sql(member, count)) === "0",

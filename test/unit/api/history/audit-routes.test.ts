@@ -208,6 +208,19 @@ describe("the audit trail over HTTP", () => {
     rmSync(directory, { recursive: true });
   });
 
+  test("tells a role's drop from a request to forget it, in the log", async () => {
+    const { fake, api } = new Living(10);
+    const lines: unknown[] = [];
+    fake.ports.log.info = (_event, fields) => void lines.push(fields);
+    for (const query of ["?drop=true", ""])
+      await api.handle(
+        new Request(`http://localhost/v1/access/roles/kim${query}`, { method: "DELETE" }),
+        "local",
+      );
+    expect(lines).toMatchObject([{ status: 200, flags: "drop" }, { status: 200 }]);
+    expect(lines[1]).not.toHaveProperty("flags");
+  });
+
   test("contains refused certificates, a few times per minute and address", async () => {
     const living = new Living();
     let asked = 0;

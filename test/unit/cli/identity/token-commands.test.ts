@@ -1,7 +1,9 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { hashSecret } from "../../../../src/api/http/credential.ts";
+import type { Api } from "../../../../src/api/server/create-api.ts";
+import { listenApi } from "../../../../src/api/server/listen-api.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, checkedApi, SECRET, stateOf } from "../../api/fixture.ts";
+import { applyCommands, checkedApi, SECRET, stateOf, VIEWER } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -75,4 +77,25 @@ test("revoking a token names what stems from it, and its break-glass access keep
   expect(err).toContain(": spare, nested.");
   expect(err).toContain(id);
   expect((await member.guacamole(["break-glass", "list"])).out).toMatch(/ ann /);
+});
+
+test("'events --follow' fails when its token is revoked, and says how to continue", async () => {
+  const api = checkedApi(member.fake.ports);
+  // A Unix socket needs no token, so this one passes its requests on as those of a remote viewer.
+  const handle: Api["handle"] = ({ url, headers }) =>
+    api.handle(new Request(url, { headers: [...headers, ["authorization", `Bearer ${VIEWER}`]] }), "network");
+  const unixPath = `${member.socketPath}.remote`;
+  const listener = await listenApi({ ...api, handle }, { tcp: null, unixPath });
+  if (!listener.ok) throw new Error(listener.error);
+  try {
+    const following = member.guacamole(["events", "--follow", "--after", "7", "--socket", unixPath]);
+    while (member.fake.listenerCount() === 0) await Bun.sleep(1);
+    await member.guacamole(["token", "revoke", "viewer-1"]);
+    member.fake.changed();
+    const { code, err } = await following;
+    expect(code).toBe(3);
+    expect(err).toContain("--after 7");
+  } finally {
+    await listener.value.stop();
+  }
 });

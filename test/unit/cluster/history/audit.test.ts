@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { truncateEntryValues } from "../../../../src/agent/history/syslog-message.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { AuditedChange, Change, Command } from "../../../../src/cluster/command.ts";
 import { maskAudited } from "../../../../src/cluster/history/mask-audited.ts";
@@ -100,7 +101,7 @@ describe("the audit trail", () => {
     expect(changed(named, named.toReversed())).toEqual(["spec.rules e o"]);
   });
 
-  test("is limited, whatever changes", () => {
+  test("is cut below feature level 10, as earlier releases cut it", () => {
     const extra = Object.fromEntries(Array.from({ length: 50 }, (_, at) => [`k${at}`, "x".repeat(1_000)]));
     const before = { ...STATE, spec: { ...DEFAULT_SPEC, extra: {} } };
     const spec = { ...DEFAULT_SPEC, extra };
@@ -192,5 +193,54 @@ describe.each([
     const read = JSON.stringify(valuesAt(5).map((value) => maskAudited(value, defaultHidingRule({}))));
     expect(read).toContain("1MB");
     expect(read).not.toContain("hush");
+  });
+});
+
+describe("a large change", () => {
+  const COMPLETE = { ...STATE, featureLevel: 10 };
+  const entriesBetween = (before: object, after: object) =>
+    entriesOf(
+      { ...COMPLETE, spec: { ...DEFAULT_SPEC, ...before } },
+      command({ kind: "change-spec", generation: STATE.generation, spec: { ...DEFAULT_SPEC, ...after } }),
+    );
+  const declared = (count: number, role: object) => ({
+    declared: {
+      revision: 1,
+      roles: Object.fromEntries(
+        Array.from({ length: count }, (_, at) => [`größe${at}`, { since: 1, ...role }]),
+      ),
+    },
+  });
+
+  test("is spread over numbered entries, each of which syslog gets whole", () => {
+    const entries = entriesBetween(declared(300, { login: true }), declared(300, { login: false }));
+    const paths = entries.flatMap(({ values }) => values.map(({ path }) => path));
+    expect(new Set(paths.filter((path) => path.endsWith(".login"))).size).toBe(300);
+    expect(entries.map(({ part }) => part)).toEqual(
+      entries.map((_, at) => ({ number: at + 1, count: entries.length })),
+    );
+    for (const entry of entries) expect(truncateEntryValues(entry, 7_500)).toEqual({ ...entry, untold: 0 });
+  });
+
+  test("names every role of the largest spec when all are added, and masks their passwords", () => {
+    const password = "SCRAM-SHA-256$4096:cafe01$cafe02:cafe03";
+    const entries = entriesBetween({}, declared(20_000, { login: true, password, memberOf: ["readers"] }));
+    const text = JSON.stringify(entries);
+    expect(new Set(text.match(/größe\d+/g)).size).toBe(20_000);
+    expect(text).not.toContain("cafe0");
+  });
+
+  test("shows every item of a list that is removed with its section", () => {
+    const rules = Array.from({ length: 100 }, (_, at) => ({ users: [`user${at}`], method: "scram-sha-256" }));
+    const text = JSON.stringify(entriesBetween({ extra: { rules } }, {}));
+    expect(new Set(text.match(/user\d+/g)).size).toBe(100);
+    expect(text).not.toContain("…");
+  });
+
+  test("is limited, and then says how many values it omits", () => {
+    const extra = Object.fromEntries(Array.from({ length: 6_000 }, (_, at) => [`k${at}`, "x".repeat(1_900)]));
+    const entries = entriesBetween({}, { extra });
+    expect(entries).toHaveLength(2_000);
+    expect(entries.flatMap(({ values }) => values).length + (entries.at(-1)?.untold ?? 0)).toBe(6_001);
   });
 });
