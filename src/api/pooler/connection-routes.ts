@@ -26,7 +26,7 @@ import { ROLE_PARAM } from "../roles/role-documents.ts";
 
 const NOTHING_CHANGED = "Nothing was changed.";
 const UNKNOWN_ROLE_HINT =
-  "psql lists them with \\du. If it was dropped with SQL, its sessions may be open: run 'guacamole role drop' for it, and then this command again.";
+  "psql lists them with \\du. If it was dropped with SQL, its sessions may be open: run 'guacamole role drop NAME', and then this command again.";
 
 const ClosedConnectionsSchema = t.Object(
   {

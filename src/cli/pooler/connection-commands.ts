@@ -42,7 +42,7 @@ export function disconnectCommand(ports: CliPorts) {
   return clientCommand("disconnect")
     .summary("terminate a role's connections to all poolers and servers")
     .description(
-      "Disconnects the role's clients from each pooler and terminates its sessions on each server, including those of its two logins if its password is rotated. Open transactions are rolled back. The role can log in again, so after a leak change its password first. It also works after 'role drop'. PostgreSQL forgets the names of dropped roles, so if a spec file or SQL has dropped the role, the sessions of all dropped roles are terminated. The command fails if a host does not answer or a session does not end.",
+      "Disconnects the role's clients from each pooler and terminates its sessions on each server, including those of its two logins if its password is rotated. Open transactions are rolled back. The role can log in again, so after a leak change its password first. It also works after 'role drop'. PostgreSQL forgets the names of dropped roles, so unless the latest 'role drop' itself has removed the role, the sessions of all dropped roles are terminated. The command fails if a host does not answer or a session does not end.",
     )
     .argument("<role>", "the role's name; it need not be managed by guacamole")
     .option(...YES_OPTION)

@@ -110,7 +110,7 @@ export type DroppedSessionOwners = readonly number[] | "all";
 
 /**
  * Returns which sessions belong to a role that is declared as dropped, and to its logins. The result is null
- * for any other role. It is `all` if no OID was recorded, as for a drop by a spec file, because the role's
+ * for any other role. It is `all` if an OID was not recorded, as for a drop by a spec file, because those
  * sessions then look like those of every other dropped role.
  */
 export function droppedSessionOwnersOf(
@@ -120,8 +120,10 @@ export function droppedSessionOwnersOf(
 ): DroppedSessionOwners | null {
   const spec = roleSpecOf(declared, role);
   if (spec?.isAbsent !== true) return null;
-  const oids = declaredDrops({ roles: { [role]: spec } })
-    .map(({ key }) => targets?.[key] ?? 0)
-    .filter((oid) => oid !== 0);
-  return oids.length === 0 ? "all" : oids;
+  const oids = new Map(
+    declaredDrops({ roles: { [role]: spec } }).map(({ name, key }) => [name, targets?.[key] ?? 0]),
+  );
+  const usedLogins = spec.logins === undefined ? [] : [spec.logins.newest, spec.logins.previous.login];
+  const usedOids = [role, ...usedLogins.map((login) => loginName(role, login))].map((name) => oids.get(name) ?? 0);
+  return usedOids.includes(0) ? "all" : usedOids;
 }
