@@ -36,7 +36,8 @@ export const historyRoutes = [
     scope: "viewer",
     group: "operations",
     summary: "List events, oldest first",
-    description: "With `Accept: text/event-stream` new events follow as Server-Sent Events, as long as the caller's token or certificate is valid.",
+    description:
+      "With `Accept: text/event-stream` new events follow as Server-Sent Events, as long as the caller's token or certificate is valid.",
     query: {
       after: t.Optional(t.Integer({ minimum: 0, default: 0, description: "Only events after this id" })),
       limit: t.Optional(t.Integer({ minimum: 1, maximum: EVENTS_PER_PAGE_MAX, default: 100 })),
@@ -70,7 +71,12 @@ export const historyRoutes = [
  * Streams the events after the id `after` as Server-Sent Events, until the client disconnects or loses its
  * access. A client that then reconnects is refused with the reason.
  */
-function streamEvents(consensus: Consensus, clock: Clock, after: number, isStillAuthorized: Call["isStillAuthorized"]): ReadableStream<Uint8Array> {
+function streamEvents(
+  consensus: Consensus,
+  clock: Clock,
+  after: number,
+  isStillAuthorized: Call["isStillAuthorized"],
+): ReadableStream<Uint8Array> {
   const encoder = new TextEncoder();
   const stopped = new AbortController();
   let lastEventId = after;

@@ -195,7 +195,8 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     // The host name has to be long enough, because the router searches for the path from the URL's 11th
     // character on.
     const url = `http://localhost${pathname}${search}`;
-    const isStillAuthorized = async () => !needsToken || acceptsNow(endpoint, authorization, clientCertificate);
+    const isStillAuthorized = async () =>
+      !needsToken || acceptsNow(endpoint, authorization, clientCertificate);
     const authorizedRequest = new AuthorizedRequest({ ...caller, asked }, isStillAuthorized, url, {
       method,
       headers,
@@ -257,7 +258,9 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
         scopes: ["viewer"],
         asked: { address: null, request: `GET ${path}` },
       } as const;
-      const request = new AuthorizedRequest(caller, async () => true, `http://localhost${path}`, { method: "GET" });
+      const request = new AuthorizedRequest(caller, async () => true, `http://localhost${path}`, {
+        method: "GET",
+      });
       try {
         return await route(routes.find("GET", new URL(request.url).pathname).endpoint, request);
       } catch (error) {

@@ -142,7 +142,9 @@ function renderOperations(operations: readonly OperationDocument[]): string {
 export function eventsCommand(ports: CliPorts) {
   return clientCommand("events")
     .summary("print the events of the cluster")
-    .description("Prints events, oldest first. With --output json and --follow: one event per line. --follow fails once its token or certificate is revoked or has expired.")
+    .description(
+      "Prints events, oldest first. With --output json and --follow: one event per line. --follow fails once its token or certificate is revoked or has expired.",
+    )
     .option("-f, --follow", "wait for new entries and print them, until Ctrl-C")
     .option("--after <id>", "only events after this id", parseEventId, 0)
     .addHelpText("after", "\nExample:\n  guacamole events --follow")

@@ -30,7 +30,13 @@ async function change(method: string, path: string, body: object = {}): Promise<
 }
 
 function storeEvent(): void {
-  fake.events.push({ id: fake.events.length + 1, name: "primary.appointed", atMs: 1, message: "", fields: {} });
+  fake.events.push({
+    id: fake.events.length + 1,
+    name: "primary.appointed",
+    atMs: 1,
+    message: "",
+    fields: {},
+  });
   fake.changed();
 }
 
@@ -72,7 +78,12 @@ test("a stream ends when its identity provider's token expires, or loses its sco
   const trust = (scope: string) =>
     change("PUT", "/v1/access/identity-providers", {
       providers: [
-        { name: "corp", issuer: issuer.url, audiences: ["guacamole"], scopes: [{ claim: "groups", value: "dba", scope }] },
+        {
+          name: "corp",
+          issuer: issuer.url,
+          audiences: ["guacamole"],
+          scopes: [{ claim: "groups", value: "dba", scope }],
+        },
       ],
     });
   const sign = () => issuer.sign({ atSeconds: wallMs / 1_000, claims: { groups: ["dba"] } });
