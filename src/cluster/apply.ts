@@ -109,6 +109,7 @@ import {
   revokeCertificatesOfDroppedRoles,
   revokeRoleCertificates,
 } from "./roles/apply-role-certificates.ts";
+import { recordCorrections, withCorrectionsUpdated } from "./roles/corrections.ts";
 import {
   abortPromotion,
   beginPromotion,
@@ -181,7 +182,7 @@ function applyAudited(state: ClusterState | null, command: Command): ApplyResult
     command.change,
     revokeCertificatesOfDroppedRoles(state, command, applyUnaudited(state, command)),
   );
-  const applied = withProtectionsRecorded(state, command, changed);
+  const applied = withProtectionsRecorded(state, command, withCorrectionsUpdated(state, changed));
   return withJobsRecorded(
     state,
     command,
@@ -254,6 +255,7 @@ const HANDLERS: { readonly [Kind in ChangeKindExceptForm]: Handler<Kind> } = {
     refuseMirroredSpecChange(state, applyDeclaredChanges(state, ...commandAndChange)),
   "note-declared": recordDeclaredInForce,
   "note-drops": recordDropTargets,
+  "note-corrections": recordCorrections,
   "forget-slots": forgetSlots,
   pause,
   resume,

@@ -34,6 +34,7 @@ import type { DroppedSlot } from "./replication/replication-slots.ts";
 import type { LeftoverSlot } from "./replication/subscriptions.ts";
 import type { UnblockedReplay } from "./replication/unblocked-replay.ts";
 import type { BreakGlassEnd } from "./roles/break-glass.ts";
+import type { CorrectedObjects, ReturnedAccess } from "./roles/corrections.ts";
 import type { DeclaredChanges, PowerfulRoles } from "./roles/declared.ts";
 import type { DroppedRoles, DropTargets } from "./roles/drop-targets.ts";
 import type { RecordedLocalAccess } from "./roles/local-access.ts";
@@ -334,6 +335,12 @@ export type Change =
    * `dropped` lists the roles that were dropped because the spec declares them absent.
    */
   | { readonly kind: "note-drops"; readonly targets: DropTargets; readonly dropped?: DroppedRoles }
+  /** Records that manual changes of declared objects were reverted, and which access that has given back. */
+  | {
+      readonly kind: "note-corrections";
+      readonly corrected?: CorrectedObjects;
+      readonly returned: readonly ReturnedAccess[];
+    }
   /** Pauses automatic failover for this reason. The pause lasts until every reason has been removed. */
   | { readonly kind: "pause"; readonly reason: string }
   /** Removes one reason for pausing automatic failover, or all reasons if `reason` is null. */

@@ -169,6 +169,8 @@ const LOG_FORMAT_ADDITIONS: readonly LogFormatAddition[] = [
   { kind: "appoint", field: ["isOldPrimaryEnd"], level: 9 },
   { kind: "keep-data", level: 9 },
   { kind: "change-spec", field: ["spec", "pooler", "keepPrepared"], level: 9 },
+  { kind: "note-corrections", level: 10 },
+  { kind: "confirm", field: ["subjects"], value: "returned-access", level: 10 },
 ];
 
 /**
@@ -184,7 +186,7 @@ export function isUnderstoodByAll(
     ({ kind, field = [], value, level }) =>
       featureLevel >= level ||
       kind !== change.kind ||
-      !valuesAt(change, field).some((each) => value === undefined || each === value),
+      !valuesAt(change, field).some((each) => value === undefined || [each].flat().includes(value)),
   );
 }
 

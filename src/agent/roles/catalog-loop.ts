@@ -33,6 +33,7 @@ import type {
   DeclaredReport,
   ObservedCatalog,
 } from "../../cluster/roles/catalog.ts";
+import { CORRECTIONS_LEVEL } from "../../cluster/roles/corrections.ts";
 import {
   contentsRequestsOf,
   type DeclaredSpec,
@@ -48,6 +49,7 @@ import {
 import { withoutRemovedSlots } from "../../decision/replication/plan-declared-slots.ts";
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
 import { dropTargetsToRecord, withoutDropsOfOtherObjects } from "../../decision/roles/guard-drops.ts";
+import { isForNewObjects, objectKeysOf, returnedAccessOf } from "../../decision/roles/judge-corrections.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
 import { planRoles } from "../../decision/roles/plan-roles.ts";
 import { withdrawalFieldOf } from "../../decision/roles/withdrawals.ts";
@@ -57,6 +59,7 @@ import type { SubscriptionWatch } from "../replication/subscription-watch.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { isActivePrimary, servesWrites, type ThisMember } from "../this-member.ts";
 import type { IterationPause } from "../wakeable-loop.ts";
+import { CorrectionReporter } from "./correction-reporter.ts";
 
 export interface CatalogLoopOptions extends ThisMember {
   readonly catalog: CatalogPort;
@@ -140,6 +143,9 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
    * changed the object by hand.
    */
   #appliedRevision = 0;
+  /** The objects whose privileges were read by the last check that had nothing left to do. */
+  #knownObjectKeys: ReadonlySet<string> = new Set();
+  readonly #corrections = new CorrectionReporter(this.options);
   #failedSteps = new Map<string, FailedStep>();
   /** The keys of the steps that the last check applied. */
   #lastAppliedKeys: ReadonlySet<string> = new Set();
@@ -252,6 +258,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
 
   async iterate(): Promise<IterationPause> {
     const { consensus } = this.options;
+    const areCorrectionsRecorded = await this.#corrections.flush();
     if (!servesWrites(this.options)) {
       this.#pausedSubscriptions = null;
       this.#localDropTargets = null;
@@ -260,6 +267,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
         return isActivePrimary(this.options) && reign?.epoch === restorePause?.epoch;
       };
       await this.#reset();
+      if (!areCorrectionsRecorded && !isRestoredHere()) return TRANSIENT_RETRY_MS;
       return isRestoredHere()
         ? PROMOTION_POLL_MS
         : { until: () => servesWrites(this.options) || isRestoredHere() };
@@ -333,7 +341,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     const { due, drifted } = this.#partitionSteps(plan, declared);
     // After a change the observed catalogs are out of date, so the check is repeated at once. Only a check
     // that changes nothing publishes its result.
-    if (await this.#runSteps(due, declared)) return 0;
+    if (await this.#runSteps(due, declared, observed)) return 0;
     this.#publishReport(plan, drifted, declared, observed);
     this.#replicaIdentityProblems = [...contentsToRead.keys()].flatMap((name) =>
       this.#replicaIdentityProblemsIn(name, observed),
@@ -347,6 +355,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     };
     this.#progress = null;
     this.#appliedRevision = declared.revision;
+    this.#knownObjectKeys = objectKeysOf(observed);
     this.#applyCounts.clear();
     await this.#recordAppliedRevision(declared);
     const roles = Object.fromEntries(plan.replaced.map((name) => [name, null]));
@@ -386,18 +395,19 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       const targets = await this.#recordDropTargets({ ...declared, databases: {} }, observed);
       const { attributes, memberships, settings, drops, impossible } = planRoles(declared, observed);
       const steps = [...attributes, ...memberships, ...settings, ...drops];
-      return withoutDropsOfOtherObjects({ steps, impossible }, declared, observed, targets);
+      return { ...withoutDropsOfOtherObjects({ steps, impossible }, declared, observed, targets), observed };
     };
     const after = declared.drift === "report" ? Math.max(revision, declaredInForce) : revision;
     for (const [name, { since }] of Object.entries(declared.roles ?? {}))
       if (since > after) this.#overtakenRoles.add(name);
-    const due = (await readPlan()).steps.filter((step) => generationOf(step, declared) > after);
+    const plan = await readPlan();
+    const due = plan.steps.filter((step) => generationOf(step, declared) > after);
     const results = await catalog.run(
       due.map(({ statement }) => statement),
       watch.recordLeftoverSlot,
     );
     const done = due.filter((_, index) => results[index] === null);
-    this.#reportApplied(done, declared);
+    this.#reportApplied(done, declared, plan.observed);
     this.#recordDroppedRoles(done, declared);
     const { steps, impossible } = await readPlan();
     const unmet = [...new Set([...steps.map(({ item }) => item), ...impossible].map(({ name }) => name))];
@@ -531,7 +541,11 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
   }
 
   /** Runs the steps, and remembers which ones failed. @returns whether anything was changed. */
-  async #runSteps(due: readonly CatalogStep[], declared: DeclaredSpec): Promise<boolean> {
+  async #runSteps(
+    due: readonly CatalogStep[],
+    declared: DeclaredSpec,
+    observed: ObservedCatalog,
+  ): Promise<boolean> {
     if (due.length === 0) {
       this.#lastAppliedKeys = new Set();
       return false;
@@ -567,21 +581,34 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       if (isNewMessage) log.warn("declared.failed", { ...step.item, what: step.what, why: failure.message });
     }
     this.#lastAppliedKeys = new Set(done.map((step) => stepKeyOf(step, declared)));
-    this.#reportApplied(done, declared);
+    this.#reportApplied(done, declared, observed);
     this.#recordDroppedRoles(done, declared);
     return done.length > 0 || hasOvertakenSteps;
   }
 
-  /** Logs the applied steps, and adds those that reverted a manual change to the report. */
-  #reportApplied(done: readonly CatalogStep[], declared: DeclaredSpec): void {
-    const { clock, log } = this.options;
+  /**
+   * Logs the applied steps, and announces those that reverted a manual change.
+   * @param observed the catalogs before the steps.
+   */
+  #reportApplied(done: readonly CatalogStep[], declared: DeclaredSpec, observed: ObservedCatalog): void {
+    const { clock, consensus, log } = this.options;
     if (done.length === 0) return;
-    const itemsWithProblems = new Set(this.#report.problems.map(({ kind, name }) => `${kind} ${name}`));
+    const appliedRevision = Math.max(this.#appliedRevision, consensus.state.declaredInForce ?? 0);
+    const problemsByItem = Map.groupBy(
+      this.#report.problems.filter(({ state }) => state !== "drift"),
+      ({ kind, name }) => `${kind} ${name}`,
+    );
+    // A step may have waited for a problem of its declaration, but a role's attributes wait for no other part.
+    const mayHaveWaited = ({ item, statement, what }: CatalogStep) =>
+      problemsByItem
+        .get(`${item.kind} ${item.name}`)
+        ?.some((problem) => statement.kind !== "alter-role" || (problem.what ?? what) === what) === true;
     const drift = done.filter(
       (step) =>
-        generationOf(step, declared) <= this.#appliedRevision &&
+        generationOf(step, declared) <= appliedRevision &&
         !this.#isNewlyDue(step) &&
-        !itemsWithProblems.has(`${step.item.kind} ${step.item.name}`),
+        !isForNewObjects(step, this.#knownObjectKeys) &&
+        !mayHaveWaited(step),
     );
     const corrected: readonly CorrectedDrift[] = drift.map(({ item, what }) => ({
       ...item,
@@ -590,6 +617,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     }));
     for (const { kind, name, what } of corrected.slice(0, NAMES_LOGGED_MAX))
       log.warn("declared.drift-corrected", { kind, name, what });
+    this.#corrections.add(
+      corrected,
+      drift.flatMap((step) => returnedAccessOf(step, observed)),
+    );
     this.#report = {
       ...this.#report,
       corrected: [...this.#report.corrected, ...corrected].slice(-CORRECTIONS_LISTED_MAX),
@@ -646,12 +677,14 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
   }
 
   /**
-   * With the drift policy `report`, records in the cluster state that this revision was in effect, once
-   * nothing is pending. Any later difference is drift, also for the next primary.
+   * Records in the cluster state that this revision was in effect, once nothing is pending. Any later
+   * difference is drift, also after a restart and for the next primary.
    */
   async #recordAppliedRevision({ drift, revision }: DeclaredSpec): Promise<void> {
     const { consensus } = this.options;
-    const isDue = drift === "report" && (consensus.state.declaredInForce ?? 0) < revision;
+    const { featureLevel, declaredInForce = 0 } = consensus.state;
+    const isNeeded = drift === "report" || featureLevel >= CORRECTIONS_LEVEL;
+    const isDue = isNeeded && declaredInForce < revision && servesWrites(this.options);
     if (isDue && this.#report.problems.every(({ state }) => state !== "pending"))
       await proposeFinding(this.options, { kind: "note-declared", revision });
   }
@@ -665,6 +698,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     this.#lastInSyncCheck = null;
     this.#progress = null;
     this.#appliedRevision = 0;
+    this.#knownObjectKeys = new Set();
     this.#lastAppliedKeys = new Set();
     this.#applyCounts.clear();
     this.#failedSteps.clear();

@@ -125,6 +125,8 @@ export const EVENT_SENTENCES: Sentences = {
     `${who} ended the superuser access on the host of ${member}`,
   "break-glass.left-behind": ({ role, names }) =>
     `while ${role} existed, these roles got the rights of a superuser, and still have them: ${names}`,
+  "declared.corrected": ({ names, unnamed }) =>
+    `changes that were made outside the spec were reverted: ${listText(names, unnamed)}`,
   "role.dropped": ({ names, unnamed }) =>
     `managed roles were dropped, as the spec asks: ${listText(names, unnamed)}`,
   "role.certificate": ({ role, by }) => `${by} issued a certificate for the role ${role}`,

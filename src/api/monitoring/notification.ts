@@ -39,6 +39,7 @@ const DEFAULT_EVENT_SEVERITIES: ReadonlyMap<string, Severity> = new Map<EventNam
   ["failover.loss-accepted", "critical"],
   ["cluster.recovered", "critical"],
   ["member.removed", "info"],
+  ["declared.corrected", "warning"],
   ["break-glass.requested", "warning"],
   ["break-glass.opened", "warning"],
   ["break-glass.local-opened", "warning"],

@@ -9,6 +9,7 @@ import type { MemberAddresses, VotingChoice } from "../member.ts";
 import type { RestartStep } from "../members/restart.ts";
 import type { UnblockedReplay } from "../replication/unblocked-replay.ts";
 import type { BreakGlassEnd } from "../roles/break-glass.ts";
+import type { CorrectedObjects } from "../roles/corrections.ts";
 import type { DroppedRoles } from "../roles/drop-targets.ts";
 import type { HostOperationKind, OperationKind } from "./operation-kind.ts";
 
@@ -138,6 +139,7 @@ export interface EventFields {
   readonly "break-glass.local-opened": LocalAccessFields;
   readonly "break-glass.local-closed": LocalAccessFields;
   readonly "break-glass.left-behind": { role: string; names: string };
+  readonly "declared.corrected": CorrectedObjects;
   readonly "role.dropped": DroppedRoles;
   readonly "role.certificate": { role: string; serial: string; expiresAtMs: number };
   /**

@@ -4,6 +4,7 @@
  */
 import type { FailedDeallocate } from "../pooler/failed-deallocate.ts";
 import type { LeftoverSlot } from "../replication/subscriptions.ts";
+import type { ReturnedAccess } from "../roles/corrections.ts";
 import type { RemovedLink } from "../site/link.ts";
 
 /**
@@ -32,6 +33,7 @@ export const CONFIRMABLE_SUBJECTS = [
   "damaged-pages",
   "recovered-tokens",
   "recovered-retention",
+  "returned-access",
 ] as const;
 export type ConfirmableSubject = (typeof CONFIRMABLE_SUBJECTS)[number];
 
@@ -50,4 +52,6 @@ export interface UnconfirmedWarning {
    * the unlinked site accepts writes.
    */
   readonly unlinked?: RemovedLink;
+  /** Present only for `returned-access`, which has one entry for each role and part. */
+  readonly returned?: ReturnedAccess;
 }

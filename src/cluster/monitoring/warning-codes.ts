@@ -123,6 +123,10 @@ export const WARNINGS = {
     "Roles, databases, publications, subscriptions or slots differ from their desired state in the spec.",
     "`guacamole role list` and `guacamole database list` show which ones differ and why, as do the lists of publications, subscriptions and slots.",
   ),
+  "access-returned": warning(
+    "Somebody took access from a managed role with SQL, and guacamole has reverted that. An old password may work again.",
+    "Take the access away with the command that `guacamole status` names, such as `guacamole role password ROLE`. If the role is to keep it, run `guacamole confirm returned-access`.",
+  ),
   "publication-stops-writes": warning(
     "PostgreSQL refuses each `UPDATE` or `DELETE` of a published table, because its replica identity does not suit the publication.",
     "`guacamole status` names the tables, with the `ALTER TABLE … REPLICA IDENTITY` for each. Alternatively, stop publishing updates and deletes.",

@@ -73,7 +73,7 @@ export function planRoles(declared: DeclaredSpec, observed: ObservedCatalog): Ro
       continue;
     }
     const missing = describeMissingObjects(spec, hasRole, hasDatabase);
-    if (missing !== null) impossible.push({ ...problem, reason: missing });
+    if (missing !== null) impossible.push({ ...problem, what: "missing objects", reason: missing });
     for (const plan of plans) {
       attributes.push(...plan.attributes);
       memberships.push(...plan.memberships);

@@ -4,6 +4,7 @@ import { expect } from "bun:test";
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { RoleDocument, RolesDocument } from "../../../src/api/roles/role-documents.ts";
+import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
@@ -82,6 +83,26 @@ describeLife(
         return corrected.some(({ name, what }) => name === "app" && what === "login");
       });
       expect(await life.sql(primary, "SELECT pg_has_role('app', 'readers', 'member')")).toBe("t");
+    });
+
+    part("warn of a password that is back, also after a restart, until it is replaced", async (life) => {
+      const primary = await life.primary();
+      const warned = async () =>
+        (await primary.api.get<ClusterDocument>("/v1/cluster")).warnings
+          .filter(({ code }) => code === "access-returned")
+          .map(({ hint }) => /guacamole role (\w+)/.exec(hint)?.[1]);
+      await life.until("the lifted lock is a warning", async () => (await warned()).join() === "set");
+      await life.command("confirm", "returned-access");
+      await life.cluster.killMemberProcess(primary);
+      await life.sql(primary, "ALTER ROLE app PASSWORD 'changed-with-sql'");
+      await life.untilWhole();
+      await life.until("the password is a warning", async () => (await warned()).join() === "password");
+      expect(logIn(await life.primary(), "app")).toBe("app");
+      expect((await life.ask(primary, "events")).stdout).toContain("role app (password)");
+      await primary.api.patch<RoleDocument>("/v1/access/roles/app", { password: "changed-with-guacamole" });
+      expect(await warned()).toEqual([]);
+      await primary.api.patch<RoleDocument>("/v1/access/roles/app", { password: PASSWORD });
+      await untilInForce(life, primary, "app");
     });
 
     part("own declared databases with declared contents", async (life) => {

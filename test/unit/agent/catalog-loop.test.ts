@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import type { CatalogPort } from "../../../src/agent/ports.ts";
 import { CatalogLoop } from "../../../src/agent/roles/catalog-loop.ts";
 import { LoopDriver } from "../../../src/agent/side-loops.ts";
+import { describeUnconfirmed } from "../../../src/api/monitoring/describe-unconfirmed.ts";
 import { withoutPastDrops } from "../../../src/api/roles/declared-section.ts";
 import { stateLookupOf } from "../../../src/api/roles/declared-state.ts";
 import type { Clock } from "../../../src/base/clock.ts";
@@ -17,7 +18,9 @@ import type {
   CatalogFailure,
   CatalogStatement,
   ObservedCatalog,
+  RoleAttributes,
 } from "../../../src/cluster/roles/catalog.ts";
+import { withCorrectionsUpdated } from "../../../src/cluster/roles/corrections.ts";
 import type { DeclaredChanges } from "../../../src/cluster/roles/declared.ts";
 import { changedDeclaration } from "../../../src/cluster/roles/declared.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
@@ -90,7 +93,7 @@ class Life {
     const consensus = this.fake.ports.consensus();
     if (consensus === null) throw new Error("the fixture has one");
     this.fake.onCommand = ({ change }) => {
-      if (change.kind === "note-drops" || change.kind === "declare") this.#propose(change);
+      if (["note-drops", "note-corrections", "declare"].includes(change.kind)) this.#propose(change);
       if (change.kind !== "note-declared") return;
       this.noted.push(change.revision);
       this.#propose(change);
@@ -110,6 +113,19 @@ class Life {
     const { state } = this.fake;
     if (state === null) throw new Error("the fixture has one");
     this.#propose({ kind: "declare", generation: state.generation, changes });
+  }
+
+  confirm(): void {
+    this.#propose({ kind: "confirm", subjects: ["returned-access"] });
+  }
+
+  /** The member forgets what it has seen, as after a restart or a failover, while somebody does something. */
+  async restart(meanwhile: () => void = () => {}): Promise<void> {
+    this.postgres = STANDBY;
+    await this.pass();
+    meanwhile();
+    this.postgres = PRIMARY;
+    await this.pass();
   }
 
   /** Somebody does something by hand. */
@@ -503,17 +519,100 @@ describe.each(["correct", "report"] as const)(
   },
 );
 
+describe("a correction", () => {
+  const WEB = { login: true, password: "leaked", validUntil: null, connectionLimit: 5 } as const;
+  const SOON = "2027-02-01T00:00:00.000Z";
+  const announced = () =>
+    life.events.flatMap(({ name, fields }) => (name === "declared.corrected" ? [fields["names"]] : []));
+  const warnings = () => describeUnconfirmed(life.fake.state ?? stateOf({}));
+  const alter = async (attributes: RoleAttributes) => {
+    life.byHand({ kind: "alter-role", role: "web", attributes });
+    await life.pass();
+  };
+
+  test.each([
+    [{ password: "new" }, "role password ROLE"],
+    [{ password: null }, "role password ROLE"],
+    [{ login: false }, "--no-login"],
+    [{ validUntil: SOON }, "--valid-until"],
+    [{ connectionLimit: 0 }, "--connection-limit 0"],
+  ])("of %j warns until the same is declared, and names %s", async (attributes, command) => {
+    await begin({ roles: { web: WEB } }, 10);
+    await alter(attributes);
+    expect(announced()).toEqual([`role web (${Object.keys(attributes)})`]);
+    life.declare({ roles: { web: { ...WEB, createdb: true } } });
+    await life.restart();
+    expect(warnings()).toMatchObject([{ code: "access-returned", hint: expect.stringContaining(command) }]);
+    life.declare({ roles: { web: { ...WEB, ...attributes } } });
+    await life.pass();
+    expect([warnings(), announced().length]).toEqual([[], 1]);
+  });
+
+  test("of a password warns on after a lock or 'forget', and again after a confirmation", async () => {
+    await begin({ roles: { web: WEB } }, 10);
+    await alter({ password: "new" });
+    life.confirm();
+    expect(warnings()).toEqual([]);
+    await alter({ password: "newer" });
+    life.declare({ roles: { web: { ...WEB, login: false } } });
+    life.declare({ roles: { web: null } });
+    expect(warnings()).toMatchObject([{ about: "web password" }]);
+  });
+
+  test("of a drop warns, and one that takes access away does not", async () => {
+    await begin({ roles: { web: { ...WEB, superuser: false, isTrusted: true } } }, 10);
+    await alter({ superuser: true, connectionLimit: -1 });
+    expect([announced().length, warnings()]).toEqual([1, []]);
+    life.byHand({ kind: "drop-role", role: "web" });
+    await life.pass();
+    expect(warnings()).toMatchObject([{ about: "web existence" }]);
+  });
+
+  test("that is repeated is announced once an hour", async () => {
+    await begin({ roles: { web: WEB } }, 10);
+    for (let time = 0; time < 5; time += 1) await alter({ login: false });
+    expect([life.loop.report.corrected.length, announced().length, warnings().length]).toEqual([5, 1, 1]);
+    await life.pass(720);
+    await alter({ login: false });
+    expect(announced()).toHaveLength(2);
+  });
+
+  test("is announced if the change was made while no member watched, or beside a missing group", async () => {
+    await begin({ roles: { web: { ...WEB, memberOf: { nobody: "member" } } } }, 10);
+    await alter({ password: "new" });
+    await life.restart(() => life.byHand({ kind: "alter-role", role: "web", attributes: { login: false } }));
+    expect(announced()).toEqual(["role web (password)", "role web (login)"]);
+  });
+
+  test("is not announced for restored data", async () => {
+    await begin({ roles: { web: WEB } }, 10);
+    const backup = life.observed;
+    life.declare({ roles: { web: { ...WEB, password: "new" } } });
+    await life.pass();
+    await restore(backup);
+    expect([life.observed.roles.get("web")?.password, announced(), warnings()]).toEqual(["new", [], []]);
+  });
+
+  test("is not recorded, and cannot be confirmed, before the upgrade is finished", async () => {
+    await begin({ roles: { web: WEB } }, 9);
+    await alter({ login: false });
+    expect([life.loop.report.corrected.length, announced(), life.noted]).toEqual([1, [], []]);
+    expect(() => life.confirm()).toThrow();
+  });
+});
+
 async function restore(backup: ObservedCatalog): Promise<void> {
   life.postgres = STANDBY;
   await life.pass();
   const { state } = life.fake;
   if (state?.reign == null) throw new Error("the fixture has one");
   const restorePause = createRestorePause(state.spec.declared, state.reign.epoch, 1);
-  life.fake.state = withDropTargetsUpdated(
+  const restored = withDropTargetsUpdated(
     state,
     { kind: "resume", reason: null },
     accept({ ...state, restorePause }),
-  ).state;
+  );
+  life.fake.state = withCorrectionsUpdated(state, restored).state;
   life.observed = backup;
   life.postgres = PRIMARY;
   await life.pass();
