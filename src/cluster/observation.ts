@@ -7,6 +7,7 @@
  * release omits the fields that it does not know. An optional field of the type `true` is absent where it
  * would be false.
  */
+
 import type { Epoch, LogIndex, MemberId, TimelineId } from "../base/ids.ts";
 import { type Lsn, mayBeInsideRecord, type Position } from "../base/lsn.ts";
 import { isSameAddress } from "../base/same-address.ts";
@@ -37,6 +38,7 @@ import type { RetainedWalReport } from "./replication/retained-wal.ts";
 import type { NamedSlot } from "./replication/slot-advice.ts";
 import type { SubscriptionProblem } from "./replication/subscriptions.ts";
 import type { BreakGlassStatus } from "./roles/break-glass.ts";
+import type { RestoredRole } from "./roles/catalog.ts";
 import type { SyncStandbysId } from "./safety/epoch-state.ts";
 import type { Ancestor, TimelineEpoch } from "./safety/timelines.ts";
 import type { LinkStatus, RivalSite } from "./site/link.ts";
@@ -451,6 +453,8 @@ export interface DeclaredObjectsStatus {
   readonly impossible: number;
   readonly drift: number;
   readonly pending: number;
+  /** The first few restored roles, and the number of further ones. `drift` counts none of them. Absent if there are none. */
+  readonly restoredRoles?: { readonly first: readonly RestoredRole[]; readonly unnamed: number };
   /**
    * The subscriptions, declared or not, that were paused after a restore and are recorded as paused in the
    * data. Absent if there are none.

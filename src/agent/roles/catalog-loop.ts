@@ -201,11 +201,17 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     )
       return null;
     const count = (state: DeclaredProblem["state"]) => problems.filter((each) => each.state === state).length;
+    const restored = problems.flatMap((each) => each.restored ?? []);
+    const restoredRoles = {
+      first: restored.slice(0, NAMES_LOGGED_MAX),
+      unnamed: restored.slice(NAMES_LOGGED_MAX).length,
+    };
     return {
       revision,
       impossible: count("impossible"),
-      drift: count("drift"),
+      drift: count("drift") - restored.length,
       pending: count("pending"),
+      ...(restored.length === 0 ? {} : { restoredRoles }),
       ...(pausedSubscriptions.length === 0 ? {} : { pausedSubscriptions }),
       ...(subscriptionProblems.length === 0 ? {} : { subscriptionTroubles: subscriptionProblems }),
       ...(this.#replicaIdentityProblems.length === 0
@@ -478,6 +484,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       (databaseSpecOf(declared, inside ?? name)?.since ?? 0) <= declaredInForce;
     const targets = dropTargetsToRecord(declared, observed, dropTargets, isStale);
     if (Object.keys(targets).length === 0) return dropTargets;
+    // The catalogs of a former primary say nothing about the restored data that has replaced them.
+    if (!servesWrites(this.options)) throw new Error("this member is not the primary any more");
     if (!(await tryRecordChange(this.options, { kind: "note-drops", targets })))
       throw new Error("the objects to be dropped could not be recorded in the cluster state");
     return { ...targets, ...consensus.state.dropTargets };

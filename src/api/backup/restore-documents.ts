@@ -80,6 +80,11 @@ export const RestoreSchema = t.Object(
     timeline: t.Optional(t.Number({ description: "The timeline that recovery follows" })),
     progress: t.Optional(t.String({ description: "The progress, and how long it has been stalled" })),
     missing: t.Optional(t.String({ description: "What recovery did not reach, or why that is not known" })),
+    rolesNotice: t.Optional(
+      t.String({
+        description: "What switching to this data means for roles. Only in the phases `ready` and `in-place`",
+      }),
+    ),
     output: t.Optional(
       t.String({ description: "What the failed command printed. Only for the scope `admin`" }),
     ),

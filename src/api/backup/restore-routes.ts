@@ -20,6 +20,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { conflict, requireGranted } from "../http/problem.ts";
 import { readSnapshot, requireEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
+import { olderRolesNoticeOf } from "../roles/describe-restored-roles.ts";
 import { adoptRestored, askToRestore } from "./adopt-restored.ts";
 import {
   AdoptRestoreSchema,
@@ -132,8 +133,10 @@ export async function describeRestoresAndCopies(
       ports.ask(member.id, RESTORE, { kind: "describe-restore", ...(withOutput ? { withOutput } : {}) }),
       ports.ask(member.id, SEARCH_OR_COPY, { kind: "describe-look-back" }),
     ]);
-    const restoreDocuments =
-      restore.ok && restore.value !== null ? [describeRestore(member, restore.value)] : [];
+    const report = restore.ok ? restore.value : null;
+    const awaitsAdoption = report?.phase === "ready" || report?.phase === "in-place";
+    const notice = awaitsAdoption ? { rolesNotice: olderRolesNoticeOf(state) } : {};
+    const restoreDocuments = report === null ? [] : [{ ...describeRestore(member, report), ...notice }];
     return copy.ok && copy.value !== null
       ? [...restoreDocuments, ...describeCopy(member, copy.value, withOutput)]
       : restoreDocuments;

@@ -18,6 +18,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { conflict, outcomeProblem } from "../http/problem.ts";
 import { requireEpochState } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
+import { olderRolesNoticeOf } from "../roles/describe-restored-roles.ts";
 import { checkLinkedSite } from "./check-linked-site.ts";
 import { planUpgrade } from "./plan-upgrade.ts";
 import {
@@ -134,7 +135,7 @@ export const majorRoutes = [
       if (body.acceptLoss !== true)
         throw conflict(
           "loss-not-accepted",
-          `A rollback would lose: ${describeRollbackLoss(state, wayBack)}. Nothing was changed.`,
+          `A rollback would lose: ${describeRollbackLoss(state, wayBack)}. ${olderRolesNoticeOf(state)} Nothing was changed.`,
           "To roll back anyway, run 'guacamole postgres rollback --accept-loss'.",
         );
       return { kind: "begin-rollback", operationId };
@@ -202,6 +203,7 @@ function describeMajor(snapshot: ClusterSnapshot): MajorDocument {
             major: wayBack.from,
             until: toInstant(wayBack.untilMs),
             wouldLose: describeRollbackLoss(state, wayBack),
+            rolesNotice: olderRolesNoticeOf(state),
           },
   };
 }

@@ -83,6 +83,7 @@ export const MajorSchema = t.Object(
         major: t.Integer(),
         until: instant,
         wouldLose: t.String(),
+        rolesNotice: t.Optional(t.String({ description: "What a rollback means for roles" })),
       }),
     ),
     siteWayBack: t.Optional(

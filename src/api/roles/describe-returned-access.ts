@@ -1,4 +1,4 @@
-/** Describes the access that a correction or restored data has brought back. */
+/** Describes the access that a correction has given back. */
 import type { UnconfirmedWarning } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ReturnedAccess } from "../../cluster/roles/corrections.ts";
 import { roleSpecOf } from "../../cluster/roles/declared.ts";

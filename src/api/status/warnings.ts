@@ -49,6 +49,7 @@ import { describeSlots } from "../replication/describe-slots.ts";
 import { describeReplicaIdentityProblems } from "../replication/describe-stopped-writes.ts";
 import { describeSubscriptionProblems } from "../replication/describe-subscriptions.ts";
 import { describeRotationLockouts } from "../roles/describe-lockouts.ts";
+import { describeRestoredRoles } from "../roles/describe-restored-roles.ts";
 import { describeUnreadySite } from "../site/describe-readiness.ts";
 import { describeSiteWarnings } from "../site/describe-site.ts";
 import { describeUnsynchronizedSlots } from "../site/handover-slots.ts";
@@ -98,6 +99,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeObstacles(snapshot),
     ...describeSharedStandbyNames(snapshot),
     ...describeDeclaredDrift(snapshot),
+    ...describeRestoredRoles(snapshot),
     ...describePausedSubscriptions(snapshot),
     ...describeReplicaIdentityProblems(snapshot),
     ...describeLeftoverSlots(snapshot),

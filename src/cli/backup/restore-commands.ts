@@ -22,7 +22,7 @@ const PROGRESS_INTERVAL_MS = 5_000;
 /** How long the restore may be missing from the cluster's answers before the command stops waiting. */
 const UNREPORTED_MS_MAX = 60_000;
 const NO_SECOND_PROMPT_NOTE =
-  "That happens as soon as the backup is recovered. To check the result first, use --only-recover.";
+  "That happens as soon as the backup is recovered. To check the result first, and what it means for dropped roles, use --only-recover.";
 const LOSS_WARNING =
   "Everything committed after that is lost, in all databases. Every session ends, and writes wait until another member is cloned.";
 
@@ -117,11 +117,13 @@ function adoptCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const recovered = (await restoresOf(client)).find((each) => each.member === member);
       if (recovered?.reached != null && recovered.phase !== "failed") printRecovered(ports, recovered);
-      else
+      else {
         printProgress(
           ports,
           `${member} has no recovered backup. The contents of its data directory will be used, if they were restored or replaced by hand`,
         );
+        if (recovered?.rolesNotice !== undefined) printProgress(ports, recovered.rolesNotice);
+      }
       const awaitsAdoption = recovered?.phase === "ready" || recovered?.phase === "in-place";
       const to = awaitsAdoption ? /^time (.+)/.exec(recovered.target)?.[1] : undefined;
       const target = to === undefined ? `the data of ${member}` : describeTargetTime(ports, options, to);
@@ -159,12 +161,16 @@ function printProgress({ terminal }: CliPorts, line: string): void {
   terminal.err(`${withoutControls(line)}\n`);
 }
 
-function printRecovered(ports: CliPorts, { member, reached, timeline, missing }: RestoreDocument): void {
+function printRecovered(
+  ports: CliPorts,
+  { member, reached, timeline, missing, rolesNotice }: RestoreDocument,
+): void {
   printProgress(
     ports,
     `${member} has recovered the backup${timeline === undefined ? "" : ` along timeline ${timeline}`}: ${reached}`,
   );
   if (missing !== undefined) printProgress(ports, `Data may be missing: ${missing}.`);
+  if (rolesNotice !== undefined) printProgress(ports, rolesNotice);
 }
 
 function listCommand(ports: CliPorts) {

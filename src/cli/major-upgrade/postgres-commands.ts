@@ -180,8 +180,15 @@ function rollbackCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const { acceptLoss } = options;
-      if (acceptLoss === true)
-        await confirmDataLoss(ports, options, "This destroys every commit since the upgrade.");
+      if (acceptLoss === true) {
+        const notice = (await client.get("/v1/postgres/major")).wayBack?.rolesNotice;
+        const loss = "This destroys every commit since the upgrade.";
+        await confirmDataLoss(
+          ports,
+          options,
+          notice === undefined ? loss : `${loss}\n${withoutControls(notice)}`,
+        );
+      }
       const started = await client.post("/v1/postgres/major/rollback", { body: { acceptLoss } });
       await followAndPrintOperation(ports, client, started, options);
     });

@@ -14,12 +14,13 @@ import {
   mayDestroyData,
   objectKeyOfDrop,
   parseDropKey,
+  RESTORED_ROLES_LEVEL,
 } from "./drop-targets.ts";
 
 /** The maximum number of drops whose targets are remembered after their declarations were removed. */
 const FORMER_DROP_TARGETS_MAX = 1_000;
 
-/** Records the targets of declared drops. A target that is already recorded is never replaced. */
+/** Records the targets of declared drops. The only recorded target that can be replaced is `restored`. */
 export function recordDropTargets(
   state: ClusterState,
   command: Command,
@@ -28,7 +29,13 @@ export function recordDropTargets(
   const keys = new Set(declaredDrops(state.spec.declared).map(({ key }) => key));
   const newTargets = Object.entries(change.targets).filter(([key]) => keys.has(key));
   const events = change.dropped === undefined ? [] : [event(command, "role.dropped", change.dropped)];
-  return accept(withTargets(state, { ...Object.fromEntries(newTargets), ...state.dropTargets }), ...events);
+  const settledTargets = newTargets.filter(([key]) => state.dropTargets?.[key] === "restored");
+  const targets = {
+    ...Object.fromEntries(newTargets),
+    ...state.dropTargets,
+    ...Object.fromEntries(settledTargets),
+  };
+  return accept(withTargets(state, targets), ...events);
 }
 
 /**
@@ -63,6 +70,13 @@ export function withDropTargetsUpdated(
     change.options.isExisting === true &&
     after.initialization !== before.initialization;
   const isDataReplaced = isRestored || isAdopted;
+  // Only data that went back in time is known to have the very roles that were dropped. The data of a recovered
+  // cluster or of a promoted site may be newer than the drops, and somebody may have created the roles again.
+  const locksRoles =
+    isRestored &&
+    before.clusterId === after.clusterId &&
+    !hasUnrecordedDrops &&
+    before.featureLevel >= RESTORED_ROLES_LEVEL;
   if (!isDataReplaced && !hasUnrecordedDrops && before.spec.declared === after.spec.declared) return applied;
   const explicitlyDropped =
     change.kind === "declare" && change.changes.isOrder === true ? change.changes.databases : {};
@@ -87,7 +101,8 @@ export function withDropTargetsUpdated(
     .sort((one, other) => other.since - one.since || (one.key < other.key ? -1 : 1))
     .slice(0, FORMER_DROP_TARGETS_MAX);
   const entries = [...declaredDropsWithTargets, ...undeclaredDrops].flatMap((drop) => {
-    const target = isDataReplaced || (hasUnrecordedDrops && isOneTimeDrop(drop)) ? null : drop.target;
+    const disabled: DropTargets[string] = locksRoles && drop.sort === "role" ? "restored" : null;
+    const target = isDataReplaced || (hasUnrecordedDrops && isOneTimeDrop(drop)) ? disabled : drop.target;
     return target === undefined ? [] : [[drop.key, target] as const];
   });
   return { ...applied, state: withTargets(after, Object.fromEntries(entries)) };

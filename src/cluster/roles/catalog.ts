@@ -337,6 +337,14 @@ export interface DeclaredProblem extends DeclaredItem {
   readonly what?: string;
   /** Set if the part that is not in effect would take access away. Members up to 0.7.0 never set it. */
   readonly isWithdrawal?: true;
+  /** Set if the difference is no manual change, but a dropped role that restored data has brought back. */
+  readonly restored?: RestoredRole;
+}
+
+/** A dropped role that exists again since a restore or the rollback of a major upgrade. */
+export interface RestoredRole {
+  readonly role: string;
+  readonly canLogIn: boolean;
 }
 
 /** A manual change that guacamole has reverted. */

@@ -11,9 +11,10 @@ import { loginName } from "./login-pair.ts";
 
 /**
  * Maps each `DeclaredDrop.key` to the OID of the object to drop. The OID is 0 if a role of that name did not
- * exist. Null means that the drop is disabled, and removes nothing.
+ * exist. Null means that the drop is disabled, and removes nothing. `restored` disables the drop of a role
+ * too, but the role is locked if the restored data has it.
  */
-export type DropTargets = Readonly<Record<string, number | null>>;
+export type DropTargets = Readonly<Record<string, number | null | "restored">>;
 
 /** The roles that were dropped: `names` lists the first few, and `unnamed` is the number of further roles. */
 export type DroppedRoles = { readonly names: string; readonly unnamed: number };
@@ -34,6 +35,9 @@ export interface DeclaredDrop {
 
 /** The feature level from which the cluster state records the targets of drops. */
 export const DROP_TARGETS_LEVEL = 7;
+
+/** The feature level from which a restore or a rollback gives the drops of roles the target `restored`. */
+export const RESTORED_ROLES_LEVEL = 10;
 
 /**
  * Checks whether dropping the object can destroy data. The drop of any other kind of object fails if the

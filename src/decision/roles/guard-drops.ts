@@ -2,7 +2,7 @@
  * Ensures that a declared drop removes only the object for which it was declared, and not a restored or later
  * object of the same name (`cluster/roles/drop-targets.ts`). All functions are pure.
  */
-import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
+import type { DeclaredProblem, ObservedCatalog } from "../../cluster/roles/catalog.ts";
 import { type DeclaredSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import {
   type DeclaredDrop,
@@ -15,7 +15,8 @@ import type { CatalogPlan, CatalogStep } from "./catalog-step.ts";
 
 /**
  * Returns, for the declared drops, the OIDs of their objects (the targets) that must be recorded before a
- * plan is carried out.
+ * plan is carried out. If restored data lacks a role that was dropped once, that drop gets its target again,
+ * so that a later role of that name is not locked.
  * @param isStale is true for a drop that may already have been carried out without a recorded target. Such a
  * drop is disabled.
  */
@@ -26,6 +27,8 @@ export function dropTargetsToRecord(
   isStale: (drop: DeclaredDrop) => boolean,
 ): DropTargets {
   const entries = declaredDrops(declared).flatMap((drop) => {
+    if (drop.isOnce === true && recordedTargets[drop.key] === "restored" && oidOf(drop, observed) === 0)
+      return [[drop.key, 0] as const];
     const oid =
       isOneTimeDrop(drop) && recordedTargets[drop.key] === undefined ? oidOf(drop, observed) : undefined;
     return oid === undefined ? [] : [[drop.key, isStale(drop) ? null : oid] as const];
@@ -35,7 +38,7 @@ export function dropTargetsToRecord(
 
 /**
  * Removes from the plan each drop that is disabled, or that would hit a restored or later object of the same
- * name, and reports it as drift.
+ * name, and reports it as drift. A restored role is still locked, unless differences are only to be reported.
  *
  * The exception is a one-time drop of a role (`isOnce`) whose name belongs to a later role, which is not
  * reported. Instead, `replaced` lists the declared name if the plan has no other step for it, so that the
@@ -47,8 +50,11 @@ export function withoutDropsOfOtherObjects(
   observed: ObservedCatalog,
   targets: DropTargets,
 ): CatalogPlan & { readonly replaced: readonly string[] } {
+  const isRestored = (drop: DeclaredDrop) => targets[drop.key] === "restored";
   const isSpared = (drop: DeclaredDrop) =>
-    targets[drop.key] === null || (isOneTimeDrop(drop) && targets[drop.key] !== oidOf(drop, observed));
+    targets[drop.key] === null ||
+    isRestored(drop) ||
+    (isOneTimeDrop(drop) && targets[drop.key] !== oidOf(drop, observed));
   const sparedDrops = new Map(
     declaredDrops(declared)
       .filter(isSpared)
@@ -61,8 +67,11 @@ export function withoutDropsOfOtherObjects(
       step.statement.kind.startsWith("drop-") || step.precedesDrop === true
         ? sparedDrops.get(objectKeyOfStep(step, declared))
         : undefined;
-    if (step.precedesDrop === true) return drop === undefined;
-    if (drop?.isOnce === true && targets[drop.key] !== null) replaced.add(step.item.name);
+    if (step.precedesDrop === true)
+      return drop === undefined || (isRestored(drop) && declared.drift !== "report");
+    if (drop !== undefined && isRestored(drop) && step.statement.kind === "drop-role")
+      impossible.push(restoredRoleProblem(step, step.statement.role, observed));
+    else if (drop?.isOnce === true && targets[drop.key] !== null) replaced.add(step.item.name);
     else if (drop !== undefined)
       impossible.push({ ...step.item, what: step.what, state: "drift", reason: whyNotDropped(drop) });
     return drop === undefined;
@@ -96,6 +105,16 @@ function objectKeyOfStep({ item, statement }: CatalogStep, declared: DeclaredSpe
   if (!("inside" in statement)) return JSON.stringify([item.kind, item.name, null]);
   const sort = statement.kind.slice("drop-".length);
   return JSON.stringify([sort, Reflect.get(statement, sort), statement.inside]);
+}
+
+function restoredRoleProblem(
+  { item, what }: CatalogStep,
+  role: string,
+  { roles }: ObservedCatalog,
+): DeclaredProblem {
+  const canLogIn = roles.get(role)?.login === true;
+  const reason = `The dropped role ${role} is back since a restore or a rollback, and ${canLogIn ? "can log in" : "is locked"}. 'guacamole role drop NAME' drops it again; 'guacamole role set NAME --login' keeps it.`;
+  return { ...item, what, state: "drift", reason, restored: { role, canLogIn } };
 }
 
 function whyNotDropped({ sort, name, inside }: DeclaredDrop): string {

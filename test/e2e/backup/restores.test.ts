@@ -36,6 +36,27 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
       expect(trail).toContain(request);
   });
 
+  part("keep a dropped role that they bring back, lock it, and say so", async (life) => {
+    const former = await life.primary();
+    await life.sql(former, "create role leaver login");
+    await life.command("backup", "create");
+    await life.sql(former, "select pg_create_restore_point('with_leaver')");
+    await life.command("role", "drop", "leaver", "--yes");
+    const restored = await life.ask(former, "restore", "begin", "--to-name", "with_leaver", "--yes");
+    expect(restored).toMatchObject({
+      exitCode: 0,
+      stderr: expect.stringContaining("kept but locked: leaver"),
+    });
+    const primary = await life.primary();
+    const status = async () => (await life.ask(primary, "status")).stdout;
+    await life.until("status names the role", async () => (await status()).includes("leaver (locked)"));
+    expect(await life.sql(primary, "select rolcanlogin from pg_roles where rolname = 'leaver'")).toBe("f");
+    await life.untilWhole();
+    await life.command("role", "drop", "leaver", "--yes");
+    await life.until("the warning has ended", async () => !(await status()).includes("leaver"));
+    await life.command("restore", "forget", primary.name, "--yes");
+  });
+
   part("say what restore_command printed, and what a shorter one misses (R2, R7)", async (life) => {
     const primary = await life.primary();
     const right = `restore_command=cp ${archiveOf(life)}/%f %p`;

@@ -95,6 +95,7 @@ describeLife(
       await life.command("confirm", "returned-access");
       await life.cluster.killMemberProcess(primary);
       await life.sql(primary, "ALTER ROLE app PASSWORD 'changed-with-sql'");
+      await life.cluster.start(primary);
       await life.untilWhole();
       await life.until("the password is a warning", async () => (await warned()).join() === "password");
       expect(logIn(await life.primary(), "app")).toBe("app");

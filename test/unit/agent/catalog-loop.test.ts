@@ -601,6 +601,59 @@ describe("a correction", () => {
   });
 });
 
+describe.each([{ isAbsent: true, isOnce: true }, { isAbsent: true }] as const)(
+  "a role that was dropped with %j",
+  (drop) => {
+    const create = () => life.byHand({ kind: "create-role", role: "kim", attributes: { login: true } });
+    const canLogIn = () => life.observed.roles.get("kim")?.login;
+    async function dropAndRestore(drift: "correct" | "report", level: number): Promise<void> {
+      await begin({ drift }, level);
+      create();
+      const backup = life.observed;
+      life.declare({ roles: { kim: drop } });
+      await life.pass();
+      expect(canLogIn()).toBeUndefined();
+      await restore(backup);
+    }
+
+    test.each([
+      ["correct", false],
+      ["report", true],
+    ] as const)(
+      "is named after a restore, and with the policy to %s it can log in: %p",
+      async (drift, expected) => {
+        await dropAndRestore(drift, 10);
+        expect([canLogIn(), life.loop.report.corrected]).toEqual([expected, []]);
+        expect(life.loop.status).toMatchObject({
+          drift: 0,
+          restoredRoles: { first: [{ role: "kim", canLogIn: expected }] },
+        });
+        life.declare({ roles: { kim: { login: true } } });
+        await life.pass();
+        expect([canLogIn(), life.loop.report.problems]).toEqual([true, []]);
+      },
+    );
+
+    test("is not locked by the upgrade, if an earlier release has restored it", async () => {
+      await dropAndRestore("correct", 9);
+      await life.restart(() => {
+        life.fake.state = life.fake.state && { ...life.fake.state, featureLevel: 10 };
+      });
+      life.declare({ roles: { other: {} } });
+      await life.pass();
+      expect(canLogIn()).toBe(true);
+    });
+
+    test("and that is created by hand after a restore without it is locked only if the spec says absent", async () => {
+      await begin({ roles: { kim: drop } }, 10);
+      await restore(life.observed);
+      create();
+      await life.pass();
+      expect(canLogIn()).toBe("isOnce" in drop);
+    });
+  },
+);
+
 async function restore(backup: ObservedCatalog): Promise<void> {
   life.postgres = STANDBY;
   await life.pass();
