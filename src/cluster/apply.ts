@@ -101,6 +101,7 @@ import {
   extendBreakGlass,
   requestBreakGlass,
 } from "./roles/apply-break-glass.ts";
+import { recordCorrections, withCorrectionsUpdated } from "./roles/apply-corrections.ts";
 import { applyDeclaredChanges, recordDeclaredInForce } from "./roles/apply-declared.ts";
 import { recordDropTargets, withDropTargetsUpdated } from "./roles/apply-drops.ts";
 import { recordLocalAccess } from "./roles/apply-local-access.ts";
@@ -109,7 +110,6 @@ import {
   revokeCertificatesOfDroppedRoles,
   revokeRoleCertificates,
 } from "./roles/apply-role-certificates.ts";
-import { recordCorrections, withCorrectionsUpdated } from "./roles/corrections.ts";
 import {
   abortPromotion,
   beginPromotion,

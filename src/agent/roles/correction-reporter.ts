@@ -2,10 +2,10 @@
  * Brings the corrections that the primary's member has made into the cluster state. They wait in memory while
  * there is no Raft majority.
  */
+import { hasReturnedAccess } from "../../cluster/roles/apply-corrections.ts";
 import type { CorrectedDrift } from "../../cluster/roles/catalog.ts";
 import {
   CORRECTIONS_LEVEL,
-  hasReturnedAccess,
   RETURNED_ACCESS_MAX,
   type ReturnedAccess,
 } from "../../cluster/roles/corrections.ts";

@@ -83,6 +83,7 @@ for (const from of new Set([15, 17].map(upgradedFrom))) {
 
       part("it is upgraded without a clone, and keeps all but the major", async (life) => {
         const [primary, clones, identity] = [await life.primary(), life.clones, await identityOf(life)];
+        await life.sql(primary, "CREATE ROLE leaver LOGIN");
         const { exitCode, stderr } = await life.upgrade();
         expect(exitCode).toBe(0);
         expect(stderr).toContain(
@@ -128,8 +129,17 @@ for (const from of new Set([15, 17].map(upgradedFrom))) {
           expect((await life.ask(primary, "postgres", "rollback")).stderr).toContain(
             wording("this-would-be-lost-nothing", wording("every-commit-since")),
           );
+          await life.command("role", "drop", "leaver", "--yes");
+          expect((await life.ask(primary, "postgres", "rollback")).stderr).toContain("locked: leaver");
           await life.ledger.stop();
-          await life.command("postgres", "rollback", "--accept-loss");
+          expect(await life.ask(primary, "postgres", "rollback", "--accept-loss")).toMatchObject({
+            exitCode: 0,
+            stderr: expect.stringContaining("locked: leaver"),
+          });
+          await life.seen("the dropped role is back, and locked", ({ warnings }) =>
+            warnings.some(({ text }) => text.includes("leaver (locked)")),
+          );
+          await life.command("role", "drop", "leaver", "--yes");
           expect(await life.command("history", "--output", "json")).toContain(
             wording("all-commits-on-postgresql"),
           );

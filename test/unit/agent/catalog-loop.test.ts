@@ -13,6 +13,7 @@ import { apply } from "../../../src/cluster/apply.ts";
 import type { ClusterEvent } from "../../../src/cluster/command.ts";
 import type { PostgresStatus } from "../../../src/cluster/observation.ts";
 import { createRestorePause } from "../../../src/cluster/replication/paused-subscriptions.ts";
+import { withCorrectionsUpdated } from "../../../src/cluster/roles/apply-corrections.ts";
 import { withDropTargetsUpdated } from "../../../src/cluster/roles/apply-drops.ts";
 import type {
   CatalogFailure,
@@ -20,7 +21,6 @@ import type {
   ObservedCatalog,
   RoleAttributes,
 } from "../../../src/cluster/roles/catalog.ts";
-import { withCorrectionsUpdated } from "../../../src/cluster/roles/corrections.ts";
 import type { DeclaredChanges } from "../../../src/cluster/roles/declared.ts";
 import { changedDeclaration } from "../../../src/cluster/roles/declared.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
