@@ -151,7 +151,7 @@ test("a missing group or database holds back nothing else, and a reset in a miss
     "set-role app settings jit in sales",
   ]);
   expect(planCatalog(declared({ app }), observed).impossible).toEqual([
-    { kind: "role", name: "app", state: "impossible", reason: expect.any(String) },
+    { kind: "role", name: "app", state: "impossible", what: "missing objects", reason: expect.any(String) },
   ]);
   const reset = declared({ app: { databaseSettings: { gone: { jit: null } } } });
   expect(planCatalog(reset, observed)).toEqual({ steps: [], impossible: [] });
