@@ -1,7 +1,7 @@
 /** Parses a host's `pg_hba.conf` and `pg_ident.conf` into the rules and maps that the spec stores. */
 
 import { err, ok, type Result } from "../../base/result.ts";
-import { REPLICATION_ROLE } from "../hba/hba-own.ts";
+import { BREAK_GLASS_USERS, REPLICATION_ROLE } from "../hba/hba-own.ts";
 import { type HbaRule, type IdentMap, SECRET_OPTIONS } from "../hba/hba-rule.ts";
 import { type LineError, parseHba, parseIdent, renderRuleLine } from "../hba/hba-text.ts";
 import { POOLER_ROLE } from "../pooler/pooler-access.ts";
@@ -37,7 +37,7 @@ export function readRules({ hba, ident }: AccessFacts): Result<FoundRules, reado
   const isGuacamoleRule = (rule: HbaRule) =>
     isForReplicationRole(rule) ||
     (wasManagedByGuacamole &&
-      ([POOLER_ROLE, LINK_ROLE].includes(rule.users.join()) ||
+      ([POOLER_ROLE, LINK_ROLE, BREAK_GLASS_USERS.join()].includes(rule.users.join()) ||
         GUACAMOLE_MAP_NAME.test(rule.options?.["map"] ?? "")));
   return ok({ hba: rules.value.filter((rule) => !isGuacamoleRule(rule)), maps: maps.value });
 }

@@ -43,6 +43,12 @@ export function planRoles({ primary, state }: AdoptionInput): PlanPart {
         after: "first in pg_hba.conf: rejected over TCP until a second site is linked",
         why: "a second site logs in with it",
       },
+      {
+        ...replicationRoleChange,
+        subject: "rules for break-glass roles",
+        after: "first in pg_hba.conf: rejected without a grant",
+        why: "such a role is a superuser, and replicates",
+      },
       ...(hasOldLinkRole
         ? [
             {

@@ -5,6 +5,7 @@
 
 import type { AccessLines } from "../managed-settings.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../pooler/pooler-access.ts";
+import { BREAK_GLASS_GROUP, BREAK_GLASS_PREFIX } from "../roles/break-glass.ts";
 import type { PowerfulRoles } from "../roles/declared.ts";
 import { LINK_ROLE } from "../site/link.ts";
 import type { ClusterState } from "../state.ts";
@@ -86,6 +87,21 @@ const SITE_LINK_RULES: readonly HbaRule[] = [
     ["all", "replication"].map((databases) => rule(type, databases, LINK_ROLE, "reject")),
   ),
 ];
+
+/**
+ * The users that stand for all break-glass roles. The regular expression covers those of releases up to 0.7.0,
+ * which are in no group. PostgreSQL 15 takes it for a name that no role has.
+ */
+export const BREAK_GLASS_USERS: readonly string[] = [`+${BREAK_GLASS_GROUP}`, `/^${BREAK_GLASS_PREFIX}`];
+
+/**
+ * The rules that reject each break-glass role that no grant on this host has admitted before. They are always
+ * there, so that no role can arrive in the WAL ahead of its rule.
+ */
+export const UNKNOWN_BREAK_GLASS_RULES: readonly HbaRule[] = (["host", "local"] as const).map((type) => ({
+  ...rule(type, ["all", "replication"], "all", "reject"),
+  users: BREAK_GLASS_USERS,
+}));
 
 /**
  * Adds the link role to a `reject` rule, for a cluster without a link. The role can exist after an unlink: it

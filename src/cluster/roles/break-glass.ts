@@ -9,6 +9,15 @@
  */
 export const BREAK_GLASS_PREFIX = "guacamole_bg_";
 
+/**
+ * The group of all break-glass roles, which has no rights. A role replicates to hosts that do not know its
+ * grant, such as those of a linked site. They reject it by this group, because PostgreSQL 15 cannot match a
+ * prefix in `pg_hba.conf`.
+ */
+export const BREAK_GLASS_GROUP = "guacamole_break_glass";
+/** The feature level from which every host of a cluster rejects the break-glass roles that it does not know. */
+export const BREAK_GLASS_GROUP_LEVEL = 10;
+
 export interface BreakGlassGrant {
   readonly id: string;
   /** The name of the role, which is created for this grant only. */

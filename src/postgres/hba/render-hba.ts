@@ -2,13 +2,18 @@
  * Renders the texts of `pg_hba.conf` and `pg_ident.conf`. `supervisor/configuration.ts` writes them to disk.
  */
 
-import { DEFAULT_RULES, internalRules, REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
+import {
+  DEFAULT_RULES,
+  internalRules,
+  REPLICATION_ROLE,
+  UNKNOWN_BREAK_GLASS_RULES,
+} from "../../cluster/hba/hba-own.ts";
 import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { commonNameOf, MEMBER_NAME_PREFIX } from "../../cluster/identity/common-name.ts";
 import type { AccessLines, ManagedSettings } from "../../cluster/managed-settings.ts";
 
 /**
- * Renders `pg_hba.conf`. guacamole's own rules come first, then the temporary break-glass rules, and then the
+ * Renders `pg_hba.conf`. guacamole's own rules come first, then the break-glass rules, and then the
  * configured rules, or `DEFAULT_RULES` if `access` is null.
  */
 export function renderHba(
@@ -21,7 +26,9 @@ export function renderHba(
   return [
     "# Written by guacamole. Changes made here are lost.",
     ...internalRules(asksPassword, admitsPoolers, admitsLink).map(renderRuleLine),
-    ...(breakGlassRules.length === 0 ? [] : ["# Break-glass access.", ...breakGlassRules]),
+    "# Break-glass access.",
+    ...breakGlassRules,
+    ...UNKNOWN_BREAK_GLASS_RULES.map(renderRuleLine),
     "",
     ...(access === null ? DEFAULT_RULES.map(renderRuleLine) : access.hba),
     "",

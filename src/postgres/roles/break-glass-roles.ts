@@ -1,7 +1,11 @@
 import postgres from "postgres";
 import { parseJson } from "../../base/nesting.ts";
 import { nullOnError } from "../../base/on-error.ts";
-import { BREAK_GLASS_PREFIX, type BreakGlassRole } from "../../cluster/roles/break-glass.ts";
+import {
+  BREAK_GLASS_GROUP,
+  BREAK_GLASS_PREFIX,
+  type BreakGlassRole,
+} from "../../cluster/roles/break-glass.ts";
 import { openAsSuperuser, type SuperuserLoginInfo } from "../local-session.ts";
 import { quoteSqlIdentifier } from "../quote-sql.ts";
 
@@ -52,9 +56,11 @@ export class BreakGlassRoles {
       for (const statement of SESSION_SETUP) await sql.unsafe(statement);
       const name = quoteSqlIdentifier(role);
       await sql.begin(async (transaction) => {
-        const found = await transaction.unsafe("SELECT FROM pg_roles WHERE rolname = $1", [role]);
-        if (found.length === 0) {
-          await transaction.unsafe(`CREATE ROLE ${name} NOLOGIN`);
+        const isMissing = async (each: string) =>
+          (await transaction.unsafe("SELECT FROM pg_roles WHERE rolname = $1", [each])).length === 0;
+        if (await isMissing(BREAK_GLASS_GROUP)) await transaction.unsafe(`CREATE ROLE ${BREAK_GLASS_GROUP}`);
+        if (await isMissing(role)) {
+          await transaction.unsafe(`CREATE ROLE ${name} NOLOGIN IN ROLE ${BREAK_GLASS_GROUP}`);
           const privilegedBefore = JSON.stringify(await readPrivilegedRoles(transaction));
           await transaction.unsafe(
             `COMMENT ON ROLE ${name} IS ${literal(`${ROLE_COMMENT_PREFIX}${privilegedBefore}`)}`,

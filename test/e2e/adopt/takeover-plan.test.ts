@@ -67,6 +67,7 @@ function seenOn(life: ClusterLife, member: LocalMember): readonly string[] {
       life,
       member,
       `SELECT CASE WHEN user_name = '{postgres}' AND type = 'local' THEN '${wording("login-of-postgres-on-unix")}'
+        WHEN '+guacamole_break_glass' = ANY (user_name) THEN 'rules for break-glass roles'
         ELSE 'rules for ' || who END, type, database, address, netmask, auth_method, options
         FROM pg_hba_file_rules, unnest(user_name) AS who`,
     ),

@@ -189,7 +189,8 @@ describeLife(
       const key = remember(asked.stdout);
       expect(key).toMatchObject({ state: "waiting", byName: "ann" });
       expect(await as(ann, "approve", key.id)).toMatchObject({ exitCode: 3 });
-      expect(logIn(life, primary, key)).toBe("unknown");
+      // The role does not exist yet. From PostgreSQL 16 on, its name is enough for a rule to reject it.
+      expect(logIn(life, primary, key)).toBeOneOf(["unknown", "rejected"]);
       expect(await as(bob, "approve", key.id)).toMatchObject({ exitCode: 0 });
       await life.until("it is let in", async () => logIn(life, primary, key) === "superuser");
       expect(await as(ann, "extend", key.id, "--by", "1h")).toMatchObject({ exitCode: 3 });

@@ -100,6 +100,20 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       expect(await overWhy("b")).toBeNull();
     });
 
+    test("rejects a role whose grant this host does not know, although the rules trust everybody", async () => {
+      const role = "guacamole_bg_foreign";
+      await roles.open(role, verifier, Date.now() + LONG_MS);
+      const places = [{}, { host: server.socketDirectory }, { dbname: "postgres replication=true" }];
+      for (const place of places) expect(connect(server, role, place).said).toContain("pg_hba.conf rejects");
+      // Releases up to 0.7.0 put their roles into no group.
+      server.sql(`REVOKE guacamole_break_glass FROM ${role}`);
+      expect(connect(server, role).code === 0).toBe(installation.major < 16);
+      await roles.close(role, () => undefined);
+      server.sql("CREATE ROLE other_superuser LOGIN SUPERUSER");
+      expect(connect(server, "other_superuser").said).toBe("on");
+      server.sql("DROP ROLE other_superuser");
+    });
+
     test("logs its statements, and never the verifier", async () => {
       connect(server, "guacamole_bg_a", {}, "SELECT 'seen ' || 'in the log'");
       const log = readFileSync(server.paths.postgresLogFile, "utf8");
