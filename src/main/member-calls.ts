@@ -259,6 +259,8 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   "replication-report": ({ catalogLoop }) => requirePostgres(catalogLoop).replication(),
   "foresee-publications": ({ catalogLoop }, changes) =>
     requirePostgres(catalogLoop).predictPublicationEffects(changes),
+  "catch-up": async ({ consensus }, _request, deadlineMs) =>
+    (await consensus.barrier(deadlineMs - REPLY_MARGIN_MS)).kind === "reached",
   "declared-report": async ({ catalogLoop }) => requirePostgres(catalogLoop).report,
   "object-names": ({ local }, { database }, deadlineMs) =>
     within(requirePostgres(local).newCatalog().names(database), deadlineMs - REPLY_MARGIN_MS, {

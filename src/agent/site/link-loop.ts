@@ -109,10 +109,11 @@ export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
   get status(): LinkStatus | null {
     const stream = this.#streamStatus;
     if (stream === null) return null;
-    const { limits, trial } = this.#exchangeState?.last?.word ?? {};
+    const { limits, featureLevel, trial } = this.#exchangeState?.last?.word ?? {};
     return {
       ...stream,
       ...(limits && { limits }),
+      ...(featureLevel && { featureLevel }),
       ...(trial && { trial: { ...trial, ageMs: trial.ageMs + (stream.heardAgoMs ?? 0) } }),
     };
   }

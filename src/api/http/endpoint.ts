@@ -143,7 +143,16 @@ export interface ImpactPorts {
     before: ClusterState,
     after: ClusterSnapshot,
   ): Promise<readonly string[]>;
+  /** Finds the access that a change takes away. It runs before the commit, and its result afterwards. */
+  prepareWithdrawalNotices(
+    ports: ApiPorts,
+    snapshot: ClusterSnapshot,
+    change: Change | null,
+  ): Promise<WithdrawalNotices>;
 }
+
+/** Returns a notice for each member or site at which withdrawn access may still work. */
+type WithdrawalNotices = (isCommitted: boolean) => Promise<readonly string[]>;
 
 /** A request that is authorized, and matches its schemas. */
 export interface Call<P extends Fields = Fields, Q extends Fields = Fields, B extends TSchema = TSchema> {
@@ -304,9 +313,11 @@ export function command<
       const isDryRun = asksDryRun(declaration, call);
       let getImpact: (() => Promise<ImpactDocument>) | null = null;
       let dryRunSnapshot: ClusterSnapshot | null = null;
+      let withdrawalNotices: WithdrawalNotices = async () => [];
       try {
         if (isDryRun || !(await wasCommitted(ports, request))) {
           const change = await declaration.change(withCurrentSnapshot(call), request.commandId);
+          withdrawalNotices = await impact.prepareWithdrawalNotices(ports, readSnapshot(ports), change);
           const callBeforeChange = withCurrentSnapshot(call);
           const requestedChange = declaration.price?.(callBeforeChange) ?? null;
           if (isDryRun) {
@@ -325,10 +336,11 @@ export function command<
       } catch (error) {
         throw error instanceof ApiProblem ? (declaration.explainRefusal?.(error, ports) ?? error) : error;
       }
-      const answer = await declaration.show(
+      const shown = await declaration.show(
         dryRunSnapshot === null ? withCurrentSnapshot(call) : withSnapshot(dryRunSnapshot, call),
         request.commandId,
       );
+      const answer = withNotices(shown, await withdrawalNotices(!isDryRun), call.reply);
       return getImpact !== null && isRecord(answer) ? { ...answer, price: await getImpact() } : answer;
     },
   };
@@ -374,7 +386,7 @@ export function acceptedOperation(
 /**
  * Declares an endpoint that changes the spec. If `query` declares `dryRun`, a request with that parameter is
  * validated and answered, and commits nothing. The answer's notices name the protections that the change
- * turns off.
+ * turns off, and the places at which access that it takes away may still work.
  */
 export function specChange<
   const R extends WriteRoute,
@@ -414,6 +426,7 @@ export function specChange<
       const isDryRun = asksDryRun(declaration, call);
       const sharedState = declaration.memory?.(call) as SharedState;
       let changeNotices: readonly string[] = [];
+      let withdrawalNotices: WithdrawalNotices = async () => [];
       let stateBefore: ClusterState | undefined;
       const prepare = async (snapshot: ClusterSnapshot) => {
         const prepared = await declaration.change(withSnapshot(snapshot, call), sharedState);
@@ -424,6 +437,7 @@ export function specChange<
           prepared.change,
           isDryRun ? null : request,
         );
+        withdrawalNotices = await impact.prepareWithdrawalNotices(ports, snapshot, prepared.change);
         return prepared;
       };
       const outcome = await changeSpec(ports, changeRequestFor(call, declaration.repeatAs), prepare, {
@@ -438,7 +452,7 @@ export function specChange<
       });
       return withNotices(
         await declaration.show(withSnapshot(snapshot, call), result),
-        [...changeNotices, ...unattendedNotices],
+        [...changeNotices, ...unattendedNotices, ...(await withdrawalNotices(!isDryRun))],
         reply,
       );
     },

@@ -17,11 +17,12 @@ import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { includesScope } from "../http/access.ts";
 import { askPoolerAdmission } from "../http/ask-primary.ts";
-import { action } from "../http/endpoint.ts";
+import { action, withNotices } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { invalidField, lacksScope, notFound } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
+import { describeSessionsOfLinkedSite } from "../roles/announce-unreached.ts";
 import { ROLE_PARAM } from "../roles/role-documents.ts";
 
 const NOTHING_CHANGED = "Nothing was changed.";
@@ -90,7 +91,7 @@ export const connectionRoutes = [
     body: EmptyRequestSchema,
     answers: { 200: DisconnectedSchema },
     takesKey: false,
-    async run({ ports, caller, params: { name } }) {
+    async run({ ports, caller, reply, params: { name } }) {
       const problem = validateRoleName(name);
       if (problem !== null) throw invalidField("name", problem, NOTHING_CHANGED);
       const snapshot = readSnapshot(ports);
@@ -118,7 +119,7 @@ export const connectionRoutes = [
         poolers.some(({ ended }) => (ended ?? 0) > 0);
       // Only the primary's answer proves that the role does not exist.
       if (isFound || state.reign === null || !roleExistsByMember.has(state.reign.primaryId))
-        return { logins: roles, poolers, servers };
+        return withNotices({ logins: roles, poolers, servers }, describeSessionsOfLinkedSite(state), reply);
       throw notFound("role-unknown", `There is no role '${name}'.`, UNKNOWN_ROLE_HINT);
     },
   }),

@@ -5,11 +5,12 @@ import type { Member } from "../../cluster/member.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassGrant, expiresAtMs } from "../../cluster/roles/break-glass.ts";
 import { breakGlassPolicyOf } from "../../cluster/spec/spec.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
-import { action, type ClusterCall, command, read, specChange } from "../http/endpoint.ts";
+import { action, type ClusterCall, command, read, specChange, withNotices } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { invalidInput, notFound } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { prepareSectionChange } from "../spec/validate-spec.ts";
+import { describeUnguardedSite } from "./announce-unreached.ts";
 import {
   type BreakGlassDocument,
   BreakGlassExtensionSchema,
@@ -56,7 +57,8 @@ export const breakGlassRoutes = [
         durationMs: body.durationSeconds === undefined ? durationMsDefault : body.durationSeconds * 1_000,
       });
       reply.headers["location"] = "/v1/access/break-glass";
-      return { ...describeGrant(readSnapshot(ports), id), password };
+      const after = readSnapshot(ports);
+      return withNotices({ ...describeGrant(after, id), password }, describeUnguardedSite(after), reply);
     },
   }),
   command("DELETE /v1/access/break-glass/:id", {

@@ -10,10 +10,11 @@ import { type Caller, includesScope, scopesText } from "../http/access.ts";
 import { action, command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { conflict, invalidField, lacksScope } from "../http/problem.ts";
+import { ApiProblem, conflict, invalidField, lacksScope } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { outgoingAuthority, roleCertificateSigner } from "../identity/describe-authority.ts";
 import { userCertificateIssuers } from "../identity/describe-own-tls.ts";
+import { describeCertificatesOfLinkedSite } from "./announce-unreached.ts";
 import { invalidDeclarationProblem } from "./declare.ts";
 import { notDeclaredProblem } from "./declared-routes.ts";
 import { askDeclaredReport, stateLookupOf } from "./declared-state.ts";
@@ -95,6 +96,11 @@ export const roleCertificateRoutes = [
     answers: { 200: RoleCertificatesSchema },
     repeatAs: ({ params }) => `revoke-role-certificate ${params.name} null`,
     change: ({ params }) => ({ kind: "revoke-role-certificates", role: params.name, serial: null }),
+    explainRefusal(problem, ports) {
+      if (problem.parts.code !== "role-certificate-unknown") return problem;
+      const [hint] = describeCertificatesOfLinkedSite(readSnapshot(ports).state);
+      return hint === undefined ? problem : new ApiProblem({ ...problem.parts, hint });
+    },
     show: ({ ports, snapshot, params }) => describeRoleCertificates(snapshot, ports, params.name),
   }),
   command("DELETE /v1/access/roles/:name/certificate/:serial", {

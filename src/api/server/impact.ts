@@ -7,10 +7,12 @@ import { announceUnattendedChanges, lookUpImpact, startImpactLookup } from "../f
 import type { ImpactPorts } from "../http/endpoint.ts";
 import { announceLockouts } from "../pooler/announce-lockouts.ts";
 import { announcePublications } from "../replication/announce-publications.ts";
+import { prepareWithdrawalNotices } from "../roles/announce-unreached.ts";
 
 export const IMPACT_PORTS: ImpactPorts = {
   lookUpImpact,
   startImpactLookup,
+  prepareWithdrawalNotices,
   noticesOnAutomaticChanges: announceUnattendedChanges,
   async noticesOnHarmfulEffects(ports, snapshot, change, request) {
     const spec = change?.kind === "change-spec" ? change.spec : snapshot.state.spec;

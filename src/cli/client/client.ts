@@ -43,6 +43,8 @@ export interface WriteOptions {
    * `KEEP_PROTECTIONS_HEADER`). Members of earlier releases ignore it.
    */
   readonly keepsProtections?: boolean;
+  /** The consequences that the user has confirmed, which are not printed again with the answer's notices. */
+  readonly confirmedText?: string | undefined;
 }
 
 /**
@@ -103,12 +105,12 @@ export class ApiClient {
       },
       isRepeatable: idempotencyKey !== undefined,
     });
-    const notice = answer.headers.get("x-notice");
     const decodeEscape = (_all: string, code: string) => String.fromCharCode(Number.parseInt(code, 16));
-    // `keepsProtections` is false only when a request is repeated after the user was asked, and the user has
-    // then read the notice already.
-    if (notice !== null && options.keepsProtections !== false)
-      this.#onNotice?.(notice.replace(/\\u([0-9a-f]{4})/g, decodeEscape));
+    const notice = (answer.headers.get("x-notice") ?? "")
+      .replace(/\\u([0-9a-f]{4})/g, decodeEscape)
+      .replace(options.confirmedText ?? "", "")
+      .trim();
+    if (notice !== "") this.#onNotice?.(notice);
     return readAnswer<T>(answer);
   }
 

@@ -52,7 +52,7 @@ export function consequencePromptOf(
     } catch (error) {
       if (!(error instanceof CliError) || error.problem?.ends === undefined) throw error;
       const isConfirmed = await askToContinue(ports, withoutControls(error.message));
-      const answer = await send(false);
+      const answer = await send(false, error.problem.detail);
       // Only the protections that the user was shown are confirmed. If the spec has changed meanwhile, the
       // warning about any other protection remains.
       if (isConfirmed && error.problem.ends.length > 0)

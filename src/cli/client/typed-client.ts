@@ -74,7 +74,7 @@ interface AnyRequest extends WriteFields, AnyRequestInputs {
  * @throws {CliError}
  */
 export type ProtectionPrompt = (
-  send: (keepsProtections: boolean) => Promise<unknown>,
+  send: (keepsProtections: boolean, confirmedText?: string) => Promise<unknown>,
   confirm: (subjects: Protection[]) => Promise<unknown>,
 ) => Promise<unknown>;
 
@@ -150,7 +150,8 @@ export class Client {
   #sendWithPrompt(request: AnyRequest, send: (options: WriteOptions) => Promise<unknown>): Promise<unknown> {
     if (this.#protectionPrompt === undefined) return send(this.#optionsOf(request));
     return this.#protectionPrompt(
-      (keepsProtections) => send({ ...this.#optionsOf(request), keepsProtections }),
+      (keepsProtections, confirmedText) =>
+        send({ ...this.#optionsOf(request), keepsProtections, confirmedText }),
       (subjects) => this.post("/v1/confirmations", { body: { subjects }, reason: request.reason }),
     );
   }

@@ -20,6 +20,17 @@ export const OBJECT_NAMES = hostCall({
   answer: parseUnchecked<ObjectNames>,
 });
 
+/**
+ * Asks a member to apply all committed changes, such as a withdrawal of access. The answer is false if it
+ * reaches no Raft leader. Needs feature level 10.
+ */
+export const CATCH_UP = hostCall({
+  method: "catch-up",
+  deadlineMs: 2_500,
+  request: parseEmptyRequest,
+  answer: parseUnchecked<boolean>,
+});
+
 /** The result of terminating the sessions of some roles on one server. */
 export interface EndedSessions extends DisconnectResult {
   /** True if at least one of the roles exists on the server. Null if the server is not running. */

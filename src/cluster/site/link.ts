@@ -202,6 +202,8 @@ export interface LinkStatus {
    * (`STANDBY_LIMITS`), as it last reported them. Absent if it has not reported them.
    */
   readonly limits?: SiteLimits;
+  /** The other site's feature level, as it last reported it. Releases up to 0.7.0 omit it. */
+  readonly featureLevel?: number;
   /** The result of the other site's last readiness test. */
   readonly trial?: ReadinessTestResult;
 }

@@ -51,6 +51,17 @@ describeLife(
       await life.untilWritesGoOn();
     });
 
+    part("is named by a withdrawal, and a rule shuts a role out there at once", async (life) => {
+      expect((await life.ask(late, "role", "set", "bob", "--login")).stderr).not.toContain(late.name);
+      const { exitCode, stderr } = await life.ask(late, "role", "set", "bob", "--no-login");
+      expect([exitCode, stderr]).toEqual([0, expect.stringContaining(`work on ${late.name}`)]);
+      const advice = /'guacamole (hba add [^']+)'/.exec(stderr)?.[1] ?? "";
+      await life.command(...advice.replace("ROLE", "bob").split(" "));
+      const rejecting = "select count(*) from pg_hba_file_rules where user_name = '{+bob}'";
+      expect(await life.sql(late, rejecting)).toBe("1");
+      expect(await life.sql(await life.primary(), rejecting)).toBe("0");
+    });
+
     part("refuses a moment that it has passed, and stays where it is if it could not tell", async (life) => {
       const before = rebuilds(life);
       const passed = ["member", "replay", late.name, "--until", "2020-01-01 00:00"];

@@ -111,6 +111,7 @@ test("a site that does not answer is reported, with each address", async () => {
   await site.clock.pass(4_000);
   expect(site.loop.status).toEqual({
     heardAgoMs: 3_999,
+    featureLevel: 6,
     lagBytes: null,
     problem: expect.stringContaining(verbatim("m3.test:8008: no answer in time")),
   });

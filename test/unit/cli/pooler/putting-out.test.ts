@@ -1,6 +1,7 @@
 /** A command says first whom it would put out of the poolers; the same password changes nothing; only an admin admits. */
 import { afterAll, beforeEach, expect, test } from "bun:test";
 import type { PoolerDocument } from "../../../../src/api/pooler/pooler-documents.ts";
+import { defined } from "../../../../src/base/assert.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
 import type { ObservedRole } from "../../../../src/cluster/roles/catalog.ts";
@@ -109,6 +110,19 @@ test("a terminal is asked first, and a dry run of a spec says it", async () => {
   expect(fake.commands).toEqual([]);
   expect((await answering("y")).code).toBe(0);
   expect(fake.commands.map(({ change }) => change.kind)).toEqual(["declare"]);
+});
+
+test("after a yes, only the notices that were not asked about are printed", async () => {
+  fake.observations.set(M3, { ...defined(fake.observations.get(M3), "m3 has reported"), isConnected: false });
+  let said = "";
+  const write = (text: string) => {
+    said += text;
+  };
+  const terminal = { isInteractive: true, hasColors: false, widthMax: () => null, out() {}, err: write };
+  const lock = ["role", "set", "app", "--no-login", "--no-wait"];
+  expect((await member.guacamole(lock, { terminal, readLine: async () => "y" })).code).toBe(0);
+  expect(said).toStartWith("The former access may still work on m3");
+  expect(said).not.toContain(wording("this-puts-out", "app"));
 });
 
 test("a primary that does not answer holds nothing up, and that is said", async () => {

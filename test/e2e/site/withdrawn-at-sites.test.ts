@@ -1,0 +1,62 @@
+/** Access is granted and taken away at one of two linked sites. */
+import { expect } from "bun:test";
+import { describeStory } from "../../support/cluster-story.ts";
+import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
+import { type Key, logIn, request, rolesOf } from "../../support/roles/break-glass-sessions.ts";
+import { type Site, TwoSites } from "../../support/site/two-sites.ts";
+
+async function noticesOf(site: Site, ...args: readonly string[]): Promise<string> {
+  const { exitCode, stderr } = await site.run(...args);
+  expect(exitCode).toBe(0);
+  return stderr;
+}
+
+describeStory(
+  "access at two linked sites",
+  () => new TwoSites(2),
+  (part) => {
+    let key: Key;
+
+    part("the second site rejects a break-glass role of the first", async (sites) => {
+      const { first, second } = sites;
+      await sites.bringUp();
+      await second.command(...(await sites.invitation()));
+      await sites.untilSettled();
+      key = await request(first, first.anyMember, "1h", "10.9.9.9");
+      for (const member of second.cluster.members) {
+        await second.until("it has the role", async () => (await rolesOf(second, member)) === key.role);
+        expect(logIn(second, member, key)).toBe("rejected");
+      }
+    });
+
+    part("commands name the other site only for what does not reach it", async ({ first, second }) => {
+      const site = `linked site ${second.name}`;
+      await first.command("role", "set", "app", "--login");
+      await first.seen("the link streams", ({ site }) => site?.isStreaming === true);
+      expect(await noticesOf(first, "role", "set", "app", "--no-login")).not.toContain("still work");
+      expect(await noticesOf(first, "role", "disconnect", "app", "--yes")).toContain(site);
+      expect(await noticesOf(second, "role", "disconnect", "app", "--yes")).toContain(first.name);
+      expect(await noticesOf(first, "role", "drop", "app", "--yes")).toContain(site);
+    });
+
+    part("the promoted site never admits the role, and drops it", async (sites) => {
+      const { first, second } = sites;
+      await first.command("site", "handover");
+      for (const member of second.cluster.members) expect(logIn(second, member, key)).not.toBe("superuser");
+      await sites.untilSettled();
+      const primary = await second.primary();
+      await second.until("it is dropped", async () => (await rolesOf(second, primary)) === "");
+    });
+
+    part("a lock names the site that is cut off", async (sites) => {
+      const { first, second } = sites;
+      await second.command("role", "set", "bob", "--login");
+      sites.cutApart();
+      await second.seen("the link is down", ({ site }) => site?.problem != null);
+      expect(await noticesOf(second, "role", "set", "bob", "--no-login")).toContain(
+        `linked site ${first.name}`,
+      );
+    });
+  },
+  NamespaceNetwork.refusal(),
+);
