@@ -128,8 +128,8 @@ export function droppedSessionOwnersOf(
     declaredDrops({ roles: { [role]: spec } }).map(({ name, key }) => [name, targets?.[key] ?? 0]),
   );
   const usedLogins = spec.logins === undefined ? [] : [spec.logins.newest, spec.logins.previous.login];
-  const usedOids = [role, ...usedLogins.map((login) => loginName(role, login))].map(
-    (name) => oids.get(name) ?? 0,
-  );
+  const usedOids = [role, ...usedLogins.map((login) => loginName(role, login))]
+    .map((name) => oids.get(name))
+    .map((oid) => (typeof oid === "number" ? oid : 0));
   return usedOids.includes(0) ? "all" : usedOids;
 }
