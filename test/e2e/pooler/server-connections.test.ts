@@ -268,6 +268,19 @@ describeLife(
       );
     });
 
+    part("role disconnect leaves a dropped role no pooled client and no server connection", async (life) => {
+      await run(life, `CREATE ROLE leaver LOGIN PASSWORD '${APP.password}'`);
+      const client = new OpenSession(m2(life), APP.database, "leaver");
+      const pid = await client.begin();
+      const count = `SELECT count(*) FROM pg_stat_activity WHERE pid = ${pid}`;
+      expect(await life.sql(await life.primary(), count)).toBe("1");
+      await life.command("role", "drop", "leaver");
+      await life.command("role", "disconnect", "leaver");
+      expect(await life.sql(await life.primary(), count)).toBe("0");
+      await life.until("the client is cut off", async () => client.hasEnded);
+      await client.end();
+    });
+
     part("readers on the primary stay read-only in both modes, or are kept from it", async (life) => {
       const where = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only')";
       const balance = async (option: string) => {
