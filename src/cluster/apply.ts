@@ -256,6 +256,7 @@ const HANDLERS: { readonly [Kind in ChangeKindExceptForm]: Handler<Kind> } = {
   "note-declared": recordDeclaredInForce,
   "note-drops": recordDropTargets,
   "note-corrections": recordCorrections,
+  "note-unopened-roles": (state, _command, { names }) => accept({ ...state, unopenedRoles: names }),
   "forget-slots": forgetSlots,
   pause,
   resume,

@@ -341,6 +341,8 @@ export type Change =
       readonly corrected?: CorrectedObjects;
       readonly returned: readonly ReturnedAccess[];
     }
+  /** Replaces the list of roles that were created without `LOGIN`, and were neither opened nor locked since. */
+  | { readonly kind: "note-unopened-roles"; readonly names: readonly string[] }
   /** Pauses automatic failover for this reason. The pause lasts until every reason has been removed. */
   | { readonly kind: "pause"; readonly reason: string }
   /** Removes one reason for pausing automatic failover, or all reasons if `reason` is null. */

@@ -170,6 +170,7 @@ const LOG_FORMAT_ADDITIONS: readonly LogFormatAddition[] = [
   { kind: "keep-data", level: 9 },
   { kind: "change-spec", field: ["spec", "pooler", "keepPrepared"], level: 9 },
   { kind: "note-corrections", level: 10 },
+  { kind: "note-unopened-roles", level: 10 },
   { kind: "confirm", field: ["subjects"], value: "returned-access", level: 10 },
 ];
 

@@ -199,6 +199,8 @@ export interface ClusterState {
    * drop applies. Absent if none is recorded.
    */
   readonly dropTargets?: DropTargets;
+  /** The roles whose `NOLOGIN` is known to be no lock (`roles/unopened-roles.ts`). */
+  readonly unopenedRoles?: readonly string[];
   /**
    * When this site was last promoted with data loss, or received the drift mode `report` from the other site.
    * At that time its declared objects may have been older than its data.

@@ -13,6 +13,7 @@
 
 import type { Epoch } from "../../base/ids.ts";
 import { inBatches } from "../../base/in-batches.ts";
+import { isSameJson } from "../../base/json-hash.ts";
 import { withDeadlineOr } from "../../base/within.ts";
 import type { DeclaredObjectsStatus } from "../../cluster/observation.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
@@ -42,6 +43,7 @@ import {
 } from "../../cluster/roles/declared.ts";
 import { type DeclaredDrop, DROP_TARGETS_LEVEL, type DropTargets } from "../../cluster/roles/drop-targets.ts";
 import { expiredOldPasswordsKey } from "../../cluster/roles/login-pair.ts";
+import { stillUnopened, UNOPENED_ROLES_LEVEL } from "../../cluster/roles/unopened-roles.ts";
 import {
   findIdentityMismatches,
   publicationEffectsOf,
@@ -146,6 +148,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
   /** The objects whose privileges were read by the last check that had nothing left to do. */
   #knownObjectKeys: ReadonlySet<string> = new Set();
   readonly #corrections = new CorrectionReporter(this.options);
+  /** The declared roles that were created since the last check that had nothing left to do. */
+  #createdRoles: string[] = [];
   #failedSteps = new Map<string, FailedStep>();
   /** The keys of the steps that the last check applied. */
   #lastAppliedKeys: ReadonlySet<string> = new Set();
@@ -348,6 +352,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     // After a change the observed catalogs are out of date, so the check is repeated at once. Only a check
     // that changes nothing publishes its result.
     if (await this.#runSteps(due, declared, observed)) return 0;
+    await this.#recordUnopenedRoles(declared, observed);
     this.#publishReport(plan, drifted, declared, observed);
     this.#replicaIdentityProblems = [...contentsToRead.keys()].flatMap((name) =>
       this.#replicaIdentityProblemsIn(name, observed),
@@ -601,6 +606,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
   #reportApplied(done: readonly CatalogStep[], declared: DeclaredSpec, observed: ObservedCatalog): void {
     const { clock, consensus, log } = this.options;
     if (done.length === 0) return;
+    for (const { item, statement } of done)
+      if (statement.kind === "create-role") this.#createdRoles.push(item.name);
     const appliedRevision = Math.max(this.#appliedRevision, consensus.state.declaredInForce ?? 0);
     const problemsByItem = Map.groupBy(
       this.#report.problems.filter(({ state }) => state !== "drift"),
@@ -652,6 +659,15 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       unnamed: all.slice(NAMES_LOGGED_MAX).length,
     };
     if (all.length > 0) void recordFact(this.options, { kind: "note-drops", targets: {}, dropped });
+  }
+
+  /** This precedes the report, because a rotation may follow as soon as a command has seen its new role. */
+  async #recordUnopenedRoles(declared: DeclaredSpec, observed: ObservedCatalog): Promise<void> {
+    const { featureLevel, unopenedRoles = [] } = this.options.consensus.state;
+    const names = stillUnopened([...unopenedRoles, ...this.#createdRoles], declared, observed);
+    const isDue = featureLevel >= UNOPENED_ROLES_LEVEL && !isSameJson(names, unopenedRoles);
+    if (!isDue || (await tryRecordChange(this.options, { kind: "note-unopened-roles", names })))
+      this.#createdRoles = [];
   }
 
   #publishReport(
@@ -706,6 +722,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     this.#lastInSyncCheck = null;
     this.#progress = null;
     this.#appliedRevision = 0;
+    this.#createdRoles = [];
     this.#knownObjectKeys = new Set();
     this.#lastAppliedKeys = new Set();
     this.#applyCounts.clear();

@@ -127,7 +127,8 @@ async function changeRole(
 
 /**
  * Declares the lock and the expiry that a role has only on the server, because its first rotation would lift
- * them. A role without a password is taken for a group or a new role, whose `NOLOGIN` is no lock.
+ * them. `NOLOGIN` is no lock if guacamole has created the role so. Nor is it on a role without a password,
+ * which is taken for a group, but the caller is told of that guess.
  */
 async function withRestrictionsOnServer(
   { ports, snapshot, state, params: { name } }: RoleCall,
@@ -141,9 +142,14 @@ async function withRestrictionsOnServer(
     return { role, notices: [notice] };
   }
   const { password = null, refusal, validUntil } = answer.value[0]?.now ?? {};
-  if (password === null) return { role, notices: [] };
-  const onServer = { ...(refusal === "no-login" && { login: false }), ...(validUntil && { validUntil }) };
-  return { role: { ...onServer, ...role }, notices: [] };
+  const mayBeLocked =
+    refusal === "no-login" && role.login === undefined && state.unopenedRoles?.includes(name) !== true;
+  const onServer = {
+    ...(mayBeLocked && password !== null && { login: false }),
+    ...(validUntil && { validUntil }),
+  };
+  const notice = `${name} has NOLOGIN and no password, as a group has, but its new login is not locked. 'guacamole role set ROLE --no-login' locks it.`;
+  return { role: { ...onServer, ...role }, notices: mayBeLocked && password === null ? [notice] : [] };
 }
 
 async function rotate(

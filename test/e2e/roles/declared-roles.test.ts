@@ -106,6 +106,25 @@ describeLife(
       await untilInForce(life, primary, "app");
     });
 
+    part(
+      "get a working login from their first rotation if they are new, but not if SQL has locked them",
+      async (life) => {
+        const primary = await life.primary();
+        await life.sql(primary, "CREATE ROLE shut NOLOGIN");
+        for (const name of ["fresh", "shut"]) {
+          await primary.api.patch<RoleDocument>(`/v1/access/roles/${name}`, {
+            password: "before-the-rotation",
+          });
+          await untilInForce(life, primary, name);
+          await primary.api.post(`/v1/access/roles/${name}/rotation`, { password: PASSWORD });
+          await untilInForce(life, primary, name);
+        }
+        expect(logIn(primary, "fresh_a")).toBe("fresh");
+        expect(logIn(primary, "shut_a")).toContain("not permitted to log in");
+        for (const name of ["fresh", "shut"]) await life.command("role", "drop", name, "--yes");
+      },
+    );
+
     part("own declared databases with declared contents", async (life) => {
       const primary = await life.primary();
       const [standby = primary] = await life.standbys();

@@ -252,10 +252,9 @@ export class AccessModel {
 
   #rotate(step: Step & { role: Person }, role: Role, wish: Wish): void {
     const { newest = "", overlapping = null } = role.rotation ?? {};
-    // The first rotation declares the lock and the expiry that a role with a password has on the server, so that they cover its logins.
-    if (newest === "" && role.passwords[""] !== undefined) {
-      role.login ??= false;
-      if (!role.login) wish.login = false;
+    // The first rotation declares the lock and the expiry that a role has on the server, so that they cover its logins.
+    if (newest === "") {
+      if (role.login === false) wish.login = false;
       if (role.isExpired) wish.isExpired = true;
     }
     role.rotation =
@@ -313,12 +312,12 @@ export class AccessModel {
     return this.nextPassword;
   }
 
-  /** Nothing tells a role without a password, whose lock or expiry is no longer declared, from a new one. So no rotation is drawn for it. */
+  /** Nothing tells a role without a password, whose lock is no longer declared, from a group. So no rotation is drawn for it. */
   #looksNew(name: Name): boolean {
     const [role, wish] = [this.#server[name], this.spec.roles[name]];
     if (role === undefined || typeof wish !== "object" || Object.keys(role.passwords).length > 0)
       return false;
-    return (role.login === false && wish.login === undefined) || (role.isExpired === true && !wish.isExpired);
+    return role.login === false && wish.login === undefined;
   }
 
   #isRotated(name: Name): boolean {

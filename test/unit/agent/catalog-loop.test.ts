@@ -93,7 +93,8 @@ class Life {
     const consensus = this.fake.ports.consensus();
     if (consensus === null) throw new Error("the fixture has one");
     this.fake.onCommand = ({ change }) => {
-      if (["note-drops", "note-corrections", "declare"].includes(change.kind)) this.#propose(change);
+      if (["note-drops", "note-corrections", "note-unopened-roles", "declare"].includes(change.kind))
+        this.#propose(change);
       if (change.kind !== "note-declared") return;
       this.noted.push(change.revision);
       this.#propose(change);
@@ -518,6 +519,21 @@ describe.each(["correct", "report"] as const)(
     });
   },
 );
+
+test("a role that is created without LOGIN is unopened, until somebody opens or locks it", async () => {
+  await begin(
+    { roles: { opened: {}, locked: {}, left: { password: "first" }, readers: {}, app: { login: true } } },
+    10,
+  );
+  expect(life.fake.state?.unopenedRoles).toEqual(["left", "locked", "opened"]);
+  life.declare({ roles: { locked: { login: false } } });
+  life.byHand({ kind: "alter-role", role: "opened", attributes: { login: true } });
+  await life.pass();
+  life.declare({ roles: { locked: {} } });
+  life.byHand({ kind: "alter-role", role: "opened", attributes: { login: false } });
+  await life.restart();
+  expect(life.fake.state?.unopenedRoles).toEqual(["left"]);
+});
 
 describe("a correction", () => {
   const WEB = { login: true, password: "leaked", validUntil: null, connectionLimit: 5 } as const;

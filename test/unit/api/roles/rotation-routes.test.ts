@@ -364,7 +364,7 @@ describe("a role's lock and expiry", () => {
   test.each([
     ["SCRAM-x", {}, { login: false, validUntil }],
     ["SCRAM-x", { login: true }, { login: true, validUntil }],
-    [null, {}, {}],
+    [null, {}, { validUntil }],
   ])(
     "are taken from the server, with the password %p and the declaration %j",
     async (password, declared, kept) => {
@@ -385,6 +385,25 @@ describe("a role's lock and expiry", () => {
         rotation: expect.anything(),
         ...kept,
       });
+    },
+  );
+
+  test.each([
+    ["SCRAM-x", ["app"], 0],
+    [null, ["app"], 0],
+    [null, [], 1],
+  ])(
+    "NOLOGIN is no lock with the password %p and the new roles %j; notices: %d",
+    async (password, unopenedRoles, count) => {
+      const { fake } = declaring(10);
+      const now = { refusal: "no-login", isPowerful: false, password, groups: [], closed: [] } as const;
+      fake.hosts["judge-roles"] = () => ok([{ name: "app", now, after: now }]);
+      await request(fake, "PUT", `${PATH}/app`, {});
+      fake.state = fake.state && { ...fake.state, unopenedRoles };
+      const { role, notices } = await read<RotationResultDocument>(
+        await request(fake, "POST", ROTATION, { password: "x" }),
+      );
+      expect([role.wish.login, notices.length]).toEqual([undefined, count]);
     },
   );
 

@@ -152,6 +152,15 @@ test("a rollback does not repeat a command's drop", async () => {
   expect(Object.keys(member.fake.state?.spec.declared?.roles ?? {})).toEqual(["readers"]);
 });
 
+test("forgetting a rotated role names the login that stays", async () => {
+  await run("role set contractor --login");
+  await request(member.fake, "POST", "/v1/access/roles/contractor/rotation", { password: "x" });
+  expect(await run("role forget contractor")).toMatchObject({
+    code: 0,
+    err: expect.stringContaining("contractor_a"),
+  });
+});
+
 test("until the upgrade is finished a drop lasts as earlier releases have it, and says so", async () => {
   member.fake.state = stateOf({ featureLevel: 7 });
   expect((await run("role drop contractor")).out).toContain("guacamole role forget");
