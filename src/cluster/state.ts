@@ -194,6 +194,8 @@ export interface ClusterState {
    * there was no need to record one.
    */
   readonly declaredInForce?: number;
+  /** The epoch in which `declaredInForce` was last recorded. Absent below feature level 10. */
+  readonly declaredInForceEpoch?: Epoch;
   /**
    * For each object that the spec declares or once declared to be dropped, the actual object to which the
    * drop applies. Absent if none is recorded.

@@ -608,7 +608,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     if (done.length === 0) return;
     for (const { item, statement } of done)
       if (statement.kind === "create-role") this.#createdRoles.push(item.name);
-    const appliedRevision = Math.max(this.#appliedRevision, consensus.state.declaredInForce ?? 0);
+    const { declaredInForce = 0, declaredInForceEpoch, reign } = consensus.state;
+    const appliedRevision = Math.max(this.#appliedRevision, declaredInForce);
     const problemsByItem = Map.groupBy(
       this.#report.problems.filter(({ state }) => state !== "drift"),
       ({ kind, name }) => `${kind} ${name}`,
@@ -632,10 +633,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     }));
     for (const { kind, name, what } of corrected.slice(0, NAMES_LOGGED_MAX))
       log.warn("declared.drift-corrected", { kind, name, what });
-    this.#corrections.add(
-      corrected,
-      drift.flatMap((step) => returnedAccessOf(step, observed)),
-    );
+    // A new primary may lack the last statements of its predecessor, so its first findings prove no manual change.
+    const isProven = this.#appliedRevision > 0 || declaredInForceEpoch === reign?.epoch;
+    const returned = isProven ? drift.flatMap((step) => returnedAccessOf(step, observed)) : [];
+    this.#corrections.add(corrected, returned);
     this.#report = {
       ...this.#report,
       corrected: [...this.#report.corrected, ...corrected].slice(-CORRECTIONS_LISTED_MAX),
@@ -706,9 +707,13 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
    */
   async #recordAppliedRevision({ drift, revision }: DeclaredSpec): Promise<void> {
     const { consensus } = this.options;
-    const { featureLevel, declaredInForce = 0 } = consensus.state;
-    const isNeeded = drift === "report" || featureLevel >= CORRECTIONS_LEVEL;
-    const isDue = isNeeded && declaredInForce < revision && servesWrites(this.options);
+    const { featureLevel, declaredInForce = 0, declaredInForceEpoch, reign } = consensus.state;
+    const isDue =
+      featureLevel < CORRECTIONS_LEVEL
+        ? drift === "report" && declaredInForce < revision
+        : servesWrites(this.options) &&
+          (declaredInForce < revision ||
+            (declaredInForce === revision && declaredInForceEpoch !== reign?.epoch));
     if (isDue && this.#report.problems.every(({ state }) => state !== "pending"))
       await proposeFinding(this.options, { kind: "note-declared", revision });
   }

@@ -6,7 +6,7 @@ import { describeUnconfirmed } from "../../../src/api/monitoring/describe-unconf
 import { withoutPastDrops } from "../../../src/api/roles/declared-section.ts";
 import { stateLookupOf } from "../../../src/api/roles/declared-state.ts";
 import type { Clock } from "../../../src/base/clock.ts";
-import type { ClusterId } from "../../../src/base/ids.ts";
+import type { ClusterId, Epoch } from "../../../src/base/ids.ts";
 import { ok } from "../../../src/base/result.ts";
 import { accept } from "../../../src/cluster/applied.ts";
 import { apply } from "../../../src/cluster/apply.ts";
@@ -598,6 +598,20 @@ describe("a correction", () => {
     await alter({ password: "new" });
     await life.restart(() => life.byHand({ kind: "alter-role", role: "web", attributes: { login: false } }));
     expect(announced()).toEqual(["role web (password)", "role web (login)"]);
+    expect(warnings()).toHaveLength(2);
+  });
+
+  test("raises no warning at a new primary's first check, which may find that a statement was lost", async () => {
+    await begin({ roles: { web: WEB } }, 10);
+    await life.restart(() => {
+      const { state } = life.fake;
+      if (state?.reign == null) throw new Error("the fixture has one");
+      life.fake.state = { ...state, reign: { ...state.reign, epoch: (state.reign.epoch + 1) as Epoch } };
+      life.byHand({ kind: "drop-role", role: "web" });
+    });
+    expect([announced(), warnings()]).toEqual([["role web (it is missing)"], []]);
+    await life.restart(() => life.byHand({ kind: "drop-role", role: "web" }));
+    expect(warnings()).toHaveLength(1);
   });
 
   test("is not announced for restored data", async () => {
