@@ -10,7 +10,7 @@ import { renderLines, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { parseCommaList, parseSeconds, wholeNumber } from "../client/typed-values.ts";
 import { withWaitOptions } from "../client/wait.ts";
-import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
+import { shouldAskUser, warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { readImpact, showImpact } from "../failover/show-impact.ts";
 
 /**
@@ -180,16 +180,16 @@ function rollbackCommand(ports: CliPorts) {
     .action(async (options) => {
       const client = await openClient(ports, options);
       const { acceptLoss } = options;
-      if (acceptLoss === true) {
-        const notice = (await client.get("/v1/postgres/major")).wayBack?.rolesNotice;
-        const loss = "This destroys every commit since the upgrade.";
-        await confirmDataLoss(
-          ports,
-          options,
-          notice === undefined ? loss : `${loss}\n${withoutControls(notice)}`,
-        );
-      }
+      const notice =
+        acceptLoss === true ? (await client.get("/v1/postgres/major")).wayBack?.rolesNotice : undefined;
+      const noticeText = notice === undefined ? "" : `${withoutControls(notice)}\n`;
+      const isAsked = shouldAskUser(ports, options);
+      if (isAsked) ports.terminal.err(noticeText);
+      if (acceptLoss === true)
+        await confirmDataLoss(ports, options, "This destroys every commit since the upgrade.");
       const started = await client.post("/v1/postgres/major/rollback", { body: { acceptLoss } });
+      // A script gets the notice only now, so that a refused one finds only the problem on standard error.
+      if (!isAsked) ports.terminal.err(noticeText);
       await followAndPrintOperation(ports, client, started, options);
     });
 }
