@@ -121,9 +121,9 @@ export const subject = (): Subject => {
 
   async function judge(world: World): Promise<void> {
     if (logins.length + tokens.size === 0) return;
-    // These attempts cause the warning, and its advice would give the access back.
+    // These attempts cause the warning, and the refusals are intended.
     world.expectedWarnings.add("pooler-role-refused");
-    // A restore brings back the roles of its time. guacamole then repeats each withdrawal but a drop, which it leaves to the operator.
+    // A restore brings back the roles of its time. guacamole then repeats each withdrawal, but only locks a dropped role.
     if (world.setBack !== null) {
       refusedBefore.clear();
       for (const name of dropped) await insist(world, ["role", "drop", name, "--yes"]);
