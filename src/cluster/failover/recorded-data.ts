@@ -152,35 +152,47 @@ export function findDataMismatch(
   if (found.isToRecover) return mismatch("it contains recovery.signal");
   if (found.marker?.foundBy !== undefined) return mismatch(found.marker.foundBy);
   if (recorded?.isOverwritten === true) return erasableMismatch("a restore has written into its tablespaces");
-  if (recorded !== null) {
-    const { checkpoint, page, tail } = recorded;
-    if (!includesCheckpoint(found, recorded))
-      return mismatch(`it lacks WAL up to ${formatPosition(checkpoint)}, which this member had`);
-    if (wasWalReset(recorded, found))
-      return mismatch("the WAL that this member had is gone, as after pg_resetwal");
-    const isSamePrimary = recorded.isPrimary && found.newestTimeline === recorded.newestTimeline;
-    // A base backup is exempt, because its control file is that of the server from which it was taken.
-    if (found.isPrimary && !found.isBackup && !isSamePrimary)
-      return erasableMismatch(`it was promoted without guacamole, on timeline ${found.newestTimeline}`);
-    // A backup that somebody has simply started continues on the same timeline but writes different WAL, so
-    // the contents of the page are compared.
-    if (page !== null && !found.pages.some(({ hash }) => hash === page.hash)) {
-      const pageLsn = formatLsn(page.lsn);
-      if (found.pages.length > 0)
-        return erasableMismatch(`its WAL at ${pageLsn} is other than this member had`);
-      if (found.redoLsn <= page.lsn) return mismatch(`it lacks WAL at ${pageLsn}, which this member had`);
-    }
-    const { tails = [] } = found;
-    if (tail !== undefined && tails.length > 0 && !tails.some(({ hash }) => hash === tail.hash))
-      return erasableMismatch(`its WAL at ${formatLsn(tail.lsn)} is other than this member had`);
-    if (wasCopiedWhileRunning(recorded, found)) return erasableMismatch(COPIED_WHILE_RUNNING);
-  }
+  const differences = recorded === null ? [] : [...differencesFrom(recorded, found)];
+  const [first] = differences;
+  // A copy of a running server may lack rows that no WAL brings back, so its reason names that in any case.
+  if (recorded !== null && wasCopiedWhileRunning(recorded, found))
+    return erasableMismatch(
+      first === undefined ? COPIED_WHILE_RUNNING : `${COPIED_WHILE_RUNNING}, and ${first.why}`,
+    );
+  // A difference that can lapse must not hide one whose evidence a start removes, or both would be gone.
+  if (first !== undefined)
+    return differences.some(({ isFading }) => isFading) ? erasableMismatch(first.why) : mismatch(first.why);
   if (found.marker === null) return erasableMismatch("it has no guacamole.json");
   const hasOtherId = dataId !== undefined && (found.marker.dataId ?? dataId) !== dataId;
   // Somebody may rebuild a standby by hand, so a base backup with another id is accepted if it has everything
   // that was recorded.
   const isNewerCopy = recorded !== null && found.isBackup;
   return hasOtherId && !isNewerCopy ? mismatch("it is another directory than this member had") : null;
+}
+
+/** Yields each way in which the data that was found differs from its record, the most telling one first. */
+function* differencesFrom(recorded: RecordedData, found: FoundData): Generator<DataMismatch> {
+  const { checkpoint, page, tail } = recorded;
+  if (!includesCheckpoint(found, recorded))
+    yield { why: `it lacks WAL up to ${formatPosition(checkpoint)}, which this member had`, isFading: false };
+  if (wasWalReset(recorded, found))
+    yield { why: "the WAL that this member had is gone, as after pg_resetwal", isFading: false };
+  const isSamePrimary = recorded.isPrimary && found.newestTimeline === recorded.newestTimeline;
+  // A base backup is exempt, because its control file is that of the server from which it was taken.
+  if (found.isPrimary && !found.isBackup && !isSamePrimary)
+    yield { why: `it was promoted without guacamole, on timeline ${found.newestTimeline}`, isFading: true };
+  // A backup that somebody has simply started continues on the same timeline but writes different WAL, so
+  // the contents of the page are compared.
+  if (page !== null && !found.pages.some(({ hash }) => hash === page.hash)) {
+    const pageLsn = formatLsn(page.lsn);
+    if (found.pages.length > 0)
+      yield { why: `its WAL at ${pageLsn} is other than this member had`, isFading: true };
+    else if (found.redoLsn <= page.lsn)
+      yield { why: `it lacks WAL at ${pageLsn}, which this member had`, isFading: false };
+  }
+  const { tails = [] } = found;
+  if (tail !== undefined && tails.length > 0 && !tails.some(({ hash }) => hash === tail.hash))
+    yield { why: `its WAL at ${formatLsn(tail.lsn)} is other than this member had`, isFading: true };
 }
 
 /**

@@ -165,6 +165,23 @@ describe("other data", () => {
     expect(findDataMismatch(STANDBY, SAME)?.isFading).toBe(true);
     expect(findDataMismatch(NOTED, { ...SAME, pages: [] })?.isFading).toBe(false);
   });
+
+  test.each<readonly [string, RecordedData, FoundData]>([
+    ["a promotion behind an older checkpoint", STANDBY, { ...SAME, ...at(3, 90) }],
+    ["a promotion behind a reset", { ...GUARDED, isPrimary: false }, RESET],
+    [
+      "other WAL behind an older checkpoint",
+      NOTED,
+      { ...SAME, ...at(3, 90), pages: [{ lsn: lsn(104), hash: "theirs" }] },
+    ],
+    [
+      "other WAL behind a missing page",
+      WITH_TAIL,
+      { ...SAME, pages: [], tails: [{ lsn: lsn(112), hash: "theirs" }] },
+    ],
+  ])("is marked for %s", (_what, noted, found) => {
+    expect(findDataMismatch(noted, found)?.isFading).toBe(true);
+  });
 });
 
 describe("after a clean shutdown", () => {
@@ -186,6 +203,17 @@ describe("after a clean shutdown", () => {
     });
     expect(findDataMismatch(stopped, SAME)?.why).toBe(COPIED_WHILE_RUNNING);
     expect(findDataMismatch(stopped, { ...SAME, server: "60 1699999000" })?.why).toBe(COPIED_WHILE_RUNNING);
+  });
+
+  test.each<readonly [string, Partial<FoundData>]>([
+    ["the last checkpoint", at(3, 90)],
+    ["the last WAL", { pages: [] }],
+  ])("data that lacks %s is marked only if it is such a copy", (_what, lack) => {
+    const judge = (facts: Partial<FoundData>) => findDataMismatch(stopped, { ...SAME, ...lack, ...facts });
+    const why = `${COPIED_WHILE_RUNNING}, and ${judge({ isShutDown: true })?.why}`;
+    expect(judge({ server })).toEqual({ why, isFading: true });
+    expect(judge({ isShutDown: true })?.isFading).toBe(false);
+    expect(judge({ isBackup: true })?.isFading).toBe(false);
   });
 
   test.each<readonly [string, FoundData]>([
