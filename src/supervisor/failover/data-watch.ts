@@ -174,7 +174,8 @@ export class DataWatch {
     if (data.other === null) return this.#copies.check(isChanging() ? null : runningPid());
     // A server on unknown data is no standard for the directory that replaces it, which may be the right one.
     this.#copies.forgetServer();
-    return "in-place";
+    // The verdict is about the data on which that server runs, so it stays until the server exits.
+    return this.#copies.worksElsewhere(runningPid()) ? "displaced" : "in-place";
   }
 
   #logFailureOf(action: () => void): void {

@@ -43,6 +43,12 @@ export class RunningCopyWatch {
     if (server !== null) this.#markCopy(server.directory);
   }
 
+  /** Checks whether the server with this pid works in another directory than the one at the supervisor's path. */
+  worksElsewhere(pid: number | null): boolean {
+    const directory = pid === null ? null : workingDirectoryOf(pid);
+    return directory !== null && this.#isDisplaced(directory);
+  }
+
   forgetServer(): void {
     this.#server = null;
   }

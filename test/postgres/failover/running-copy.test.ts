@@ -70,3 +70,25 @@ test("a clean stop is forgotten before the next server starts", async () => {
   await server.ask({ kind: "start", epoch: epoch(1) });
   expect(recordOf(server).stoppedServer).toBeUndefined();
 });
+
+test("a copy with an older checkpoint is marked before its start, and refused while its server runs", async () => {
+  const { server, data, copy, original } = await recordedPrimary("m5");
+  server.runAsOwner(["cp", "-a", data, copy]);
+  await stop(server);
+  await untilTrue("the stop is recorded", async () => {
+    await server.look();
+    return recordOf(server).stoppedServer !== undefined;
+  });
+  renameSync(data, original);
+  renameSync(copy, data);
+  await server.ask({ kind: "start", epoch: epoch(1) });
+  expect(readMarker(data)?.foundBy).toStartWith(COPIED_WHILE_RUNNING);
+  await server.probed("standby");
+
+  renameSync(data, copy);
+  renameSync(original, data);
+  expect((await server.look()).foundRestore?.foundBy).toStartWith(COPIED_WHILE_RUNNING);
+  await server.ask({ kind: "stop", mode: "immediate", deadlineMs: WAIT_MS_MAX });
+  await untilTrue("the original is accepted", async () => (await server.look()).foundRestore === undefined);
+  expect(readMarker(data)?.foundBy).toBeUndefined();
+});
