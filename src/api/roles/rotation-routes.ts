@@ -2,6 +2,7 @@ import type { Static } from "@sinclair/typebox";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import {
+  earlierOf,
   loginName,
   OVERLAP_SECONDS_DEFAULT,
   rotationForLevel,
@@ -48,9 +49,9 @@ export const rotationRoutes = [
     async change(call) {
       let result: readonly string[] = [];
       const prepared = await changeRole(call, async (declared) => {
-        const { role, notices } = await withRestrictionsOnServer(call, declared);
+        const { role, notices, oldPasswordUntil = null } = await withRestrictionsOnServer(call, declared);
         result = notices;
-        return rotate(call, role);
+        return rotate(call, role, oldPasswordUntil);
       });
       return { ...prepared, result };
     },
@@ -129,19 +130,34 @@ async function changeRole(
  * Declares the lock and the expiry that a role has only on the server, because its first rotation would lift
  * them. `NOLOGIN` is no lock if guacamole has created the role so. Nor is it on a role without a password,
  * which is taken for a group, but the caller is told of that guess.
+ *
+ * A forgotten rotation leaves the end of its overlap on the role as an expiry, which no operator meant for later
+ * passwords. So the role's own expiry limits only its old password (`oldPasswordUntil`) if a login outlasts it.
  */
 async function withRestrictionsOnServer(
   { ports, snapshot, state, params: { name } }: RoleCall,
   role: RoleFields,
-): Promise<{ readonly role: RoleFields; readonly notices: readonly string[] }> {
+): Promise<{
+  readonly role: RoleFields;
+  readonly notices: readonly string[];
+  readonly oldPasswordUntil?: string | null;
+}> {
   const isDeclared = role.login !== undefined && role.validUntil !== undefined;
   if (role.logins !== undefined || isDeclared || state.initialization === null) return { role, notices: [] };
-  const answer = await askPoolerAdmission(ports, snapshot, { names: [name] });
+  const names = [name, loginName(name, "a"), loginName(name, "b")];
+  const answer = await askPoolerAdmission(ports, snapshot, { names });
   if (!answer.ok) {
     const notice = `A lock or an expiry that ${name} has only on the server is lifted, because ${answer.error}. 'guacamole role set ROLE' sets it again.`;
     return { role, notices: [notice] };
   }
-  const { password = null, refusal, validUntil } = answer.value[0]?.now ?? {};
+  const [own, ...logins] = answer.value.map(({ now }) => now);
+  const { password = null, refusal } = own ?? {};
+  const oldPasswordUntil = role.validUntil === undefined ? (own?.validUntil ?? null) : null;
+  const expiries = logins
+    .filter((login) => login.password !== null && login.groups.includes(name))
+    .map((login) => login.validUntil ?? null)
+    .concat(oldPasswordUntil);
+  const validUntil = expiries.includes(null) ? null : expiries.sort().at(-1);
   const mayBeLocked =
     refusal === "no-login" && role.login === undefined && state.unopenedRoles?.includes(name) !== true;
   const onServer = {
@@ -149,7 +165,11 @@ async function withRestrictionsOnServer(
     ...(validUntil && { validUntil }),
   };
   const notice = `${name} has NOLOGIN and no password, as a group has, but its new login is not locked. 'guacamole role set ROLE --no-login' locks it.`;
-  return { role: { ...onServer, ...role }, notices: mayBeLocked && password === null ? [notice] : [] };
+  return {
+    role: { ...onServer, ...role },
+    notices: mayBeLocked && password === null ? [notice] : [],
+    oldPasswordUntil,
+  };
 }
 
 async function rotate(
@@ -160,6 +180,7 @@ async function rotate(
     body,
   }: RoleCall & { readonly body: Static<typeof RotationRequestSchema> },
   role: RoleFields,
+  oldPasswordUntil: string | null,
 ): Promise<RoleFields> {
   const { logins, rotation } = role;
   const verifier = await verifierOf(ports, state, name, body.password);
@@ -170,7 +191,8 @@ async function rotate(
     return withNewestPasswordReplaced(role, logins, verifier, until);
   }
   const seconds = body.overlapSeconds ?? rotation?.overlapSeconds ?? OVERLAP_SECONDS_DEFAULT;
-  const after = withRotatedPassword(role, verifier, toInstant(wallMs), toInstant(wallMs + seconds * 1_000));
+  const until = earlierOf(toInstant(wallMs + seconds * 1_000), oldPasswordUntil);
+  const after = withRotatedPassword(role, verifier, toInstant(wallMs), until);
   if (after.ok) return after.value;
   throw overlapActiveProblem(name, role);
 }

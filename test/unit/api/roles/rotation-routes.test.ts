@@ -407,6 +407,31 @@ describe("a role's lock and expiry", () => {
     },
   );
 
+  test.each([
+    ["has no expiry", { groups: ["app"] }, undefined],
+    ["expires later", { groups: ["app"], validUntil }, validUntil],
+    ["is no member of it", { groups: [] }, "2020-01-01T00:00:00.000Z"],
+    ["has no password", { groups: ["app"], password: null }, "2020-01-01T00:00:00.000Z"],
+  ])("are those of the role and of a forgotten login that %s", async (_, fields, kept) => {
+    const { fake } = declaring(10);
+    const until = "2020-01-01T00:00:00.000Z";
+    const common = { refusal: null, isPowerful: false, password: "SCRAM-x", groups: [], closed: [] };
+    const [own, login] = [
+      { ...common, validUntil: until },
+      { ...common, ...fields },
+    ];
+    fake.hosts["judge-roles"] = () =>
+      ok([
+        { name: "app", now: own, after: own },
+        { name: "app_a", now: login, after: login },
+      ]);
+    await request(fake, "PUT", `${PATH}/app`, { login: true });
+    await request(fake, "POST", ROTATION, { password: "x" });
+    const { wish, logins } = await roleOf(fake);
+    expect(wish.validUntil).toBe(kept);
+    expect(logins?.previous).toMatchObject({ until });
+  });
+
   test("do not open the role itself once the rotation is forgotten", async () => {
     const { fake } = declaring(10);
     await request(fake, "PUT", `${PATH}/app`, { login: true, validUntil });
