@@ -120,7 +120,7 @@ const REAL_TESTS: Runs = [
     ...e2e("upgrade", "in-a-browser", "consensus-partitions", "life-of-a-cluster", "outlived-lease"),
     ...using({ SWITCHOVERS: "3" }, e2e("planned-changes")),
     ...e2e("surface", "demo", "generated-client", "unopened-servers", "forming", "divergence"),
-    ...e2e("failover", "who-may-do-what", "memory-limits"),
+    ...e2e("failover", "who-may-do-what", "memory-limits", "upgraded-roles"),
   ]),
 ];
 
@@ -282,7 +282,7 @@ const CROSS_PARTS = {
   ],
   faults: [...inShares(2, "test/faults/rarer-faults.test.ts"), ...paths("test/faults/break-glass.test.ts")],
   releases: [
-    ...using(OTHER_RELEASES, e2e("upgrade", "surface")),
+    ...using(OTHER_RELEASES, e2e("upgrade", "surface", "upgraded-roles")),
     ...EXHAUSTIVE_UNITS,
     ...e2e("hand-made-stanza"),
     ...using(OTHER_RELEASES, filesIn(POSTGRES, "released-supervisor")),
