@@ -277,10 +277,11 @@ function decideStarting(view: MemberView, postgres: StartingStatus): Plan {
   // An operator has removed this standby's delay so that it can be promoted, and that takes a restart.
   if (recovery?.isLate === true && reign?.fence && effectiveDelayOf(view) === null)
     return restartStandby(view, reign);
-  if (recovery === undefined || !view.hasStandbySignal || reign === null || reign.fence !== null)
-    return keepWaiting;
+  if (!view.hasStandbySignal || reign === null || reign.fence !== null) return keepWaiting;
   if (reign.primaryId === view.selfId || isRecoveredWithoutPrimary(view, reign)) return keepWaiting;
   if (awaitOperatorIfDataUnknown(view, reign) !== null || mayReplayLostWal(view)) return keepWaiting;
+  // A clone that has yet to reach the end of its backup has no position that could be compared.
+  if (recovery === undefined) return restartIfProgramReplaced(view, postgres) ?? keepWaiting;
   const relation = relateRecoveringServer(recovery, view.promises, reign);
   if (relation.kind === "behind") {
     const { walEpoch, pledgedEpoch } = view.promises;

@@ -633,6 +633,12 @@ describe("a standby whose programs were replaced", () => {
     expect(decideStarting(false, "old")).toBe("starting");
   });
 
+  test("is restarted as a clone that has yet to reach the end of its backup", () => {
+    const postgres = { kind: "starting", detail: "", isWaitingForWal: true } as const;
+    const decideClone = (instance: string) => say(viewOf("m2", { postgres, receiverProblem, instance }));
+    expect([decideClone("old"), decideClone("new")]).toEqual(["stop", "starting"]);
+  });
+
   test("does not get the primary replaced", () => {
     const stalled = { postgres: { ...primary(1, ["m2", "m3"]), standbys: [], commitWaitMs: 20_000 } };
     const reasonWith = (needsRestart: boolean) => {
