@@ -72,7 +72,7 @@ export function decidePromotion(
     if (isLeaseNeeded && !hasLease) return wait("waiting-for-lease", null, "urgent");
     // All writes wait for the promotion, so a query or a pause that blocks its replay is ended.
     if (isReplayBlocked && view.promises.walEpoch === reign.epoch)
-      return act("promoting", { kind: "free-replay", replayedLsn: postgres.replayedLsn });
+      return unblockReplay(view, postgres) ?? wait("promoting", null, "urgent");
     const wasRecentlyRequested =
       view.promises.walEpoch === reign.epoch && view.reignKnownMs < PROMOTE_RETRY_MS;
     return wasRecentlyRequested ? wait("promoting", null, "soon") : act("promoting", promote);
@@ -103,9 +103,10 @@ export function decidePromotion(
 function awaitReplay(
   view: MemberView,
   reign: EpochState,
-  { replayedLsn, damagedAtLsn, late, whyShut }: StandbyStatus,
+  postgres: StandbyStatus,
   { settings, isReplayBlocked }: Pick<PromotionFacts, "settings" | "isReplayBlocked">,
 ): Plan {
+  const { replayedLsn, damagedAtLsn, late } = postgres;
   if ((damagedAtLsn ?? Infinity) < (reign.appointedAt?.lsn ?? 0)) return wait("wal-damaged");
   if (late !== undefined && !isConfigured(view, settings)) return restartForPromotion(reign, settings);
   const replayWait = wait(
@@ -113,11 +114,18 @@ function awaitReplay(
     `it replays its WAL first, now at ${formatLsn(replayedLsn)}`,
     "urgent",
   );
-  if (!isReplayBlocked) return replayWait;
+  return (isReplayBlocked ? unblockReplay(view, postgres) : null) ?? replayWait;
+}
+
+/**
+ * Ends the query or the pause that blocks the replay, and stops the server if that has not helped. Returns null
+ * while a server that accepts no session is not due to be stopped yet.
+ */
+function unblockReplay(view: MemberView, { replayedLsn, whyShut }: StandbyStatus): Plan | null {
   const blockedMs = Math.min(view.reignKnownMs, view.replayBlockedMs ?? 0);
   if (blockedMs >= RESTART_IF_BLOCKED_AFTER_MS[whyShut === undefined ? "withSessions" : "withoutSessions"])
     return act("promoting", { kind: "stop", mode: "immediate", freesReplay: true });
-  return whyShut === undefined ? act("promoting", { kind: "free-replay", replayedLsn }) : replayWait;
+  return whyShut === undefined ? act("promoting", { kind: "free-replay", replayedLsn }) : null;
 }
 
 function restartForPromotion(reign: EpochState, settings: ManagedSettings): Plan {

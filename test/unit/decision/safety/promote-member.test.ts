@@ -183,6 +183,19 @@ test("F6: a primary that needs a lease is configured without it, but promoted on
     });
 });
 
+test("a server whose replay stays blocked after the promote signal is stopped", () => {
+  const blockedFor = (replayBlockedMs: number) =>
+    steps({
+      server: { replayedLsn: lsn(99), isPromoting: true },
+      view: { ...ASKED, replayBlockedMs },
+      facts: { isReplayBlocked: true },
+    });
+  expect([blockedFor(9_999), blockedFor(10_000)]).toEqual([
+    "promoting: free-replay",
+    "promoting: stop immediate",
+  ]);
+});
+
 test("a promotion that was requested is repeated after a second, and a blocked replay is freed", () => {
   expect(steps({ view: { ...ASKED, reignKnownMs: 999 } })).toBe("promoting: wait soon");
   expect(steps({ view: { ...ASKED, reignKnownMs: 1_000 } })).toBe(PROMOTES);
