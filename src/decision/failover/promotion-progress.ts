@@ -42,6 +42,13 @@ export function updatePromotionProgress(
   const progress = withLatestProgress(previous, epoch, observation, nowMs);
   if (progress === null || observation === undefined) return progress;
   const { postgres, instance, promises } = observation.status;
+  // The member restarts a server whose replay stays blocked. Before the promote signal, the next instance can
+  // still be promoted in this epoch, so that exit does not end the promotion.
+  const isBlocked = postgres.kind === "standby" && (postgres.isHeldUp === true || postgres.isPaused === true);
+  if (isBlocked && promises.walEpoch !== epoch) {
+    const { instance: _blockedInstance, ...withoutInstance } = progress;
+    return withoutInstance;
+  }
   const hasBegun =
     progress.instance !== undefined ||
     promises.walEpoch === epoch ||

@@ -1,6 +1,9 @@
 import { expect, test } from "bun:test";
 import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
-import { updatePromotionProgress } from "../../../../src/decision/failover/promotion-progress.ts";
+import {
+  type PromotionProgress,
+  updatePromotionProgress,
+} from "../../../../src/decision/failover/promotion-progress.ts";
 import { epoch, id, lsn, observation, pledgedStandby, reign, timeline } from "../../../support/situation.ts";
 
 const PROMOTING = reign({ lineage: null });
@@ -59,4 +62,25 @@ test("a server that exits while it replays up to its appointment has ended the p
   // A server that has replayed everything may be restarted for its rule, and one with less WAL is an earlier one.
   for (const first of [pledgedStandby(500), pledgedStandby(499)])
     expect(hasEndedAfter(first)).toBeUndefined();
+});
+
+test("the restart of a server whose replay is blocked ends the promotion only after the promote signal", () => {
+  const appointedAt = { timeline: timeline(2), lsn: lsn(500) };
+  const appointed = reign({ epoch: epoch(2), lineage: null, appointedAt });
+  const behind = { replayedLsn: lsn(499) };
+  const hasEndedWith = (walEpoch: number) => {
+    const look = (postgres: PostgresStatus, instance: string) => {
+      const status = { postgres, promises: { walEpoch: epoch(walEpoch) }, more: { instance } };
+      return new Map([[id("m1"), observation("m1", status)]]);
+    };
+    return [
+      look(pledgedStandby(500, behind), "a"),
+      look(pledgedStandby(500, { ...behind, isHeldUp: true }), "a"),
+      look(pledgedStandby(500, behind), "b"),
+    ].reduce<PromotionProgress | null>(
+      (seen, next) => updatePromotionProgress(seen, appointed, next, 1_000),
+      null,
+    )?.hasEnded;
+  };
+  expect([hasEndedWith(1), hasEndedWith(2)]).toEqual([undefined, true]);
 });
