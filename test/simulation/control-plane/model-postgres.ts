@@ -1,7 +1,7 @@
 /**
  * A model of one PostgreSQL: WAL as a list of records, timelines, streaming, synchronous acknowledgement, crash, promotion.
  * Only what failover depends on, and as naive as the real one: it believes timeline *numbers*, so that following the wrong
- * history corrupts it silently.
+ * history corrupts it silently. `roadmap/0002-failover.md` lists the beliefs (P1 and so on) with their tests on real servers.
  */
 
 import type { TimelineId } from "../../../src/base/ids.ts";
@@ -182,6 +182,8 @@ export class ModelPostgres {
   isCheckpointerBusy = false;
   /** Whether the checkpointer has told the sessions that there is a rule. Until then no commit waits for a standby. */
   #isRulePublished = false;
+  /** The highest position that k standbys have confirmed since its start. It counts after they have gone, and under later rules (P4). */
+  #confirmedUpTo = 0;
   /** It crashed as a primary after a checkpoint, so its control file has no minimum recovery point until it opens. */
   #isInCrashRecovery = false;
   /** Its promotion takes a number above this one. */
@@ -361,6 +363,7 @@ export class ModelPostgres {
     }
     this.#disconnect();
     this.#senders.clear();
+    this.#confirmedUpTo = 0;
     this.promotion = "none";
     this.isFrozen = false;
     this.isFinal = false;
@@ -414,7 +417,8 @@ export class ModelPostgres {
   /** One step out of recovery: the new timeline is there before the server leaves recovery. */
   promoteFurther(): void {
     if (this.isFrozen || this.isDiskStuck || this.kind !== "standby" || this.consistentAt !== null) return;
-    // A promotion keeps all that there is.
+    // A promotion keeps all that there is, also what a running walreceiver brings after the signal (P10).
+    this.receive(1);
     this.#disconnect();
     this.#endAtDamage();
     this.replay.run(this.wal.length);
@@ -492,14 +496,20 @@ export class ModelPostgres {
   acknowledgedUpTo(): number {
     const rule = this.effective?.synchronousStandbyNames ?? null;
     if (rule === null || !this.#isRulePublished) return this.wal.length;
-    const counted: number[] = [];
-    for (const [standby, sender] of this.#senders) {
-      if (!rule.names.includes(sender.name)) continue;
-      if (standby.corruption !== null && standby.isReceivingFrom(this))
+    for (const standby of this.#senders.keys()) {
+      if (standby.corruption !== null && this.countsOn(standby) && standby.isReceivingFrom(this))
         this.#world.corrupted(`${standby.corruption}, and ${this.name} counts on it`);
-      counted.push(sender.flushed);
     }
-    return Math.min(this.wal.length, counted.sort((a, b) => b - a)[rule.k - 1] ?? 0);
+    this.#countConfirmations();
+    return Math.min(this.wal.length, this.#confirmedUpTo);
+  }
+
+  #countConfirmations(): void {
+    const rule = this.effective?.synchronousStandbyNames ?? null;
+    if (rule === null || this.kind !== "primary") return;
+    const named = [...this.#senders.values()].filter(({ name }) => rule.names.includes(name));
+    const positions = named.map(({ flushed }) => flushed).sort((a, b) => b - a);
+    this.#confirmedUpTo = Math.max(this.#confirmedUpTo, positions[rule.k - 1] ?? 0);
   }
 
   /** How far a consumer of logical replication gets (`synchronized_standby_slots`). */
@@ -553,6 +563,7 @@ export class ModelPostgres {
     if (sender?.connection !== connection || this.isFrozen) return;
     sender.flushed = Math.max(sender.flushed, flushed);
     sender.heardAtMs = this.#world.nowMs();
+    this.#countConfirmations();
     const slot = sender.slot === null ? undefined : this.slots.get(sender.slot);
     if (sender.slot !== null && slot !== undefined)
       this.slots.set(sender.slot, { ...slot, restart: flushed });
@@ -639,7 +650,8 @@ export class ModelPostgres {
 
   /** The walreceiver connects, receives up to `countMax` records, or finds that it cannot. */
   receive(countMax: number): void {
-    if (this.kind !== "standby" || this.isFrozen || this.promotion !== "none") return;
+    if (this.kind !== "standby" || this.isFrozen) return;
+    if (this.promotion !== "none" && !this.isReceiving) return;
     if (this.replay.isReplayingOwnWal || this.stuckServer === this.server) return;
     if (this.#isReceiverEnding) this.#disconnect();
     if (this.#isReceiverEnding) return;
@@ -758,14 +770,15 @@ export class ModelPostgres {
   /** As PostgreSQL decides: by the system identifier, timeline numbers and fork points alone. */
   #canFollow(upstream: ModelPostgres): boolean {
     if (this.system !== upstream.system) return false;
-    // A standby that has diverged connects once it has replayed its WAL, and is accepted while the fork lies in its last
-    // segment. It receives nothing, but reports its position, which the upstream compares without the timeline.
-    if (this.isBeyondForkOf(upstream)) {
+    if (upstream.endOf(this.timeline) < 0) return false;
+    // A standby that is beyond the fork, or ahead on the same timeline, connects once it has replayed its WAL, and is accepted
+    // while the upstream's part of that timeline ends in its last segment. It receives nothing, but reports its position, which
+    // the upstream compares without the timeline (P8).
+    if (this.wal.length > upstream.endOf(this.timeline)) {
       const segmentStart = this.wal.length - (this.wal.length % SEGMENT_RECORDS);
       return this.replay.at >= this.wal.length && segmentStart <= upstream.endOf(this.timeline);
     }
-    if (this.wal.length > upstream.wal.length || this.wal.length < upstream.walFrom) return false;
-    return this.wal.length <= upstream.endOf(this.timeline);
+    return this.wal.length >= upstream.walFrom;
   }
 
   #switchTimeline(upstream: ModelPostgres): void {
