@@ -84,6 +84,19 @@ describe("the designs", () => {
     expect(keepers.flat().filter((name) => !declared.has(name))).toEqual([]);
   });
 
+  test("list each belief about PostgreSQL with exactly the files that test it", () => {
+    const text = designs.find(({ path }) => path === INVARIANTS_FILE)?.text ?? "";
+    const cited = text
+      .split("\n")
+      .filter((row) => /^\| P\d+ /.test(row))
+      .flatMap((row) => namesInLastColumn(row).map((path) => `${row.split(" ")[1]} ${path}`));
+    const tested = testTexts
+      .filter(({ path }) => path.startsWith("test/postgres/beliefs/"))
+      .flatMap(({ path, text }) => (text.match(/P\d+(?=(?:, P\d+)*: )/g) ?? []).map((id) => `${id} ${path}`));
+    expect(cited).not.toBeEmpty();
+    expect(new Set(cited)).toEqual(new Set(tested));
+  });
+
   test("name only existing tests in their invariants", () => {
     expect(designs.flatMap((design) => missingTests(design, testTexts, allFiles))).toEqual([]);
   });

@@ -32,6 +32,8 @@ const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
 const WITHDRAWN_ACCESS = "test/e2e/roles/withdrawn-access.test.ts";
 const POSTGRES = "test/postgres";
+/** What PostgreSQL itself is believed to do. Every major runs all of it. */
+const BELIEFS: TestRun = { path: `${POSTGRES}/beliefs` };
 /** On hosts that are made before, because tests have no network. */
 const PACKAGES = "test/packages";
 const MANUAL = "test/manual";
@@ -108,14 +110,15 @@ function postgresByFolder(): Runs {
     path: `${POSTGRES}/${name}`,
     without: pathsOf(SLOW_POSTGRES),
   }));
-  return [{ path: POSTGRES, without: [...pathsOf(SLOW_POSTGRES), ...folders.flatMap(filesOf)] }, ...folders];
+  const without = [...pathsOf(SLOW_POSTGRES), ...[...folders, BELIEFS].flatMap(filesOf)];
+  return [{ path: POSTGRES, without }, ...folders];
 }
 
 /** Of whole clusters, `make test-full` has what nothing else shows, and what a user sees first. */
 const REAL_TESTS: Runs = [
   ...using({ ...NEWEST, ...MAIN_RELEASE, MANY_ROLES: "200" }, postgresByFolder()),
   ...paths("test/soak/production-day.test.ts", "test/faults/faults.test.ts"),
-  ...using(OLDEST_AND_NEWEST, paths(WITHDRAWN_ACCESS)),
+  ...using(OLDEST_AND_NEWEST, [...paths(WITHDRAWN_ACCESS), BELIEFS]),
   ...using({ ...NEWEST, ...MAIN_RELEASE }, [
     ...e2e("upgrade", "in-a-browser", "consensus-partitions", "life-of-a-cluster", "outlived-lease"),
     ...using({ SWITCHOVERS: "3" }, e2e("planned-changes")),
@@ -341,11 +344,11 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     ...using({ GUACAMOLE_TEST_MAJORS: "others" }, e2e("failover")),
     ...using(OLDEST, e2e("unopened-servers")),
     // A machine may have no major in between.
-    ...using({ GUACAMOLE_TEST_MAJORS: "between" }, DIFFERENT_ON_EACH_MAJOR).map((run) => ({
+    ...using({ GUACAMOLE_TEST_MAJORS: "between" }, [...DIFFERENT_ON_EACH_MAJOR, BELIEFS]).map((run) => ({
       ...run,
       mayBeEmpty: true as const,
     })),
-    { path: POSTGRES, without: pathsOf(ALIKE_ON_EVERY_MAJOR), environment: OLDEST },
+    { path: POSTGRES, without: [...pathsOf(ALIKE_ON_EVERY_MAJOR), ...filesOf(BELIEFS)], environment: OLDEST },
   ],
 
   "newest-postgres": using(NEWEST_POSTGRES, [
@@ -354,6 +357,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     ...using({ CHANGES_OF_PRIMARY: "2" }, e2e("logical-replication")),
     ...e2e("failover"),
     ...DIFFERENT_ON_EACH_MAJOR,
+    BELIEFS,
     ...filesIn(
       POSTGRES,
       "replication/stop-with-consumers",
