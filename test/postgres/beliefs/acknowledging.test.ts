@@ -54,10 +54,10 @@ testOnPlainServers("P4: a standby reports on connecting what it had before", asy
   await primary.untilConfirmedBy(standby);
   expect(commit.isWaiting()).toBe(true);
 
-  // Without the interval, a standby that gets no new WAL makes no regular reports.
+  // With such an interval, a standby that gets no new WAL makes no further report.
   const end = primary.walEnd();
   const primary_conninfo = `${primary.conninfo} application_name=renamed`;
-  await standby.reload({ primary_conninfo, wal_receiver_status_interval: "0" });
+  await standby.reload({ primary_conninfo, wal_receiver_status_interval: "1d" });
   await primary.untilSender({ name: "renamed" }, `flush_lsn - '0/0' >= ${end}`);
 
   // A report releases commits only after the sender has caught up, so the first one may not suffice.
