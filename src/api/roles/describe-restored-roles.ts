@@ -11,7 +11,7 @@ const NAMES_LISTED_MAX = 10;
 export function olderRolesNoticeOf({ spec: { declared }, featureLevel }: ClusterState): string {
   const isCorrected = declared?.drift !== "report";
   const general = isCorrected
-    ? "Roles, passwords and privileges that the spec does not declare go back with the data."
+    ? "Roles, passwords and privileges that the spec does not declare go back with the data. Access that the spec has taken away since then works again for some seconds, and those sessions stay: run 'guacamole role disconnect ROLE' afterwards."
     : "All roles, passwords and privileges go back with the data, because differences from the spec are only reported.";
   const names = Object.entries(declared?.roles ?? {})
     .filter(([, { isAbsent }]) => isAbsent === true)

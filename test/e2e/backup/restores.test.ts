@@ -45,7 +45,7 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     const restored = await life.ask(former, "restore", "begin", "--to-name", "with_leaver", "--yes");
     expect(restored).toMatchObject({
       exitCode: 0,
-      stderr: expect.stringContaining("kept but locked: leaver"),
+      stderr: expect.stringMatching(/role disconnect ROLE.*kept but locked: leaver/s),
     });
     const primary = await life.primary();
     const status = async () => (await life.ask(primary, "status")).stdout;
