@@ -157,8 +157,9 @@ export function withPresentRotationsAndDrops(
   earlier: ClusterSpec,
   { spec: present, featureLevel }: ClusterState,
 ): ClusterSpec {
-  if (earlier.declared?.roles === undefined) return earlier;
-  const roles = mapValues(splitOneTimeDrops(earlier.declared.roles).lasting, (role, name) => {
+  const { orders } = splitOneTimeDrops(present.declared?.roles);
+  if (earlier.declared?.roles === undefined && Object.keys(orders).length === 0) return earlier;
+  const roles = mapValues(splitOneTimeDrops(earlier.declared?.roles).lasting, (role, name) => {
     // The fields of a rotation that has been ended since were meant for its logins, not for the role itself.
     const presentRole = roleSpecOf(present.declared, name);
     const isEnded =
@@ -168,8 +169,8 @@ export function withPresentRotationsAndDrops(
     const fields = carried.logins === undefined ? carried : rotationForLevel(featureLevel, withoutPassword);
     return { ...fields, since: role.since };
   });
-  const { orders } = splitOneTimeDrops(present.declared?.roles);
-  return { ...earlier, declared: { ...earlier.declared, roles: { ...orders, ...roles } } };
+  const revision = present.declared?.revision ?? 0;
+  return { ...earlier, declared: { revision, ...earlier.declared, roles: { ...orders, ...roles } } };
 }
 
 /**
