@@ -51,7 +51,11 @@ import {
 import { withoutRemovedSlots } from "../../decision/replication/plan-declared-slots.ts";
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
 import { dropTargetsToRecord, withoutDropsOfOtherObjects } from "../../decision/roles/guard-drops.ts";
-import { isForNewObjects, objectKeysOf, returnedAccessOf } from "../../decision/roles/judge-corrections.ts";
+import {
+  correctionsAmong,
+  returnedAccessOf,
+  stepsOfFormerDeclarations,
+} from "../../decision/roles/judge-corrections.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
 import { planRoles } from "../../decision/roles/plan-roles.ts";
 import { withdrawalFieldOf } from "../../decision/roles/withdrawals.ts";
@@ -104,7 +108,8 @@ const NAMES_LOGGED_MAX = 10;
  * monotonic clock, and `now` is its time by PostgreSQL's clock.
  */
 interface InSyncCheck {
-  readonly revision: number;
+  readonly declared: DeclaredSpec;
+  readonly observed: ObservedCatalog;
   readonly fingerprint: string;
   readonly atMs: number;
   readonly now: string;
@@ -145,8 +150,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
    * changed the object by hand.
    */
   #appliedRevision = 0;
-  /** The objects whose privileges were read by the last check that had nothing left to do. */
-  #knownObjectKeys: ReadonlySet<string> = new Set();
+  /** The roles and databases that got statements since the last check that had nothing left to do. */
+  readonly #changedNames = new Set<string>();
   readonly #corrections = new CorrectionReporter(this.options);
   /** The declared roles that were created since the last check that had nothing left to do. */
   #createdRoles: string[] = [];
@@ -323,7 +328,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     const isSame =
       settled !== null &&
       fingerprint === settled.fingerprint &&
-      declared.revision === settled.revision &&
+      declared.revision === settled.declared.revision &&
       expiredOverlaps === settled.expiredOverlaps;
     const contentsToRead = contentsRequestsOf(declared);
     const nowMs = clock.nowMs();
@@ -358,7 +363,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       this.#replicaIdentityProblemsIn(name, observed),
     );
     this.#lastInSyncCheck = {
-      revision: declared.revision,
+      declared,
+      observed,
       fingerprint,
       atMs: clock.nowMs(),
       now,
@@ -366,7 +372,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     };
     this.#progress = null;
     this.#appliedRevision = declared.revision;
-    this.#knownObjectKeys = objectKeysOf(observed);
+    this.#changedNames.clear();
     this.#applyCounts.clear();
     await this.#recordAppliedRevision(declared);
     const roles = Object.fromEntries(plan.replaced.map((name) => [name, null]));
@@ -610,22 +616,16 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       if (statement.kind === "create-role") this.#createdRoles.push(item.name);
     const { declaredInForce = 0, declaredInForceEpoch, reign } = consensus.state;
     const appliedRevision = Math.max(this.#appliedRevision, declaredInForce);
-    const problemsByItem = Map.groupBy(
-      this.#report.problems.filter(({ state }) => state !== "drift"),
-      ({ kind, name }) => `${kind} ${name}`,
+    const settled = this.#lastInSyncCheck;
+    const { unchanged = [], changed = [] } = Object.groupBy(done, (step) =>
+      generationOf(step, declared) <= appliedRevision ? "unchanged" : "changed",
     );
-    // A step may have waited for a problem of its declaration, but a role's attributes wait for no other part.
-    const mayHaveWaited = ({ item, statement, what }: CatalogStep) =>
-      problemsByItem
-        .get(`${item.kind} ${item.name}`)
-        ?.some((problem) => statement.kind !== "alter-role" || (problem.what ?? what) === what) === true;
-    const drift = done.filter(
-      (step) =>
-        generationOf(step, declared) <= appliedRevision &&
-        !this.#isNewlyDue(step) &&
-        !isForNewObjects(step, this.#knownObjectKeys) &&
-        !mayHaveWaited(step),
-    );
+    // After guacamole's own statements, a difference from the former declaration proves no manual change.
+    const first = changed.filter(({ item }) => !this.#changedNames.has(item.name));
+    for (const { item } of done) this.#changedNames.add(item.name);
+    const former = settled === null ? [] : stepsOfFormerDeclarations(first, settled.declared, observed);
+    const candidates = [...unchanged, ...former].filter((step) => !this.#isNewlyDue(step));
+    const drift = correctionsAmong(candidates, observed, settled?.observed ?? null, this.#report.problems);
     const corrected: readonly CorrectedDrift[] = drift.map(({ item, what }) => ({
       ...item,
       what,
@@ -728,7 +728,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     this.#progress = null;
     this.#appliedRevision = 0;
     this.#createdRoles = [];
-    this.#knownObjectKeys = new Set();
+    this.#changedNames.clear();
     this.#lastAppliedKeys = new Set();
     this.#applyCounts.clear();
     this.#failedSteps.clear();

@@ -18,6 +18,7 @@ import { dataMembers } from "../../decision/cluster-view.ts";
 import { askPoolerAdmission } from "../http/ask-primary.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
+import { describeOverwrittenDrift } from "./describe-overwritten-drift.ts";
 import { declaredChangesOf, restrictsRole, type Withdrawal, withdrawalOf } from "./find-withdrawal.ts";
 
 /** A standby whose replay lags by less than this has a change before anybody can act on a notice. */
@@ -29,7 +30,7 @@ const CATCH_UP_LEVEL = 10;
 
 /**
  * Finds what a change takes away, before it is committed. The returned function gives the notices afterwards.
- * No host is asked about a change that takes nothing away.
+ * No host is asked about a change that takes nothing away, unless it may overwrite reported drift.
  */
 export async function prepareWithdrawalNotices(
   ports: ApiPorts,
@@ -41,10 +42,15 @@ export async function prepareWithdrawalNotices(
   // The primary is asked only if its answer can spare a notice.
   const isAnyUnreached = describeUnreached(snapshot, { roles: found.roles ?? [] }).length > 0;
   const withdrawal = isAnyUnreached ? await withoutNewRoles(ports, snapshot, change, found) : found;
+  const driftNotices = await describeOverwrittenDrift(ports, snapshot, declaredChangesOf(change));
   return async (isCommitted) => {
     const unconfirmed = isCommitted ? await unconfirmedMembers(ports, withdrawal) : [];
     const after = readSnapshot(ports);
-    return [...describeUnreached(after, withdrawal, unconfirmed), ...describeLinkedSite(after, change)];
+    return [
+      ...driftNotices,
+      ...describeUnreached(after, withdrawal, unconfirmed),
+      ...describeLinkedSite(after, change),
+    ];
   };
 }
 

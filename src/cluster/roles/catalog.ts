@@ -107,6 +107,8 @@ export interface ObservedLogicalReplication {
 }
 
 export interface ObservedObject extends ObjectName {
+  /** The object's OID, or its table's for a column. */
+  readonly oid: number;
   readonly owner: string;
   readonly privileges: ObservedPrivileges;
   /**

@@ -96,6 +96,7 @@ export function planDatabases(
         kind: "database",
         name,
         state: "impossible",
+        ...(obstacle === null && { what: "missing objects" }),
         reason: why,
         ...withdrawalFieldOf(heldBack, observed),
       });
@@ -122,6 +123,7 @@ export function planDatabases(
     );
     const reasons = [
       ...grants.unmet.map((reason) => ({
+        what: "privileges",
         reason,
         ...(reason.includes(IRREVOCABLE_TEXT) && { isWithdrawal: true as const }),
       })),

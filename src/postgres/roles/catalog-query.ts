@@ -131,8 +131,9 @@ export const DATABASE_CONTENTS_QUERY = `
     (SELECT json_agg(json_build_array(
         nspname, pg_get_userbyid(nspowner), ${aclAsJsonSql("coalesce(nspacl, acldefault('n', nspowner))")}))
       FROM pg_namespace WHERE nspname !~ '^pg_') AS schemas,
-    (SELECT json_agg(json_build_array(schema, kind, names, details, is_list, pg_get_userbyid(owner), dangerous, ${aclAsJsonSql("acl")}) ORDER BY first)
-      FROM (SELECT schema, kind, is_list, owner, dangerous, acl, min(id) AS first, json_agg(name) AS names, json_agg(detail) AS details FROM (
+    (SELECT json_agg(json_build_array(schema, kind, oids, names, details, is_list, pg_get_userbyid(owner), dangerous, ${aclAsJsonSql("acl")}) ORDER BY first)
+      FROM (SELECT schema, kind, is_list, owner, dangerous, acl, min(id) AS first,
+        json_agg(id::bigint) AS oids, json_agg(name) AS names, json_agg(detail) AS details FROM (
         SELECT nspname AS schema, 'tables' AS kind, pg_class.oid AS id, relname AS name, NULL::text AS detail,
           relowner AS owner, false AS dangerous, coalesce(relacl, acldefault('r', relowner)) AS acl, false AS is_list
         FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
@@ -199,6 +200,7 @@ export interface DatabaseContentsRow {
     | readonly (readonly [
         schema: string,
         kind: ObjectKind,
+        oids: readonly number[],
         names: readonly string[],
         details: readonly (string | null)[],
         isList: boolean,
@@ -241,11 +243,19 @@ function parseObjects(
   rows: NonNullable<DatabaseContentsRow["objects"]>,
 ): ObservedDatabaseContents["objects"] {
   const schemas = new Map<string, Record<ObjectKind, ObservedObject[]>>();
-  for (const [schema, kind, names, details, isList, owner, isDangerous, acl] of rows) {
+  for (const [schema, kind, oids, names, details, isList, owner, isDangerous, acl] of rows) {
     const all = schemas.get(schema) ?? { tables: [], sequences: [], functions: [], types: [], columns: [] };
     const privileges = parsePrivileges(acl);
     for (const [at, name] of names.entries())
-      all[kind].push({ name, detail: details[at] ?? null, isList, owner, isDangerous, privileges });
+      all[kind].push({
+        oid: oids[at] ?? 0,
+        name,
+        detail: details[at] ?? null,
+        isList,
+        owner,
+        isDangerous,
+        privileges,
+      });
     schemas.set(schema, all);
   }
   return schemas;

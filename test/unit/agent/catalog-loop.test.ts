@@ -25,7 +25,7 @@ import type { DeclaredChanges } from "../../../src/cluster/roles/declared.ts";
 import { changedDeclaration } from "../../../src/cluster/roles/declared.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { ownMember } from "../../support/own-member.ts";
-import { BLANK, carriedOut } from "../../support/roles/catalog-model.ts";
+import { BLANK, carriedOut, NEW_DATABASE, NOTHING_INSIDE } from "../../support/roles/catalog-model.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { createFake, M1, M2, PRIMARY, reignOf, STANDBY, stateOf, statusOf } from "../api/fixture.ts";
 
@@ -599,6 +599,77 @@ describe("a correction", () => {
     await life.restart(() => life.byHand({ kind: "alter-role", role: "web", attributes: { login: false } }));
     expect(announced()).toEqual(["role web (password)", "role web (login)"]);
     expect(warnings()).toHaveLength(2);
+  });
+
+  test.each(["correct", "report"] as const)(
+    "is announced and warns if an unrelated change of the role makes it (%s)",
+    async (drift) => {
+      await begin({ roles: { web: WEB }, drift }, 10);
+      life.byHand({ kind: "alter-role", role: "web", attributes: { password: "new", login: false } });
+      if (drift === "report") await life.pass();
+      life.declare({ roles: { web: { ...WEB, connectionLimit: 50 } } });
+      await life.pass();
+      expect(life.observed.roles.get("web")).toMatchObject({ password: "leaked", connectionLimit: 50 });
+      expect(announced()).toEqual(["role web (login, password)"]);
+      expect(warnings()).toMatchObject([{ about: "web password" }, { about: "web login" }]);
+    },
+  );
+
+  test("is not what a command replaces with another value", async () => {
+    await begin({ roles: { web: WEB }, drift: "report" }, 10);
+    await alter({ password: "new" });
+    life.declare({ roles: { web: { ...WEB, password: "newer" } } });
+    await life.pass();
+    expect([life.observed.roles.get("web")?.password, announced(), warnings()]).toEqual(["newer", [], []]);
+  });
+
+  test("is announced beside a missing role, but what has waited for that role is not", async () => {
+    const web = { ...WEB, memberOf: { nobody: "member", readers: "member" } } as const;
+    await begin({ roles: { web }, databases: { shop: {} } }, 10);
+    life.declare({ databases: { shop: { privileges: { web: ["create"], nobody: ["connect"] } } } });
+    await life.pass();
+    life.byHand({ kind: "revoke-database", database: "shop", role: "web", privileges: ["create"] });
+    life.byHand({ kind: "drop-role", role: "web" });
+    await life.pass();
+    const events = announced();
+    expect(events.join()).toMatch(/web \(it is missing\).*web \(memberOf readers\).*database shop/);
+    expect(warnings()).toMatchObject([{ about: "web existence" }]);
+    life.byHand({ kind: "create-role", role: "nobody", attributes: {} });
+    await life.pass();
+    expect([life.loop.report.problems, announced()]).toEqual([[], events]);
+  });
+
+  test("is not that a login follows an undeclared setting of its role", async () => {
+    const logins = { newest: "a", aVerifier: "v", previous: { login: "self", until: SOON } } as const;
+    await begin({ roles: { web: { rotation: { overlapSeconds: 60 }, logins } } }, 10);
+    life.byHand({ kind: "set-role", role: "web", database: null, name: "work_mem", value: "8MB" });
+    await alter({ connectionLimit: 0 });
+    expect(life.observed.roles.get("web_a")?.connectionLimit).toBe(0);
+    await alter({ connectionLimit: -1 });
+    expect([announced(), warnings()]).toEqual([[], []]);
+    life.byHand({ kind: "alter-role", role: "web_a", attributes: { connectionLimit: 0 } });
+    await life.pass();
+    expect(warnings()).toMatchObject([{ about: "web connectionLimit" }]);
+  });
+
+  test("is not that a table which was created again gets its privileges", async () => {
+    const table = { name: "t", detail: null, owner: "postgres", isDangerous: false, privileges: new Map() };
+    const withoutPrivileges = async (oid: number) => {
+      const all = { tables: [{ ...table, oid }], sequences: [], functions: [], types: [], columns: [] };
+      const schemas = new Map([["public", { owner: "postgres", privileges: new Map() }]]);
+      const inside = { ...NOTHING_INSIDE, schemas, objects: new Map([["public", all]]) };
+      life.observed = { ...life.observed, databases: new Map([["shop", { ...NEW_DATABASE, inside }]]) };
+      await life.pass(15);
+    };
+    await begin(
+      { databases: { shop: { schemas: { public: { tables: { "*": { readers: ["select"] } } } } } } },
+      10,
+    );
+    await withoutPrivileges(1);
+    await withoutPrivileges(2);
+    expect([life.asked.filter((each) => each === "grant-objects").length, announced()]).toEqual([2, []]);
+    await withoutPrivileges(2);
+    expect(announced()).toHaveLength(1);
   });
 
   test("raises no warning at a new primary's first check, which may find that a statement was lost", async () => {

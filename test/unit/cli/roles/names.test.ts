@@ -152,6 +152,37 @@ test("a rollback does not repeat a command's drop", async () => {
   expect(Object.keys(member.fake.state?.spec.declared?.roles ?? {})).toEqual(["readers"]);
 });
 
+test("a rollback to a version without roles keeps the record of a command's drop", async () => {
+  await run("database set shop");
+  const generation = member.fake.state?.generation;
+  await run("role set readers");
+  await run("role drop contractor");
+  const order = roleOf("contractor");
+  expect((await run(`spec rollback ${generation}`)).code).toBe(0);
+  expect([roleOf("contractor"), roleOf("readers")]).toEqual([order, undefined]);
+});
+
+test("with the policy to report, a change and its dry run name the manual changes that they overwrite", async () => {
+  const { fake } = member;
+  const noticesOf = async (query: string, declared: object) => {
+    const answer = await request(fake, "PUT", `/v1/spec${query}`, {
+      declared: { drift: "report", ...declared },
+    });
+    return JSON.stringify(await answer.json());
+  };
+  const roles = { contractor: { login: true }, readers: {} };
+  await noticesOf("", { roles });
+  const problems = [{ kind: "role", name: "contractor", what: "login", state: "drift", reason: "" }] as const;
+  fake.hosts["declared-report"] = () =>
+    ok({ revision: fake.state?.generation ?? 0, problems, corrected: [] });
+  const named = "role contractor (login)";
+  const limited = { ...roles, contractor: { login: true, connectionLimit: 5 } };
+  expect(await noticesOf("?dryRun=true", { roles: limited })).toContain(named);
+  expect(await noticesOf("?dryRun=true", { roles, drift: "correct" })).toContain(named);
+  expect(await noticesOf("", { roles: { ...roles, readers: { connectionLimit: 5 } } })).not.toContain(named);
+  expect((await run("role set contractor --connection-limit 5")).err).toContain(named);
+});
+
 test("forgetting a rotated role names the login that stays", async () => {
   await run("role set contractor --login");
   await request(member.fake, "POST", "/v1/access/roles/contractor/rotation", { password: "x" });

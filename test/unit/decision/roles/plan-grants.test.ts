@@ -28,7 +28,15 @@ const privileges = (all: Readonly<Record<string, readonly string[]>> = {}): Obse
   new Map(Object.entries(all).map(([role, each]) => [role, new Set(each)]));
 
 function object(name: string, over: Partial<ObservedObject> = {}): ObservedObject {
-  return { name, detail: null, owner: "owner", isDangerous: false, privileges: privileges(), ...over };
+  return {
+    oid: 1,
+    name,
+    detail: null,
+    owner: "owner",
+    isDangerous: false,
+    privileges: privileges(),
+    ...over,
+  };
 }
 
 const NO_DEFAULTS = {
