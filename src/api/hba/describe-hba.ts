@@ -2,7 +2,12 @@
 
 import { passwordlessPrivilegedRules } from "../../cluster/hba/access-trust.ts";
 import { lintRules } from "../../cluster/hba/hba-lint.ts";
-import { accessForMembers, accessInForce, internalRules } from "../../cluster/hba/hba-own.ts";
+import {
+  accessForMembers,
+  accessInForce,
+  internalRules,
+  UNKNOWN_BREAK_GLASS_RULES,
+} from "../../cluster/hba/hba-own.ts";
 import type { HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderHbaText, renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { formatToken } from "../../cluster/hba/hba-token.ts";
@@ -34,9 +39,10 @@ export function describeHba(snapshot: ClusterSnapshot, caller: Caller): HbaDocum
   return {
     generation: state.generation,
     isDefault: access === undefined,
-    ownRules: describeNumberedRules(
-      internalRules(isReplicationPasswordRequired(state), hasPoolers(state), state.link != null),
-    ),
+    ownRules: describeNumberedRules([
+      ...internalRules(isReplicationPasswordRequired(state), hasPoolers(state), state.link != null),
+      ...UNKNOWN_BREAK_GLASS_RULES,
+    ]),
     rules: describeNumberedRules(rules),
     identMaps: (access?.identMaps ?? []).map((entry, index) => ({
       number: index + 1,

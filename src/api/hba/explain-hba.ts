@@ -1,6 +1,11 @@
 import { formatIpNetwork, isLoopback, parseClientAddress } from "../../base/ip-network.ts";
 import { matchRule, mayMatchUser } from "../../cluster/hba/hba-match.ts";
-import { accessInForce, internalRules, rulesFor } from "../../cluster/hba/hba-own.ts";
+import {
+  accessInForce,
+  internalRules,
+  rulesFor,
+  UNKNOWN_BREAK_GLASS_RULES,
+} from "../../cluster/hba/hba-own.ts";
 import type { HbaRole, HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { formatToken } from "../../cluster/hba/hba-token.ts";
@@ -53,11 +58,20 @@ export function explainHba(
     return { number, origin, method: rule.method, text };
   };
   const numberedRules: readonly NumberedRule[] = [
-    ...guacamoleRules.map((rule, index) => describeRule(rule, index + 1, "guacamole")),
+    ...[...guacamoleRules, ...UNKNOWN_BREAK_GLASS_RULES].map((rule, index) =>
+      describeRule(rule, index + 1, "guacamole"),
+    ),
     ...effectiveRules.map(({ rule, index }) => describeRule(rule, index + 1, "cluster")),
   ];
   const network = address === undefined ? null : { address, encryption };
-  const allRules = [...guacamoleRules, ...effectiveRules.map(({ rule }) => rule)];
+  // Only a known membership counts here, because otherwise every answer would depend on it. An open grant has a
+  // rule of its own before these.
+  const isGranted = snapshot.state.breakGlass?.some((each) => each.role === user && each.ended === null);
+  const breakGlassRules = UNKNOWN_BREAK_GLASS_RULES.map((rule) => ({
+    ...rule,
+    users: isGranted !== true && mayMatchUser(rule, user, memberships) ? ["all"] : [],
+  }));
+  const allRules = [...guacamoleRules, ...breakGlassRules, ...effectiveRules.map(({ rule }) => rule)];
   const match = matchRule(
     allRules,
     { user, database, isReplication, network },

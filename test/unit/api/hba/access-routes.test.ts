@@ -234,6 +234,16 @@ describe("POST /v1/access/hba/explain", () => {
   const explain = async (fake: Fake, body: unknown) =>
     read<HbaExplanationDocument>(await ask(fake, "POST", `${PATH}/explain`, body, {}, VIEWER));
 
+  test("knows the rule that rejects the members of the break-glass group, as the list of rules does", async () => {
+    const fake = living();
+    const attempt = { user: "dba", address: "10.0.0.7" };
+    expect(await explain(fake, attempt)).toMatchObject({ outcome: "rule", rule: { origin: "cluster" } });
+    const { rule } = await explain(fake, { ...attempt, memberOf: ["guacamole_break_glass"] });
+    expect(rule).toMatchObject({ origin: "guacamole", method: "reject" });
+    const { ownRules } = await read<HbaDocument>(await request(fake, "GET", PATH));
+    expect(ownRules.find(({ number }) => number === rule?.number)?.text).toContain("+guacamole_break_glass");
+  });
+
   test("gives no command that would replace a rule with the one inserted for a privileged role", async () => {
     const fake = livingAt({ featureLevel: 8, powerfulRoles: { boss: [] } });
     await ask(fake, "PUT", PATH, { text: "host all all 10.0.0.0/8 ident" });
