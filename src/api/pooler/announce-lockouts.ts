@@ -3,12 +3,18 @@ import { isSameJson } from "../../base/json-hash.ts";
 import type { Change } from "../../cluster/command.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
-import { admittedNames, PASSWORD_CHANGED, refusalRuleOf } from "../../cluster/pooler/refusals.ts";
+import {
+  admittedNames,
+  PASSWORD_CHANGED,
+  refusalRuleOf,
+  remedyForRefusal,
+} from "../../cluster/pooler/refusals.ts";
 import { ruleNotices } from "../../cluster/pooler/rule-notices.ts";
 import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
 import {
   changedDeclaration,
   type DatabaseSpec,
+  type DeclaredSpec,
   databaseSpecOf,
   type RoleSpec,
   roleSpecOf,
@@ -75,7 +81,7 @@ export async function announceLockouts(
   const unresponsiveHosts = hosts.filter((_host, index) => reports[index] === null).map(({ name }) => name);
   return [
     ...hostNotices,
-    ...lockouts.slice(0, ROLES_LISTED_MAX).map(describeLockout),
+    ...lockouts.slice(0, ROLES_LISTED_MAX).map((each) => describeLockout(spec.declared, each)),
     ...(lockouts.length > ROLES_LISTED_MAX
       ? [`This also locks out ${lockouts.length - ROLES_LISTED_MAX} more roles.`]
       : []),
@@ -112,7 +118,10 @@ function describeRefusedHosts(before: ClusterState, after: ClusterState): readon
   ];
 }
 
-function describeLockout({ role, clients, why, databases }: Lockout): string {
+function describeLockout(
+  declared: DeclaredSpec | undefined,
+  { role, clients, why, databases }: Lockout,
+): string {
   const count = `${clients} connected client${clients === 1 ? "" : "s"}`;
   if (why === PASSWORD_CHANGED)
     return `This changes the password of ${role}, which has ${count} on the poolers. They are disconnected between two transactions, and need the new password. 'guacamole role rotate ${quoteShellArgument(role)}' keeps the old one valid meanwhile.`;
@@ -123,7 +132,7 @@ function describeLockout({ role, clients, why, databases }: Lockout): string {
     return `${locksOutText}, because then it has no CONNECT for ${databases.slice(0, 3).join(", ")}. ${disconnectedText} To keep its access, grant it CONNECT in the same command.`;
   if (why === "rules")
     return `${locksOutText}, because no rule that a pooler can enforce admits it to ${databases.slice(0, 3).join(", ")} then. ${clientsStayText} To keep its access, give it a rule with 'guacamole hba add'.`;
-  const { because, wayOut, keepsClients } = refusalRuleOf(why);
+  const { because, keepsClients } = refusalRuleOf(why);
   const effect = keepsClients === true ? clientsStayText : disconnectedText;
-  return `${locksOutText}, because then ${because}. ${effect} To keep its access, ${wayOut(quoteShellArgument(role))}.`;
+  return `${locksOutText}, because then ${because}. ${effect} To keep its access, ${remedyForRefusal(declared, role, why)}.`;
 }

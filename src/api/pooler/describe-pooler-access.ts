@@ -3,11 +3,10 @@
  * cannot verify.
  */
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
-import { PASSWORD_CHANGED, refusalRuleOf } from "../../cluster/pooler/refusals.ts";
+import { PASSWORD_CHANGED, refusalRuleOf, remedyForRefusal } from "../../cluster/pooler/refusals.ts";
 import { serversTrustOf, type UnverifiedReason } from "../../cluster/pooler/server-trust.ts";
 import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
-import { type DeclaredSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
-import { loginName, roleOfLogin } from "../../cluster/roles/login-pair.ts";
+import type { DeclaredSpec } from "../../cluster/roles/declared.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 import { poolerStatusOf } from "./describe-pooler.ts";
@@ -40,12 +39,8 @@ function describeRefusedRole(
       text: `Poolers have disconnected idle clients of ${role}, because its password was changed.`,
       hint: `They have to log in again. 'guacamole role rotate ${quoteShellArgument(role)}' changes a password without disconnecting clients.`,
     };
-  const { because, wayOut } = refusalRuleOf(why);
-  const owner = roleOfLogin(declared, role);
-  const logins = roleSpecOf(declared, owner)?.logins;
-  const newest = logins === undefined ? role : loginName(owner, logins.newest);
-  // An earlier login of a rotated password must not be opened again, because its password may have leaked.
-  const remedy = newest === role ? wayOut(quoteShellArgument(owner)) : `give its clients the login ${newest}`;
+  const { because } = refusalRuleOf(why);
+  const remedy = remedyForRefusal(declared, role, why);
   return {
     text: `Poolers refuse logins of ${role}, because ${because}.`,
     hint: `If ${role} is meant to stay out, stop the clients that still try it. Otherwise, ${remedy}.`,

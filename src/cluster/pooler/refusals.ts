@@ -2,14 +2,16 @@
  * The table of which roles a pooler refuses, and why. The SQL login function is generated from this table
  * (`login-function.ts`), and commands evaluate a change against the same table before they make it.
  */
+import { quoteShellArgument } from "../replication/slot-advice.ts";
 import type { ObservedRole } from "../roles/catalog.ts";
 import {
   type DeclaredChanges,
   type DeclaredSpec,
   PRIVILEGED_PREDEFINED_ROLES,
   PRIVILEGED_ROLE_FLAGS,
+  roleSpecOf,
 } from "../roles/declared.ts";
-import { namesOfRole } from "../roles/login-pair.ts";
+import { loginName, namesOfRole, roleOfLogin } from "../roles/login-pair.ts";
 import type { PoolerSpec } from "./pooler-spec.ts";
 
 /** The attributes of an existing role that decide whether a pooler refuses it. */
@@ -135,6 +137,19 @@ export function refusalOf(role: RoleLoginFacts | null, now: string): Refusal | n
 export function refusalRuleOf(refusal: string): Omit<RefusalRule, "sql" | "holds"> {
   if (Object.hasOwn(REFUSAL_RULES, refusal)) return REFUSAL_RULES[refusal as Refusal];
   return { because: "it is locked or privileged", wayOut: () => CONNECT_DIRECTLY };
+}
+
+/**
+ * Returns the remedy for a refused role or login. An earlier login of a rotated password must not be opened
+ * again, because its password may have leaked.
+ */
+export function remedyForRefusal(declared: DeclaredSpec | undefined, role: string, refusal: string): string {
+  const owner = roleOfLogin(declared, role);
+  const logins = roleSpecOf(declared, owner)?.logins;
+  const newest = logins === undefined ? role : loginName(owner, logins.newest);
+  return newest === role
+    ? refusalRuleOf(refusal).wayOut(quoteShellArgument(owner))
+    : `give its clients the login ${newest}`;
 }
 
 /**

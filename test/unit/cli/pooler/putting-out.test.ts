@@ -96,6 +96,23 @@ test.each([
   else expect(ran.err).toContain(words);
 });
 
+test("the advice for a rotated role never opens a login that has ended", async () => {
+  await member.guacamole(["role", "set", "app", "--no-wait"]);
+  const now = { refusal: null, isPowerful: false, password: STORED, groups: [], closed: [] };
+  fake.hosts["judge-roles"] = () => ok([{ name: "app", now, after: { ...now, refusal: "no-login" } }]);
+  const { out, err: warnings } = await member.guacamole([
+    "role",
+    "rotate",
+    "app",
+    "--overlap",
+    "0s",
+    "--no-wait",
+  ]);
+  const said = out + warnings;
+  expect(said).toContain("give its clients the login app_a");
+  expect(said).not.toContain("--login");
+});
+
 test("a terminal is asked first, and a dry run of a spec says it", async () => {
   const terminal = { isInteractive: true, hasColors: false, widthMax: () => null, out() {}, err() {} };
   const answering = (typed: string) =>
