@@ -29,7 +29,9 @@ export function renderChanges(changes: readonly SpecChangeDocument[], indent: st
     .map(({ path, at, before, after, absence }) => {
       const location = at === null ? path : `${path}[${at}…]`;
       const result = absence === undefined ? formatValue(after) : ABSENCE_TEXTS[absence];
-      return `${withoutControls(`${indent}${location}: ${formatValue(before)} -> ${result}`)}\n`;
+      // Two secrets look the same once they are masked.
+      const note = result === formatValue(before) ? " (changed)" : "";
+      return `${withoutControls(`${indent}${location}: ${formatValue(before)} -> ${result}${note}`)}\n`;
     })
     .join("");
 }

@@ -20,6 +20,11 @@ test("a changed rule is shown whole, on both sides", () => {
   );
 });
 
+test("a secret that is replaced is shown as changed", () => {
+  const withPassword = (password: string) => ({ declared: { roles: { app: { password } } } });
+  expect(shown(withPassword("one"), withPassword("other"))).toEndWith("*** -> *** (changed)\n");
+});
+
 test("secrets are masked at the end of long values too", () => {
   const padding = "x".repeat(100);
   const options = { ldapbindpasswd: "hush1", radiussecrets: "hush2", ldapurl: "ldap://ann:hush3@dir/dc=a" };
