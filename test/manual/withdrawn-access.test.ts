@@ -77,6 +77,10 @@ describeManual(import.meta.path, {}, (part) => {
     for (const ends of endsOfSessions) expect(await ends()).toEqual(TERMINATED);
     const password = /password:? +(\S{16,})$/im.exec(said)?.[1] ?? said;
     await untilAllAdmit(story, { user: "reports_a", password });
+
+    // The recipe also works if no overlap is running.
+    await page.run("leaked-rotated-password", m1);
+    expect(await admitting(story, { user: "reports_a", password })).toEqual([]);
   });
 
   part("a leaked token opens nothing, and the audit trail shows what it has done", async (story) => {
