@@ -32,6 +32,7 @@ import { unmaskedValues } from "../spec/masked-values.ts";
 import { invalidDeclarationProblem, needsAdminProblem, settingsAsTexts } from "./declare.ts";
 import type { RoleRequest } from "./role-documents.ts";
 import { presentVerifiers, reusableVerifier } from "./same-password.ts";
+import { withRefusedDropsUndone } from "./undo-refused-drops.ts";
 
 type RoleFields = Omit<RoleSpec, "since">;
 
@@ -44,6 +45,7 @@ export async function roleSpecsFromRequests(
 ): Promise<Readonly<Record<string, RoleFields | null>>> {
   const entries = Object.entries(requests);
   const verifiers = await verifiersOf(ports, caller, state, entries);
+  const { declared } = (await withRefusedDropsUndone(ports, state, requests)).spec;
   const specs: (readonly [string, RoleFields | null])[] = [];
   for (const [name, request] of entries) {
     const badName = validateRoleName(name);
@@ -52,7 +54,7 @@ export async function roleSpecsFromRequests(
       specs.push([name, null]);
       continue;
     }
-    const present = roleSpecOf(state.spec.declared, name);
+    const present = roleSpecOf(declared, name);
     const verifier = passwordFieldOf(name, verifiers.get(name) ?? request.password, present);
     const change = { ...roleFieldsOf(name, request, present, defaultHidingRule(state)), ...verifier };
     const carried = withRotationStateCarriedOver(present, mergedRole(isReplaced ? null : present, change));
@@ -248,5 +250,6 @@ async function scramIterations(ports: ApiPorts, { reign }: ClusterState): Promis
 function parseValidUntil(name: string, text: string): string {
   const at = parseInstant(text);
   if (!at.ok) throw invalidDeclarationProblem("role", name, `validUntil ${at.error}`);
-  return new Date(at.value).toISOString();
+  // Times are compared as strings, so their years must have four digits.
+  return new Date(Math.min(at.value, Date.parse("9999-12-31T23:59:59.999Z"))).toISOString();
 }

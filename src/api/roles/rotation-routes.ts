@@ -49,9 +49,9 @@ export const rotationRoutes = [
     async change(call) {
       let result: readonly string[] = [];
       const prepared = await changeRole(call, async (declared) => {
-        const { role, notices, oldPasswordUntil = null } = await withRestrictionsOnServer(call, declared);
-        result = notices;
-        return rotate(call, role, oldPasswordUntil);
+        const onServer = await withRestrictionsOnServer(call, declared);
+        result = onServer.notices;
+        return rotate(call, onServer);
       });
       return { ...prepared, result };
     },
@@ -126,6 +126,15 @@ async function changeRole(
   return prepareDeclaredChange(ports, snapshot, { roles: { [name]: markTrustedIfAdmin(caller, after) } });
 }
 
+/** A role before its rotation, with what the server has told of it. */
+interface RoleOnServer {
+  readonly role: RoleFields;
+  readonly notices: readonly string[];
+  readonly oldPasswordUntil?: string | null;
+  /** The verifier of the second login, if a forgotten rotation has left that login with a password. */
+  readonly bVerifier?: string;
+}
+
 /**
  * Declares the lock and the expiry that a role has only on the server, because its first rotation would lift
  * them. `NOLOGIN` is no lock if guacamole has created the role so. Nor is it on a role without a password,
@@ -137,26 +146,21 @@ async function changeRole(
 async function withRestrictionsOnServer(
   { ports, snapshot, state, params: { name } }: RoleCall,
   role: RoleFields,
-): Promise<{
-  readonly role: RoleFields;
-  readonly notices: readonly string[];
-  readonly oldPasswordUntil?: string | null;
-}> {
-  const isDeclared = role.login !== undefined && role.validUntil !== undefined;
-  if (role.logins !== undefined || isDeclared || state.initialization === null) return { role, notices: [] };
+): Promise<RoleOnServer> {
+  if (role.logins !== undefined || state.initialization === null) return { role, notices: [] };
   const names = [name, loginName(name, "a"), loginName(name, "b")];
   const answer = await askPoolerAdmission(ports, snapshot, { names });
   if (!answer.ok) {
     const notice = `A lock or an expiry that ${name} has only on the server is lifted, because ${answer.error}. 'guacamole role set ROLE' sets it again.`;
-    return { role, notices: [notice] };
+    const isDeclared = role.login !== undefined && role.validUntil !== undefined;
+    return { role, notices: isDeclared ? [] : [notice] };
   }
-  const [own, ...logins] = answer.value.map(({ now }) => now);
+  const [own, ...others] = answer.value.map(({ name, now }) => ({ name, ...now }));
+  const logins = others.filter((login) => login.password !== null && login.groups.includes(name));
+  const second = logins.find((login) => login.name === loginName(name, "b"));
   const { password = null, refusal } = own ?? {};
   const oldPasswordUntil = role.validUntil === undefined ? (own?.validUntil ?? null) : null;
-  const expiries = logins
-    .filter((login) => login.password !== null && login.groups.includes(name))
-    .map((login) => login.validUntil ?? null)
-    .concat(oldPasswordUntil);
+  const expiries = logins.map((login) => login.validUntil ?? null).concat(oldPasswordUntil);
   const validUntil = expiries.includes(null) ? null : expiries.sort().at(-1);
   const mayBeLocked =
     refusal === "no-login" && role.login === undefined && state.unopenedRoles?.includes(name) !== true;
@@ -165,10 +169,13 @@ async function withRestrictionsOnServer(
     ...(validUntil && { validUntil }),
   };
   const notice = `${name} has NOLOGIN and no password, as a group has, but its new login is not locked. 'guacamole role set ROLE --no-login' locks it.`;
+  const secondNotice = `${loginName(name, "b")} is a member of ${name}, so it counts as its login: its password ends with the overlap too.`;
   return {
     role: { ...onServer, ...role },
-    notices: mayBeLocked && password === null ? [notice] : [],
-    oldPasswordUntil,
+    notices: second !== undefined ? [secondNotice] : mayBeLocked && password === null ? [notice] : [],
+    // The expiry of a role that has no password must not cut the overlap of the second login short.
+    oldPasswordUntil: second !== undefined && password === null ? null : oldPasswordUntil,
+    ...(second?.password && { bVerifier: second.password }),
   };
 }
 
@@ -179,8 +186,7 @@ async function rotate(
     params: { name },
     body,
   }: RoleCall & { readonly body: Static<typeof RotationRequestSchema> },
-  role: RoleFields,
-  oldPasswordUntil: string | null,
+  { role, oldPasswordUntil = null, bVerifier }: RoleOnServer,
 ): Promise<RoleFields> {
   const { logins, rotation } = role;
   const verifier = await verifierOf(ports, state, name, body.password);
@@ -192,7 +198,7 @@ async function rotate(
   }
   const seconds = body.overlapSeconds ?? rotation?.overlapSeconds ?? OVERLAP_SECONDS_DEFAULT;
   const until = earlierOf(toInstant(wallMs + seconds * 1_000), oldPasswordUntil);
-  const after = withRotatedPassword(role, verifier, toInstant(wallMs), until);
+  const after = withRotatedPassword(role, verifier, toInstant(wallMs), until, bVerifier);
   if (after.ok) return after.value;
   throw overlapActiveProblem(name, role);
 }

@@ -21,6 +21,7 @@ import {
   withPresentRotationsAndDrops,
 } from "../roles/declared-section.ts";
 import { withVerifiers } from "../roles/role-requests.ts";
+import { withRefusedDropsUndone } from "../roles/undo-refused-drops.ts";
 import { skipMirroredSections } from "../site/skip-mirrored.ts";
 import { describeBlame, describeChanges, describeVersion } from "./describe-versions.ts";
 import { parseFromFilesQuery } from "./from-files.ts";
@@ -106,11 +107,12 @@ export const specRoutes = [
       const { query } = call;
       const files = parseFromFilesQuery(call, query.fromFiles);
       const declaresSettings = query.declare === "true";
+      const present = await withRefusedDropsUndone(call.ports, state, body.declared?.roles);
       const { target: sent, notices: keptNotices } = withOmittedRotatedRoles(
-        targetSpecOf({ ...call, hasPasswords }, body),
+        targetSpecOf({ ...call, state: present, hasPasswords }, body),
         state.spec,
       );
-      const rotationNotices = [...keptNotices, ...ignoredPasswordNotices(body.declared?.roles, state.spec)];
+      const rotationNotices = [...keptNotices, ...ignoredPasswordNotices(body.declared?.roles, present.spec)];
       const withKeptArchive = query.keepArchive === "true" ? withCurrentArchiving(state, sent) : sent;
       const { target, notices: archiveNotices } = await withArchiveSetting(
         { ...call, isDryRun: query.dryRun === "true" },
@@ -222,8 +224,9 @@ export const specRoutes = [
     async change(call) {
       const { generation } = call.params;
       const version = requireVersion(call.state, generation);
+      const present = await withRefusedDropsUndone(call.ports, call.state, version.declared?.roles);
       const { target: earlier, notices: keptNotices } = withOmittedRotatedRoles(
-        withPresentRotationsAndDrops(version, call.state),
+        withPresentRotationsAndDrops(version, present),
         call.state.spec,
       );
       const { target, notices: dropNotices } = withoutPastDrops(earlier, call.state.spec);
@@ -236,7 +239,7 @@ export const specRoutes = [
         result: [
           ...dropNotices,
           ...keptNotices,
-          ...keptRotationNotices(version, call.state.spec),
+          ...keptRotationNotices(version, present.spec),
           ...earlierPasswordNotices(target, call.state.spec),
           ...notices,
         ],

@@ -116,7 +116,8 @@ export interface LoginPair {
    * absent, that login keeps the password that it has on the server.
    *
    * `selfVerifier` outlives its login, because spec files from before the first rotation still have that
-   * password. Null records that no password was declared then, and needs feature level 10.
+   * password. Null records that no password was declared then, and needs feature level 10. Before the second
+   * rotation, `bVerifier` records that a forgotten rotation has left that login, which ends with the overlap.
    */
   readonly selfVerifier?: string | null;
   readonly aVerifier?: string;

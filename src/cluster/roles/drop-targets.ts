@@ -7,7 +7,7 @@
  */
 import { parseJson } from "../../base/nesting.ts";
 import { type DeclaredSpec, roleSpecOf } from "./declared.ts";
-import { loginName } from "./login-pair.ts";
+import { loginName, namesOfRole } from "./login-pair.ts";
 
 /**
  * Maps each `DeclaredDrop.key` to the OID of the object to drop. The OID is 0 if a role of that name did not
@@ -127,8 +127,7 @@ export function droppedSessionOwnersOf(
   const oids = new Map(
     declaredDrops({ roles: { [role]: spec } }).map(({ name, key }) => [name, targets?.[key] ?? 0]),
   );
-  const usedLogins = spec.logins === undefined ? [] : [spec.logins.newest, spec.logins.previous.login];
-  const usedOids = [role, ...usedLogins.map((login) => loginName(role, login))]
+  const usedOids = namesOfRole(declared, role)
     .map((name) => oids.get(name))
     .map((oid) => (typeof oid === "number" ? oid : 0));
   return usedOids.includes(0) ? "all" : usedOids;

@@ -21,10 +21,19 @@ export function loginName(role: string, login: Login): string {
   return login === "self" ? role : `${role}_${login}`;
 }
 
-/** Returns all names under which a role can log in: its own and, if its password is rotated, its logins'. */
+/**
+ * Returns all names under which a role can log in: its own and, if its password is rotated, its logins'. Until the
+ * second login is used, a role of that name is somebody else's.
+ */
 export function namesOfRole(declared: DeclaredSpec | undefined, role: string): string[] {
-  const isRotated = roleSpecOf(declared, role)?.logins !== undefined;
-  return isRotated ? [role, loginName(role, "a"), loginName(role, "b")] : [role];
+  const logins = roleSpecOf(declared, role)?.logins;
+  return logins === undefined ? [role] : [role, ...usedLoginNames(role, logins)];
+}
+
+/** Returns the names of the logins that a rotation has used so far, without the role itself. */
+export function usedLoginNames(role: string, { previous, bVerifier }: LoginPair): string[] {
+  const hasSecondLogin = previous.login !== "self" || bVerifier !== undefined;
+  return [loginName(role, "a"), ...(hasSecondLogin ? [loginName(role, "b")] : [])];
 }
 
 /** Returns the rotated role whose login has this name, or else the name itself. */
@@ -56,6 +65,7 @@ export function expiredOldPasswordsKey({ roles = {} }: DeclaredSpec, now: string
  * Rotates the password: the next login gets the new verifier, and the previous login gets an expiry. The
  * role's lock and expiry stay.
  * @param until when the previous login expires.
+ * @param bVerifier for a first rotation, the verifier of the second login if a forgotten rotation has left it.
  * @returns an error during an overlap, because a third password would end a login that may still be in use.
  */
 export function withRotatedPassword(
@@ -63,6 +73,7 @@ export function withRotatedPassword(
   verifier: string,
   now: string,
   until: string,
+  bVerifier?: string,
 ): Result<RoleFields, "overlap-goes-on"> {
   const { password, rotation, logins, ...rest } = role;
   const { login, validUntil } = role;
@@ -75,7 +86,13 @@ export function withRotatedPassword(
     const previous = { login: "self" as const, until: previousExpiry };
     return ok({
       ...roleWithRotation,
-      logins: { newest: "a", previous, ...selfVerifierField, aVerifier: verifier },
+      logins: {
+        newest: "a",
+        previous,
+        ...selfVerifierField,
+        aVerifier: verifier,
+        ...(bVerifier && { bVerifier }),
+      },
     });
   }
   if (previousLoginState(logins, now) === "overlapping") return err("overlap-goes-on");
@@ -137,11 +154,10 @@ export function verifierBeforeRotation({ selfVerifier, previous }: LoginPair): s
  */
 export function withRotationStateCarriedOver(before: RoleFields | null, role: RoleFields): RoleFields {
   const { logins: _, ...rest } = role;
-  if (before?.logins === undefined || before.isOnce === true) return rest;
-  // A declaration that drops the role retains the rotation's state without the verifiers, so that the logins
-  // are dropped too without being named.
-  const { newest, previous } = before.logins;
-  if (rest.isAbsent === true) return { ...rest, logins: { newest, previous } };
+  if (before?.logins === undefined) return rest;
+  // A declaration that drops the role retains the rotation's state, so that the logins are dropped too without
+  // being named, and so that the rotation can go on if PostgreSQL refuses the drop.
+  if (rest.isAbsent === true) return { ...rest, logins: before.logins };
   if (before.isAbsent === true) return rest;
   const { rotation, login, validUntil, logins } = before;
   return {

@@ -77,7 +77,21 @@ export function withoutDropsOfOtherObjects(
     return drop === undefined;
   });
   for (const { item } of steps) if (item.kind === "role") replaced.delete(item.name);
-  return { steps, impossible, replaced: [...replaced] };
+  return { steps: withoutEarlyDropsOfLogins(steps), impossible, replaced: [...replaced] };
+}
+
+/**
+ * Leaves the drops of a role's logins to the plan that follows the role's own drop. If PostgreSQL refuses that
+ * drop, the logins are only locked, and the role can be kept with its rotation.
+ */
+function withoutEarlyDropsOfLogins(steps: readonly CatalogStep[]): readonly CatalogStep[] {
+  const dropped = new Set(
+    steps.flatMap(({ statement }) => (statement.kind === "drop-role" ? [statement.role] : [])),
+  );
+  return steps.filter(
+    ({ item, statement }) =>
+      statement.kind !== "drop-role" || statement.role === item.name || !dropped.has(item.name),
+  );
 }
 
 /**

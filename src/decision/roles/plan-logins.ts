@@ -4,7 +4,7 @@
  */
 import type { ObservedCatalog, ObservedRole } from "../../cluster/roles/catalog.ts";
 import type { Login, LoginPair, RoleSettings, RoleSpec } from "../../cluster/roles/declared.ts";
-import { earlierOf, loginName, previousLoginState } from "../../cluster/roles/login-pair.ts";
+import { earlierOf, loginName, previousLoginState, usedLoginNames } from "../../cluster/roles/login-pair.ts";
 
 /** A role on the server, with its desired state. */
 export interface ServerRoleSpec {
@@ -31,8 +31,12 @@ export function serverRolesOf(
   const { logins, ...rest } = spec;
   const { validUntil = null } = spec;
   if (logins === undefined) return [{ item, name: item, spec }];
-  if (spec.isAbsent === true)
-    return [...usedLoginNames(item, logins), item].map((name) => ({ item, name, spec: rest }));
+  if (spec.isAbsent === true) {
+    const ownLogins = usedLoginNames(item, logins).filter((name) =>
+      isLoginOf(item, observed.roles.get(name)),
+    );
+    return [...ownLogins, item].map((name) => ({ item, name, spec: rest }));
+  }
   const overlapState = previousLoginState(logins, observed.now);
   const lockedSpec = { ...LOCKED_ATTRIBUTES, since: spec.since, ...isTrustedFieldOf(spec) };
   const dueAt = logins.previous.until;
@@ -50,7 +54,9 @@ export function serverRolesOf(
   const observedRole = observed.roles.get(item);
   for (const login of ["a", "b"] as const) {
     const name = loginName(item, login);
+    const observedLogin = observed.roles.get(name);
     const isPrevious = login === logins.previous.login;
+    const isLeftOver = logins.previous.login === "self" && logins.bVerifier !== undefined;
     if (login === logins.newest || (isPrevious && overlapState === "overlapping"))
       serverRoles.push({
         item,
@@ -59,14 +65,32 @@ export function serverRolesOf(
           item,
           { ...rest, ...passwordAttributesOf(logins, login, validUntil) },
           observedRole,
-          observed.roles.get(name),
+          observedLogin,
         ),
       });
     // The old login has expired, and is locked. If somebody has dropped it, it is not created again.
-    else if (isPrevious && observed.roles.has(name))
+    else if (observedLogin === undefined) continue;
+    else if (overlapState === "ended" && (isPrevious || isLeftOver))
       serverRoles.push({ item, name, spec: lockedSpec, dueAt });
+    // The login that a forgotten rotation has left works during the overlap, unless it was locked or has expired.
+    else if (isLeftOver) {
+      const until = earlierOf(logins.previous.until, validUntil);
+      const hasExpired = observedLogin.validUntil !== null && observedLogin.validUntil <= observed.now;
+      const limits = {
+        ...(spec.login === false && { login: false }),
+        ...(!hasExpired && { validUntil: until }),
+      };
+      serverRoles.push({ item, name, spec: { since: spec.since, ...isTrustedFieldOf(spec), ...limits } });
+    }
   }
   return serverRoles;
+}
+
+/** Checks whether a server role is a login of `item`. Its setting `role` still shows that after `item` is dropped. */
+function isLoginOf(item: string, observed: ObservedRole | undefined): boolean {
+  return (
+    observed?.settings.get("role") === item || observed?.memberOf.some(({ role }) => role === item) === true
+  );
 }
 
 /**
@@ -79,9 +103,7 @@ export function whyLoginNameTaken(
 ): string | null {
   const present = roles.get(name);
   if (name === item || present === undefined || spec.password == null) return null;
-  const isLoginOfRole =
-    present.password === spec.password || present.memberOf.some(({ role }) => role === item);
-  return isLoginOfRole
+  return present.password === spec.password || isLoginOf(item, present)
     ? null
     : `Another role has the name ${name}, which a login of ${item} needs for password rotation. Rename or drop that role. If it is meant to be that login, grant ${item} to it.`;
 }
@@ -143,9 +165,4 @@ function resetsOf(settings: ReadonlyMap<string, string> = new Map()): RoleSettin
 
 function isTrustedFieldOf({ isTrusted }: RoleSpec): { readonly isTrusted?: true } {
   return isTrusted === true ? { isTrusted } : {};
-}
-
-function usedLoginNames(role: string, { newest, previous }: LoginPair): readonly string[] {
-  const used: readonly Login[] = [newest, previous.login];
-  return used.filter((login) => login !== "self").map((login) => loginName(role, login));
 }

@@ -104,11 +104,13 @@ function planServerRole(serverRole: ServerRoleSpec, observed: ObservedCatalog): 
     };
   // PostgreSQL refuses to drop a role that has a privilege or an object, so the role is locked first.
   const lock = step(serverRole, { kind: "alter-role", role: name, attributes: { login: false } }, "login");
+  const drop = step(serverRole, { kind: "drop-role", role: name }, "it exists");
   return {
     attributes: role?.login === true ? [{ ...lock, precedesDrop: true }] : [],
     memberships: [],
     settings: [],
-    drops: role === undefined ? [] : [step(serverRole, { kind: "drop-role", role: name }, "it exists")],
+    // A login's drop waits for that of its role, so it is no drift if it comes late.
+    drops: role === undefined ? [] : [name === serverRole.item ? drop : { ...drop, isUpkeep: true }],
   };
 }
 

@@ -31,7 +31,7 @@ export const FINGERPRINT_QUERY = `
 
 /**
  * Returns, in one row, everything in the shared catalogs that the declared roles and databases are compared
- * with.
+ * with. An expiry after the year 9999 counts as none, because times are compared as strings.
  */
 export const CATALOG_QUERY = `
   SELECT ${NOW_COLUMN},
@@ -44,7 +44,7 @@ export const CATALOG_QUERY = `
       FROM pg_database) AS databases,
     (SELECT json_agg(json_build_array(
         rolname, rolcanlogin, rolsuper, rolcreatedb, rolcreaterole, rolreplication, rolbypassrls, rolinherit, rolconnlimit,
-        CASE WHEN isfinite(rolvaliduntil)
+        CASE WHEN isfinite(rolvaliduntil) AND rolvaliduntil < '10000-01-01 00:00:00+00'
           THEN to_char(rolvaliduntil AT TIME ZONE 'UTC', ${TIMESTAMP_FORMAT}) END,
         rolpassword, oid::bigint))
       FROM pg_authid) AS roles,

@@ -17,6 +17,33 @@ const SEEDS = SEED
   ? SEED.split(",").map(Number)
   : shareOf(Array.from({ length: Number(ACCESS_SEEDS) }, (_, at) => at + 1));
 
+const ROTATE: Step = { kind: "rotate", role: "ann", hasOverlap: false };
+const GRANT: Step = { kind: "grant", role: "ann", on: "all", isGiven: true };
+const DROP: Step = { kind: "drop", role: "ann" };
+const oldFile = (back: number): Step => ({ kind: "bring-back", role: "ann", source: "kept", back });
+
+/** These sequences are too long for a few seeds to draw them. */
+const RARE_SEQUENCES: Readonly<Record<string, readonly Step[]>> = {
+  "a refused drop, after which the role is kept": [
+    ...[ROTATE, GRANT, DROP, DROP],
+    { kind: "set", role: "ann", wish: { login: true } },
+    ...[oldFile(5), DROP],
+    { ...GRANT, isGiven: false },
+    oldFile(8),
+  ],
+  "a refused drop in a file, and then earlier specs": [
+    ...[ROTATE, GRANT],
+    { kind: "absent-in-file", role: "ann" },
+    ...[oldFile(3), DROP],
+    { kind: "bring-back", role: "ann", source: "rollback", back: 5 },
+  ],
+  "a rotation after one that was forgotten": [
+    ...[ROTATE, ROTATE],
+    { kind: "forget-rotation", role: "ann" },
+    ...[ROTATE, ROTATE, DROP],
+  ],
+};
+
 const commandOf = (step: Step): fc.AsyncCommand<AccessModel, AccessTrial> => ({
   check: (model) => model.allows(step),
   run: (_, trial) => trial.play(step),
@@ -62,4 +89,30 @@ for (const installation of postgresMajors())
     test.each(SEEDS)("each credential opens what the commands of seed %d have left to it", async (seed) => {
       expect(await breachOf(life, seed)).toBeNull();
     });
+
+    test("an expiry after the year 9999 does not cut an overlap short", async () => {
+      const member = await life.primary();
+      await life.sql(member, "create role far login password 'old' valid until '9999-12-31 23:59:59-08'");
+      await life.command("role", "set", "far");
+      await life.command("role", "rotate", "far", "--overlap", "1h");
+      const isOpen = "select rolcanlogin and rolvaliduntil > now() from pg_authid where rolname = 'far'";
+      expect(await life.sql(member, isOpen)).toBe("t");
+      await life.command("role", "forget", "far");
+    });
+
+    test.each(Object.entries(RARE_SEQUENCES))(
+      "each credential opens what it should through %s",
+      async (_, steps) => {
+        const trial = new AccessTrial(life, await life.primary());
+        try {
+          await trial.begin();
+          for (const step of steps) {
+            expect(trial.model.allows(step)).toBe(true);
+            await trial.play(step);
+          }
+        } finally {
+          await trial.end();
+        }
+      },
+    );
   });

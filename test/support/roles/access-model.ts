@@ -60,6 +60,8 @@ export type Outcome = "done" | "refused" | "failed";
 interface Role extends Omit<Wish, "password"> {
   passwords: Partial<Record<Login, string>>;
   rotation?: { newest: Login; overlapping: Login | null };
+  /** The role had this password in its declaration before its first rotation. */
+  passwordBefore?: Wish["password"];
   orders?: boolean;
   payroll?: boolean;
 }
@@ -85,7 +87,7 @@ export class AccessModel {
   /** `role drop` is in no file, so it holds until the role is declared again. */
   readonly #dropped = new Set<Name>();
   /** `role forget` or `role overlap --forget` has made these logins roles of their own, which no command for their former role changes. */
-  readonly #released: { credential: Credential; of: Role }[] = [];
+  #released: { credential: Credential; of: Role }[] = [];
   readonly #wasReleased = new Set<Name>();
 
   constructor() {
@@ -116,7 +118,14 @@ export class AccessModel {
         if (step.role === "team") return !isManaged;
         return step.wish.isInTeam !== true || typeof this.spec.roles.team === "object";
       case "rotate":
-        return isManaged && !this.#wasReleased.has(step.role) && !this.#looksNew(step.role);
+        if (!this.#wasReleased.has(step.role)) return isManaged && !this.#looksNew(step.role);
+        // The model follows released logins only into a rotation that ends them at once.
+        return (
+          isManaged &&
+          !step.hasOverlap &&
+          role?.isExpired !== true &&
+          this.#released.every(({ credential, of }) => credential.role !== step.role || of === role)
+        );
       case "rotate-again":
       case "forget-rotation":
         return isManaged && role?.rotation !== undefined;
@@ -173,7 +182,7 @@ export class AccessModel {
     if (step.kind !== "bring-back" || step.source === "rollback") return false;
     const { spec, rotated } = this.earlier(step.back);
     return (step.source === "document" ? [step.role] : NAMES).some((name) => {
-      const [then, now] = [passwordIn(spec, name), passwordIn(this.spec, name)];
+      const [then, now] = [passwordIn(spec, name), this.#wishOf(name)?.password];
       if (then === undefined || (step.source !== "kept" && rotated.includes(name))) return false;
       // A file must not give a rotated role another password than it had before its rotation.
       if (step.source === "kept" || (step.source === "exported" && then === null))
@@ -205,8 +214,7 @@ export class AccessModel {
 
   #change(step: Step): void {
     const { roles, grants } = this.spec;
-    const [declared, role] = [roles[step.role], this.#server[step.role]];
-    const wish = typeof declared === "object" ? declared : {};
+    const [wish = {}, role] = [this.#wishOf(step.role), this.#server[step.role]];
     switch (step.kind) {
       case "set":
         roles[step.role] = { ...wish, ...step.wish };
@@ -254,8 +262,12 @@ export class AccessModel {
     const { newest = "", overlapping = null } = role.rotation ?? {};
     // The first rotation declares the lock and the expiry that a role has on the server, so that they cover its logins.
     if (newest === "") {
+      if (this.#looksNew(step.role)) delete role.login;
       if (role.login === false) wish.login = false;
       if (role.isExpired) wish.isExpired = true;
+      role.passwordBefore = wish.password;
+      this.#released = this.#released.filter(({ of }) => of !== role);
+      this.#wasReleased.delete(step.role);
     }
     role.rotation =
       step.kind === "rotate"
@@ -290,12 +302,12 @@ export class AccessModel {
   #bringBack({ role, source, back }: Step & { kind: "bring-back" }): void {
     const { spec, rotated } = this.earlier(back);
     for (const name of NAMES) {
-      const [wish, present] = [spec.roles[name], this.spec.roles[name]];
+      const [wish, present] = [spec.roles[name], this.#wishOf(name)];
       if (wish === "absent") continue;
       if (wish !== undefined && source !== "kept" && rotated.includes(name)) delete wish.password;
       if (wish !== undefined && source === "rollback" && rotated.includes(name) && !this.#isRotated(name))
         stripRotation(wish);
-      if (typeof present !== "object") continue;
+      if (present === undefined || (wish === undefined && this.#isToBeDropped(name))) continue;
       if (this.#isRotated(name)) {
         // No earlier spec ends a rotation, or lifts a lock or an expiry that it does not mention.
         const { login, isExpired, password } = present;
@@ -312,12 +324,20 @@ export class AccessModel {
     return this.nextPassword;
   }
 
-  /** Nothing tells a role without a password, whose lock is no longer declared, from a group. So no rotation is drawn for it. */
+  /** Nothing tells a role without a password, whose lock is no longer declared, from a group. So a rotation does not keep that lock. */
   #looksNew(name: Name): boolean {
     const [role, wish] = [this.#server[name], this.spec.roles[name]];
     if (role === undefined || typeof wish !== "object" || Object.keys(role.passwords).length > 0)
       return false;
     return role.login === false && wish.login === undefined;
+  }
+
+  /** A rotated role that PostgreSQL has refused to drop is locked, and keeps its rotation if it is declared again. */
+  #wishOf(name: Name): Wish | undefined {
+    const [wish, role] = [this.spec.roles[name], this.#server[name]];
+    if (typeof wish === "object") return wish;
+    if (role?.rotation === undefined) return undefined;
+    return { login: false, isExpired: role.isExpired || undefined, password: role.passwordBefore };
   }
 
   #isRotated(name: Name): boolean {
@@ -348,10 +368,14 @@ export class AccessModel {
       if (all !== undefined) role.payroll = all;
       if (orders !== undefined) role.orders = orders;
       if (server.team === undefined) role.isInTeam = false;
+      // A spec that no longer has the refused drop forgets the role, whose logins stay locked.
+      if (wish === undefined && !this.#dropped.has(name) && role.rotation !== undefined) {
+        this.#endRotation(role);
+        this.#wasReleased.add(name);
+      }
       // PostgreSQL drops no role that has a privilege, so such a role is only locked.
       if (!this.#isToBeDropped(name)) continue;
       role.login = false;
-      this.#endRotation(role);
       if (!role.orders && !role.payroll) delete server[name];
     }
     const rotated = NAMES.filter((name) => this.#isRotated(name));

@@ -493,13 +493,17 @@ describe.each(["correct", "report"] as const)(
     test("takes the logins of a rotated role, and leaves a later role with the name of one", async () => {
       await begin({ drift }, 8);
       for (const role of ["app", "app_a"]) create(role);
+      life.byHand({ kind: "set-role", role: "app_a", database: null, name: "role", value: "app" });
       const logins = { newest: "a", previous: { login: "self", until: life.now } } as const;
       life.declare({ roles: { app: { ...ONCE, logins } } });
       await life.pass();
       expect([...life.observed.roles.keys()]).toEqual(["readers"]);
       create("app_a");
       await life.pass();
-      expect([[...life.observed.roles.keys()], declaredRoles()]).toEqual([["readers", "app_a"], []]);
+      expect([[...life.observed.roles.keys()], life.loop.report.problems]).toEqual([
+        ["readers", "app_a"],
+        [],
+      ]);
     });
 
     test("is not forgotten if a failover loses it, and reports a restored role", async () => {

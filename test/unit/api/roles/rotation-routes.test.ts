@@ -6,7 +6,7 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { RoleDocument, RotationResultDocument } from "../../../../src/api/roles/role-documents.ts";
 import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
-import { ok } from "../../../../src/base/result.ts";
+import { err, ok } from "../../../../src/base/result.ts";
 import { parseHba } from "../../../../src/cluster/hba/hba-text.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { type Fake, living, read, request, SECRET } from "../fixture.ts";
@@ -152,8 +152,25 @@ describe("a rotation of a password", () => {
     await request(fake, "POST", ROTATION, { password: "first" });
     await request(fake, "DELETE", `${PATH}/app?drop=true`);
     expect(wishOf(fake)).toMatchObject({ isAbsent: true, logins: { newest: "a" } });
-    expect(JSON.stringify(wishOf(fake))).not.toContain("SCRAM");
     expect(await codeOf(await request(fake, "POST", ROTATION, { password: "x" }))).toBe("404 role-unknown");
+    fake.hosts["judge-roles"] = () => err("it is busy");
+    expect(await codeOf(await request(fake, "PUT", `${PATH}/app`, {}))).toBe("503 member-unreachable");
+    const now = { refusal: "missing", isPowerful: false, password: null, groups: [], closed: [] } as const;
+    fake.hosts["judge-roles"] = () => ok([{ name: "app_a", now, after: now }]);
+    await request(fake, "PUT", `${PATH}/app`, {});
+    expect(wishOf(fake)).toEqual({ since: expect.any(Number), isTrusted: true });
+  });
+
+  test("goes on, with its lock and expiry, if the role is kept after a refused drop", async () => {
+    const { fake } = declaring(10);
+    await request(fake, "PUT", `${PATH}/app`, { password: "leaked" });
+    await request(fake, "POST", ROTATION, { password: "first" });
+    const [logins, validUntil] = [wishOf(fake)?.logins, "2030-01-01T00:00:00.000Z"];
+    await request(fake, "DELETE", `${PATH}/app?drop=true`);
+    const now = { refusal: null, isPowerful: false, password: "x", validUntil, groups: ["app"], closed: [] };
+    fake.hosts["judge-roles"] = () => ok([{ name: "app_a", now, after: now }]);
+    await request(fake, "PATCH", `${PATH}/app`, { connectionLimit: 5 });
+    expect(wishOf(fake)).toMatchObject({ login: false, validUntil, logins });
   });
 
   test("warns of rules that do not let the new login in", async () => {
@@ -441,6 +458,12 @@ describe("a role's lock and expiry", () => {
     await request(fake, "POST", `/v1/spec/history/${generation}/rollback`);
     expect(wishOf(fake)).toEqual({ since: expect.any(Number), isTrusted: true });
   });
+});
+
+test("an expiry after the year 9999 is stored so that it compares as a late one", async () => {
+  const { fake } = declaring(10);
+  await request(fake, "PUT", `${PATH}/app`, { validUntil: "9999-12-31T23:59:59-08:00" });
+  expect(wishOf(fake)?.validUntil).toBe("9999-12-31T23:59:59.999Z");
 });
 
 test("replacing the newest password shortens the overlap on request, and never extends it", async () => {

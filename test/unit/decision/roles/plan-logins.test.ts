@@ -4,6 +4,7 @@ import type { ObservedCatalog, ObservedRole } from "../../../../src/cluster/role
 import { changedDeclaration, type RoleSpec } from "../../../../src/cluster/roles/declared.ts";
 import {
   loginName,
+  namesOfRole,
   withNewestPasswordReplaced,
   withOverlapEndingAt,
   withRotatedPassword,
@@ -156,7 +157,38 @@ describe("a role whose password is rotated", () => {
     ]);
   });
 
-  test("is dropped after its logins", () => {
+  test("takes the login of a forgotten rotation along until the overlap ends", () => {
+    const leftOver = {
+      login: true,
+      password: "left",
+      memberOf: [{ role: "app", isAdmin: false, grantor: "postgres" }],
+    };
+    const rotated = withRotatedPassword({}, "v1", day(0), day(1), "left");
+    if (!rotated.ok) throw new Error(rotated.error);
+    const world = converged(rotated.value, catalog(day(0), { app: {}, app_b: leftOver }));
+    expect(passwords(world)).toEqual({ app_a: "v1", app_b: "left" });
+    expect(passwords({ ...world, now: day(1) })).toEqual({ app_a: "v1" });
+    expect(converged(rotated.value, { ...world, now: day(1) }).roles.get("app_b")?.login).toBe(false);
+    expect(passwords(converged({ ...rotated.value, login: false }, world))).toEqual({});
+    const expired = catalog(day(0), { app: {}, app_b: { ...leftOver, validUntil: day(-1) } });
+    expect(passwords(converged(rotated.value, expired))).toEqual({ app_a: "v1" });
+  });
+
+  test("leaves other people's roles with the names of its logins alone", () => {
+    const { logins } = rotatedAt({}, "v1", day(0), day(0));
+    const gone: Fields = { isAbsent: true, ...(logins && { logins }) };
+    const others = { app_a: { login: true, password: "x" }, app_b: { login: true, password: "y" } };
+    expect(passwords(converged(gone, catalog(day(0), { app: {}, ...others })))).toEqual({
+      app_a: "x",
+      app_b: "y",
+    });
+    expect(namesOfRole({ revision: 1, roles: { app: { ...gone, since: 1 } } }, "app")).toEqual([
+      "app",
+      "app_a",
+    ]);
+  });
+
+  test("is dropped with its logins", () => {
     const world = converged(rotatedAt({}, "v1", day(0), day(0)), catalog(day(0)));
     const { logins } = rotatedAt({}, "v1", day(0), day(0));
     const gone: Fields = { isAbsent: true, ...(logins === undefined ? {} : { logins }) };
