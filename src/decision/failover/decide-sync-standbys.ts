@@ -46,6 +46,7 @@ import {
   connectionsOf,
   followsEpoch,
   hasDuplicateApplicationName,
+  mayReplacePendingRule,
   settleRule,
 } from "../safety/settle-rule.ts";
 
@@ -289,7 +290,9 @@ function replaceUnsettledRule(
 ): ClusterDecision | null {
   const { spec } = view.state;
   const change = (cohort: SyncStandbys, reason: Reason) =>
-    propose({ kind: "change-cohort", epoch: reign.epoch, cohort }, reason);
+    mayReplacePendingRule(view, reign, primary, cohort)
+      ? propose({ kind: "change-cohort", epoch: reign.epoch, cohort }, reason)
+      : null;
   // If k may be reduced, stalled commits do not wait for a stuck standby, just as under a settled rule. The
   // first rule after a failover is exempt, so that the standbys get time to connect.
   const isUrgent = reign.pendingCohort !== null && areCommitsStalled(view, primary);

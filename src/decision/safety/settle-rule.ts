@@ -34,9 +34,6 @@ export function settleRule(
   primary: PrimaryStatus,
   pendingRule: SyncStandbys,
 ): ClusterDecision {
-  const isSettingShown = primary.synchronous.names === formatSyncStandbys(view.state, pendingRule);
-  const isInEffect =
-    isSettingShown && knowsNewestRule(view, reign) && isUsedByWalSenders(view, primary, pendingRule);
   const sinceLsn = primary.synchronous.sinceLsn;
   const caughtUpIds = pendingRule.standbyIds.filter((id) => {
     const connection = connectionOf(view, primary, id);
@@ -49,12 +46,40 @@ export function settleRule(
   // The primary's supervisor must hold a lease before the primary acknowledges commits without standbys (F6).
   const lease = view.observations.get(reign.primaryId)?.status.lease;
   const lacksLease = pendingRule.isLeased === true && lease?.epoch !== reign.epoch;
-  if (!isInEffect || lacksLease || caughtUpIds.length < pendingRule.k) return hold("cohort-settling");
+  if (!isRuleInEffect(view, reign, primary, pendingRule) || lacksLease || caughtUpIds.length < pendingRule.k)
+    return hold("cohort-settling");
   const { number } = newestSyncStandbysId(reign);
   return propose(
     { kind: "settle-cohort", epoch: reign.epoch, cohort: pendingRule, number },
     "cohort-settled",
   );
+}
+
+/**
+ * Checks whether the pending rule may be replaced by another one. Each WAL sender reloads by itself, and releases
+ * commits with its own k on the word of every sender that counts. After one change, that mixture is the old or the
+ * new rule. After two, it can be a rule that no failover satisfies. So the first change must be in effect before the
+ * second one is announced (F30). A rule with k = 0 takes no part in a mixture, because no sender counts under it.
+ */
+export function mayReplacePendingRule(
+  view: ObservedCluster,
+  reign: EpochState,
+  primary: PrimaryStatus,
+  nextRule: SyncStandbys,
+): boolean {
+  const { cohort, pendingCohort } = reign;
+  if (pendingCohort === null || cohort.k === 0 || nextRule.k === 0) return true;
+  return isRuleInEffect(view, reign, primary, pendingCohort);
+}
+
+function isRuleInEffect(
+  view: ObservedCluster,
+  reign: EpochState,
+  primary: PrimaryStatus,
+  pendingRule: SyncStandbys,
+): boolean {
+  const isSettingShown = primary.synchronous.names === formatSyncStandbys(view.state, pendingRule);
+  return isSettingShown && knowsNewestRule(view, reign) && isUsedByWalSenders(view, primary, pendingRule);
 }
 
 /**

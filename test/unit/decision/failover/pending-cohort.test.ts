@@ -57,3 +57,29 @@ test.each([
     reason,
   );
 });
+
+test.each([
+  ["has not reloaded", ["m2", "m3", "m4"], "quorum", "cohort-settling"],
+  ["has reloaded, but its sender for m2 has not", ["m3", "m4"], "quorum", "cohort-settling"],
+  ["has reloaded with all its senders", ["m3", "m4"], "async", "cohort-weakening"],
+] as const)(
+  "a pending rule is replaced only once it is in effect: the primary %s",
+  (_, names, syncStateOfM2, reason) => {
+    const withoutM2 = reign({ cohort: cohort(2, "m2", "m3", "m4"), pendingCohort: cohort(2, "m3", "m4") });
+    const state = {
+      ...stateWith("degrade"),
+      reign: withoutM2,
+      members: ["m1", "m2", "m3", "m4"].map((name) => member(name)),
+    };
+    const serving = primary(2, ["m2", "m4"]);
+    const postgres = {
+      ...serving,
+      synchronous: { names: formatSyncStandbys(state, cohort(2, ...names)), sinceLsn: lsn(90) },
+      standbys: serving.standbys.map((each) =>
+        each.name === "m2" ? { ...each, syncState: syncStateOfM2 } : each,
+      ),
+    };
+    const view = clusterView(state, { m1: { postgres }, m4: { postgres: standby() } });
+    expect(decideSyncStandbys(view, withoutM2, postgres)?.reason).toBe(reason);
+  },
+);
