@@ -1,0 +1,43 @@
+/** The search can fail: it notices each safeguard that is removed, and calls nothing safe that it has not finished. */
+import { expect, test } from "bun:test";
+import { SAFEGUARDS } from "./safeguards.ts";
+import { spawnSearch } from "./spawn-search.ts";
+
+const SEARCH_MS_MAX = 900_000;
+
+test.each(Object.entries(SAFEGUARDS))(
+  "a law breaks unless %s",
+  async (name, { search }) => {
+    const { exitCode, output } = await spawnSearch(search, "--without", name);
+    expect({ exitCode, output }).toEqual({
+      exitCode: 1,
+      output: expect.stringContaining(`${search}: broken,`),
+    });
+  },
+  SEARCH_MS_MAX,
+);
+
+test("a broken law is printed with the shortest trace", async () => {
+  const { output } = await spawnSearch(
+    "pair-first-rule",
+    "--without",
+    "no number of pledges is enough if k is 0",
+  );
+  expect(output).toContain(
+    "m2, the primary of epoch 2, lacks an acknowledged commit, and the history reports no loss",
+  );
+  expect(output.match(/(?<=^ +\d+\. ).*/gm)).toEqual([
+    "m1 writes a commit",
+    "the leader fences epoch 1",
+    "m2 pledges for epoch 1",
+    "the leader appoints m2, with ANY 0 ()",
+  ]);
+});
+
+test("a search that does not finish has failed", async () => {
+  const { exitCode, output } = await spawnSearch("three-one-fault", "--states-max", "100");
+  expect({ exitCode, output }).toEqual({
+    exitCode: 1,
+    output: expect.stringContaining("three-one-fault: unfinished,"),
+  });
+});

@@ -1,0 +1,94 @@
+/**
+ * The searches, each with its bounds. One search with all faults at once would not end, so each is small in some way and large in another.
+ * `roadmap/0002-failover.md` has their numbers of states.
+ */
+import { ALL_FAULTS, type FaultName } from "./faults.ts";
+import type { Bounds } from "./world.ts";
+
+const faults = (count: number, ...kinds: readonly FaultName[]) => ({ faults: { count, kinds } });
+
+/** A delayed status multiplies the states by those of its sender, so it has searches of its own. */
+const anyFaults = (count: number) => faults(count, ...ALL_FAULTS.filter((kind) => kind !== "delayedStatus"));
+
+const THREE: Bounds = { members: 3, k: 1, epochs: 2, commits: 1, ruleChanges: 0, ...faults(0) };
+const FOUR: Bounds = { ...THREE, members: 4 };
+const FIVE: Bounds = { ...THREE, members: 5, k: 2 };
+/** The primary's neighbour is not synchronous, and may have more WAL than the standby that is. */
+const ZONES: Bounds = { ...THREE, zones: ["a", "a", "b"], firstRule: { k: 1, standbys: ["m3"] } };
+const PAIR: Bounds = { ...THREE, members: 2, hasWitness: true };
+/** The standby has just come back, and commits do not wait for it yet. */
+const DEGRADED_PAIR: Bounds = { ...PAIR, degrades: true, firstRule: { k: 0, standbys: ["m2"] } };
+
+/** `make test` runs these, in less than 30 s of processor time. */
+export const SMALL_SEARCHES = {
+  "three-one-fault": { ...THREE, ruleChanges: 1, ...faults(1, ...ALL_FAULTS) },
+  "three-power-cut": { ...THREE, ...faults(2, "powerCut", "slowStart") },
+  "three-rule-changes": { ...THREE, ruleChanges: 3, ...faults(1, "cutStream", "lateSenders") },
+  "three-two-failovers": { ...THREE, epochs: 3, commits: 0 },
+  "three-heal": { ...THREE, playsLastEpoch: true, checksProgress: true },
+  "three-damage": { ...THREE, playsLastEpoch: true, ...faults(2, "laggingReplay", "damagedWal") },
+  "zones-lag": { ...ZONES, playsLastEpoch: true, ...faults(1, "laggingReplay") },
+  "pair-two-failovers": {
+    ...PAIR,
+    epochs: 3,
+    ruleChanges: 1,
+    ...faults(1, "slowStart", "laggingReplay", "emptyRewind"),
+  },
+  "pair-first-rule": {
+    ...DEGRADED_PAIR,
+    ruleChanges: 1,
+    ...faults(3, "interruptedPlan", "lateCheckpointer", "memberRestart"),
+  },
+  "four-rule-change": { ...FOUR, ruleChanges: 1 },
+  "five-one-failover": FIVE,
+} satisfies Readonly<Record<string, Bounds>>;
+
+/** `make test-long PART=searches` runs these. */
+export const LARGE_SEARCHES = {
+  "three-two-failovers-one-fault": { ...THREE, epochs: 3, ...anyFaults(1) },
+  "three-two-failovers-two-commits": { ...THREE, epochs: 3, commits: 2 },
+  "three-two-failovers-rule-change": { ...THREE, epochs: 3, ruleChanges: 1, checksProgress: true },
+  "three-two-faults": { ...THREE, commits: 2, ruleChanges: 2, ...faults(2, ...ALL_FAULTS) },
+  "three-two-faults-played": { ...THREE, playsLastEpoch: true, ...anyFaults(2) },
+  "three-heal-one-fault": { ...THREE, playsLastEpoch: true, checksProgress: true, ...anyFaults(1) },
+  "three-degrade": {
+    ...THREE,
+    degrades: true,
+    epochs: 3,
+    commits: 0,
+    ruleChanges: 1,
+    ...faults(1, "lateCheckpointer", "cutStream"),
+  },
+  "zones-two-failovers": { ...ZONES, epochs: 3, ...faults(1, "laggingReplay") },
+  "zones-heal": { ...ZONES, epochs: 3, checksProgress: true },
+  "pair-two-faults": { ...PAIR, epochs: 3, ruleChanges: 1, ...anyFaults(2) },
+  "pair-degrade": {
+    ...PAIR,
+    degrades: true,
+    epochs: 3,
+    ruleChanges: 1,
+    checksProgress: true,
+    ...anyFaults(1),
+  },
+  "pair-first-rule-two-failovers": {
+    ...DEGRADED_PAIR,
+    epochs: 3,
+    ruleChanges: 2,
+    ...faults(2, "interruptedPlan", "lateCheckpointer", "powerCut"),
+  },
+  "pair-three-failovers": { ...PAIR, epochs: 4, ruleChanges: 1 },
+  "four-one-fault": { ...FOUR, ruleChanges: 2, checksProgress: true, ...anyFaults(1) },
+  "four-late-senders": {
+    ...FOUR,
+    k: 2,
+    degrades: true,
+    ruleChanges: 2,
+    ...faults(2, "lateSenders", "cutStream"),
+  },
+  "four-played": { ...FOUR, playsLastEpoch: true, ruleChanges: 1 },
+  "five-one-fault": { ...FIVE, ruleChanges: 1, checksProgress: true, ...anyFaults(1) },
+} satisfies Readonly<Record<string, Bounds>>;
+
+export const SEARCHES: Readonly<Record<string, Bounds>> = { ...SMALL_SEARCHES, ...LARGE_SEARCHES };
+
+export type SearchName = keyof typeof SMALL_SEARCHES | keyof typeof LARGE_SEARCHES;
