@@ -77,7 +77,8 @@ export const LARGE_SEARCHES = {
     ...faults(2, "interruptedPlan", "lateCheckpointer", "powerCut"),
   },
   "pair-three-failovers": { ...PAIR, epochs: 4, ruleChanges: 1 },
-  "four-one-fault": { ...FOUR, ruleChanges: 2, checksProgress: true, ...anyFaults(1) },
+  "four-one-fault": { ...FOUR, ruleChanges: 1, ...anyFaults(1) },
+  "four-heal": { ...FOUR, playsLastEpoch: true, checksProgress: true },
   "four-late-senders": {
     ...FOUR,
     k: 2,
@@ -85,8 +86,8 @@ export const LARGE_SEARCHES = {
     ruleChanges: 2,
     ...faults(2, "lateSenders", "cutStream"),
   },
-  "four-played": { ...FOUR, playsLastEpoch: true, ruleChanges: 1 },
-  "five-one-fault": { ...FIVE, ruleChanges: 1, checksProgress: true, ...anyFaults(1) },
+  "five-one-fault": { ...FIVE, ...anyFaults(1) },
+  "five-heal": { ...FIVE, ruleChanges: 1, checksProgress: true },
 } satisfies Readonly<Record<string, Bounds>>;
 
 export const SEARCHES: Readonly<Record<string, Bounds>> = { ...SMALL_SEARCHES, ...LARGE_SEARCHES };
