@@ -87,7 +87,7 @@ export const LARGE_SEARCHES = {
     ...faults(2, "lateSenders", "cutStream"),
   },
   "five-one-fault": { ...FIVE, ...anyFaults(1) },
-  "five-heal": { ...FIVE, ruleChanges: 1, checksProgress: true },
+  "five-heal": { ...FIVE, checksProgress: true },
 } satisfies Readonly<Record<string, Bounds>>;
 
 export const SEARCHES: Readonly<Record<string, Bounds>> = { ...SMALL_SEARCHES, ...LARGE_SEARCHES };
