@@ -28,6 +28,7 @@ const paths = (...all: readonly string[]): Runs => all.map((path) => ({ path }))
 const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
 const HIDDEN_LOSSES = "test/simulation/control-plane/hidden-losses.test.ts";
 const UNTHEMED = "test/simulation/control-plane/unthemed.test.ts";
+const SEARCHES = "test/simulation/exhaustive/searches.test.ts";
 const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
 const WITHDRAWN_ACCESS = "test/e2e/roles/withdrawn-access.test.ts";
@@ -128,7 +129,8 @@ const REAL_TESTS: Runs = [
 ];
 
 const COMPUTING_TESTS: Runs = [
-  ...filesIn("test/simulation", "control-plane/sabotages"),
+  ...filesIn("test/simulation", "control-plane/sabotages", "exhaustive/safeguards"),
+  ...paths(SEARCHES),
   ...paths("test/simulation/sites"),
   ...using({ CLUSTER_SEEDS: "16" }, paths(HISTORIES)),
   ...using({ GUACAMOLE_FLIP_STEP: "701" }, units("api", "cli", "consensus", "store")).map((run) => ({
@@ -174,7 +176,7 @@ const QUICK = pathsOf([
   ...e2e("life-of-a-cluster", "failover", "who-may-do-what", "memory-limits"),
   ...filesIn(POSTGRES, "backup/sealed-recovery", "hba/access"),
   ...filesIn(`${POSTGRES}/failover`, "promotion", "second-failover", "lease", "short-pause"),
-  ...paths(UNTHEMED, RAFT_HISTORIES, "test/transcripts"),
+  ...paths(UNTHEMED, SEARCHES, RAFT_HISTORIES, "test/transcripts"),
   ...units("decision", "raft", "cluster", "supervisor", "agent", "postgres", "base", "disk", "config"),
   ...units("api/identity", "api/console", "api/server/authorization.test.ts", "api/spec/wiring.test.ts"),
   ...filesIn("test/unit/store", "sqlite-log-store", "transactions", "crash"),
@@ -273,6 +275,7 @@ const CROSS_PARTS = {
     { path: `${PACKAGES}/kubernetes.test.ts`, needsAllCores: true },
   ],
   histories: using({ CLUSTER_SEEDS: "672" }, paths(HISTORIES, UNTHEMED, HIDDEN_LOSSES)),
+  searches: inShares(3, SEARCHES, { LARGE_SEARCHES: "1" }),
   soak: inShares(6, "test/soak/soak.test.ts"),
   "soak-judges": paths("test/soak/judges.test.ts"),
   "site-histories": inShares(2, "test/simulation/sites/sites.test.ts", { SITE_SEEDS: "150" }),
