@@ -103,9 +103,11 @@ export const connectionRoutes = [
       const poolers = await closeConnectionsOnHosts(poolerHosts(snapshot), (id) =>
         ports.ask(id, END_POOLED_CLIENTS, { roles }),
       );
+      // A standby cluster has no record of a drop that a command has ordered at its source.
+      const unrecorded = state.following == null ? null : "all";
       const dropped =
         state.featureLevel >= 10
-          ? droppedSessionOwnersOf(state.spec.declared, state.dropTargets, name)
+          ? (droppedSessionOwnersOf(state.spec.declared, state.dropTargets, name) ?? unrecorded)
           : null;
       const roleExistsByMember = new Map<MemberId, boolean>();
       const servers = await closeConnectionsOnHosts(dataMembers(state), async (id) => {

@@ -130,11 +130,14 @@ function describeUnreached(
   });
   const site = state.link?.other?.name;
   const isMirrored = isInWal(withdrawal) || withdrawal.onServers === "rules";
-  const whySiteBehind = site !== undefined && isMirrored ? whySiteIsBehind(linkStatusOf(snapshot)) : null;
-  if (whySiteBehind === null) return memberNotices;
+  if (site === undefined || !isMirrored) return memberNotices;
+  // The site confirms nothing, and a broken link shows only after some seconds. So it is named even if it seems to keep up.
+  const whySiteBehind = whySiteIsBehind(linkStatusOf(snapshot));
   return [
     ...memberNotices,
-    `The former access may still work at the linked site ${site}, until it has caught up: ${whySiteBehind}. If clients can reach that site, block its ports.`,
+    whySiteBehind === null
+      ? `The linked site ${site} has not confirmed this change, and should have it within seconds.`
+      : `The former access may still work at the linked site ${site}, until it has caught up: ${whySiteBehind}. If clients can reach that site, block its ports.`,
   ];
 }
 

@@ -75,7 +75,7 @@ function revokeCommand(ports: CliPorts) {
   return clientCommand("revoke")
     .summary("end the access now")
     .description(
-      "Terminates the sessions and removes the rule and the role immediately. A member that is isolated by a network partition does so when the access expires, at the latest.",
+      "Terminates the sessions and removes the rule and the role within moments. A member that is isolated by a network partition does so when the access expires, at the latest.",
     )
     .argument("<id>", "id of the request, or a prefix of it")
     .addHelpText("after", "\nExample:\n  guacamole break-glass revoke 3f2a")

@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { describeStory } from "../../support/cluster-story.ts";
 import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
-import { type Key, logIn, request, rolesOf } from "../../support/roles/break-glass-sessions.ts";
+import { type Key, logIn, openSession, request, rolesOf } from "../../support/roles/break-glass-sessions.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
 
 async function noticesOf(site: Site, ...args: readonly string[]): Promise<string> {
@@ -39,6 +39,21 @@ describeStory(
       expect(await noticesOf(first, "role", "drop", "app", "--yes")).toContain(site);
     });
 
+    part("the second site ends the sessions of a role that the first has dropped", async ({ first, second }) => {
+      const kim = { id: "", role: "kim", password: "only-until-friday" };
+      const standby = second.anyMember;
+      const untilCount = (count: string) =>
+        second.until(`it has ${count} such roles`, async () => (await second.sql(standby, "SELECT count(*) FROM pg_roles WHERE rolname = 'kim'")) === count);
+      await first.sql(await first.primary(), `CREATE ROLE kim LOGIN PASSWORD '${kim.password}'`);
+      await untilCount("1");
+      const session = await openSession(second, standby, kim);
+      await first.command("role", "drop", "kim", "--yes");
+      await untilCount("0");
+      expect(session.isOpen()).toBe(true);
+      await second.command("role", "disconnect", "kim", "--yes");
+      expect(await session.ended).toContain("terminating connection");
+    });
+
     part("the promoted site never admits the role, and drops it", async (sites) => {
       const { first, second } = sites;
       await first.command("site", "handover");
@@ -54,7 +69,7 @@ describeStory(
       sites.cutApart();
       await second.seen("the link is down", ({ site }) => site?.problem != null);
       expect(await noticesOf(second, "role", "set", "bob", "--no-login")).toContain(
-        `linked site ${first.name}`,
+        `still work at the linked site ${first.name}`,
       );
     });
   },

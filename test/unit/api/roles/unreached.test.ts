@@ -176,12 +176,12 @@ describe("a linked site", () => {
   }
 
   test.each([LOCK, REJECT])(
-    "is named for %s %s only while it does not keep up",
+    "is named for %s %s, with a warning while it does not keep up",
     async (method, path, body) => {
       const call: Call = [method, path, body];
-      expect(await noticesOf(await linked(), call)).toBe("");
+      expect(await noticesOf(await linked(), call)).toContain(`linked site ${name} has not confirmed`);
       for (const over of [{ problem: "no answer" }, { lagBytes: null }, { lagBytes: 2 ** 30 }])
-        expect(await noticesOf(await linked(over), call)).toContain(`linked site ${name}`);
+        expect(await noticesOf(await linked(over), call)).toContain(`still work at the linked site ${name}`);
     },
   );
 
