@@ -39,20 +39,27 @@ describeStory(
       expect(await noticesOf(first, "role", "drop", "app", "--yes")).toContain(site);
     });
 
-    part("the second site ends the sessions of a role that the first has dropped", async ({ first, second }) => {
-      const kim = { id: "", role: "kim", password: "only-until-friday" };
-      const standby = second.anyMember;
-      const untilCount = (count: string) =>
-        second.until(`it has ${count} such roles`, async () => (await second.sql(standby, "SELECT count(*) FROM pg_roles WHERE rolname = 'kim'")) === count);
-      await first.sql(await first.primary(), `CREATE ROLE kim LOGIN PASSWORD '${kim.password}'`);
-      await untilCount("1");
-      const session = await openSession(second, standby, kim);
-      await first.command("role", "drop", "kim", "--yes");
-      await untilCount("0");
-      expect(session.isOpen()).toBe(true);
-      await second.command("role", "disconnect", "kim", "--yes");
-      expect(await session.ended).toContain("terminating connection");
-    });
+    part(
+      "the second site ends the sessions of a role that the first has dropped",
+      async ({ first, second }) => {
+        const kim = { id: "", role: "kim", password: "only-until-friday" };
+        const standby = second.anyMember;
+        const untilCount = (count: string) =>
+          second.until(
+            `it has ${count} such roles`,
+            async () =>
+              (await second.sql(standby, "SELECT count(*) FROM pg_roles WHERE rolname = 'kim'")) === count,
+          );
+        await first.sql(await first.primary(), `CREATE ROLE kim SUPERUSER LOGIN PASSWORD '${kim.password}'`);
+        await untilCount("1");
+        const session = await openSession(second, standby, kim);
+        await first.command("role", "drop", "kim", "--yes");
+        await untilCount("0");
+        expect(session.isOpen()).toBe(true);
+        await second.command("role", "disconnect", "kim", "--yes");
+        expect(await session.ended).toContain("terminating connection");
+      },
+    );
 
     part("the promoted site never admits the role, and drops it", async (sites) => {
       const { first, second } = sites;
