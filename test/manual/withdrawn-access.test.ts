@@ -72,13 +72,14 @@ describeManual(import.meta.path, {}, (part) => {
     ];
     const endsOfSessions = await Promise.all(leaked.map((each) => openSessions(story, each)));
 
+    await page.inline("guacamole role overlap reports --end", m1);
     const said = await page.run("leaked-rotated-password", m1);
     for (const each of leaked) expect(await admitting(story, each)).toEqual([]);
     for (const ends of endsOfSessions) expect(await ends()).toEqual(TERMINATED);
     const password = /password:? +(\S{16,})$/im.exec(said)?.[1] ?? said;
     await untilAllAdmit(story, { user: "reports_a", password });
 
-    // The recipe also works if no overlap is running.
+    // No overlap is running now, so the block alone is enough.
     await page.run("leaked-rotated-password", m1);
     expect(await admitting(story, { user: "reports_a", password })).toEqual([]);
   });

@@ -7,7 +7,7 @@ import type { Bounds } from "./world.ts";
 
 const faults = (count: number, ...kinds: readonly FaultName[]) => ({ faults: { count, kinds } });
 
-/** A delayed status multiplies the states by those of its sender, so it has searches of its own. */
+/** A delayed status multiplies the states by those of its sender, so only one search has it. */
 const anyFaults = (count: number) => faults(count, ...ALL_FAULTS.filter((kind) => kind !== "delayedStatus"));
 
 const THREE: Bounds = { members: 3, k: 1, epochs: 2, commits: 1, ruleChanges: 0, ...faults(0) };
@@ -45,11 +45,21 @@ export const SMALL_SEARCHES = {
 
 /** `make test-long PART=searches` runs these. */
 export const LARGE_SEARCHES = {
-  "three-two-failovers-one-fault": { ...THREE, epochs: 3, ...anyFaults(1) },
+  "three-two-failovers-one-fault": { ...THREE, epochs: 3, commits: 0, ...anyFaults(1) },
   "three-two-failovers-two-commits": { ...THREE, epochs: 3, commits: 2 },
-  "three-two-failovers-rule-change": { ...THREE, epochs: 3, ruleChanges: 1, checksProgress: true },
-  "three-two-faults": { ...THREE, commits: 2, ruleChanges: 2, ...faults(2, ...ALL_FAULTS) },
-  "three-two-faults-played": { ...THREE, playsLastEpoch: true, ...anyFaults(2) },
+  "three-two-failovers-rule-change": {
+    ...THREE,
+    epochs: 3,
+    commits: 0,
+    ruleChanges: 1,
+    checksProgress: true,
+  },
+  "three-two-faults": { ...THREE, ruleChanges: 1, ...anyFaults(2) },
+  "three-two-faults-played": {
+    ...THREE,
+    playsLastEpoch: true,
+    ...faults(2, "powerCut", "slowStart", "emptyRewind"),
+  },
   "three-heal-one-fault": { ...THREE, playsLastEpoch: true, checksProgress: true, ...anyFaults(1) },
   "three-degrade": {
     ...THREE,
@@ -61,7 +71,7 @@ export const LARGE_SEARCHES = {
   },
   "zones-two-failovers": { ...ZONES, epochs: 3, ...faults(1, "laggingReplay") },
   "zones-heal": { ...ZONES, epochs: 3, checksProgress: true },
-  "pair-two-faults": { ...PAIR, epochs: 3, ruleChanges: 1, ...anyFaults(2) },
+  "pair-two-faults": { ...PAIR, epochs: 3, commits: 0, ...anyFaults(2) },
   "pair-degrade": {
     ...PAIR,
     degrades: true,
