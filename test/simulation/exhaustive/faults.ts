@@ -46,6 +46,9 @@ export const HOST_FAULTS = {
   cleanStop: onServer("begins a clean shutdown", (server) =>
     server.mode === "primary" ? postgres.beginShutdown(server) : null,
   ),
+  unresponsiveServer: onServer("ceases to answer its member", (server) =>
+    postgres.answersQueries(server) ? { ...server, isUnresponsive: true } : null,
+  ),
   cutStream: onServer(
     "loses its stream",
     (server, source) => source && { ...server, receiver: null, isCutOff: true },

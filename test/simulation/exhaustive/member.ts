@@ -27,7 +27,7 @@ const watchOf = ({ watch }: Host): SyncStandbyNamesWatch => Object.assign(new Sy
  */
 export const checked = memoized((host: Host): Host => {
   const [watch, reign] = [watchOf(host), reignOf(host.known)];
-  if (host.server.mode !== "primary") {
+  if (host.server.mode !== "primary" || host.server.isUnresponsive) {
     watch.forget();
     return { ...host, watch: { ...watch }, ruleReport: null };
   }
@@ -75,6 +75,7 @@ function viewOf(host: Host, hearsPrimary: boolean): MemberView {
     reignKnownMs: LONG_MS,
     fenceKnownMs: reignOf(state).fence && LONG_MS,
     startingMs: server.mode === "starting" ? LONG_MS : null,
+    ...(server.isUnresponsive && { unansweredMs: LONG_MS }),
     ...(server.damagedAt !== null && {
       confirmedWal: endOf(server),
       obstacle: { kind: "damaged-wal", atLsn: lsnOf(server.damagedAt), forMs: LONG_MS },

@@ -54,6 +54,8 @@ export interface Server extends Data, Settings {
   /** The server to which the WAL receiver is connected. */
   readonly receiver: number | null;
   readonly isCutOff: boolean;
+  /** Whether the member's queries get no answer. Replication, commits and signals go on meanwhile. */
+  readonly isUnresponsive: boolean;
   /** Whether the checkpointer has told the sessions that there is a rule. */
   readonly doCommitsWait: boolean;
   readonly senders: readonly WalSender[];
@@ -87,12 +89,16 @@ const NO_PROCESSES: Omit<Server, keyof Data> = {
   isReplayingOwnWal: false,
   receiver: null,
   isCutOff: false,
+  isUnresponsive: false,
   doCommitsWait: false,
   senders: [],
   promotion: null,
 };
 
 export const isServing = ({ mode }: Server): boolean => mode !== "stopped" && mode !== "starting";
+
+export const answersQueries = ({ mode, isUnresponsive }: Server): boolean =>
+  !isUnresponsive && (mode === "standby" || mode === "promoting" || mode === "primary");
 
 export const mayBePrimary = ({ mode }: Server): boolean =>
   mode === "promoting" || mode === "primary" || mode === "stopping";

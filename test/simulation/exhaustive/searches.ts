@@ -37,7 +37,7 @@ export const SMALL_SEARCHES = {
   "pair-first-rule": {
     ...DEGRADED_PAIR,
     ruleChanges: 1,
-    ...faults(3, "interruptedPlan", "lateCheckpointer", "memberRestart"),
+    ...faults(3, "interruptedPlan", "lateCheckpointer", "memberRestart", "unresponsiveServer"),
   },
   "four-rule-change": { ...FOUR, ruleChanges: 1 },
   "five-one-failover": FIVE,

@@ -89,6 +89,7 @@ function startingStatusOf(server: Server): PostgresStatus {
 }
 
 function postgresStatusOf({ server, ruleReport }: Host): PostgresStatus {
+  if (server.isUnresponsive) return { kind: "unresponsive", detail: "" };
   switch (server.mode) {
     case "witness":
       return { kind: "witness" };

@@ -78,6 +78,7 @@ export const serverMoves = memoized((host: Host, source: postgres.Server | null)
     "completes its promotion": server.mode === "promoting" && postgres.completePromotion(server),
     "completes its shutdown": server.mode === "stopping" && postgres.stopped({ ...server, isShutDown: true }),
     "can stream again": server.isCutOff && { ...server, isCutOff: false },
+    "answers its member again": server.isUnresponsive && { ...server, isUnresponsive: false },
     "has its old WAL receiver exit": server.receiver !== null &&
       server.receiver !== server.upstream && { ...server, receiver: null },
     "has its checkpointer reload":

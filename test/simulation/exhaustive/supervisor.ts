@@ -30,11 +30,12 @@ function forPostgres(settings: ManagedSettings | null): postgres.Settings {
   };
 }
 
-/** Checks whether a server that accepts sessions runs with other settings than its files have. */
+/** Checks whether a server that answers queries runs with other settings than its files have. */
 export function needsReload(host: Host): boolean {
-  const { mode, upstream, rule } = host.server;
-  const acceptsSessions = mode === "standby" || mode === "promoting" || mode === "primary";
-  return acceptsSessions && !Bun.deepEquals({ upstream, rule }, forPostgres(settingsOn(host)));
+  const { upstream, rule } = host.server;
+  return (
+    postgres.answersQueries(host.server) && !Bun.deepEquals({ upstream, rule }, forPostgres(settingsOn(host)))
+  );
 }
 
 function reloaded(host: Host, mishap: postgres.Mishap | null): Host {
