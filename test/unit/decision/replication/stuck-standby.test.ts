@@ -67,7 +67,8 @@ describe("a standby that enters an epoch", () => {
       replayedLsn: lsn(50),
       walReceiver: null,
     });
-    const own = promises({ walEpoch: epoch(walEpoch), pledgedEpoch: epoch(1) });
+    // The supervisor knows the epoch already, as it does after a start or a disconnection in that epoch.
+    const own = promises({ newestEpoch: epoch(2), walEpoch: epoch(walEpoch), pledgedEpoch: epoch(1) });
     const [action] = decideMember(memberView({ state, postgres, promises: own })).actions;
     return action?.kind === "configure" ? action.fork : "no settings";
   };
