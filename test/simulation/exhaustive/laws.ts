@@ -2,7 +2,7 @@
 import { failoverRecordOf } from "../../../src/cluster/failover/failover-history.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { memoized } from "./canonical.ts";
-import { acknowledgedBy, replayableEnd, type Server, type WalRecord } from "./postgres.ts";
+import { acknowledgedBy, isNamed, replayableEnd, type Server, type WalRecord } from "./postgres.ts";
 import { type Clients, latestOf, nameOf, primaryOf, reignOf, type World } from "./world.ts";
 
 function commonLength(one: readonly WalRecord[], other: readonly WalRecord[]): number {
@@ -41,13 +41,26 @@ const judge = memoized(
   },
 );
 
+/** A false confirmation loses a commit only in the next failover, which few searches reach. So it is a broken law by itself. */
+const judgeConfirmation = memoized((primary: Server, standby: Server): string | null => {
+  const sender = primary.senders.find((each) => each.standby === standby.self && each.isConnected);
+  if (sender === undefined || !isNamed(standby.self, sender.rule)) return null;
+  return isPrefix(primary.records.slice(0, sender.flushed), standby.records)
+    ? null
+    : `${nameOf(standby.self)} confirms WAL of ${nameOf(primary.self)} that it lacks`;
+});
+
 /**
  * Returns the law that this world breaks, or null:
  * - Two histories are never both acknowledged (F2, F5).
  * - The newest epoch's primary has every acknowledged commit (F1). That is checked from its appointment on, so it holds when it is writable.
  * - The only exception is a loss that an operator has accepted and that the history reports (F11).
+ * - A synchronous standby has all WAL that it confirms to the newest epoch's primary (F28).
  */
 export function brokenLawOf(world: World): string | null {
   const state = latestOf(world);
-  return judge(state, world.hosts[primaryOf(state)]?.server as Server, world.clients);
+  const primary = world.hosts[primaryOf(state)]?.server as Server;
+  let brokenLaw = judge(state, primary, world.clients);
+  for (const { server } of world.hosts) brokenLaw ??= judgeConfirmation(primary, server);
+  return brokenLaw;
 }

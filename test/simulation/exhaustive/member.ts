@@ -10,7 +10,7 @@ import { memberView, observation, primary } from "../../support/situation.ts";
 import { canonical, idOf, memoized } from "./canonical.ts";
 import type { Mishap, Server } from "./postgres.ts";
 import { endOf, lsnOf, primaryStatusOf, ruleSettingOf, statusOf, timelineMarkOf } from "./status.ts";
-import { carryOut, needsReload, settingsOn } from "./supervisor.ts";
+import { carryOut, describeAction, needsReload, settingsOn } from "./supervisor.ts";
 import { type Host, memberIdOf, nameOf, primaryOf, reignOf } from "./world.ts";
 
 /** The member has waited this long for whatever it waits for. A shorter wait would only make it do nothing yet. */
@@ -105,6 +105,13 @@ export function afterPlan(
     if (result === null) break;
     [next, doneCount] = [result, doneCount + 1];
   }
-  if (doneCount === plan.actions.length) watch.recordPlanSuccess(plan);
+  if (doneCount === plan.actions.length) {
+    watch.recordPlanSuccess(plan);
+    // `planOf` would add the missing reload, which `MemberLoop` does only after a failure.
+    if (needsReload(next) && plan.actions.some(({ kind }) => kind === "configure"))
+      throw new Error(
+        `a plan has changed the settings without a reload: ${plan.actions.map(describeAction).join(", ")}`,
+      );
+  }
   return { ...next, watch: { ...watch } };
 }

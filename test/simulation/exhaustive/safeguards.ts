@@ -34,7 +34,7 @@ const ANY_STANDBY_JOINS_A_RULE: readonly SourceChange[] = [
 
 export const SAFEGUARDS: Readonly<Record<string, Safeguard>> = {
   "a standby that has received WAL beyond the fork gets no upstream": {
-    search: "zones-two-failovers",
+    search: "zones-lag",
     removal: [
       { file: GATE, find: "(damagedAtLsn ?? receivedLsn)", replace: "postgres.replayedLsn" },
       ...ANY_STANDBY_JOINS_A_RULE,

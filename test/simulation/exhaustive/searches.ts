@@ -1,6 +1,6 @@
 /**
  * The searches, each with its bounds. One search with all faults at once would not end, so each is small in some way and large in another.
- * `roadmap/0002-failover.md` has their numbers of states.
+ * `roadmap/0028-exhaustive-search.md` has their numbers of states.
  */
 import { ALL_FAULTS, type FaultName } from "./faults.ts";
 import type { Bounds } from "./world.ts";
