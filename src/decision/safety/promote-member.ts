@@ -66,6 +66,7 @@ export function decidePromotion(
     needsLease: isLeaseNeeded,
     ...skippedTimelines,
   };
+  const reload: Action = { kind: "reload" };
   const hasLease = holdsLease(view, reign);
   if (isConfigured(view, settings)) {
     // If the primary needs a lease, it must hold the lease before the promotion (invariant F6).
@@ -73,12 +74,11 @@ export function decidePromotion(
     // All writes wait for the promotion, so a query or a pause that blocks its replay is ended.
     if (isReplayBlocked && view.promises.walEpoch === reign.epoch)
       return unblockReplay(view, postgres) ?? wait("promoting", null, "urgent");
-    const wasRecentlyRequested =
-      view.promises.walEpoch === reign.epoch && view.reignKnownMs < PROMOTE_RETRY_MS;
-    return wasRecentlyRequested ? wait("promoting", null, "soon") : act("promoting", promote);
+    // A plan that has failed may have written the rule without a reload, and commits would wait under the old one.
+    if (view.promises.walEpoch !== reign.epoch) return act("promoting", reload, promote);
+    return view.reignKnownMs < PROMOTE_RETRY_MS ? wait("promoting", null, "soon") : act("promoting", promote);
   }
   const configure: Action = { kind: "configure", ...epochFieldsOf(reign), settings };
-  const reload: Action = { kind: "reload" };
   // If `synchronous_standby_names` is already non-empty, only the names change. Otherwise a checkpoint must
   // prove that the checkpointer has read the new setting (see `configurePrimary`).
   const canSkipCheckpoint =

@@ -581,7 +581,7 @@ describe("under a lease (F6)", () => {
     );
     expect(say(decideMember(view(waits, appointed, { ...own, ...lease(0) })))).toBe("waiting-for-lease");
     const plan = decideMember(view(waits, appointed, { ...own, ...lease(2_000) }));
-    expect(plan.actions).toMatchObject([{ kind: "promote", epoch: 2, needsLease: true }]);
+    expect(plan.actions).toMatchObject([{ kind: "reload" }, { kind: "promote", epoch: 2, needsLease: true }]);
   });
 
   test("the member prepares what it can meanwhile", () => {
@@ -622,7 +622,7 @@ describe("under a lease (F6)", () => {
     const ready = { ...own, settingsHash: settings(null, [1, "m3"]) };
     expect(say(decideMember(view(waits, guarded, ready)))).toBe("waiting-for-lease");
     const plan = decideMember(view(waits, guarded, { ...ready, ...lease(2_000) }));
-    expect(plan.actions).toMatchObject([{ kind: "promote", epoch: 2, needsLease: true }]);
+    expect(plan.actions).toMatchObject([{ kind: "reload" }, { kind: "promote", epoch: 2, needsLease: true }]);
   });
 });
 

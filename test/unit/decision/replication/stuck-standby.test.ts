@@ -395,7 +395,7 @@ describe("a failover with such a standby", () => {
     });
     const planOf = (postgres: StandbyStatus) =>
       say(viewOf("m2", { state, postgres, promises: promises({ pledgedEpoch: epoch(1) }) }));
-    expect([pledgedStandby(180), standby(DAMAGED)].map(planOf)).toEqual(["promote", "wal-damaged"]);
+    expect([pledgedStandby(180), standby(DAMAGED)].map(planOf)).toEqual(["reload,promote", "wal-damaged"]);
   });
 
   test("takes only a member that has replayed the WAL in doubt", () => {

@@ -26,7 +26,9 @@ const CONFIGURED = configuredWith(settings);
 /** The supervisor has accepted a promotion in epoch 2. */
 const ASKED = { ...CONFIGURED, promises: promises({ walEpoch: epoch(2) }) };
 const LEASED = { cohort: LEASED_SYNC_STANDBYS };
-const PROMOTES = "promoting: promote";
+/** Settings that are on disk may not be loaded, so the first request for a promotion comes after a reload. */
+const PROMOTES = "promoting: reload, promote";
+const PROMOTES_AGAIN = "promoting: promote";
 
 interface Given {
   readonly ofEpoch?: Partial<EpochState>;
@@ -168,7 +170,7 @@ describe("F23: a successor that has not replayed up to its appointment", () => {
   });
 
   test("goes on with a promotion that an earlier release has signalled", () => {
-    expect(steps({ server: { ...BEHIND, isPromoting: true }, view: ASKED })).toBe(PROMOTES);
+    expect(steps({ server: { ...BEHIND, isPromoting: true }, view: ASKED })).toBe(PROMOTES_AGAIN);
   });
 });
 
@@ -198,7 +200,7 @@ test("a server whose replay stays blocked after the promote signal is stopped", 
 
 test("a promotion that was requested is repeated after a second, and a blocked replay is freed", () => {
   expect(steps({ view: { ...ASKED, reignKnownMs: 999 } })).toBe("promoting: wait soon");
-  expect(steps({ view: { ...ASKED, reignKnownMs: 1_000 } })).toBe(PROMOTES);
+  expect(steps({ view: { ...ASKED, reignKnownMs: 1_000 } })).toBe(PROMOTES_AGAIN);
   expect(steps({ view: { ...CONFIGURED, reignKnownMs: 0 } })).toBe(PROMOTES);
   expect(steps({ view: ASKED, facts: { isReplayBlocked: true } })).toBe("promoting: free-replay");
   expect(steps({ view: CONFIGURED, facts: { isReplayBlocked: true } })).toBe(PROMOTES);
