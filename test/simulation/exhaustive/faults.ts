@@ -1,4 +1,8 @@
-/** What can go wrong in the small world. To add a kind of fault, add it to `HOST_FAULTS`, or add a `Mishap` to `postgres.ts`. */
+/**
+ * What can go wrong in the small world. A new kind of fault joins `HOST_FAULTS`, or `MISHAPS` in `postgres.ts` if it happens during an action.
+ * A fault that lasts also needs a field of the server, the step that ends it (`serverMoves`), and its effect on the status. Every search with
+ * faults of any kind gets the new one.
+ */
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { NEW_WATCH } from "./member.ts";
 import * as postgres from "./postgres.ts";

@@ -1,6 +1,6 @@
 /**
  * Checks that a cluster heals (F8). From a given world, with one host lost for good or none, healthy steps alone must lead to a writable
- * primary. Those steps have no bounds, and run in a fixed order. Each other order leads to a world of the search, which is checked itself.
+ * primary. Those steps have no bounds, and run in a fixed order. Other orders are tried only as far as the search itself reaches them.
  */
 import { commitRulesOf } from "../../../src/cluster/safety/epoch-state.ts";
 import { isWritable } from "../../../src/cluster/safety/writable.ts";

@@ -1,5 +1,8 @@
 /** The search can fail: it notices each safeguard that is removed, and calls nothing safe that it has not finished. */
 import { expect, test } from "bun:test";
+import { canonical } from "./canonical.ts";
+import { afterAcknowledging } from "./laws.ts";
+import { completePromotion, FIRST_RECORDS, stopped } from "./postgres.ts";
 import { SAFEGUARDS } from "./safeguards.ts";
 import { spawnSearch } from "./spawn-search.ts";
 
@@ -32,6 +35,25 @@ test("a broken law is printed with the shortest trace", async () => {
     "m2 pledges for epoch 1",
     "the leader appoints m2, with ANY 0 ()",
   ]);
+});
+
+// Every removed safeguard loses a commit in fewer steps than it takes to acknowledge a second history.
+test("a second history that is acknowledged is noticed", () => {
+  const data = {
+    records: FIRST_RECORDS,
+    timeline: 2,
+    ancestors: [],
+    needsWalUpTo: null,
+    damagedAt: null,
+    isShutDown: false,
+  };
+  const primaryOn = (self: number) => canonical(completePromotion(stopped({ ...data, self })));
+  const first = afterAcknowledging(
+    canonical({ acknowledged: FIRST_RECORDS, contradictedBy: null, firstEpoch: 0 }),
+    primaryOn(1),
+  );
+  expect(first.contradictedBy).toBeNull();
+  expect(afterAcknowledging(first, primaryOn(2)).contradictedBy).toBe(2);
 });
 
 test("a search that does not finish has failed", async () => {

@@ -26,6 +26,11 @@ export const SMALL_SEARCHES = {
   "three-rule-changes": { ...THREE, ruleChanges: 3, ...faults(1, "cutStream", "lateSenders") },
   "three-two-failovers": { ...THREE, epochs: 3, commits: 0 },
   "three-heal": { ...THREE, playsLastEpoch: true, checksProgress: true },
+  "three-slow-changes": {
+    ...THREE,
+    playsLastEpoch: true,
+    ...faults(1, "slowPromotion", "shortRewind", "emptyTimeline"),
+  },
   "three-damage": { ...THREE, playsLastEpoch: true, ...faults(2, "laggingReplay", "damagedWal") },
   "zones-lag": { ...ZONES, playsLastEpoch: true, ...faults(1, "laggingReplay") },
   "pair-two-failovers": {
