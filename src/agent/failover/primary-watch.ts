@@ -7,6 +7,7 @@ import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { SITE_APPLICATION_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { PrimaryStatus, StandbyConnection, WalSender } from "../../cluster/observation.ts";
+import { isNamedIn } from "../../cluster/safety/synchronous-standby-names.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { COMMIT_STALL_MS } from "../../decision/failover/decide-sync-standbys.ts";
 import { DuplicateStandbyNameWatch } from "./name-rivals.ts";
@@ -20,6 +21,7 @@ export interface ObservedPrimary {
    * check.
    */
   readonly waitingCommits: readonly string[];
+  readonly synchronousStandbyNames?: string;
 }
 
 /** The primary's standbys and waiting commits, with the durations that were measured over several checks. */
@@ -108,7 +110,7 @@ export class PrimaryWatch {
    */
   observe(observed: ObservedPrimary, nowMs: number, goneMs = STANDBY_GONE_AFTER_MS_MIN): WatchedPrimary {
     const { writtenLsn, waitingCommits } = observed;
-    const standbys = this.#withoutGoneSenders(observed.standbys, nowMs, goneMs);
+    const standbys = this.#withoutGoneSenders(observed, nowMs, goneMs);
     const previous = this.#waitingSinceMs;
     this.#waitingSinceMs = new Map(waitingCommits.map((name) => [name, previous.get(name) ?? nowMs]));
     const flushes = this.#flushes;
@@ -155,7 +157,8 @@ export class PrimaryWatch {
     return nowMs - this.#watchedServer.sinceMs;
   }
 
-  #withoutGoneSenders(senders: readonly WalSender[], nowMs: number, goneMs: number): readonly WalSender[] {
+  #withoutGoneSenders(observed: ObservedPrimary, nowMs: number, goneMs: number): readonly WalSender[] {
+    const { standbys: senders, synchronousStandbyNames: rule } = observed;
     const previous = this.#replies;
     this.#replies = new Map(
       senders.filter(isStandbyReplyingEverySecond).map(({ pid, replied }) => {
@@ -169,7 +172,10 @@ export class PrimaryWatch {
     this.#isAnyReplyOverdue = [...this.#replies.values()].some(
       ({ sinceMs }) => nowMs - sinceMs >= REPLY_OVERDUE_AFTER_MS && nowMs - sinceMs < goneMs,
     );
-    return senders.filter((sender) => !this.#goneSenders.includes(sender));
+    // PostgreSQL counts a sender that has not reloaded, however long it is silent, so the leader must see it (F30).
+    const isLate = ({ name, syncState }: WalSender) =>
+      rule !== undefined && syncState === "quorum" && !isNamedIn(rule, name);
+    return senders.filter((sender) => !this.#goneSenders.includes(sender) || isLate(sender));
   }
 
   /**

@@ -125,3 +125,19 @@ test("PrimaryWatch leaves out a standby that does not reply, until it does, and 
   expect(watch.gone.map(({ name }) => name)).toEqual(["m2"]);
   expect(look("2", 21_000)).toBe(3);
 });
+
+test("a silent sender stays listed for as long as it counts under a rule that no longer names it", () => {
+  const listedUnder = (synchronousStandbyNames: string) => {
+    const watch = new PrimaryWatch();
+    const observed = {
+      writtenLsn: lsn(100),
+      standbys: [connection("m2", 100)],
+      waitingCommits: [],
+      synchronousStandbyNames,
+    };
+    watch.observe(observed, 0);
+    return watch.observe(observed, 3_600_000).standbys.map(({ name }) => name);
+  };
+  expect(listedUnder('ANY 1 ("m2","m3")')).toEqual([]);
+  expect(listedUnder('ANY 1 ("m3")')).toEqual(["m2"]);
+});
