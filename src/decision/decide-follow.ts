@@ -11,9 +11,10 @@ import { unreachable } from "../base/assert.ts";
 import type { TimelineId } from "../base/ids.ts";
 import { formatLsn } from "../base/lsn.ts";
 import { type ManagedSettings, receivesWal } from "../cluster/managed-settings.ts";
-import type { StandbyStatus } from "../cluster/observation.ts";
+import { isReceivingFrom, type StandbyStatus } from "../cluster/observation.ts";
 import { type EpochState, epochFieldsOf } from "../cluster/safety/epoch-state.ts";
 import { memberById } from "../cluster/state.ts";
+import { postgresAddress } from "./cluster-view.ts";
 import { decideClone, isPrimaryReadyAsCopySource } from "./decide-clone.ts";
 import { effectiveDelayOf, followingSettings, standbySettings, upstreamOf } from "./desired-settings.ts";
 import { planToKeepData } from "./failover/data-gate.ts";
@@ -76,6 +77,23 @@ function isOnPrimarysTimeline(
 }
 
 /**
+ * Checks whether the primary sends the standby a later timeline than its recorded one. The primary was then appointed
+ * again, and this member has yet to learn of that. A rewind would attribute the new timeline to the old epoch.
+ */
+function streamsUnknownTimeline(
+  { state }: MemberView,
+  { lineage, primaryId }: EpochState,
+  standby: StandbyStatus,
+): boolean {
+  const address = postgresAddress(state, primaryId);
+  return (
+    standby.timeline > (lineage?.timeline ?? Infinity) &&
+    address !== null &&
+    isReceivingFrom(standby, address)
+  );
+}
+
+/**
  * Chooses the cheapest method that gets the standby streaming: following the primary as it is, else a rewind,
  * else a clone.
  */
@@ -83,7 +101,8 @@ export function decideFollow(view: MemberView, reign: EpochState, postgres: Stan
   const otherTimelineReason = whyTimelineDiffersFromSource(view, postgres.timeline);
   if (otherTimelineReason !== null)
     return disconnectDiverged(view, reign) ?? decideClone(view, otherTimelineReason);
-  if (isAheadOfRecordedSource(view, postgres)) return wait("waiting-for-lineage");
+  if (isAheadOfRecordedSource(view, postgres) || streamsUnknownTimeline(view, reign, postgres))
+    return wait("waiting-for-lineage");
   const localWal = {
     timeline: postgres.timeline,
     replayedLsn: postgres.replayedLsn,

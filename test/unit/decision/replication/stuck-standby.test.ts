@@ -595,6 +595,14 @@ describe("the watch", () => {
   });
 });
 
+test("a standby that the primary has taken to a later timeline is not rewound before its member learns of that", () => {
+  const later = { timeline: timeline(3) };
+  expect(say(viewOf("m2", { postgres: standby(later) }))).toBe("waiting-for-lineage");
+  expect(say(viewOf("m2", { postgres: standby({ ...later, walReceiver: null }), dialled: null }))).toContain(
+    "rewind",
+  );
+});
+
 describe("a standby whose programs were replaced", () => {
   const IDLE = { walReceiver: null, receivedLsn: lsn(100), replayedLsn: lsn(100), unfedMs: 9_000 } as const;
   const receiverProblem = { error: null, needsRestart: true, instance: "old" };
