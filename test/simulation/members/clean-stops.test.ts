@@ -108,6 +108,8 @@ test("F22 notices a leader that lets a snapshot write on", () => {
 
 test("F1: a snapshot of a clean end and a standby that lags do not go on without the standby that has the commits", () => {
   const life = new Simulation(3, 3, "none", "clean-stops");
+  // Only a synchronous standby can have acknowledged commits that the other one lacks.
+  until(life, "synchronous", () => life.world.latest.reign?.cohort.standbyIds.length === 2);
   settle(life);
   const { epoch, primary, all, others } = partsOf(life);
   const [ahead, behind] = [defined(others[0], "it has two"), defined(others[1], "it has two")];

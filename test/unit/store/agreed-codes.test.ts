@@ -26,6 +26,11 @@ import { command, inMemory, joinIn, openStore } from "./sample.ts";
 
 const LEVEL = 5;
 const RAISE: Change = { kind: "raise-feature-level", level: LEVEL };
+const CORRECTION: Change = {
+  kind: "note-corrections",
+  returned: [],
+  corrected: { names: "role app (password)", unnamed: 0 },
+};
 
 /** What members of a cluster propose that was formed at this level. */
 function commandsOf(life: Life, level = LEVEL): readonly Command[] {
@@ -149,6 +154,7 @@ describe("from feature level 5 on", () => {
       ...[...Object.values(livesOfLevel7()), stepToLevel7()].map((life) => commandsOf(life, 6)),
       ...Object.values(livesOfLevel8()).map((life) => commandsOf(life, 7)),
       ...Object.values(livesOfLevel9()).map((life) => commandsOf(life, 8)),
+      [command("a", formed(10)), command("b", CORRECTION)],
     ].map(agreedIn);
     const events = all.flatMap((agreed) => agreed.events).filter(({ audit }) => audit === undefined);
     const codes = new Set(all.flatMap(({ lines }) => lines.map(({ code }) => code)));
