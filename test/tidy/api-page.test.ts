@@ -1,6 +1,6 @@
 /** The tables of docs/reference/api.md are generated from the code. `test/manual/api.test.ts` runs its recipes. */
 import { expect, test } from "bun:test";
-import type { Endpoint } from "../../src/api/http/endpoint.ts";
+import { conditionsOf, type Endpoint } from "../../src/api/http/endpoint.ts";
 import { ENDPOINT_GROUPS } from "../../src/api/http/groups.ts";
 import { PROBLEM_MEANINGS } from "../../src/api/http/problem-codes.ts";
 import { REFUSAL_SENTENCES } from "../../src/api/http/refusal-sentences.ts";
@@ -41,10 +41,13 @@ test("the page has each route", () => {
   expectGenerated(PAGE, "routes", sections.join("\n\n"));
 });
 
-function routeRow({ route, scope, kind, takesKey, query = {}, summary }: Endpoint): readonly string[] {
+function routeRow(endpoint: Endpoint): readonly string[] {
+  const { route, scope, takesKey, query = {}, summary } = endpoint;
+  const { ifMatch, createOnly } = conditionsOf(endpoint);
   const takes = [
     ...(takesKey === true ? ["key"] : []),
-    ...(kind === "specChange" ? ["If-Match"] : []),
+    ...(ifMatch ? ["If-Match"] : []),
+    ...(createOnly ? ["If-None-Match"] : []),
     ...("dryRun" in query ? ["dry run"] : []),
   ];
   return [`\`${route.replaceAll(/:(\w+)/g, "{$1}")}\``, scope, takes.join(", "), summary];

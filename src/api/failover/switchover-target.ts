@@ -40,9 +40,6 @@ export async function awaitSwitchoverTarget(
   { to, zone }: { readonly to?: string | undefined; readonly zone?: string | undefined } = {},
 ): Promise<SwitchoverTarget> {
   const untilMs = ports.clock.nowMs() + OBSTACLE_WAIT_MS_MAX;
-  // The barrier makes a tag visible that was just set through another member. If there is no leader, the next
-  // step reports that.
-  await ports.consensus()?.barrier(OBSTACLE_WAIT_MS_MAX);
   for (;;) {
     const snapshot = readSnapshot(ports);
     const reign = requireEpochState(snapshot, "to change");

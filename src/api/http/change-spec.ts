@@ -127,8 +127,7 @@ async function changeWithRetries<Result>(
     const attemptRequest = withReason(requestForAttempt(request, attempt), reason);
     try {
       if (isDryRun) {
-        const dryRunState =
-          change === null ? snapshot.state : await dryRunChange(ports, attemptRequest, change);
+        const dryRunState = change === null ? snapshot.state : dryRunChange(ports, attemptRequest, change);
         return { snapshot, tried: dryRunState, result };
       }
       if (change !== null) await submit(ports, attemptRequest, change);

@@ -12,7 +12,8 @@
  * | `plain`      | files and health checks, without a cluster | nothing                                                 |
  *
  * Every kind gets the check of its scope and of its input, and its OpenAPI entry. All but `plain` get their
- * types in the command line's client.
+ * types in the command line's client. Every write first catches up with the leader (`consistency.ts`), and
+ * honours or refuses the request's conditions (`conditions.ts`).
  */
 
 import type { Static, TObject, TProperties, TSchema } from "@sinclair/typebox";
@@ -26,6 +27,7 @@ import type { RequestedChange } from "../../decision/members/requested-change.ts
 import type { AccessRequirement, Caller } from "./access.ts";
 import type { BodyLimits } from "./body-limits.ts";
 import { changeSpec, type PreparedChange } from "./change-spec.ts";
+import { type HonouredConditions, type Item, requireItemConditions } from "./conditions.ts";
 import { CONSISTENCY, readSnapshotWithConsistency } from "./consistency.ts";
 import { describeOperation } from "./describe-operation.ts";
 import type { EndpointGroup } from "./groups.ts";
@@ -35,7 +37,7 @@ import { type OperationDocument, OperationSchema } from "./operation-document.ts
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, conflict } from "./problem.ts";
 import { readSnapshot } from "./read-snapshot.ts";
-import { etagOf } from "./spec-version.ts";
+import { etagOf, requireSpecVersionMatch } from "./spec-version.ts";
 import {
   type Author,
   auditRequest,
@@ -215,9 +217,24 @@ export interface Endpoint<R extends string = string, C extends Contract = Contra
   readonly takesKey?: boolean;
   /** Whether the answer contains a secret, in which case the audit trail records the read. */
   readonly isSecret?: boolean;
+  /** Set if the path names a single item of the spec. See `specChange`. */
+  readonly item?: unknown;
   handle(call: Call): unknown;
   /** This field only carries the contract's type, and is never set. */
   readonly contract?: C;
+}
+
+/** Checks whether an endpoint is a write on behalf of a caller with a scope. */
+export function isScopedWrite({ kind, scope }: Endpoint): boolean {
+  return kind !== "read" && kind !== "plain" && scope !== "none" && scope !== "local";
+}
+
+/** Returns the conditions that a write honours. It refuses all others. */
+export function conditionsOf(endpoint: Endpoint): HonouredConditions {
+  return {
+    ifMatch: isScopedWrite(endpoint),
+    createOnly: endpoint.item !== undefined && !endpoint.route.startsWith("DELETE"),
+  };
 }
 
 type DeclaredEndpoint<
@@ -316,13 +333,13 @@ export function command<
       let withdrawalNotices: WithdrawalNotices = async () => [];
       try {
         if (isDryRun || !(await wasCommitted(ports, request))) {
+          requireIfMatch(call);
           const change = await declaration.change(withCurrentSnapshot(call), request.commandId);
           withdrawalNotices = await impact.prepareWithdrawalNotices(ports, readSnapshot(ports), change);
           const callBeforeChange = withCurrentSnapshot(call);
           const requestedChange = declaration.price?.(callBeforeChange) ?? null;
           if (isDryRun) {
-            const state =
-              change === null ? callBeforeChange.state : await dryRunChange(ports, request, change);
+            const state = change === null ? callBeforeChange.state : dryRunChange(ports, request, change);
             dryRunSnapshot = { ...callBeforeChange.snapshot, state };
             getImpact =
               requestedChange &&
@@ -400,6 +417,8 @@ export function specChange<
   route: R,
   declaration: IdempotentDeclaration<P, Q, B> & {
     readonly answers: A;
+    /** Returns the item that the path names, if the endpoint would create a missing one or declare its drop. */
+    item?(call: NoInfer<ClusterCall<P, Q, B>>): Item;
     /** Creates a value that all attempts of one request share. */
     memory?(call: NoInfer<Call<P, Q, B>>): SharedState;
     /**
@@ -429,6 +448,8 @@ export function specChange<
       let withdrawalNotices: WithdrawalNotices = async () => [];
       let stateBefore: ClusterState | undefined;
       const prepare = async (snapshot: ClusterSnapshot) => {
+        const item = declaration.item?.(withSnapshot(snapshot, call));
+        if (item !== undefined) await requireItemConditions(request, snapshot, item);
         const prepared = await declaration.change(withSnapshot(snapshot, call), sharedState);
         stateBefore = snapshot.state;
         changeNotices = await impact.noticesOnHarmfulEffects(
@@ -511,6 +532,7 @@ export function onHost<
       const earlierOperation = await findEarlierOperation(call.ports, request);
       if (earlierOperation !== null)
         return declaration.showRepeated(withCurrentSnapshot(call), earlierOperation);
+      requireIfMatch(call);
       return runOnHost(
         call.ports,
         request,
@@ -565,13 +587,16 @@ export function action<
     async handle(call: Call<P, Q, B>) {
       const { ports, caller } = call;
       let hasAuditEntry = false;
-      const commit: Commit = (change, repeatAs) => {
+      // With a key, only the first commit shows whether the request is a repetition, which needs no check.
+      if (!declaration.takesKey) requireIfMatch(call);
+      const commit: Commit = async (change, repeatAs) => {
+        const request = declaration.takesKey
+          ? changeRequestFor(call, repeatAs)
+          : changeRequestOf(ports, caller);
+        if (declaration.takesKey && !hasAuditEntry && !(await wasCommitted(ports, request)))
+          requireIfMatch(call);
         hasAuditEntry = true;
-        return submit(
-          ports,
-          declaration.takesKey ? changeRequestFor(call, repeatAs) : changeRequestOf(ports, caller),
-          change,
-        );
+        return submit(ports, request, change);
       };
       const record: AuditRecorder = async (author, change, fallback) => {
         hasAuditEntry = true;
@@ -604,6 +629,15 @@ export function plain<Q extends Fields = None>(
     Pick<Endpoint, "answers" | "isSecret"> & { handle(call: NoInfer<Call<None, Q>>): unknown },
 ): PlainEndpoint {
   return { ...declaration, kind: "plain", route };
+}
+
+/**
+ * Checks `If-Match` before a write that is not based on a generation of the spec.
+ * @throws {ApiProblem} 412
+ */
+function requireIfMatch({ ports, request }: Pick<Call, "ports" | "request">): void {
+  const ifMatch = request.headers.get("if-match");
+  if (ifMatch !== null) requireSpecVersionMatch(readSnapshot(ports).state, ifMatch);
 }
 
 function changeRequestFor<C extends Pick<Call, "ports" | "caller" | "request">>(

@@ -51,7 +51,7 @@ const TITLES: Readonly<Record<number, string>> = {
   405: "Method not allowed",
   408: "The request took too long",
   409: "Refused",
-  412: "The spec has changed",
+  412: "The condition does not hold",
   413: "The body is too large",
   415: "The body must be JSON",
   422: "The request is not valid",

@@ -65,12 +65,6 @@ export function changeRequestOf(
 }
 
 /**
- * How long this member waits to catch up with the leader before it checks its state again, for example for an
- * earlier request with the same Idempotency-Key.
- */
-const CATCH_UP_DEADLINE_MS = 2_000;
-
-/**
  * Checks whether a request with the same Idempotency-Key was committed before. A repeated request gets the
  * same answer as the first, even if a new request would be refused.
  *
@@ -86,7 +80,7 @@ export async function wasCommitted(ports: ApiPorts, changeRequest: ChangeRequest
 
 /**
  * Returns the result of an earlier request with the same Idempotency-Key, or null if no earlier request is
- * known.
+ * known. Another member may have received that request, which this one knows from `catchUpBeforeWrite`.
  */
 export async function earlierOutcomeOf(
   ports: ApiPorts,
@@ -94,12 +88,7 @@ export async function earlierOutcomeOf(
 ): Promise<Outcome | null> {
   const consensus = ports.consensus();
   if (consensus === null || !isRepeatable) return null;
-  const localOutcome = await consensus.outcomeOf(commandId);
-  if (localOutcome !== null) return localOutcome;
-  // Another member may have received the first request, so this member must catch up with the leader first.
-  // If catching up fails, the request's next step reports that there is no leader.
-  const { kind } = await consensus.barrier(CATCH_UP_DEADLINE_MS);
-  return kind === "reached" ? await consensus.outcomeOf(commandId) : null;
+  return consensus.outcomeOf(commandId);
 }
 
 /**
@@ -109,7 +98,7 @@ export async function earlierOutcomeOf(
  * `no-leader` or `overloaded`, or 504 `unknown-outcome`.
  */
 export async function submit(ports: ApiPorts, changeRequest: ChangeRequest, change: Change): Promise<void> {
-  await propose(requireConsensus(ports), await checkedCommandOf(ports, changeRequest, change));
+  await propose(requireConsensus(ports), checkedCommandOf(ports, changeRequest, change));
 }
 
 /**
@@ -119,12 +108,8 @@ export async function submit(ports: ApiPorts, changeRequest: ChangeRequest, chan
  * @returns the cluster state as it would be after the change.
  * @throws {ApiProblem} 409 wherever `submit` would.
  */
-export async function dryRunChange(
-  ports: ApiPorts,
-  changeRequest: ChangeRequest,
-  change: Change,
-): Promise<ClusterState> {
-  const command = await checkedCommandOf(ports, changeRequest, change);
+export function dryRunChange(ports: ApiPorts, changeRequest: ChangeRequest, change: Change): ClusterState {
+  const command = checkedCommandOf(ports, changeRequest, change);
   const { state } = requireConsensus(ports);
   const { outcome, state: after } = apply(state, command);
   if (!outcome.ok) throw outcomeProblem(outcome);
@@ -135,11 +120,7 @@ export async function dryRunChange(
  * Builds the command for a change, and runs the checks that come before the Raft log.
  * @throws {ApiProblem} 409 if one of these checks refuses the change.
  */
-async function checkedCommandOf(
-  ports: ApiPorts,
-  { commandId, caller }: ChangeRequest,
-  change: Change,
-): Promise<Command> {
+function checkedCommandOf(ports: ApiPorts, { commandId, caller }: ChangeRequest, change: Change): Command {
   const consensus = requireConsensus(ports);
   const command: Command = {
     id: commandId,
@@ -149,7 +130,7 @@ async function checkedCommandOf(
     asked: caller.asked,
   };
   requireSupportedByAll(consensus.state, change);
-  await enforceNewerRulesOnOlderCluster(consensus, command);
+  enforceNewerRulesOnOlderCluster(consensus.state, command);
   return command;
 }
 
@@ -159,18 +140,12 @@ async function checkedCommandOf(
  * members' password (`password-unshared`).
  * @throws {ApiProblem} 409
  */
-async function enforceNewerRulesOnOlderCluster(consensus: Consensus, command: Command): Promise<void> {
-  const findRefusal = () => {
-    const { outcome } = apply({ ...consensus.state, featureLevel: OPERATION_CLAIMS_LEVEL }, command);
-    if (outcome.ok) return null;
-    const isBlocked = outcome.holder !== undefined && outcome.holder.id !== command.id;
-    return isBlocked || outcome.code === "password-unshared" ? outcome : null;
-  };
-  if (consensus.state.featureLevel >= OPERATION_CLAIMS_LEVEL || findRefusal() === null) return;
-  // This member may not have learned yet that the conflicting operation has finished.
-  await consensus.barrier(CATCH_UP_DEADLINE_MS);
-  const refused = findRefusal();
-  if (refused !== null) throw outcomeProblem(refused);
+function enforceNewerRulesOnOlderCluster(state: ClusterState, command: Command): void {
+  if (state.featureLevel >= OPERATION_CLAIMS_LEVEL) return;
+  const { outcome } = apply({ ...state, featureLevel: OPERATION_CLAIMS_LEVEL }, command);
+  if (outcome.ok) return;
+  const isBlocked = outcome.holder !== undefined && outcome.holder.id !== command.id;
+  if (isBlocked || outcome.code === "password-unshared") throw outcomeProblem(outcome);
 }
 
 /**
@@ -232,6 +207,17 @@ export function requireSupportedByAll(state: ClusterState, change: Change): void
   throw outcomeProblem({ ok: false, code: "feature-level-low" });
 }
 
+/** Returns the problem for a write that was not made because this member reaches no Raft leader. */
+export function noLeaderProblem(reason: string): ApiProblem {
+  return new ApiProblem({
+    status: 503,
+    code: "no-leader",
+    detail: `Nothing was changed: there is no Raft leader (${reason}).`,
+    hint: "A majority of members must be up and reach each other. Try again in a moment.",
+    headers: { "retry-after": "1" },
+  });
+}
+
 async function propose(consensus: Consensus, command: Command): Promise<void> {
   const result = await consensus.propose(command, PROPOSE_DEADLINE_MS);
   switch (result.kind) {
@@ -239,13 +225,7 @@ async function propose(consensus: Consensus, command: Command): Promise<void> {
       if (!result.outcome.ok) throw outcomeProblem(result.outcome);
       return;
     case "not-proposed":
-      throw new ApiProblem({
-        status: 503,
-        code: "no-leader",
-        detail: `Nothing was changed: there is no Raft leader (${result.reason}).`,
-        hint: "A majority of members must be up and reach each other. Try again in a moment.",
-        headers: { "retry-after": "1" },
-      });
+      throw noLeaderProblem(result.reason);
     case "overloaded":
       throw new ApiProblem({
         status: 503,

@@ -18,6 +18,7 @@ import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.
 import { defaultHidingRule } from "../../cluster/spec/secrets.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import type { PreparedChange } from "../http/change-spec.ts";
+import type { Item } from "../http/conditions.ts";
 import { type Call, type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { type ApiProblem, conflict, notFound } from "../http/problem.ts";
@@ -27,6 +28,7 @@ import { requestedDatabases } from "../roles/database-requests.ts";
 import { prepareDeclaredChange } from "../roles/declare.ts";
 import { askDeclaredReport, type DeclarationState } from "../roles/declared-state.ts";
 import { describeDatabaseSpec } from "../roles/describe-declared.ts";
+import { declaredItem } from "../roles/find-on-primary.ts";
 import { describeConsumers } from "./describe-consumers.ts";
 import { pausedSubscriptions, whyPaused } from "./describe-paused.ts";
 import { subscriptionProblems } from "./describe-subscriptions.ts";
@@ -220,7 +222,23 @@ function entryChangeEndpoint(field: EntryField, action: "set" | "drop") {
     repeatAs: ({ params }: Call<typeof ENTRY_PARAMS>) =>
       `${field} ${params.database} ${params.name} ${action === "drop"}`,
     change: (call: EntryCall) => changeEntry(call, field, action === "drop" ? null : call.body),
+    ...(action === "set" && { item: (call: EntryCall) => entryItem(call, field) }),
   };
+}
+
+/** Returns an entry as the item to which a request's conditions refer. */
+function entryItem(call: EntryCall, field: EntryField): Item {
+  const { database, name } = call.params;
+  const spec = databaseSpecOf(call.state.spec.declared, database) ?? { since: 0 };
+  const entries = spec[field] ?? {};
+  const declared = !Object.hasOwn(entries, name) ? null : entries[name] === null ? "absent" : "present";
+  const kind = field === "publications" ? "publication" : "subscription";
+  return declaredItem(
+    call,
+    field === "logicalSlots" ? { kind: "slot", name } : { kind, name, database },
+    declared,
+    (report) => declarationStateOf(report, database, spec, `${NOUNS[field]} ${name}`),
+  );
 }
 
 async function changeEntry(

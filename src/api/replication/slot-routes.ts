@@ -1,10 +1,12 @@
 import { DECLARED_SLOTS_MAX, declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { replicationWithoutDefaults } from "../../cluster/spec/spec.ts";
+import type { Item } from "../http/conditions.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { type ApiProblem, conflict, notFound } from "../http/problem.ts";
 import { refuseInStandbyCluster } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
+import { findOnPrimary } from "../roles/find-on-primary.ts";
 import { prepareSectionChange } from "../spec/validate-spec.ts";
 import { describeSlots } from "./describe-slots.ts";
 import { SlotsSchema, slotName } from "./slot-documents.ts";
@@ -30,6 +32,7 @@ export const slotRoutes = [
     params: { name: slotName },
     body: EmptyRequestSchema,
     answers: { 200: SlotsSchema },
+    item: (call) => slotItem(call, call.params.name),
     repeatAs: ({ params }) => `slot-put ${params.name}`,
     change(call) {
       const { name } = call.params;
@@ -62,6 +65,18 @@ export const slotRoutes = [
     show: ({ snapshot }) => describeSlots(snapshot),
   }),
 ];
+
+/** Returns a slot as the item to which a request's conditions refer. */
+function slotItem(call: ClusterCall, name: string): Item {
+  const { spec, droppedSlots = [] } = call.state;
+  const isBeingDropped = droppedSlots.some((slot) => slot.name === name);
+  return {
+    label: `slot '${name}'`,
+    declared: declaredSlots(spec).includes(name) ? "present" : null,
+    findOnServer: async () =>
+      isBeingDropped ? "being-dropped" : findOnPrimary(call, { kind: "slot", name }),
+  };
+}
 
 function changeSlots(call: ClusterCall, slots: readonly string[]) {
   const replication = replicationWithoutDefaults({ ...call.state.spec.replication, slots });

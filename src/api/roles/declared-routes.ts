@@ -13,6 +13,7 @@ import type { HidingRule } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Caller } from "../http/access.ts";
 import type { PreparedChange } from "../http/change-spec.ts";
+import type { Item } from "../http/conditions.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -21,6 +22,7 @@ import { queryFlag } from "../http/schema.ts";
 import { hidingRuleForCaller } from "../parameters/hiding-rules.ts";
 import { prepareDeclaredChange } from "./declare.ts";
 import { askDeclaredReport, type DeclarationState, stateLookupOf } from "./declared-state.ts";
+import { declaredItem } from "./find-on-primary.ts";
 
 type CollectionKey = "roles" | "databases";
 type SpecOf<K extends CollectionKey> = NonNullable<DeclaredSpec[K]>[string];
@@ -103,6 +105,7 @@ export function declaredRoutes<K extends CollectionKey, S extends Schemas>(kind:
     answers: { 200: schemas.one },
     show: (call: ClusterCall<typeof name>) => describeDeclaration(call, kind, call.params.name),
   };
+  const item = (call: ClusterCall<typeof name>) => itemOf(call, kind, call.params.name);
   const changeMany = (call: ClusterCall, isCompleteList: boolean) => {
     const { [key]: requests = {}, drift } = call.body as Partial<Record<CollectionKey, Requests<Request>>> & {
       drift?: DriftPolicy;
@@ -130,6 +133,7 @@ export function declaredRoutes<K extends CollectionKey, S extends Schemas>(kind:
       ...metadataOf("access", texts.put),
       ...itemRoute,
       body: schemas.request,
+      item,
       repeatAs: ({ params }) => `${noun}-put ${params.name}`,
       change: (call) =>
         declareAll(call, kind, { requests: { [call.params.name]: call.body }, isReplaced: true }),
@@ -138,6 +142,7 @@ export function declaredRoutes<K extends CollectionKey, S extends Schemas>(kind:
       ...metadataOf("access", texts.patch),
       ...itemRoute,
       body: schemas.request,
+      item,
       repeatAs: ({ params }) => `${noun} ${params.name}`,
       change: (call) => declareAll(call, kind, { requests: { [call.params.name]: call.body } }),
     }),
@@ -146,6 +151,7 @@ export function declaredRoutes<K extends CollectionKey, S extends Schemas>(kind:
       ...listRoute,
       params: name,
       query: { drop: queryFlag(kind.dropDescription) },
+      item,
       repeatAs: ({ params, query }) => `${noun}-delete ${params.name} ${query.drop === "true"}`,
       change(call) {
         const { state, params, query } = call;
@@ -225,6 +231,19 @@ export async function describeDeclaration<K extends CollectionKey, S extends Sch
     spec.since,
   );
   return kind.describe(name, spec, state, describeContextOf(call));
+}
+
+/** Returns a role or database as the item to which a request's conditions refer. */
+export function itemOf(
+  call: ReadCall,
+  { key, noun }: { readonly key: CollectionKey; readonly noun: "role" | "database" },
+  name: string,
+): Item {
+  const specs = call.state.spec.declared?.[key] ?? {};
+  const spec = Object.hasOwn(specs, name) ? specs[name] : undefined;
+  const declared = spec === undefined ? null : spec.isAbsent === true ? "absent" : "present";
+  const object = { kind: noun, name };
+  return declaredItem(call, object, declared, (report) => stateLookupOf(report)(object, spec?.since ?? 0));
 }
 
 function describeContextOf(call: ReadCall): DescribeContext {

@@ -11,7 +11,7 @@ import { invalidInput } from "../http/problem.ts";
 import { NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { isSameText } from "../http/text-signature.ts";
 import { prepareDeclaredChange } from "./declare.ts";
-import { describeDeclaration } from "./declared-routes.ts";
+import { describeDeclaration, itemOf } from "./declared-routes.ts";
 import { ROLE_PARAM, RoleSchema } from "./role-documents.ts";
 import { roleSpecsFromRequests } from "./role-requests.ts";
 import { ROLES } from "./role-routes.ts";
@@ -100,6 +100,7 @@ export const passwordRoutes = [
     params: ROLE_PARAM,
     body: PasswordRequestSchema,
     answers: { 200: RoleSchema },
+    item: (call) => itemOf(call, ROLES, call.params.name),
     repeatAs: ({ params }) => `role-password ${params.name}`,
     async change(call) {
       const { ports, caller, snapshot, state, params, body } = call;

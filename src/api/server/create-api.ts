@@ -1,7 +1,7 @@
 /**
  * The path of an API request up to its endpoint. The steps are: refuse cross-site writes, find the route,
- * authenticate and authorize the caller, read and validate the body, and check the Idempotency-Key. Only a
- * request that has passed all of them reaches an endpoint.
+ * catch up with the leader before a write, authenticate and authorize the caller, read and validate the body,
+ * and check the Idempotency-Key. Only a request that has passed all of them reaches an endpoint.
  */
 import { hashJson } from "../../base/json-hash.ts";
 import { nullOnError } from "../../base/on-error.ts";
@@ -17,7 +17,9 @@ import {
   maySendBulk,
   UNAUTHENTICATED_LIMITS,
 } from "../http/body-limits.ts";
-import type { Endpoint } from "../http/endpoint.ts";
+import { refuseUnknownConditions } from "../http/conditions.ts";
+import { catchUpBeforeWrite, writeWhileStale } from "../http/consistency.ts";
+import { conditionsOf, type Endpoint, isScopedWrite } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, invalidField, startingProblem, tlsRequired, toProblem } from "../http/problem.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
@@ -139,6 +141,12 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     const { endpoint, checkBody } = routes.find(method, pathname);
     const { scope: requiredScope, takes, isSecret = false } = endpoint;
     attempt.isSecret = isSecret;
+    // A write waits before it is authorized, because another member may just have created or revoked its
+    // token. The connection may be closed after the wait, so its address is read first.
+    if (attempt.isWrite) attempt.captureAddress();
+    const staleness = isScopedWrite(endpoint)
+      ? await catchUpBeforeWrite(ports, needsMajority(endpoint, attempt.target))
+      : null;
     const tokens = ports.consensus()?.state.tokens ?? null;
     // While this member is starting, it does not know the tokens yet, so it must not reject a token as
     // invalid.
@@ -170,6 +178,8 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
     attempt.byName = caller.name ?? null;
     if (ticketCaller === null) tokenUse.record(caller.by);
     if (attempt.isWrite) refuseUnknownDryRun(endpoint, attempt.target);
+    if (attempt.isWrite && endpoint.kind !== "read")
+      refuseUnknownConditions(conditionsOf(endpoint), request.headers);
     const headers = new Headers(request.headers);
     const body = attempt.isWrite
       ? await readBodyWithDeadline(ports, request, { takes, limits: bodyLimitsOf(ports, endpoint, caller) })
@@ -202,11 +212,13 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
       headers,
       body: body?.text ?? null,
     });
+    const run = () => route(endpoint, authorizedRequest);
+    const respond = staleness === null ? run : () => writeWhileStale(staleness, run);
     const key = headers.get("idempotency-key");
-    if (key === null || body === null) return route(endpoint, authorizedRequest);
+    if (key === null || body === null) return respond();
     const sender = `${caller.by} ${method} ${pathname}`;
     usedKeys.refuseDifferentBody(sender, key, body.value);
-    const response = await route(endpoint, authorizedRequest);
+    const response = await respond();
     if (response.ok) usedKeys.record(sender, key, body.value);
     return response;
   }
@@ -280,6 +292,14 @@ export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
       },
     }),
   };
+}
+
+/**
+ * Checks whether a write is nothing but a commit. A dry run, work on a host and an action without a key may
+ * also run while the cluster has no Raft majority.
+ */
+function needsMajority({ kind, takesKey }: Endpoint, { searchParams }: URL): boolean {
+  return takesKey === true && kind !== "onHost" && searchParams.get("dryRun") !== "true";
 }
 
 function bodyLimitsOf(ports: ApiPorts, endpoint: Endpoint, caller: Caller): BodyLimits {

@@ -5,7 +5,7 @@ import { Value } from "@sinclair/typebox/value";
 import { t } from "elysia";
 import { LossOfferSchema } from "../failover/failover-documents.ts";
 import type { AccessRequirement } from "../http/access.ts";
-import { type Endpoint, plain } from "../http/endpoint.ts";
+import { conditionsOf, type Endpoint, plain } from "../http/endpoint.ts";
 import { ENDPOINT_GROUPS } from "../http/groups.ts";
 import { KEEP_PROTECTIONS_HEADER } from "../http/keep-protections.ts";
 import { OperationSchema } from "../http/operation-document.ts";
@@ -49,8 +49,17 @@ const optionalText = (description: string) => t.Optional(t.String({ description 
 const IDEMPOTENCY_KEY_HEADER = {
   "idempotency-key": optionalText("Repeating a request with the same key takes effect once"),
 };
+const IF_MATCH_HEADER = {
+  "if-match": optionalText(
+    "The ETag of the version of the spec for which the request is meant, or `*` to change an item only if it exists",
+  ),
+};
+const CREATE_ONLY_HEADER = {
+  "if-none-match": optionalText(
+    "With `*`, the item is created only if neither the spec nor PostgreSQL has it",
+  ),
+};
 const SPEC_CHANGE_HEADERS = {
-  "if-match": optionalText("The ETag of the version that you want to change"),
   [KEEP_PROTECTIONS_HEADER]: optionalText(
     "With `true`, a change is refused if it turns off archiving or another data protection, or locks a role out of the poolers",
   ),
@@ -133,12 +142,13 @@ function scopeSentence(scope: AccessRequirement): string {
   return `*Needs a token with the scope* \`${scope}\`.`;
 }
 
-function parametersOf(
-  { kind, takesKey, headers, params = {}, query = {} }: Endpoint,
-  schemas: SchemaComponents,
-) {
+function parametersOf(endpoint: Endpoint, schemas: SchemaComponents) {
+  const { kind, takesKey, headers, params = {}, query = {} } = endpoint;
+  const { ifMatch, createOnly } = conditionsOf(endpoint);
   const header = {
     ...(takesKey && IDEMPOTENCY_KEY_HEADER),
+    ...(ifMatch && IF_MATCH_HEADER),
+    ...(createOnly && CREATE_ONLY_HEADER),
     ...(kind === "specChange" && SPEC_CHANGE_HEADERS),
     ...headers,
   };
@@ -201,13 +211,16 @@ function answersOf(endpoint: Endpoint, all: readonly Endpoint[], schemas: Schema
  * Returns the error responses that follow from an endpoint's declaration. `default` covers all other errors,
  * which have the same form.
  */
-function problemsOf({ scope, kind }: Endpoint, schemas: SchemaComponents): object {
+function problemsOf(endpoint: Endpoint, schemas: SchemaComponents): object {
+  const { scope } = endpoint;
   const content = { "application/problem+json": { schema: schemas.translate(ProblemSchema) } };
   const problem = (description: string) => ({ description, content });
   return {
     ...(needsToken(scope) && { 401: problem("The token is missing, wrong or expired") }),
     ...(scope !== "none" && { 403: problem("The caller may not do this") }),
-    ...(kind === "specChange" && { 412: problem("The spec has changed since the version in If-Match") }),
+    ...(conditionsOf(endpoint).ifMatch && {
+      412: problem("The condition in If-Match or If-None-Match does not hold"),
+    }),
     default: problem("An error: what was wrong, and what to do"),
   };
 }

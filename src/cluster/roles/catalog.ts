@@ -374,9 +374,22 @@ export interface DeclaredReport {
 }
 
 /**
- * The names of the objects on a server, by kind. `schema` and `extension` refer to one database, and are
- * absent if that database was not read.
+ * The names of the objects on a server, by kind. `schema`, `extension`, `publication` and `subscription`
+ * refer to one database, and are absent if that database was not read. Releases up to 0.7.0 omit `slot`,
+ * `publication` and `subscription`.
  */
 export type ObjectNames = Readonly<
-  Partial<Record<"role" | "database" | "schema" | "extension" | "available extension", string[]>>
+  Partial<
+    Record<
+      | "role"
+      | "database"
+      | "schema"
+      | "extension"
+      | "available extension"
+      | "slot"
+      | "publication"
+      | "subscription",
+      string[]
+    >
+  >
 >;

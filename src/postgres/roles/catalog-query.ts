@@ -57,12 +57,16 @@ export const CATALOG_QUERY = `
         LEFT JOIN pg_authid ON pg_authid.oid = setrole
         LEFT JOIN pg_database ON pg_database.oid = setdatabase) AS settings`;
 
-/** Returns the names of roles, databases, schemas and extensions, as one row of type `ObjectNames`. */
+/** Returns the names of the objects on the server and in this database, as one row of type `ObjectNames`. */
 export const NAMES_QUERY = `
   SELECT to_json(array(SELECT rolname FROM pg_roles)) AS role,
     to_json(array(SELECT datname FROM pg_database)) AS database,
     to_json(array(SELECT nspname FROM pg_namespace)) AS schema,
     to_json(array(SELECT extname FROM pg_extension)) AS extension,
+    to_json(array(SELECT slot_name FROM pg_replication_slots)) AS slot,
+    to_json(array(SELECT pubname FROM pg_publication)) AS publication,
+    to_json(array(SELECT subname FROM pg_subscription
+      WHERE subdbid = (SELECT oid FROM pg_database WHERE datname = current_database()))) AS subscription,
     to_json(array(SELECT name FROM pg_available_extensions)) AS "available extension"`;
 
 type RoleRow = readonly [

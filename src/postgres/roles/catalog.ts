@@ -170,7 +170,7 @@ export class Catalog {
    */
   async names(database: string | null): Promise<ObjectNames> {
     const read = async (sql: postgres.Sql) => (await sql.unsafe<ObjectNames[]>(NAMES_QUERY))[0] ?? {};
-    const { schema, extension, ...shared } = await this.#inDatabase(
+    const { schema, extension, publication, subscription, ...shared } = await this.#inDatabase(
       this.#options.home().database,
       SESSION_SETTINGS,
       read,
