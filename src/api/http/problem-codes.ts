@@ -76,6 +76,7 @@ export const PROBLEM_MEANINGS = {
   "path-unknown": "There is nothing at this path.",
   "peer-port-unavailable": "This member cannot listen on its port for other members.",
   "peer-unreachable": "No guacamole answers at the address to join.",
+  "pending-unknown": "A member has not yet reported whether its restart is pending. Repeat the request.",
   "primary-still-runs": "The old primary still runs, and would not learn of a failover.",
   "protection-ends":
     "The change would turn off a data protection, and the request has `X-Keep-Protections: true`.",

@@ -26,6 +26,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, lacksScope } from "../http/problem.ts";
 import { readSnapshot, requireFollowedEpochState, requireMemberNamed } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
+import { awaitPendingRestartReports } from "./await-pending-restarts.ts";
 import { awaitReplacementStandbys } from "./await-standbys.ts";
 import { describeMember } from "./describe-member.ts";
 import { MemberSchema } from "./member-documents.ts";
@@ -188,6 +189,7 @@ async function planRestart(ports: ApiPorts, operationId: string, options: Restar
     timeoutSeconds = DEFAULT_TIMEOUT_SECONDS,
   } = options;
   const { members } = options;
+  const lateMembers = onlyIfPending ? await awaitPendingRestartReports(ports, members) : [];
   const snapshot = await awaitReplacementStandbys(
     ports,
     allowStall ? [] : members,
@@ -197,15 +199,10 @@ async function planRestart(ports: ApiPorts, operationId: string, options: Restar
   const membersToRestart = onlyIfPending
     ? members.filter((each) => hasPendingRestart(snapshot, each))
     : members;
-  if (membersToRestart.length === 0)
-    throw conflict(
-      "not-pending",
-      "No restart is pending. Nothing was restarted.",
-      "After a parameter change, it takes a few seconds until 'guacamole config diff' shows the pending restart.",
-    );
+  if (membersToRestart.length === 0) throw noPendingRestartProblem(lateMembers);
   if (onlyIfPending) requireRestartHasEffect(snapshot, reign, membersToRestart);
-  // The targets include members without a pending restart. They may not have noticed a changed parameter yet,
-  // so each is checked again when it is next in line.
+  // The targets include members without a pending restart. Their reports may be late, so each is checked
+  // again when it is next in line.
   const targets = members.map((member) => ({
     memberId: member.id,
     instance: requireServerInstanceId(snapshot, member),
@@ -221,6 +218,19 @@ async function planRestart(ports: ApiPorts, operationId: string, options: Restar
     timeoutMs: timeoutSeconds * 1000,
     targets,
   };
+}
+
+/** @param lateMembers the members that may have a pending restart which they have not reported. */
+function noPendingRestartProblem(lateMembers: readonly string[]): ApiProblem {
+  if (lateMembers.length === 0)
+    return conflict("not-pending", "No restart is pending. Nothing was restarted.");
+  return new ApiProblem({
+    status: 503,
+    code: "pending-unknown",
+    detail: `It is not known yet whether a restart is pending on ${lateMembers.join(", ")}. Nothing was restarted.`,
+    hint: "Try again in a moment. 'guacamole config diff' shows what each member waits for.",
+    headers: { "retry-after": "1" },
+  });
 }
 
 function hasPendingRestart(snapshot: ClusterSnapshot, { id }: Member): boolean {

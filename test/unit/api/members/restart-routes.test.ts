@@ -1,6 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
+import type { Generation } from "../../../../src/base/ids.ts";
+import { ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
@@ -8,6 +10,7 @@ import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   applyCommands,
+  CONNECTIONS,
   checkedApi,
   createFake,
   type Fake,
@@ -34,7 +37,10 @@ function living(pending: readonly string[] = [], over: Parameters<typeof stateOf
     [M3, STANDBY],
   ] as const satisfies readonly (readonly [string, PostgresStatus])[];
   for (const [memberId, postgres] of servers) {
-    const more: Partial<MemberStatus> = { instance: `old-${memberId}` };
+    const more: Partial<MemberStatus> = {
+      instance: `old-${memberId}`,
+      spec: { generation: 1, checksum: null },
+    };
     const status = statusOf(
       memberId,
       postgres,
@@ -43,8 +49,16 @@ function living(pending: readonly string[] = [], over: Parameters<typeof stateOf
     fake.observations.set(memberId, observed(status));
     if (memberId === fake.selfId) fake.local = status;
   }
+  setPendingOnServer(fake, pending);
   applyCommands(fake);
   return fake;
+}
+
+/** Sets the parameters for which the server of m2 itself says that a restart is pending. */
+function setPendingOnServer(fake: Fake, pending: readonly string[]): void {
+  const settings = pending.map((name) => ({ ...CONNECTIONS, name, pendingRestart: true }));
+  fake.hosts["read-settings"] = (id) =>
+    ok({ settings: id === M2 ? settings : [], prefixes: [], fileErrors: [], takenOut: [] });
 }
 
 async function ask<T = OperationDocument>(
@@ -110,6 +124,33 @@ describe("POST /v1/restart", () => {
     expect(await codeOf(living(), "/restart", { onlyIfPending: true })).toEqual([409, "not-pending"]);
     const waiting = await ask(living(["shared_buffers"]), "/restart", { onlyIfPending: true });
     expect(waiting.status).toBe(202);
+  });
+
+  test("with onlyIfPending, waits until the statuses show what the servers say", async () => {
+    const lagging = (reported: readonly string[], real: readonly string[]) => {
+      const fake = living(reported);
+      setPendingOnServer(fake, real);
+      const report = () => {
+        fake.observations = living(real).observations;
+      };
+      Object.assign(fake.ports, { clock: pollingClock(report) });
+      return fake;
+    };
+    const body = { onlyIfPending: true };
+    expect((await ask(lagging([], ["shared_buffers"]), "/restart", body)).status).toBe(202);
+    expect((await ask(lagging([], ["shared_buffers"]), "/members/m2/restart", body)).status).toBe(202);
+    expect(await codeOf(lagging(["shared_buffers"], []), "/restart", body)).toEqual([409, "not-pending"]);
+  });
+
+  test("with onlyIfPending, says to retry while a member has not applied the spec", async () => {
+    const behind = (pending: readonly string[]) => {
+      const fake = living(pending, { generation: 2 as Generation });
+      Object.assign(fake.ports, { clock: pollingClock() });
+      return fake;
+    };
+    expect(await codeOf(behind([]), "/restart", { onlyIfPending: true })).toEqual([503, "pending-unknown"]);
+    // A restart that is known to be pending may be what such a member needs.
+    expect((await ask(behind(["shared_buffers"]), "/restart", { onlyIfPending: true })).status).toBe(202);
   });
 
   test("says beforehand that commits would wait", async () => {

@@ -1,0 +1,52 @@
+/**
+ * Before a restart with `onlyIfPending`, waits until the members' statuses show the restarts that are really
+ * pending. The request and its operation both go by these statuses, which follow a change of parameters only
+ * after a second or two.
+ */
+import type { MemberId } from "../../base/ids.ts";
+import type { Member } from "../../cluster/member.ts";
+import { acceptsSessions, type MemberStatus } from "../../cluster/observation.ts";
+import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
+import { isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import { OBSTACLE_POLL_MS } from "../failover/switchover-target.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
+
+const REPORT_WAIT_MS_MAX = 6_000;
+
+/**
+ * Waits for those of `members` that run a server and can be reached.
+ * @returns the names of the members whose statuses are not known to be current after the time limit.
+ */
+export async function awaitPendingRestartReports(
+  ports: ApiPorts,
+  members: readonly Member[],
+): Promise<readonly string[]> {
+  const snapshot = readSnapshot(ports);
+  const { generation } = snapshot.state;
+  const untilMs = ports.clock.nowMs() + REPORT_WAIT_MS_MAX;
+  const awaitStatus = async (id: MemberId, isAwaited: (status: MemberStatus) => boolean) => {
+    for (;;) {
+      const status = statusOf(readSnapshot(ports), id);
+      if (status !== null && isAwaited(status)) return true;
+      if (ports.clock.nowMs() >= untilMs) return false;
+      await ports.clock.sleep(OBSTACLE_POLL_MS);
+    }
+  };
+  const awaitReport = async ({ id }: Member) => {
+    const postgres = statusOf(snapshot, id)?.postgres;
+    if (postgres === undefined || !acceptsSessions(postgres) || isUnreachable(snapshot, id)) return true;
+    // A server knows of a pending restart only after its member has written the files and reloaded them.
+    if (!(await awaitStatus(id, ({ spec }) => (spec?.generation ?? 0) >= generation))) return false;
+    const answer = await ports.ask(id, READ_SETTINGS, { names: [] });
+    if (!answer.ok) return false;
+    const pending = answer.value.settings.filter((each) => each.pendingRestart).map(({ name }) => name);
+    return awaitStatus(id, ({ pendingRestart = [] }) => isSameSet(pendingRestart, pending));
+  };
+  const areCurrent = await Promise.all(members.map(awaitReport));
+  return members.filter((_, at) => !areCurrent[at]).map(({ name }) => name);
+}
+
+function isSameSet(left: readonly string[], right: readonly string[]): boolean {
+  return left.length === right.length && left.every((name) => right.includes(name));
+}
