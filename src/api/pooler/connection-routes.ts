@@ -11,6 +11,7 @@ import { END_POOLED_CLIENTS, RECONNECT_POOLER } from "../../cluster/pooler/calls
 import type { DisconnectResult } from "../../cluster/pooler/renewal.ts";
 import { END_SESSIONS } from "../../cluster/roles/calls.ts";
 import { validateName, validateRoleName } from "../../cluster/roles/check-role.ts";
+import { roleSpecOf } from "../../cluster/roles/declared.ts";
 import { droppedSessionOwnersOf } from "../../cluster/roles/drop-targets.ts";
 import { namesOfRole } from "../../cluster/roles/login-pair.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -23,6 +24,7 @@ import { invalidField, lacksScope, notFound } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, NO_EXTRA_PROPERTIES, orNull } from "../http/schema.ts";
 import { describeSessionsOfLinkedSite } from "../roles/announce-unreached.ts";
+import { askDeclaredReport, stateLookupOf } from "../roles/declared-state.ts";
 import { ROLE_PARAM } from "../roles/role-documents.ts";
 
 const NOTHING_CHANGED = "Nothing was changed.";
@@ -86,7 +88,7 @@ export const connectionRoutes = [
     group: "roles",
     summary: "Terminate a role's connections to all poolers and servers",
     description:
-      "Its open transactions are rolled back. The role need not be managed by guacamole, and can log in again. For a role that is declared as dropped, its remaining sessions are terminated; if its OID was not recorded, so are those of all other dropped roles. A role with the rights of a superuser needs the scope `admin`. A host with a `problem` may still have connections.",
+      "Its open transactions are rolled back. The role need not be managed by guacamole, and can log in again. A change of the role that is still pending, such as a lock, is awaited for some seconds first. For a role that is declared as dropped, its remaining sessions are terminated; if its OID was not recorded, so are those of all other dropped roles. A role with the rights of a superuser needs the scope `admin`. A host with a `problem` may still have connections.",
     params: ROLE_PARAM,
     body: EmptyRequestSchema,
     answers: { 200: DisconnectedSchema },
@@ -94,6 +96,7 @@ export const connectionRoutes = [
     async run({ ports, caller, reply, params: { name } }) {
       const problem = validateRoleName(name);
       if (problem !== null) throw invalidField("name", problem, NOTHING_CHANGED);
+      const pendingNotices = await awaitRoleChange(ports, name);
       const snapshot = readSnapshot(ports);
       const { state } = snapshot;
       const roles = namesOfRole(state.spec.declared, name);
@@ -121,11 +124,37 @@ export const connectionRoutes = [
         poolers.some(({ ended }) => (ended ?? 0) > 0);
       // Only the primary's answer proves that the role does not exist.
       if (isFound || state.reign === null || !roleExistsByMember.has(state.reign.primaryId))
-        return withNotices({ logins: roles, poolers, servers }, describeSessionsOfLinkedSite(state), reply);
+        return withNotices(
+          { logins: roles, poolers, servers },
+          [...pendingNotices, ...describeSessionsOfLinkedSite(state)],
+          reply,
+        );
       throw notFound("role-unknown", `There is no role '${name}'.`, UNKNOWN_ROLE_HINT);
     },
   }),
 ];
+
+const ROLE_CHANGE_WAIT_MS_MAX = 3_000;
+const ROLE_CHANGE_POLL_MS = 100;
+
+/**
+ * Waits until the primary has applied the role's latest change. A client that is disconnected before its role
+ * is locked, or has a new password, would connect again at once and stay.
+ *
+ * @returns a notice if the change is still pending. The request goes on then, because it may be urgent.
+ */
+async function awaitRoleChange(ports: ApiPorts, name: string): Promise<readonly string[]> {
+  const role = roleSpecOf(readSnapshot(ports).state.spec.declared, name);
+  if (role === null) return [];
+  const untilMs = ports.clock.nowMs() + ROLE_CHANGE_WAIT_MS_MAX;
+  for (;;) {
+    const stateOf = stateLookupOf(await askDeclaredReport(ports, readSnapshot(ports)));
+    if (stateOf({ kind: "role", name }, role.since).state !== "pending") return [];
+    if (ports.clock.nowMs() >= untilMs)
+      return [`The latest change of ${name} is not in effect yet. Repeat this request when it is.`];
+    await ports.clock.sleep(ROLE_CHANGE_POLL_MS);
+  }
+}
 
 /**
  * Refuses the request if one of the role's logins has the rights of a superuser. The cluster state's record

@@ -10,7 +10,7 @@ import { type Caller, includesScope, scopesText } from "../http/access.ts";
 import { action, command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, conflict, invalidField, lacksScope } from "../http/problem.ts";
+import { ApiProblem, invalidField, lacksScope } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { outgoingAuthority, roleCertificateSigner } from "../identity/describe-authority.ts";
 import { userCertificateIssuers } from "../identity/describe-own-tls.ts";
@@ -193,11 +193,13 @@ async function requireMayIssueCertificate(
     role.since,
   );
   if (state === "in-force") return;
-  throw conflict(
-    "role-not-in-force",
-    `The role ${name.slice(0, 80)} is not confirmed as applied on the primary, so its privileges are unknown.${reason === null ? "" : ` ${reason}`} Nothing was issued.`,
-    "'guacamole role show NAME' says why. With a token of scope 'admin' this is not checked.",
-  );
+  throw new ApiProblem({
+    status: 409,
+    code: "role-not-in-force",
+    detail: `The role ${name.slice(0, 80)} is not confirmed as applied on the primary, so its privileges are unknown.${reason === null ? "" : ` ${reason}`} Nothing was issued.`,
+    hint: "'guacamole role show NAME' says why. With a token of scope 'admin' this is not checked.",
+    ...((state === "pending" || state === "unknown") && { headers: { "retry-after": "1" } }),
+  });
 }
 
 /** Returns the reasons why PostgreSQL may not accept the certificate, now or later. */

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import type { Generation, LogIndex } from "../../../../src/base/ids.ts";
 import { err, ok } from "../../../../src/base/result.ts";
-import { DOCUMENT, type Fake, living, request } from "../fixture.ts";
+import { DOCUMENT, type Fake, living, request, SECRET } from "../fixture.ts";
 
 const CREATE_ONLY = { "if-none-match": "*" };
 const UPDATE_ONLY = { "if-match": "*" };
@@ -135,6 +135,21 @@ test("the document declares If-None-Match on every PUT of a single item", () => 
   );
   expect(puts).not.toBeEmpty();
   expect(lacking.map(([path]) => path)).toEqual([]);
+});
+
+test("a certificate for a role that is still pending is refused with Retry-After", async () => {
+  const fake = cluster();
+  const token = `gcm_access-1_${SECRET}`;
+  await request(fake, "PUT", ROLE, { login: true }, {}, token);
+  const { status, headers } = await request(
+    fake,
+    "POST",
+    `${ROLE}/certificate`,
+    { csrPem: "CSR" },
+    {},
+    token,
+  );
+  expect([status, headers.get("retry-after")]).toEqual([409, "1"]);
 });
 
 describe("a member that lags behind", () => {
