@@ -1,5 +1,6 @@
 import type { MemberId } from "../base/ids.ts";
 import type { Change } from "../cluster/command.ts";
+import type { PhaseArgument } from "../cluster/history/operation-phase.ts";
 import type { SwitchoverHookRequest } from "./cluster-view.ts";
 import type { Reason } from "./reasons.ts";
 
@@ -43,7 +44,11 @@ export function finishOperation(
 }
 
 /** Returns the decision to move an operation to its next phase, with a line for its log. */
-export function advanceOperation(operationId: string, phase: string, message: string): ClusterDecision {
+export function advanceOperation<Text extends string>(
+  operationId: string,
+  phase: PhaseArgument<Text>,
+  message: string,
+): ClusterDecision {
   return propose({ kind: "progress-operation", operationId, phase, message }, "operation-progress");
 }
 

@@ -14,13 +14,18 @@ const ONLY_PROBLEMS: Operation["responses"] = {
 export class AnswerCheck {
   /** The operations of which an answer was checked, like `GET /v1/members/{name}`. */
   readonly seen = new Set<string>();
-  readonly #ajv = new Ajv({ strict: true, formats: { binary: true }, keywords: ["example", "components"] });
+  readonly #ajv = new Ajv({
+    strict: true,
+    formats: { binary: true },
+    keywords: ["example", "components", "x-extensible-enum"],
+  });
   readonly #operations;
 
   constructor(published: OpenApi) {
-    // Stricter than the document, which leaves room for later fields: a field that it does not name is a fault.
+    // Stricter than the document, which leaves room for later fields and values: one that it does not name is a fault.
     const document: OpenApi = JSON.parse(JSON.stringify(published), (key, value) => {
       if (key === "$ref") return `api${value}`;
+      if (key === "anyOf" && value[0].enum && Bun.deepEquals(value[1], { type: "string" })) return [value[0]];
       return value?.type === "object" && value.properties ? { additionalProperties: false, ...value } : value;
     });
     addFormats(this.#ajv).addSchema({ components: document.components }, "api");

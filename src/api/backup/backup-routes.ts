@@ -28,6 +28,8 @@ export const backupRoutes = [
     scope: "viewer",
     group: "backups",
     summary: "List backups and the recovery window for PITR",
+    description:
+      "These are backups of PostgreSQL. `GET /v1/backup`, without the s, downloads guacamole's own state with its secrets.",
     answers: { 200: BackupsSchema },
     show: ({ ports }) => describeBackups(ports, LIST_CALLS_MAX),
   }),

@@ -271,7 +271,8 @@ export const HbaSchema = t.Object(
         state: t.Union(
           [t.Literal("in-force"), t.Literal("pending"), t.Literal("refused"), t.Literal("unknown")],
           {
-            description: "`refused`: the member's PostgreSQL rejects the rules, and keeps the previous ones",
+            description:
+              "Poll until it is `in-force`: the member's PostgreSQL has loaded the rules. `pending`: it has not yet. `refused`: it rejects the rules, and keeps the previous ones. `unknown`: the member does not report them, as when it is down",
           },
         ),
         problem: orNull(t.String()),

@@ -27,7 +27,10 @@ export const hbaRuleRoutes = accessItemRoutes({
   schemas: { shown: HbaRuleShownSchema, addition: HbaRuleAdditionSchema, change: HbaRuleChangeSchema },
   texts: {
     show: ["Show a pg_hba.conf rule"],
-    add: ["Add a rule to pg_hba.conf"],
+    add: [
+      "Add a rule to pg_hba.conf",
+      "A name that another rule has gets 422 `invalid-request`, not 409. To keep a rule as you want it, give it a name, `PATCH` it by that name, and add it if that answers 404. `GET /v1/access/hba` shows on which members it is in force.",
+    ],
     change: ["Change or move a pg_hba.conf rule"],
     remove: ["Remove a rule from pg_hba.conf"],
   },

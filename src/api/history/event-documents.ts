@@ -2,14 +2,22 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { instant, orNull } from "../http/schema.ts";
+import { growingText, instant, orNull } from "../http/schema.ts";
+import { EVENT_SENTENCES } from "./event-sentences.ts";
+
+const EVENT_NAMES = Object.keys(EVENT_SENTENCES).toSorted();
 
 export const EventSchema = t.Object(
   {
     id: t.Number(),
-    name: t.String(),
+    name: growingText(
+      EVENT_NAMES,
+      `What happened. \`primary.promoted\` announces a new primary, and \`spec.declared\` a change of roles or databases. The names are ${EVENT_NAMES.map((name) => `\`${name}\``).join(", ")}`,
+    ),
     at: instant,
-    message: t.String(),
+    message: t.String({
+      description: "The event as a sentence for people. Programs use `name` and `fields`",
+    }),
     fields: t.Record(t.String(), t.Union([t.String(), t.Number(), t.Boolean(), t.Null()])),
   },
   { title: "Event" },

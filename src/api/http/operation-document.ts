@@ -5,8 +5,33 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
+import type { OperationKind } from "../../cluster/history/operation-kind.ts";
+import { OPERATION_PHASES } from "../../cluster/history/operation-phase.ts";
 import { ImpactSchema } from "./impact-document.ts";
-import { instant, orNull } from "./schema.ts";
+import { growingText, instant, orNull, withMeanings } from "./schema.ts";
+
+const KIND_MEANINGS: Readonly<Record<OperationKind, string>> = {
+  initialize: "creates or takes over PostgreSQL, and clones it to the other members",
+  switchover: "moves the primary to another member",
+  handover: "swaps the roles of the primary and standby clusters",
+  promotion: "promotes this standby cluster",
+  upgrade: "checks, tries or carries out a major version upgrade",
+  rollback: "returns to the old major version",
+  reinitialize: "rebuilds a standby as a new clone",
+  remove: "removes a member",
+  recover: "recovers the cluster from one member",
+  restart: "restarts PostgreSQL on one member or several",
+  stop: "stops a member's PostgreSQL",
+  start: "starts a member's PostgreSQL",
+  "authority-change": "replaces the cluster's CA",
+  backup: "takes a base backup",
+  restore: "recovers a backup into a separate directory",
+  "restore-adopt": "switches the cluster to the recovered data",
+  "restore-forget": "removes the data that a restore has kept",
+  rehearsal: "runs a restore test",
+  "restore-find": "searches the WAL",
+  "restore-open": "opens a temporary copy, and runs for as long as that copy exists",
+};
 
 export const WorkSchema = t.Object(
   {
@@ -23,10 +48,19 @@ export const WorkSchema = t.Object(
 export const OperationSchema = t.Object(
   {
     id: t.String(),
-    kind: t.String(),
+    kind: growingText(Object.keys(KIND_MEANINGS), withMeanings("What the operation does.", KIND_MEANINGS)),
     member: t.String({ description: "The member that the operation is about" }),
-    status: t.Union([t.Literal("running"), t.Literal("succeeded"), t.Literal("failed")]),
-    phase: t.String(),
+    status: t.Union([t.Literal("running"), t.Literal("succeeded"), t.Literal("failed")], {
+      description:
+        "Poll until it is `succeeded` or `failed`, which are final. The last line of `log` says why it failed",
+    }),
+    phase: growingText(
+      Object.keys(OPERATION_PHASES),
+      withMeanings(
+        "The present step, for display: wait for `status` instead. In a rolling restart it can also be a member's name, and in a replacement of the CA `waiting for` and names.",
+        OPERATION_PHASES,
+      ),
+    ),
     by: t.String(),
     byName: t.Optional(t.String({ description: "The name of that token, while it exists" })),
     startedAt: instant,

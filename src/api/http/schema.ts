@@ -10,6 +10,20 @@ export const ONE_LINE = "^[^\\u0000-\\u001f\\u007f]+$";
 export const orNull = <T extends Parameters<typeof t.Union>[0][number]>(schema: T) =>
   t.Union([schema, t.Null()]);
 
+/**
+ * Returns the schema of a text in an answer whose values grow with releases. It stays a plain string for a
+ * generated client, which therefore accepts a later value.
+ */
+export const growingText = (values: readonly string[], description: string) =>
+  t.String({ description, "x-extensible-enum": values });
+
+/** Returns a description, followed by a Markdown list of values with their meanings. */
+export const withMeanings = (description: string, meanings: Readonly<Record<string, string>>): string =>
+  [
+    `${description}\n`,
+    ...Object.entries(meanings).map(([value, meaning]) => `- \`${value}\`: ${meaning}`),
+  ].join("\n");
+
 export const instant = t.String({ format: "date-time", description: "ISO 8601, UTC" });
 
 export const memberName = t.String({ pattern: "^[a-z][a-z0-9_-]{0,39}$", description: "Name of a member" });
@@ -33,6 +47,9 @@ export const ScopeSchema = scopeUnion({
   description:
     "health: metrics. viewer: all reads except secrets and permissions. operator: the cluster. access: who may connect to PostgreSQL. dba: operator and access. admin: everything",
 });
+
+/** A scope in an answer. Releases have added scopes, so a generated client has to accept any text. */
+export const ShownScopeSchema = t.Union([ScopeSchema, t.String()]);
 
 export const EmptyRequestSchema = t.Object(
   {},

@@ -1,7 +1,7 @@
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { IDENTITY_DEFAULTS, type IdentityProvider, PROVIDERS_MAX } from "../../cluster/identity/identity.ts";
-import { GrantedScopeSchema, NO_EXTRA_PROPERTIES, orNull, ScopeSchema } from "../http/schema.ts";
+import { GrantedScopeSchema, NO_EXTRA_PROPERTIES, orNull, ShownScopeSchema } from "../http/schema.ts";
 
 /** The API's schemas for the identity providers (OpenID Connect) whose tokens it accepts. */
 
@@ -173,7 +173,7 @@ export const TokenExplanationSchema = t.Object(
     provider: orNull(t.String()),
     by: orNull(t.String({ description: "The identity in the audit trail: `issuer#subject`" })),
     name: orNull(t.String()),
-    scopes: t.Array(ScopeSchema),
+    scopes: t.Array(ShownScopeSchema),
     why: orNull(t.String({ description: "Why it would be refused" })),
   },
   { title: "TokenExplanation" },

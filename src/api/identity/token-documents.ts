@@ -2,7 +2,7 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
-import { instant, NO_EXTRA_PROPERTIES, orNull, ScopeSchema } from "../http/schema.ts";
+import { instant, NO_EXTRA_PROPERTIES, orNull, ScopeSchema, ShownScopeSchema } from "../http/schema.ts";
 
 export const SECONDS_PER_YEAR = 366 * 24 * 3600;
 
@@ -37,7 +37,7 @@ export const TokenRequestSchema = t.Object(
 export const tokenFields = {
   id: t.String(),
   name: orNull(t.String()),
-  scope: ScopeSchema,
+  scope: ShownScopeSchema,
   createdAt: instant,
   by: orNull(t.String({ description: "Who created it: a token's id, or `local`. Null: unknown" })),
   expiresAt: orNull(instant),

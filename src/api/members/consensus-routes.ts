@@ -25,7 +25,7 @@ export const consensusRoutes = [
     group: "cluster",
     summary: "Back up the cluster state as one file",
     description:
-      "The header X-Guacamole-Index has its position in the log. The file contains the key of the cluster's certificate authority: keep it secret. 'guacamole recover restore' reads it.",
+      "This is guacamole's own state, with its secrets: `GET /v1/backups` lists the backups of PostgreSQL. The header X-Guacamole-Index has its position in the log. The file contains the key of the cluster's certificate authority: keep it secret. 'guacamole recover restore' reads it.",
     produces: "application/octet-stream",
     isSecret: true,
     handle: async ({ ports }) => sendBackup(ports, await writeBackup(ports)),

@@ -12,7 +12,12 @@ import {
 } from "../../cluster/roles/grants.ts";
 import { NO_EXTRA_PROPERTIES } from "../http/schema.ts";
 import { logicalReplicationFields } from "../replication/logical-documents.ts";
-import { DeclaredStateSchema, SettingsSchema, UnmetWithdrawalSchema } from "./role-documents.ts";
+import {
+  DeclaredStateSchema,
+  SettingsSchema,
+  UnmetWithdrawalSchema,
+  WISH_DESCRIPTION,
+} from "./role-documents.ts";
 
 const optionalName = (description: string) =>
   t.Optional(t.String({ minLength: 1, maxLength: 200, description }));
@@ -127,7 +132,10 @@ const databaseFields = {
     t.Record(
       t.String(),
       t.Array(t.Union([t.Literal("connect"), t.Literal("create"), t.Literal("temporary")]), { maxItems: 3 }),
-      { description: "By role (`public`: every role). Each role gets exactly these privileges" },
+      {
+        description:
+          "By role (`public`: every role). Each role gets exactly these privileges, so `[]` revokes them. A role that you leave out keeps what it has",
+      },
     ),
   ),
   defaultPrivileges: defaultPrivilegesField("in all schemas"),
@@ -181,7 +189,7 @@ export const DatabaseSchema = t.Object(
     reason: t.Union([t.String(), t.Null()]),
     hasUnmetWithdrawal: UnmetWithdrawalSchema,
     generation: t.Number({ description: "The version of the configuration that last changed it" }),
-    wish: t.Object(databaseFields),
+    wish: t.Object(databaseFields, { description: WISH_DESCRIPTION }),
   },
   { title: "Database" },
 );

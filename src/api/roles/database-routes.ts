@@ -37,22 +37,25 @@ const DATABASES: DeclaredKind<"databases", typeof SCHEMAS> = {
       "Manage exactly these databases",
       "Databases that are missing from the request are no longer managed, and stay as they are on the server.",
     ],
-    show: ["Show a managed database, and whether the primary has applied its settings"],
+    show: [
+      "Show a managed database, and whether the primary has applied its settings",
+      "A dropped database still answers 200, with `wish.state: absent`, and with `state: in-force` once it is gone. It answers 404 after a `DELETE` without `drop`.",
+    ],
     put: [
       "Manage a database, replacing its settings in the spec",
       "The database is created if it is missing. What is not in the spec stays as it is on the server.",
     ],
     patch: [
       "Change a managed database",
-      "The fields that are sent replace their previous values, and maps are merged entry by entry. The databases postgres and template1, and extensions that are not trusted, need the scope `admin`.",
+      "A database that does not exist is created, so check the name. The fields that are sent replace their previous values, and maps are merged entry by entry. The databases postgres and template1, and extensions that are not trusted, need the scope `admin`.",
     ],
     delete: [
       "Stop managing a database, or drop it",
-      "Without `drop` the database stays as it is on the server. A drop ends only the idle connections of poolers: it waits until nobody else is connected, and its `reason` says so.",
+      "Without `drop` the database stays as it is on the server. A drop ends only the idle connections of poolers: it waits until nobody else is connected, and its `reason` says so. With `drop`, 200 means that the drop is recorded. Poll the database until `state` is `in-force`, and only then send `DELETE` without `drop` to remove it from the spec: any earlier, that cancels the drop.",
     ],
   },
   dropDescription:
-    "Drop the database with everything in it, once nobody is connected: the spec then lists it as absent",
+    "The text `true` drops the database with everything in it, once nobody is connected: the spec then lists it as absent",
   specsOf: requestedDatabases,
   describe: describeDatabase,
 };

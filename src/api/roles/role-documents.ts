@@ -1,9 +1,11 @@
 /** The schemas of the API's requests and answers for declared roles. */
+
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { DECLARATIONS_MAX, type ROLE_FLAGS, type RoleField } from "../../cluster/roles/declared.ts";
 import { OVERLAP_SECONDS_DEFAULT, OVERLAP_SECONDS_MAX } from "../../cluster/roles/login-pair.ts";
-import { NO_EXTRA_PROPERTIES } from "../http/schema.ts";
+import { NO_EXTRA_PROPERTIES, withMeanings } from "../http/schema.ts";
+import type { DeclarationState } from "./declared-state.ts";
 
 const nullable = <T extends Parameters<typeof t.Union>[0][number]>(schema: T, description: string) =>
   t.Optional(t.Union([schema, t.Null()], { description }));
@@ -20,7 +22,8 @@ const FLAG_DESCRIPTIONS: Readonly<Record<(typeof ROLE_FLAGS)[number], string>> =
 };
 
 export const SettingsSchema = t.Record(t.String(), t.Union([t.String(), t.Number(), t.Boolean(), t.Null()]), {
-  description: "Settings, by parameter name. Null resets the parameter",
+  description:
+    'Settings, by parameter name. Null resets the parameter. Values read back as text: `false` as `"off"`, `true` as `"on"` and `5` as `"5"`',
 });
 
 const roleFields = {
@@ -39,11 +42,12 @@ const roleFields = {
   connectionLimit: t.Optional(t.Integer({ minimum: -1, maximum: 262_143, description: "-1: no limit" })),
   validUntil: nullable(
     t.String({ maxLength: 40 }),
-    "When its password expires: ISO 8601 with a time zone. Null: never",
+    "When its password expires: ISO 8601 with a time zone. It reads back in UTC, so compare it as a time. Null: never",
   ),
   memberOf: t.Optional(
     t.Record(t.String(), t.Union([t.Literal("member"), t.Literal("admin"), t.Literal("none")]), {
-      description: "By the other role's name. `admin`: it can also add members. `none`: it is not a member",
+      description:
+        "By the other role's name. `admin`: it can also add members. `none`: it is not a member. Only `none` revokes a membership. One that you leave out stays on the server, even if `wish` does not show it",
     }),
   ),
   settings: t.Optional(SettingsSchema),
@@ -128,10 +132,18 @@ export const DeclaredStateSchema = t.Union(
     t.Literal("unknown"),
   ],
   {
-    description:
-      "impossible: PostgreSQL refuses it, and `reason` says what to do. drift: it was changed manually, which is only reported",
+    description: withMeanings("Whether the primary is as `wish` says. Poll until it is `in-force`.", {
+      "in-force": "it is applied. After a drop, this means that the object is gone",
+      pending: "it is not applied yet, and `reason` may say what it waits for. Keep polling",
+      impossible: "PostgreSQL refuses it, and `reason` says what to do. guacamole keeps trying",
+      drift: "it was changed manually, which is only reported",
+      unknown: "the primary cannot be asked, as during a failover. Keep polling",
+    } satisfies Record<DeclarationState["state"], string>),
   },
 );
+
+export const WISH_DESCRIPTION =
+  "The desired state, which `PUT` accepts as it is. It is normalized, and always has `state`, so it can differ from what you sent. Instead of comparing the two, send yours again: that makes no new version if it means the same";
 
 export const UnmetWithdrawalSchema = t.Optional(
   t.Boolean({
@@ -159,14 +171,17 @@ export const RoleSchema = t.Object(
     reason: t.Union([t.String(), t.Null()]),
     hasUnmetWithdrawal: UnmetWithdrawalSchema,
     generation: t.Number({ description: "The version of the configuration that last changed it" }),
-    wish: t.Object({
-      ...roleFields,
-      password: t.Optional(
-        t.Union([t.Literal("scram-sha-256"), t.Literal("none")], {
-          description: "The stored verifier is never shown",
-        }),
-      ),
-    }),
+    wish: t.Object(
+      {
+        ...roleFields,
+        password: t.Optional(
+          t.Union([t.Literal("scram-sha-256"), t.Literal("none")], {
+            description: "Whether the role has a password. The stored verifier is never shown",
+          }),
+        ),
+      },
+      { description: WISH_DESCRIPTION },
+    ),
     logins: t.Optional(LoginsSchema),
     isOnce: t.Optional(t.Boolean({ description: "The drop spares a later role of this name" })),
   },

@@ -39,21 +39,25 @@ export const ROLES: DeclaredKind<"roles", typeof SCHEMAS> = {
       "Manage exactly these roles",
       "Roles that are missing from the request are no longer managed, and stay as they are on the server. A role whose password is rotated stays managed.",
     ],
-    show: ["Show a managed role, and whether the primary has applied its settings"],
+    show: [
+      "Show a managed role, and whether the primary has applied its settings",
+      "A dropped role still answers 200, with `wish.state: absent`, and with `state: in-force` once it is gone. It answers 404 after a `DELETE` without `drop`.",
+    ],
     put: [
       "Manage a role, replacing its settings in the spec",
-      "The role is created if it is missing. Attributes that are not in the spec stay as they are on the server, the password too.",
+      "The role is created if it is missing. Attributes that are not in the spec stay as they are on the server, the password too. So leaving out a membership does not revoke it: send it as `none` in `memberOf`.",
     ],
     patch: [
       "Change a managed role",
-      "The fields that are sent replace their previous values, and maps are merged entry by entry. Attributes that give a role the rights of a superuser need the scope `admin`.",
+      "A role that does not exist is created, so check the name. The fields that are sent replace their previous values, and maps are merged entry by entry. Attributes that give a role the rights of a superuser need the scope `admin`.",
     ],
     delete: [
       "Stop managing a role, or drop it",
-      "Without `drop` the role stays as it is on the server. A role that owns objects is locked but not dropped: its `reason` says what to do.",
+      "Without `drop` the role stays as it is on the server. A role that owns objects is locked but not dropped: its `reason` says what to do. With `drop`, 200 means that the drop is recorded. Poll the role until `state` is `in-force`, and only then send `DELETE` without `drop` to remove it from the spec: any earlier, that cancels the drop.",
     ],
   },
-  dropDescription: "Drop the role. Unlike `state: absent`, this spares a later role of the same name",
+  dropDescription:
+    "The text `true` drops the role. Unlike `state: absent`, this spares a later role of the same name",
   specsOf: roleSpecsFromRequests,
   describe: describeRole,
 };

@@ -10,6 +10,11 @@ import { ENDPOINT_GROUPS } from "../http/groups.ts";
 import { KEEP_PROTECTIONS_HEADER } from "../http/keep-protections.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import { conflict } from "../http/problem.ts";
+import { PROBLEM_MEANINGS } from "../http/problem-codes.ts";
+import { REFUSAL_SENTENCES } from "../http/refusal-sentences.ts";
+import { growingText } from "../http/schema.ts";
+import { withOpenEnums } from "./openapi-enums.ts";
+import { INTRODUCTION } from "./openapi-introduction.ts";
 import { SchemaComponents } from "./openapi-schema.ts";
 import { splitRoute } from "./route-table.ts";
 import { hasEtag } from "./router.ts";
@@ -22,7 +27,10 @@ const ProblemSchema = t.Object(
     type: t.String(),
     title: t.String(),
     status: t.Integer(),
-    code: t.String({ description: "A stable error code for programs" }),
+    code: growingText(
+      Object.keys({ ...PROBLEM_MEANINGS, ...REFUSAL_SENTENCES }).toSorted(),
+      "A stable error code for programs. The manual explains each one in docs/reference/api.md",
+    ),
     detail: t.String(),
     hint: t.Optional(t.String()),
     errors: t.Optional(t.Array(t.Object({ field: t.String(), message: t.String() }))),
@@ -35,9 +43,6 @@ const ProblemSchema = t.Object(
   { title: "Problem", examples: [EXAMPLE_PROBLEM.toDocument()] },
 );
 
-const INTRODUCTION = `Manages a highly available PostgreSQL cluster. Every member answers.
-
-**Requests from this page change this cluster.** To send one: **Authorize** with a token, open an operation, **Try it out**, **Execute**. An error has a hint for people and a \`code\` for programs. Longer work answers 202 with an operation, whose progress \`/v1/operations/{id}\` shows.`;
 const TOKEN_HELP =
   "`guacamole form` printed the first token. `guacamole token create NAME --scope viewer` on a member's host creates another. This page forgets the token when you leave it.";
 const LICENSE = { name: "Apache-2.0", url: "https://www.apache.org/licenses/LICENSE-2.0" };
@@ -59,6 +64,11 @@ const CREATE_ONLY_HEADER = {
     "With `*`, the item is created only if neither the spec nor PostgreSQL has it",
   ),
 };
+const REASON_HEADER = {
+  "x-reason": optionalText(
+    "Why you make this change, for the history and the audit trail, which keep 200 characters. Percent-encode it unless it is ASCII",
+  ),
+};
 const SPEC_CHANGE_HEADERS = {
   [KEEP_PROTECTIONS_HEADER]: optionalText(
     "With `true`, a change is refused if it turns off archiving or another data protection, or locks a role out of the poolers",
@@ -66,9 +76,15 @@ const SPEC_CHANGE_HEADERS = {
 };
 
 const answerHeader = (description: string) => ({ description, required: true, schema: { type: "string" } });
-const ETAG = { ETag: answerHeader("The version of the spec, for optimistic locking with If-Match") };
+const ETAG = {
+  ETag: answerHeader(
+    "The version of the whole spec, for If-Match. A change of any other resource changes it too, so writers of different resources do better without If-Match",
+  ),
+};
 const LOCATION = { Location: answerHeader("The path of the operation, which shows the progress") };
 
+const RECORDED =
+  "Recorded in the spec, unless it is a dry run. The servers may not have applied it yet, so poll for the effect";
 const STATUS_DESCRIPTIONS: Readonly<Record<string, string>> = {
   201: "Created",
   202: "Started",
@@ -110,7 +126,7 @@ export function describeApi(endpoints: readonly Endpoint[], version: string): ob
     };
     paths[template] = { ...paths[template], [method.toLowerCase()]: operation };
   }
-  return {
+  const document = {
     openapi: "3.0.3",
     info: { title: "guacamole", version, description: INTRODUCTION, license: LICENSE },
     servers: [{ url: "/", description: "The member that serves this document" }],
@@ -122,6 +138,16 @@ export function describeApi(endpoints: readonly Endpoint[], version: string): ob
       schemas: schemas.byName(),
     },
   };
+  return withOpenEnums(document, requestSchemasOf(endpoints));
+}
+
+/** Returns the translated schemas of all requests, with the named schemas that they refer to. */
+function requestSchemasOf(endpoints: readonly Endpoint[]): unknown {
+  const schemas = new SchemaComponents();
+  const requests = endpoints
+    .filter(({ group }) => group !== null)
+    .map((each) => [parametersOf(each, schemas), each.body && schemas.translate(each.body)]);
+  return [requests, schemas.byName()];
 }
 
 /**
@@ -143,13 +169,14 @@ function scopeSentence(scope: AccessRequirement): string {
 }
 
 function parametersOf(endpoint: Endpoint, schemas: SchemaComponents) {
-  const { kind, takesKey, headers, params = {}, query = {} } = endpoint;
+  const { route, kind, takesKey, headers, params = {}, query = {} } = endpoint;
   const { ifMatch, createOnly } = conditionsOf(endpoint);
   const header = {
     ...(takesKey && IDEMPOTENCY_KEY_HEADER),
     ...(ifMatch && IF_MATCH_HEADER),
     ...(createOnly && CREATE_ONLY_HEADER),
     ...(kind === "specChange" && SPEC_CHANGE_HEADERS),
+    ...(kind !== "read" && splitRoute(route).method !== "GET" && REASON_HEADER),
     ...headers,
   };
   return Object.entries({ header, path: params, query }).flatMap(([location, fields]) => {
@@ -201,7 +228,7 @@ function answersOf(endpoint: Endpoint, all: readonly Endpoint[], schemas: Schema
       ...(schema && { "application/json": { schema: schemas.translate(schema) } }),
       ...(produces && { [produces]: { schema: { type: "string", format } } }),
     };
-    const description = STATUS_DESCRIPTIONS[status] ?? "Done";
+    const description = endpoint.kind === "specChange" ? RECORDED : (STATUS_DESCRIPTIONS[status] ?? "Done");
     return [status, { description, ...(Object.keys(headers).length > 0 && { headers }), content }];
   });
   return Object.fromEntries(responses);

@@ -30,7 +30,7 @@ export const LinkRequestSchema = t.Object(
         minimum: 60,
         maximum: 7 * 24 * 3600,
         default: 3600,
-        description: "How long the token is valid",
+        description: "For how many seconds the token is valid",
       }),
     ),
     sharedHash: t.Optional(

@@ -71,7 +71,7 @@ export const SpecSchema = t.Object({
         [t.Literal("in-force"), t.Literal("behind"), t.Literal("different"), t.Literal("unknown")],
         {
           description:
-            "in-force: applied (`/v1/parameters` shows pending restarts). different: the member has another version with the same number",
+            "Poll until it is `in-force`: applied (`/v1/parameters` shows pending restarts). `behind`: not applied yet. `different`: the member has another version with the same number. `unknown`: the member does not report it",
         },
       ),
       generation: orNull(

@@ -68,6 +68,8 @@ The first five minutes, on three hosts:
 
 To try it on this machine: 'guacamole demo'. It removes everything at the end.
 
+Every member serves the REST API, and its Swagger UI at https://HOST:8008/swagger.
+
 Messages cite the manual as docs/…: the packages install it in /usr/share/doc/guacamole/docs.
 
 On a member's own host no token is needed. From elsewhere:

@@ -135,7 +135,10 @@ export function childSwitchoverId(operationId: string, epoch: Epoch): string {
  * Describes a switchover for the check against conflicting operations. A switchover that a stop or a restart
  * starts is part of that operation, and inherits its claims.
  */
-export function switchoverRequestOf(id: string, targetId: MemberId): RequestedOperation {
+export function switchoverRequestOf(
+  id: string,
+  targetId: MemberId,
+): RequestedOperation & { phase: "stopping" } {
   return {
     kind: "switchover",
     memberId: targetId,

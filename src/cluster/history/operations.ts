@@ -6,6 +6,7 @@ import type { Command } from "../command.ts";
 import type { ClusterState, Operation } from "../state.ts";
 import type { OperationKind } from "./operation-kind.ts";
 import type { CodedLine, OperationLine } from "./operation-lines.ts";
+import type { OperationPhase, PhaseArgument } from "./operation-phase.ts";
 
 /**
  * From this feature level on, operations exclude each other by the resources that they claim
@@ -27,7 +28,7 @@ export interface NewOperation {
   readonly kind: OperationKind;
   readonly memberId: MemberId;
   readonly handsOver?: Operation["handsOver"];
-  readonly phase: string;
+  readonly phase: OperationPhase;
   readonly line: CodedLine;
 }
 
@@ -73,11 +74,11 @@ function timestampedLine({ atMs }: Command, content: CodedLine | string): Operat
  * Sets the next phase of an operation, and adds a line to its log.
  * @param content may be plain text only if the text came with the command.
  */
-export function logOperation(
+export function logOperation<Text extends string>(
   state: ClusterState,
   command: Command,
   operationId: string,
-  phase: string,
+  phase: PhaseArgument<Text>,
   content: CodedLine | string,
 ): ClusterState {
   const operations = state.operations.map((each) =>

@@ -7,6 +7,7 @@ import { type ApplyResult, accept, type ChangeOf, event, refuse } from "../appli
 import type { Command } from "../command.ts";
 import { admitOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
+import type { OperationPhase } from "../history/operation-phase.ts";
 import { closeOperation, isRunning, logOperation } from "../history/operations.ts";
 import { isPasswordFrozen } from "../site/member-login.ts";
 import type { ClusterState } from "../state.ts";
@@ -122,7 +123,7 @@ export function controlCaRotation(
   const acceptAndLog = (
     nextState: ClusterState,
     name: "authority.held" | "authority.resumed",
-    phase: string,
+    phase: OperationPhase,
   ): ApplyResult =>
     accept(
       logOperation(nextState, command, operationId, phase, line(name, { by })),

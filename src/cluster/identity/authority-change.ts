@@ -2,6 +2,7 @@
  * The part of the cluster state that describes a CA rotation, which replaces the cluster's CA
  * (`roadmap/0012-certificates.md`).
  */
+import type { OperationPhase } from "../history/operation-phase.ts";
 
 /**
  * A CA rotation in progress, during which the members trust two CAs. `ClusterState.authority` is always the
@@ -66,7 +67,7 @@ export function nextCaRotationTransition(change: CaRotation): CaRotationTransiti
  * Returns the phase text of the CA rotation's operation, for the case that the rotation is not waiting for an
  * unresponsive member.
  */
-export function caRotationPhaseOf({ isHeld, cancelledBy, step }: CaRotation): string {
+export function caRotationPhaseOf({ isHeld, cancelledBy, step }: CaRotation): OperationPhase {
   if (isHeld === true) return "held";
   if (cancelledBy !== undefined) return "going-back";
   return step === "trust" ? "trusting" : "signing";

@@ -2,6 +2,7 @@
  * Updates the operation of a backup, a restore or other work on a host from its supervisor's report. The
  * member whose host does the work makes this decision. All functions are pure.
  */
+
 import { assert } from "../../base/assert.ts";
 import { type BackupReport, backupCompletedMessage } from "../../cluster/backup/backup.ts";
 import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
@@ -10,6 +11,7 @@ import type { RestoreTestReport } from "../../cluster/backup/restore-test.ts";
 import type { SearchOrCopyReport } from "../../cluster/backup/search-or-copy.ts";
 import type { Change } from "../../cluster/command.ts";
 import { type HostOperationKind, isHostOperation } from "../../cluster/history/operation-kind.ts";
+import type { OperationPhase } from "../../cluster/history/operation-phase.ts";
 import { ONLY_COPY_PHASE } from "../../cluster/history/operation-table.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 
@@ -34,7 +36,7 @@ export interface HostOperationView {
 type OperationCommand = Extract<Change, { kind: "progress-operation" | "finish-operation" }>;
 type OperationUpdate =
   | Pick<Extract<OperationCommand, { kind: "finish-operation" }>, "status" | "message" | "rehearsed">
-  | { readonly phase: string; readonly message: string };
+  | { readonly phase: OperationPhase; readonly message: string };
 
 /**
  * How long a new operation may be unknown to the supervisor. It is longer than the member that received the

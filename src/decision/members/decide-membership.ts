@@ -3,10 +3,12 @@
  * leader completes removals, transfers the leadership if it is being removed itself, records how far each
  * member's Raft log and WAL reach, and finishes an upgrade of guacamole when that is due.
  */
+
 import type { MemberId } from "../../base/ids.ts";
 import type { RaftStatus } from "../../cluster/consensus.ts";
 import { dataRecordOf } from "../../cluster/failover/known-data.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
+import type { OperationPhase } from "../../cluster/history/operation-phase.ts";
 import type { Member } from "../../cluster/member.ts";
 import { pendingUpgrade } from "../../cluster/members/upgrade.ts";
 import { isNeededByEpoch, type Operation } from "../../cluster/state.ts";
@@ -141,7 +143,7 @@ export function isLeavingWithRunningServer(view: ClusterView, { id, kind, isLeav
 function reportRemovalPhase(
   view: ClusterView,
   member: Member,
-  phase: string,
+  phase: OperationPhase,
   message: string,
 ): ClusterDecision | null {
   const operation = removalOf(view, member);

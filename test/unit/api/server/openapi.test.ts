@@ -1,9 +1,12 @@
 import { describe, expect, test } from "bun:test";
 import { createConfig, lintFromString } from "@redocly/openapi-core";
+import { Ajv } from "ajv";
 import { type TSchema, t } from "elysia";
+import { EVENT_SENTENCES } from "../../../../src/api/history/event-sentences.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { SchemaComponents } from "../../../../src/api/server/openapi-schema.ts";
 import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
+import { OPERATION_RULES } from "../../../../src/cluster/history/operation-table.ts";
 import { AnswerCheck } from "../../../support/openapi-answers.ts";
 import { examplePath, operationsOf } from "../../../support/openapi-requests.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
@@ -163,6 +166,57 @@ describe("the OpenAPI document", () => {
       await expect(new AnswerCheck(DOCUMENT).check("GET", path, answer)).rejects.toThrow(fault);
     },
   );
+});
+
+describe("a client that is generated from the OpenAPI document", () => {
+  const ajv = new Ajv({ strict: false, validateFormats: false }).addSchema(
+    { components: DOCUMENT.components },
+    "api",
+  );
+  const accepts = (schema: string, field: string, value: unknown) =>
+    ajv.validate({ $ref: `api#/components/schemas/${schema}/properties/${field}` }, value);
+
+  test.each([
+    ["Operation", "kind", Object.keys(OPERATION_RULES)],
+    ["Operation", "phase", ["promoting", "relinking", "succeeded"]],
+    ["Event", "name", Object.keys(EVENT_SENTENCES)],
+    ["Problem", "code", ["stale-generation", "feature-level-low"]],
+  ])("learns the values of %s.%s", (schema, field, values) => {
+    expect(DOCUMENT.components.schemas[schema]?.properties?.[field]).toHaveProperty(
+      "x-extensible-enum",
+      expect.arrayContaining(values),
+    );
+  });
+
+  test.each([
+    ["Operation", "kind"],
+    ["Operation", "status"],
+    ["Event", "name"],
+    ["Warning", "code"],
+    ["Role", "state"],
+    ["Token", "scope"],
+    ["Failover", "basis"],
+  ])("accepts a later release's value of %s.%s", (schema, field) => {
+    expect(accepts(schema, field, "of-a-later-release")).toBe(true);
+    expect(accepts(schema, field, 1)).toBe(false);
+  });
+
+  test("refuses an unknown value in a request, and in the part of an answer that is sent back", () => {
+    expect(accepts("RoleRequest", "state", "gone")).toBe(false);
+    expect(accepts("Role", "wish", { state: "gone" })).toBe(false);
+    expect(accepts("Role", "wish", { state: "absent" })).toBe(true);
+  });
+
+  test("can give a reason for each change, and for no read", () => {
+    const withReason = OPERATIONS.filter(({ parameters }) =>
+      parameters.some(({ name }) => name === "X-Reason"),
+    );
+    expect(withReason.filter(({ method }) => method === "GET")).toEqual([]);
+    expect(withReason).toEqual(
+      expect.arrayContaining(OPERATIONS.filter(({ method }) => ["PUT", "PATCH", "DELETE"].includes(method))),
+    );
+    expect(withReason.map(({ name }) => name)).toContain("POST /v1/switchover");
+  });
 });
 
 describe("Swagger UI", () => {
