@@ -257,6 +257,7 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
 
   "hot-blocks": async ({ hotList }, { from }) => requirePostgres(hotList).fileRangesFrom(from),
   "replication-report": ({ catalogLoop }) => requirePostgres(catalogLoop).replication(),
+  "compare-declared": ({ catalogLoop }, { databases }) => requirePostgres(catalogLoop).compare(databases),
   "foresee-publications": ({ catalogLoop }, changes) =>
     requirePostgres(catalogLoop).predictPublicationEffects(changes),
   "catch-up": async ({ consensus }, _request, deadlineMs) =>

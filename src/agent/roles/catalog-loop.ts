@@ -30,6 +30,7 @@ import type { SubscriptionProblem } from "../../cluster/replication/subscription
 import type {
   CatalogFailure,
   CorrectedDrift,
+  DeclaredComparison,
   DeclaredProblem,
   DeclaredReport,
   ObservedCatalog,
@@ -260,6 +261,26 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       if (facts !== null) effects.push(publicationEffectsOf(database, each, facts));
     }
     return effects;
+  }
+
+  /**
+   * Compares the declared roles, and the databases of these names, with the catalogs, and changes nothing.
+   * Rejects if PostgreSQL does not answer.
+   */
+  async compare(names: readonly string[]): Promise<DeclaredComparison> {
+    const { catalog, consensus } = this.options;
+    if (!servesWrites(this.options)) throw new Error("this member is not the primary any more");
+    const { spec, restorePause, slotsBeforeLoss, featureLevel } = consensus.state;
+    const asked = new Set(names);
+    const databases = Object.entries(spec.declared?.databases ?? {}).filter(([name]) => asked.has(name));
+    const declared = { revision: 0, ...spec.declared, databases: Object.fromEntries(databases) };
+    const observed = await catalog.read(contentsRequestsOf(declared));
+    const paused = subscriptionsToKeepPaused(restorePause, this.#pausedSubscriptions?.subscriptions ?? []);
+    const { steps, impossible } = planCatalog(declared, observed, paused, slotsBeforeLoss, featureLevel);
+    return {
+      differing: steps.map(({ item }) => item),
+      impossible: impossible.map(({ kind, name }) => ({ kind, name })),
+    };
   }
 
   wakeKey(): string {

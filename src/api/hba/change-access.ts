@@ -2,6 +2,7 @@
  * The steps that all routes for changing `pg_hba.conf` rules share. Each reachable PostgreSQL tests the new
  * rules before they are committed.
  */
+import { isSameJson } from "../../base/json-hash.ts";
 import type { AccessSpec } from "../../cluster/hba/hba-rule.ts";
 import { renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
@@ -43,7 +44,8 @@ export async function changeAccess(
   wanted: AccessSpec | null,
 ): Promise<PreparedChange<TestedSpec>> {
   const access = wanted === null ? null : withCallerTrust(state, caller, wanted);
-  const spec = withSections(state.spec, { access });
+  const isSame = isSameJson({ ...access, revision: 0 }, { ...state.spec.access, revision: 0 });
+  const spec = isSame ? state.spec : withSections(state.spec, { access });
   const { change } = changeToSpec(state, spec);
   requireSupportedByAll(state, change);
   return { change, result: { spec, tried: access === null ? [] : await testRules(snapshot, access) } };

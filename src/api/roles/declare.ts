@@ -16,14 +16,15 @@ import type { ClusterState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Caller, scopesText } from "../http/access.ts";
 import { askPrimary } from "../http/ask-primary.ts";
-import type { PreparedChange } from "../http/change-spec.ts";
+import { type PreparedChange, unchangedSpec } from "../http/change-spec.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.ts";
 import { refuseInStandbyCluster } from "../http/read-snapshot.ts";
 import { readParameterDefinitions } from "../parameters/parameter-definitions.ts";
+import { changesNothing } from "./repeated-declarations.ts";
 
 /**
- * Checks changes of declared roles and databases, and returns the `declare` change to propose.
+ * Checks changes of declared roles and databases, and returns the change to propose.
  * @throws {ApiProblem} 409 or 422 if the changes are refused.
  */
 export async function prepareDeclaredChange(
@@ -36,6 +37,7 @@ export async function prepareDeclaredChange(
   requireSizeAcceptedByAll(snapshot.state, changes);
   requireLoginsCoveredByAll(snapshot.state, changes);
   await requireValidSessionSettings(ports, snapshot, changes);
+  if (await changesNothing(ports, snapshot, changes)) return unchangedSpec(snapshot.state);
   return { change: { kind: "declare", generation: snapshot.state.generation, changes } };
 }
 

@@ -7,7 +7,7 @@ import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { requireSafeForDrill } from "../backup/describe-recovered.ts";
 import type { HbaDocument } from "../hba/access-documents.ts";
 import { type Caller, includesScope, scopesText } from "../http/access.ts";
-import { changeToSpec, type PreparedChange } from "../http/change-spec.ts";
+import { type PreparedChange, unchangedSpec } from "../http/change-spec.ts";
 import { lacksScope } from "../http/problem.ts";
 import { members } from "../members/members-section.ts";
 import { declaredChanges } from "../roles/declared-section.ts";
@@ -68,8 +68,8 @@ export async function validateSpec(
 }
 
 /**
- * Prepares the change for a section's own route, with the same checks as for a whole spec. It returns a
- * change even if nothing differs, which increases the generation. The route's result is the list of notices.
+ * Prepares the change for a section's own route, with the same checks as for a whole spec. The route's
+ * result is the list of notices.
  */
 export async function prepareSectionChange(
   call: SpecCall,
@@ -77,7 +77,7 @@ export async function prepareSectionChange(
 ): Promise<PreparedChange<string[]>> {
   const { state } = call;
   const { change, notices } = await validateSpec(call, withSections(state.spec, values));
-  return { ...(change === null ? changeToSpec(state, state.spec) : { change }), result: notices };
+  return { ...(change === null ? unchangedSpec(state) : { change }), result: notices };
 }
 
 function buildChange(

@@ -1,7 +1,7 @@
 /** The calls about roles and databases that one member can make to another. */
 import { hostCall, parseEmptyRequest, parseUnchecked } from "../host-call.ts";
 import { DISCONNECT_WAIT_MS_MAX, type DisconnectResult } from "../pooler/renewal.ts";
-import type { DeclaredReport, ObjectNames } from "./catalog.ts";
+import type { DeclaredComparison, DeclaredReport, ObjectNames } from "./catalog.ts";
 import type { DroppedSessionOwners } from "./drop-targets.ts";
 
 /** Asks a member whether its server has the declared roles and databases. */
@@ -10,6 +10,17 @@ export const DECLARED_REPORT = hostCall({
   deadlineMs: 3_000,
   request: parseEmptyRequest,
   answer: parseUnchecked<DeclaredReport>,
+});
+
+/**
+ * Asks the primary's member to compare all declared roles, and these declared databases, with its server. Needs
+ * feature level 10.
+ */
+export const COMPARE_DECLARED = hostCall({
+  method: "compare-declared",
+  deadlineMs: 5_000,
+  request: parseUnchecked<{ readonly databases: readonly string[] }>,
+  answer: parseUnchecked<DeclaredComparison>,
 });
 
 /** Asks a member for the names of the objects on its server, and in one of its databases. */

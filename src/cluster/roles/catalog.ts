@@ -373,6 +373,14 @@ export interface DeclaredReport {
   readonly progress?: string;
 }
 
+/** How the declarations compare with the catalogs at the time of a request. */
+export interface DeclaredComparison {
+  /** The declarations that need a statement. */
+  readonly differing: readonly DeclaredItem[];
+  /** The declarations with a part that no statement can carry out. */
+  readonly impossible: readonly DeclaredItem[];
+}
+
 /**
  * The names of the objects on a server, by kind. `schema`, `extension`, `publication` and `subscription`
  * refer to one database, and are absent if that database was not read. Releases up to 0.7.0 omit `slot`,

@@ -284,6 +284,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       "read-settings": () => err("no server here"),
       "try-parameters": () => ok({ kind: "fits" }),
       "foresee-publications": () => ok([]),
+      "compare-declared": () => ok({ differing: [], impossible: [] }),
       "catch-up": () => ok(true),
       "object-names": () => ok({}),
       "declared-report": () => ok({ revision: null, problems: [], corrected: [] }),
