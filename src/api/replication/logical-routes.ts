@@ -13,8 +13,7 @@ import {
   includesSubscription,
   subscriptionsToKeepPaused,
 } from "../../cluster/replication/paused-subscriptions.ts";
-import type { DeclaredProblem, DeclaredReport } from "../../cluster/roles/catalog.ts";
-import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
+import { databaseSpecOf } from "../../cluster/roles/declared.ts";
 import { defaultHidingRule } from "../../cluster/spec/secrets.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import type { PreparedChange } from "../http/change-spec.ts";
@@ -26,7 +25,7 @@ import { queryFlag } from "../http/schema.ts";
 import type { DatabaseRequest } from "../roles/database-documents.ts";
 import { requestedDatabases } from "../roles/database-requests.ts";
 import { prepareDeclaredChange } from "../roles/declare.ts";
-import { askDeclaredReport, type DeclarationState } from "../roles/declared-state.ts";
+import { askDeclaredReport, entryStateOf } from "../roles/declared-state.ts";
 import { describeDatabaseSpec } from "../roles/describe-declared.ts";
 import { declaredItem } from "../roles/find-on-primary.ts";
 import { describeConsumers } from "./describe-consumers.ts";
@@ -179,10 +178,10 @@ export const consumerRoutes = [
       const spec = databaseSpecOf(state.spec.declared, database);
       if (spec === null || !Object.hasOwn(spec.logicalSlots ?? {}, name))
         return { database, name, isDeclared: false, state: "in-force" as const, reason: null };
-      const found = declarationStateOf(
+      const found = entryStateOf(
         await askDeclaredReport(ports, snapshot),
         database,
-        spec,
+        spec.since,
         `${NOUNS.logicalSlots} ${name}`,
       );
       return { database, name, isDeclared: spec.logicalSlots?.[name] !== null, ...found };
@@ -377,29 +376,12 @@ async function describeEntries(
   return databases.flatMap(([database, spec]) => {
     const declarations = describeDatabaseSpec(spec, defaultHidingRule(snapshot.state))[field] ?? {};
     return Object.entries(declarations).flatMap(([name, wish]) => {
-      const state = declarationStateOf(report, database, spec, `${NOUNS[field]} ${name}`);
+      const state = entryStateOf(report, database, spec.since, `${NOUNS[field]} ${name}`);
       // A dropped entry is listed until the primary has removed it.
       if (wish === null && state.state === "in-force") return [];
       return [{ database, name, ...state, generation: spec.since, wish }] as PublicationDocument[];
     });
   });
-}
-
-function declarationStateOf(
-  report: Result<DeclaredReport, string>,
-  database: string,
-  { since }: DatabaseSpec,
-  entry: string,
-): DeclarationState {
-  if (!report.ok) return { state: "unknown", reason: report.error };
-  const { revision, problems, progress = null } = report.value;
-  if (revision === null || since > revision) return { state: "pending", reason: progress };
-  const isAboutEntry = (problem: DeclaredProblem) =>
-    problem.kind === "database" && problem.name === database && (problem.what ?? entry) === entry;
-  const found = problems.find(isAboutEntry);
-  return found === undefined
-    ? { state: "in-force", reason: null }
-    : { state: found.state, reason: found.reason };
 }
 
 function subscriptionStateOf(

@@ -1,7 +1,7 @@
 /** Finds out from the report of the primary's member whether declared roles and databases are in effect. */
 import type { Result } from "../../base/result.ts";
 import { DECLARED_REPORT } from "../../cluster/roles/calls.ts";
-import type { DeclaredItem, DeclaredReport } from "../../cluster/roles/catalog.ts";
+import type { DeclaredItem, DeclaredProblem, DeclaredReport } from "../../cluster/roles/catalog.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { askPrimary } from "../http/ask-primary.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -47,4 +47,22 @@ export function stateLookupOf(
         : { state: "pending", reason: progress };
     return problemByItem.get(`${kind} ${name}`) ?? { state: "in-force", reason: null };
   };
+}
+
+/** Finds the state of one object inside a declared database, such as `publication orders`, in the report. */
+export function entryStateOf(
+  report: Result<DeclaredReport, string>,
+  database: string,
+  since: number,
+  entry: string,
+): DeclarationState {
+  if (!report.ok) return { state: "unknown", reason: report.error };
+  const { revision, problems, progress = null } = report.value;
+  if (revision === null || since > revision) return { state: "pending", reason: progress };
+  const isAboutEntry = (problem: DeclaredProblem) =>
+    problem.kind === "database" && problem.name === database && (problem.what ?? entry) === entry;
+  const found = problems.find(isAboutEntry);
+  return found === undefined
+    ? { state: "in-force", reason: null }
+    : { state: found.state, reason: found.reason };
 }

@@ -7,7 +7,8 @@
 import { type ScramSalt, saltOf, scramVerifier } from "../../base/scram.ts";
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
 import { adminOnlyRoleParts } from "../../cluster/roles/check-role.ts";
-import { roleSpecOf } from "../../cluster/roles/declared.ts";
+import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
+import { declarationBeforeDrop } from "../../cluster/roles/former-declarations.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Caller, includesScope } from "../http/access.ts";
 import { askPoolerAdmission } from "../http/ask-primary.ts";
@@ -27,7 +28,8 @@ export interface PresentVerifier extends ScramSalt {
 /**
  * Returns the present verifier of each role: the one on the primary if the cluster has poolers and the
  * primary answers, and otherwise the declared one. For a rotated role it is the one from before the first
- * rotation. A role whose password the caller may not set is left out.
+ * rotation, and for a role that is to be dropped the one from before the drop. A role whose password the caller
+ * may not set is left out.
  */
 export async function presentVerifiers(
   ports: ApiPorts,
@@ -41,7 +43,11 @@ export async function presentVerifiers(
   const onServer = new Map(answer?.ok === true ? answer.value.map(({ name, now }) => [name, now]) : []);
   return new Map(
     names.flatMap((name) => {
-      const [declared, serverRole] = [roleSpecOf(state.spec.declared, name), onServer.get(name)];
+      const [present, serverRole] = [roleSpecOf(state.spec.declared, name), onServer.get(name)];
+      const isDropped = present?.isAbsent === true && present.logins === undefined;
+      const declared = isDropped
+        ? (declarationBeforeDrop(state, ["roles", name]) as RoleSpec | null)
+        : present;
       const isAdminOnly =
         serverRole?.isPowerful === true ||
         serverRole?.refusal === "own" ||

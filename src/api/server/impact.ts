@@ -8,6 +8,7 @@ import type { ImpactPorts } from "../http/endpoint.ts";
 import { announceLockouts } from "../pooler/announce-lockouts.ts";
 import { announcePublications } from "../replication/announce-publications.ts";
 import { prepareWithdrawalNotices } from "../roles/announce-unreached.ts";
+import { announceCancelledDrops } from "../roles/cancelled-drops.ts";
 
 export const IMPACT_PORTS: ImpactPorts = {
   lookUpImpact,
@@ -16,8 +17,14 @@ export const IMPACT_PORTS: ImpactPorts = {
   noticesOnAutomaticChanges: announceUnattendedChanges,
   async noticesOnHarmfulEffects(ports, snapshot, change, request) {
     const spec = change?.kind === "change-spec" ? change.spec : snapshot.state.spec;
+    // A `DELETE` without `drop` is the deliberate way to cancel a drop.
+    const cancelledDrops =
+      request?.method === "DELETE" ? [] : await announceCancelledDrops(ports, snapshot, change);
     const lockoutWarnings = await announceLockouts(ports, snapshot, change);
     const publicationWarnings = await announcePublications(ports, snapshot, change);
-    return announceDisabledProtections(snapshot.state, spec, request, lockoutWarnings, publicationWarnings);
+    return [
+      ...cancelledDrops,
+      ...announceDisabledProtections(snapshot.state, spec, request, lockoutWarnings, publicationWarnings),
+    ];
   },
 };
