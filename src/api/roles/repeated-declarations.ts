@@ -35,14 +35,16 @@ export async function changesNothing(
   const repetitions = repetitionsIn(snapshot.state, changes);
   if (repetitions === null) return false;
   if (repetitions.length === 0) return true;
-  const stateOf = stateLookupOf(await askDeclaredReport(ports, snapshot));
-  const isEnforcedAnyway = spec.declared?.drift !== "report" && changes.isOrder !== true;
+  const report = await askDeclaredReport(ports, snapshot);
+  // Without a report, the earlier drop may be done, and its name may have come back.
+  if (changes.isOrder === true && (!report.ok || report.value.revision === null)) return false;
+  const stateOf = stateLookupOf(report);
   const compared = [];
   for (const each of repetitions) {
     const { state } = stateOf(each, each.since);
     if (state === "drift" || (each.gainsTrust && state !== "in-force")) return false;
     if (state === "in-force" || state === "impossible") compared.push({ ...each, state });
-    else if (!isEnforcedAnyway && each.since <= declaredInForce) return false;
+    else if (spec.declared?.drift === "report" && each.since <= declaredInForce) return false;
   }
   if (compared.length === 0) return true;
   if (featureLevel < COMPARE_DECLARED_LEVEL) return false;
