@@ -236,7 +236,7 @@ function entryItem(call: EntryCall, field: EntryField): Item {
     call,
     field === "logicalSlots" ? { kind: "slot", name } : { kind, name, database },
     declared,
-    (report) => declarationStateOf(report, database, spec, `${NOUNS[field]} ${name}`),
+    (report) => entryStateOf(report, database, spec.since, `${NOUNS[field]} ${name}`),
   );
 }
 
