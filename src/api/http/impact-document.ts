@@ -13,7 +13,7 @@ import {
   describeKnownLosses,
   describeUnknownLosses,
 } from "../../cluster/failover/impact.ts";
-import { orNull, queryFlag } from "./schema.ts";
+import { COMPLETE_LIST, orNull, queryFlag } from "./schema.ts";
 
 export const UNLOGGED_TABLES_FIELDS = {
   count: t.Number(),
@@ -37,7 +37,10 @@ export const ImpactSchema = t.Object(
     }),
     pooled: orNull(
       t.Object(
-        { clients: t.Number(), fate: t.Union([t.Literal("held"), t.Literal("cut"), t.Literal("by-role")]) },
+        {
+          clients: t.Number(),
+          fate: t.Union([t.Literal("held"), t.Literal("cut"), t.Literal("by-role")], COMPLETE_LIST),
+        },
         {
           description: "The clients of all poolers, and whether they stay connected. Null without a pooler",
         },
@@ -50,7 +53,10 @@ export const ImpactSchema = t.Object(
     pause: t.Object(
       {
         ms: orNull(t.Number()),
-        basis: t.UnionEnum(DOWNTIME_ESTIMATE_SOURCES, { description: "`measured`: at the last switchover" }),
+        basis: t.UnionEnum(DOWNTIME_ESTIMATE_SOURCES, {
+          ...COMPLETE_LIST,
+          description: "`measured`: at the last switchover",
+        }),
         replay: orNull(
           t.Object(
             { member: t.String(), leftBytes: t.Number(), bytesPerSecond: orNull(t.Number()), ms: t.Number() },

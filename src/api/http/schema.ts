@@ -4,6 +4,9 @@ import { t } from "elysia";
 /** Schema options that reject any property which the schema does not list. */
 export const NO_EXTRA_PROPERTIES = { additionalProperties: false } as const;
 
+/** Schema options for a list of values that no release may extend, because the OpenAPI document keeps it closed. */
+export const COMPLETE_LIST = { isComplete: true } as const;
+
 /** The pattern of a text without control characters, which can be written to one line of a log. */
 export const ONE_LINE = "^[^\\u0000-\\u001f\\u007f]+$";
 

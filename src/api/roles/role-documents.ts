@@ -4,7 +4,7 @@ import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { DECLARATIONS_MAX, type ROLE_FLAGS, type RoleField } from "../../cluster/roles/declared.ts";
 import { OVERLAP_SECONDS_DEFAULT, OVERLAP_SECONDS_MAX } from "../../cluster/roles/login-pair.ts";
-import { NO_EXTRA_PROPERTIES, withMeanings } from "../http/schema.ts";
+import { COMPLETE_LIST, NO_EXTRA_PROPERTIES, withMeanings } from "../http/schema.ts";
 import type { DeclarationState } from "./declared-state.ts";
 
 const nullable = <T extends Parameters<typeof t.Union>[0][number]>(schema: T, description: string) =>
@@ -158,7 +158,7 @@ const LoginsSchema = t.Object(
     previous: t.Object({
       login: t.String({ description: "The previous login. Before the first rotation: the role itself" }),
       until: t.String({ format: "date-time", description: "When its password stops working" }),
-      state: t.Union([t.Literal("overlapping"), t.Literal("ended")]),
+      state: t.Union([t.Literal("overlapping"), t.Literal("ended")], COMPLETE_LIST),
     }),
   },
   { title: "Logins", description: "The two logins of a role with password rotation, which alternate" },

@@ -207,6 +207,13 @@ describe("a client that is generated from the OpenAPI document", () => {
     expect(accepts("Role", "wish", { state: "absent" })).toBe(true);
   });
 
+  test("gets a list that never grows as a plain enum", () => {
+    expect(DOCUMENT.components.schemas["Logins"]?.properties?.["previous"]?.properties?.["state"]).toEqual({
+      type: "string",
+      enum: ["overlapping", "ended"],
+    });
+  });
+
   test("can give a reason for each change, and for no read", () => {
     const withReason = OPERATIONS.filter(({ parameters }) =>
       parameters.some(({ name }) => name === "X-Reason"),
