@@ -2,6 +2,7 @@
  * Opens the lists of values in the answers of the OpenAPI document. Releases add values, and a generated
  * client that validates answers would reject the whole answer for one value that it does not know.
  */
+import { asRecord, isRecord, mapValues } from "../../base/records.ts";
 import type { Schema } from "./openapi-schema.ts";
 
 /**
@@ -14,19 +15,24 @@ import type { Schema } from "./openapi-schema.ts";
  * they refer to.
  */
 export function withOpenEnums(document: object, requests: unknown): object {
-  const closedLists = new Set<string>();
-  JSON.stringify(requests, (_, schema: Schema | null) => {
-    if (Array.isArray(schema?.enum)) closedLists.add(textsOf(schema).join());
-    return schema;
-  });
-  return JSON.parse(JSON.stringify(document), (_, schema: Schema | null) => {
-    if (schema?.type !== "string") return schema;
-    const { isComplete, ...published } = schema;
-    const texts = textsOf(schema);
+  const closedLists = new Set(listsIn(requests));
+  function open(node: unknown): unknown {
+    if (Array.isArray(node)) return node.map(open);
+    if (!isRecord(node)) return node;
+    if (node["type"] !== "string") return mapValues(node, open);
+    const { isComplete, ...published } = node;
+    const texts = textsOf(node);
     if (isComplete === true || texts.length < 2 || closedLists.has(texts.join())) return published;
     const { type, enum: values, nullable, ...keywords } = published;
     return { ...keywords, anyOf: [{ type, nullable, enum: values }, { type }] };
-  });
+  }
+  return mapValues(asRecord(document), open);
+}
+
+/** Returns each list of texts at any depth, sorted and joined. */
+function listsIn(node: unknown): readonly string[] {
+  const fields = asRecord(node);
+  return Array.isArray(fields["enum"]) ? [textsOf(fields).join()] : Object.values(fields).flatMap(listsIn);
 }
 
 function textsOf(schema: Schema): readonly string[] {
