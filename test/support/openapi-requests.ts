@@ -188,12 +188,14 @@ function parametersOf(
       place === "header" ? headerTexts : fc.string({ minLength: 1, maxLength: 80, unit: "binary" });
     const good = valuesOf(schema, document, names).map(String);
     const usable = place === "header" ? good.filter((each) => /^[\x20-\x7e]*$/.test(each)) : good;
-    const meant = name === "if-match" ? fc.constantFrom("*", '"1"') : fc.constantFrom(...names.slice(0, 2));
-    const isName = place === "path" || name === "if-match";
+    // Most conditions have to hold, or few writes would get past them.
+    const isCondition = name === "if-match" || name === "if-none-match";
+    const meant = fc.constantFrom(...(isCondition ? ["*", "*", "*", '"1"'] : names.slice(0, 2)));
+    const isName = place === "path" || isCondition;
     return fc.oneof(
       { arbitrary: usable, weight: 3 },
       { arbitrary: junk, weight: 1 },
-      ...(isName ? [{ arbitrary: meant, weight: 4 }] : []),
+      ...(isName ? [{ arbitrary: meant, weight: isCondition ? 20 : 4 }] : []),
     );
   };
   return fc.record(Object.fromEntries(wanted.map((parameter) => [parameter.name, text(parameter)])), {

@@ -7,7 +7,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { isChangingRequest } from "../../../../src/cli/client/after-change.ts";
 import { ApiClient } from "../../../../src/cli/client/client.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
+import { applyCommands, CONNECTIONS, observed, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -37,7 +37,17 @@ test("Ctrl-C during a wait keeps the next change from being sent", async () => {
 });
 
 describe("config set --restart", () => {
+  /** Has each member report that it has applied the next version of the spec, and what is pending then. */
+  function reportApplied(pendingRestart: readonly string[]): void {
+    const { fake } = member;
+    const report = { spec: { generation: 2, checksum: null }, pendingRestart };
+    fake.local = fake.local && { ...fake.local, ...report };
+    for (const [id, { status }] of fake.observations)
+      fake.observations.set(id, observed({ ...status, ...report }));
+  }
+
   test("succeeds, and announces no restart, if the servers run with the value already", async () => {
+    reportApplied([]);
     const argv = ["config", "set", `max_connections=${CONNECTIONS.setting}`, "--restart"];
     for (const { code, out, err } of [await member.guacamole(argv), await member.guacamole(argv)]) {
       expect({ code, err }).toEqual({ code: 0, err: wording("no-restart-is-needed") });
@@ -48,6 +58,7 @@ describe("config set --restart", () => {
 
   test("5: the value is set, and the restart that it needs is refused", async () => {
     isPending = true;
+    reportApplied([CONNECTIONS.name]);
     const { code, err } = await member.guacamole(["config", "set", "max_connections=200", "--restart"]);
     expect(code).toBe(5);
     expect(err).toContain(wording("earlier-step-was-carried-out-and-stays"));
