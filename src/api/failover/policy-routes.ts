@@ -1,5 +1,6 @@
 import { t } from "elysia";
 import { renderDuration } from "../../base/duration.ts";
+import { isSameJson } from "../../base/json-hash.ts";
 import { isNeverSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { failureTimeoutsOf } from "../../cluster/failover/timeouts.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -51,11 +52,12 @@ export const policyRoutes = [
     group: "cluster",
     summary: "Change the replication mode, failover settings and cascading replication",
     description:
-      "Only the fields that are sent change. Without If-Match, the change is retried after a concurrent change. In the `async` replication mode a failover can lose acknowledged commits; `notice` says how many.",
+      "Only the fields that are sent change. Without If-Match, the change is retried after a concurrent change. A request with `durability`, `failover`, `timing` and `cloneRateMax` is taken for an answer that is written back, so its `memberSlots: false` leaves an unset value unset. In the `async` replication mode a failover can lose acknowledged commits; `notice` says how many.",
     body: TopologyChangeSchema,
     answers: { 200: TopologySchema },
     repeatAs: "topology",
-    change: (call) => prepareSectionChange(call, changedTopology(call.state, call.body)),
+    change: (call) =>
+      prepareSectionChange(call, changedTopology(call.state, withoutShownDefaults(call.state, call.body))),
     show: ({ snapshot }) => describeTopology(snapshot),
   }),
   read("GET /v1/pause", {
@@ -87,6 +89,23 @@ export const policyRoutes = [
     show: ({ state }) => describePauses(state),
   }),
 ];
+
+/**
+ * Returns the change without the parts that only repeat what `GET` shows. Stored, they would end their defaults:
+ * the lease would stop following the timing, and members would stop retaining WAL for each other.
+ */
+function withoutShownDefaults(state: ClusterState, change: TopologyChange): TopologyChange {
+  const { failover, timing, memberSlots, ...rest } = change;
+  // `GET` shows `memberSlots: false` also while it is not set, so only the other fields tell a copy from a choice.
+  const isCopy = ![failover, timing, rest.durability, rest.cloneRateMax].includes(undefined);
+  const isUnsetCopy = isCopy && memberSlots === false && state.spec.replication?.memberSlots === undefined;
+  return {
+    ...rest,
+    ...(failover === undefined || isSameJson(failover, failoverOf(state.spec)) ? {} : { failover }),
+    ...(timing === undefined || isSameJson(timing, effectiveTiming(state)) ? {} : { timing }),
+    ...(memberSlots === undefined || isUnsetCopy ? {} : { memberSlots }),
+  };
+}
 
 function changedTopology(state: ClusterState, change: TopologyChange): SectionValues {
   const { spec } = state;

@@ -1,3 +1,5 @@
+import { isSameJson } from "../../base/json-hash.ts";
+import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import { read, specChange } from "../http/endpoint.ts";
 import {
   HbaExplainRequestSchema,
@@ -30,7 +32,14 @@ export const accessRoutes = [
     body: HbaRequestSchema,
     takes: "text",
     repeatAs: "hba",
-    change: (call, testRules) => changeAccess(call, testRules, requestedAccess(call.state, call.body)),
+    change(call, testRules) {
+      const wanted = requestedAccess(call.state, call.body);
+      // Default rules that are written back stay the defaults, and do not become rules of the spec.
+      const staysDefault =
+        call.state.spec.access === undefined &&
+        isSameJson({ ...wanted, revision: 0 }, accessInForce(call.state));
+      return changeAccess(call, testRules, staysDefault ? null : wanted);
+    },
   }),
   specChange("DELETE /v1/access/hba", {
     scope: "access",

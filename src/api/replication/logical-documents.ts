@@ -213,6 +213,7 @@ export const LogicalSlotSchema = t.Object(
     }),
     state: declarationStateFields.state,
     reason: declarationStateFields.reason,
+    wish: t.Optional(orNull(LogicalSlotRequestSchema)),
   },
   { title: "LogicalSlot" },
 );

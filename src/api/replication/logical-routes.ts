@@ -184,7 +184,8 @@ export const consumerRoutes = [
         spec.since,
         `${NOUNS.logicalSlots} ${name}`,
       );
-      return { database, name, isDeclared: spec.logicalSlots?.[name] !== null, ...found };
+      const wish = spec.logicalSlots?.[name] ?? null;
+      return { database, name, isDeclared: wish !== null, ...found, wish };
     },
   }),
   specChange("PUT /v1/replication/consumers/:database/:name", {

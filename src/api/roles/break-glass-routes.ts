@@ -1,5 +1,6 @@
 import { t } from "elysia";
 import { formatIpNetwork, parseClientAddress } from "../../base/ip-network.ts";
+import { isSameJson } from "../../base/json-hash.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
 import type { Member } from "../../cluster/member.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassGrant, expiresAtMs } from "../../cluster/roles/break-glass.ts";
@@ -118,7 +119,12 @@ export const breakGlassRoutes = [
     repeatAs: "break-glass-policy",
     change(call) {
       const present = describePolicy(breakGlassPolicyOf(call.state.spec));
-      return prepareSectionChange(call, { breakGlass: policyFrom({ ...present, ...call.body }) });
+      const wanted = { ...present, ...call.body };
+      // The default policy is not stored merely because it was written back.
+      return prepareSectionChange(
+        call,
+        isSameJson(wanted, present) ? {} : { breakGlass: policyFrom(wanted) },
+      );
     },
     show: showPolicy,
   }),

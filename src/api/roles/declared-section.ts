@@ -42,7 +42,7 @@ import {
   requireValidSessionSettings,
 } from "./declare.ts";
 import { describeDatabaseSpec, describeRoleSpec } from "./describe-declared.ts";
-import { type RoleRequest, RoleRequestSchema } from "./role-documents.ts";
+import { type RoleRequest, SpecRoleSchema } from "./role-documents.ts";
 import { isPlainPassword, passwordFieldOf, requireValidRole, roleFieldsOf } from "./role-requests.ts";
 
 export const declared = section("declared", {
@@ -56,7 +56,7 @@ export const declared = section("declared", {
               "What happens when SQL changes a managed object. `correct`: reverted; `report`: kept and reported. Absent: `correct`, except that the current value is kept in a cluster that was recovered, was promoted with data loss, or received `report` from a linked site",
           }),
         ),
-        roles: t.Optional(t.Record(t.String(), RoleRequestSchema, { description: "By the role's name" })),
+        roles: t.Optional(t.Record(t.String(), SpecRoleSchema, { description: "By the role's name" })),
         databases: t.Optional(
           t.Record(t.String(), DatabaseRequestSchema, { description: "By the database's name" }),
         ),

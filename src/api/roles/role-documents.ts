@@ -32,6 +32,12 @@ const roleFields = {
       description: "absent: the role is dropped, and no other field may be sent. Default: present",
     }),
   ),
+  isOnce: t.Optional(
+    t.Boolean({
+      description:
+        "With `state: absent`: the drop came from `DELETE` with `drop`, and spares a later role of this name. A request can keep such a drop, but not begin one",
+    }),
+  ),
   login: flagField("login"),
   superuser: flagField("superuser"),
   createdb: flagField("createdb"),
@@ -72,7 +78,7 @@ const roleFields = {
       },
     ),
   ),
-} satisfies Record<"state" | Exclude<RoleField, "password">, TSchema>;
+} satisfies Record<"state" | "isOnce" | Exclude<RoleField, "password">, TSchema>;
 
 function flagField(name: (typeof ROLE_FLAGS)[number]) {
   return t.Optional(t.Boolean({ description: FLAG_DESCRIPTIONS[name] }));
@@ -101,6 +107,9 @@ export const RoleRequestSchema = t.Object(
     ],
   },
 );
+
+/** A role in a spec, which has no one-time drops. */
+export const SpecRoleSchema = t.Omit(RoleRequestSchema, ["isOnce"], { title: "SpecRole" });
 
 export const RolesRequestSchema = t.Object(
   {

@@ -63,6 +63,8 @@ export async function roleSpecsFromRequests(
       isReplaced ? withoutPasswordBeforeRotation(carried) : carried,
     );
     requireValidRole(caller, name, merged);
+    // A one-time drop that was declared again would apply to the role that has the name now.
+    if (merged.isOnce === true) continue;
     specs.push([name, includesScope(caller.scopes, "admin") ? { ...merged, isTrusted: true } : merged]);
   }
   return Object.fromEntries(specs);
@@ -177,7 +179,7 @@ function placeholderProblem(name: string, message: string, hint: string): ApiPro
 /**
  * Converts a request to the fields of a declaration, without its password, and with the present value in
  * place of each masked setting.
- * @throws {ApiProblem} 422 for an invalid time or mask.
+ * @throws {ApiProblem} 422 for an invalid time or mask, and for a one-time drop that is not the present one.
  */
 export function roleFieldsOf(
   name: string,
@@ -185,13 +187,20 @@ export function roleFieldsOf(
   present: RoleSpec | null,
   hides?: HidingRule,
 ): RoleFields {
-  const { state, validUntil, password: _, settings, databaseSettings, ...rest } = request;
+  const { state, isOnce, validUntil, password: _, settings, databaseSettings, ...rest } = request;
+  if (isOnce === true && (state !== "absent" || present?.isOnce !== true))
+    throw invalidDeclarationProblem(
+      "role",
+      name,
+      "isOnce only keeps a drop that DELETE with ?drop=true has begun, and needs 'state: absent'",
+    );
   const databases = mapValues(databaseSettings ?? {}, (each, database) =>
     unmaskedValues(settingsAsTexts(each), ownProperty(present?.databaseSettings, database), hides),
   );
   return {
     ...rest,
     ...(state === "absent" ? { isAbsent: true } : {}),
+    ...(isOnce === true ? { isOnce } : {}),
     ...(validUntil === undefined
       ? {}
       : { validUntil: validUntil === null ? null : parseValidUntil(name, validUntil) }),

@@ -79,6 +79,7 @@ function describeRole(
     wish: {
       state: "present",
       ...fields,
+      ...(isOnce && { isOnce }),
       ...(password === undefined ? {} : { password: password === null ? HAS_NO_PASSWORD : HAS_PASSWORD }),
     },
     ...(isOnce && { isOnce }),

@@ -179,7 +179,7 @@ function requestOf(options: SetOptions): RoleRequest {
       inDatabase === undefined || Object.keys(requestedSettings).length === 0
         ? {}
         : { [inDatabase]: requestedSettings },
-  } satisfies Record<Exclude<keyof RoleRequest, "state" | "password" | "rotation">, unknown>);
+  } satisfies Record<Exclude<keyof RoleRequest, "state" | "isOnce" | "password" | "rotation">, unknown>);
 }
 
 async function readPassword(ports: CliPorts, isStdin: boolean): Promise<string> {

@@ -111,6 +111,20 @@ describe("a role", () => {
     expect(wishOf(fake, "app")).toEqual({ login: false, isTrusted: true, since: 4 });
   });
 
+  test("keeps its one-time drop by `isOnce`, which begins none, and is dropped for good without it", async () => {
+    const fake = living({ featureLevel: 8 });
+    const statusOf = async (body: object) => (await request(fake, "PUT", `${PATH}/app`, body)).status;
+    await statusOf({ login: true });
+    expect(await statusOf({ state: "absent", isOnce: true })).toBe(422);
+    await request(fake, "DELETE", `${PATH}/app?drop=true`);
+    const drop = wishOf(fake, "app");
+    const { wish } = await read<RoleDocument>(await request(fake, "GET", `${PATH}/app`));
+    expect([await statusOf(wish), await statusOf({ isOnce: true })]).toEqual([200, 422]);
+    expect(wishOf(fake, "app")).toEqual(drop);
+    await statusOf({ state: "absent" });
+    expect([drop?.isOnce, wishOf(fake, "app")?.isOnce]).toEqual([true, undefined]);
+  });
+
   test("can be declared together with many others", async () => {
     const fake = declaring();
     await request(fake, "PATCH", PATH, { roles: { a: { login: true }, b: {} }, drift: "report" });
