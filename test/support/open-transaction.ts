@@ -13,8 +13,9 @@ export async function leaveOpen(
   life: ClusterLife,
   member: Pick<LocalMember, "socketDirectory" | "postgresPort">,
   statement: string,
+  database = "postgres",
 ): Promise<number> {
-  const place = `host=${member.socketDirectory} port=${member.postgresPort} user=postgres dbname=postgres`;
+  const place = `host=${member.socketDirectory} port=${member.postgresPort} user=postgres dbname=${database}`;
   const psql = Bun.spawn([join(life.binDirectory, "psql"), "-XAtq", "-v", "ON_ERROR_STOP=1", place], {
     stdin: "pipe",
     stdout: "pipe",
