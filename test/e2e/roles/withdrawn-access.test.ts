@@ -37,6 +37,11 @@ const RARE_SEQUENCES: Readonly<Record<string, readonly Step[]>> = {
     ...[oldFile(3), DROP],
     { kind: "bring-back", role: "ann", source: "rollback", back: 5 },
   ],
+  "a refused drop, which only the role's last password cancels": [
+    ...[GRANT, { kind: "password", role: "ann", isRemoved: false } as const, DROP, oldFile(2)],
+    { kind: "bring-back", role: "ann", source: "rollback", back: 3 },
+    oldFile(3),
+  ],
   "a rotation after one that was forgotten": [
     ...[ROTATE, ROTATE],
     { kind: "forget-rotation", role: "ann" },

@@ -86,6 +86,8 @@ export class AccessModel {
   readonly #server: Partial<Record<Name, Role>> = {};
   /** `role drop` is in no file, so it holds until the role is declared again. */
   readonly #dropped = new Set<Name>();
+  /** A pending drop is cancelled only with the password that the role's declaration had before it. */
+  readonly #passwordBeforeDrop = new Map<Name, Wish["password"]>();
   /** `role forget` or `role overlap --forget` has made these logins roles of their own, which no command for their former role changes. */
   #released: { credential: Credential; of: Role }[] = [];
   readonly #wasReleased = new Set<Name>();
@@ -179,8 +181,16 @@ export class AccessModel {
   #refuses(step: Step): boolean {
     if (step.kind === "rotate") return this.#server[step.role]?.rotation?.overlapping != null;
     if (step.kind === "password") return this.#isRotated(step.role);
-    if (step.kind !== "bring-back" || step.source === "rollback") return false;
+    if (step.kind !== "bring-back") return false;
     const { spec, rotated } = this.earlier(step.back);
+    const getsNewPassword = (name: Name) => {
+      const then = step.source === "rollback" && rotated.includes(name) ? undefined : passwordIn(spec, name);
+      return (
+        typeof then === "string" && !this.#isRotated(name) && then !== this.#passwordBeforeDrop.get(name)
+      );
+    };
+    if (step.source === "rollback") return this.stuck.some(getsNewPassword);
+    if (step.source === "kept" && this.stuck.some(getsNewPassword)) return true;
     return (step.source === "document" ? [step.role] : NAMES).some((name) => {
       const [then, now] = [passwordIn(spec, name), this.#wishOf(name)?.password];
       if (then === undefined || (step.source !== "kept" && rotated.includes(name))) return false;
@@ -354,6 +364,7 @@ export class AccessModel {
     for (const name of NAMES.toReversed()) {
       const wish = this.spec.roles[name];
       if (wish !== undefined) this.#dropped.delete(name);
+      if (!this.#isToBeDropped(name)) this.#passwordBeforeDrop.set(name, passwordIn(this.spec, name));
       if (typeof wish === "object") {
         const { password, isInTeam, ...attributes } = wish;
         const said = Object.entries(attributes).filter(([, value]) => value !== undefined);
