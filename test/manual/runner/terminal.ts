@@ -1,6 +1,6 @@
 /**
  * A command that somebody types into bash, at a terminal of a host. Each user of a host has one such shell until the host boots again: its
- * directory and its variables last from one command to the next.
+ * directory, variables and functions last from one command to the next.
  */
 import { writeFileSync } from "node:fs";
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
@@ -46,7 +46,7 @@ export class Terminal {
     const lines = [
       `cd; export TERM=dumb NO_COLOR=1 PAGER=cat; if [ -e ${state} ]; then . ${state}; fi`,
       ...Object.entries(environment).map(([name, value]) => `export ${name}=${quoted(value)}`),
-      `trap '{ export -p; printf "cd %q 2>/dev/null\\n" "$PWD"; } >${state}.$$; mv ${state}.$$ ${state}' EXIT`,
+      `trap '{ export -p; declare -f; printf "cd %q 2>/dev/null\\n" "$PWD"; } >${state}.$$; mv ${state}.$$ ${state}' EXIT`,
       "set -a -o pipefail",
       command,
     ];
