@@ -42,6 +42,13 @@ const HOST_CHECK_MS = 500;
 const HOST_RECHECK_MS_MIN = 50;
 /** The number of failed checks in a row after which a host, or a standby, loses its sessions. */
 const FAILURES_MAX = 4;
+/** How long a connection is idle before its first keepalive probe. Firewalls forget an idle connection. */
+const KEEPALIVE_IDLE_SECONDS = 5;
+const KEEPALIVE_INTERVAL_SECONDS_MIN = 2;
+/** Linux refuses a count of probes above 127. */
+const KEEPALIVE_INTERVALS_MAX = 120;
+/** How long a client on another host may answer no probe. PostgreSQL waits as long for its own clients. */
+const SILENT_CLIENT_MS = 120_000;
 /** HAProxy replaces `.FILE` with the path of the configuration, which contains the CA certificates. */
 const WITH_TLS = `check check-ssl verify required ca-file "\${.FILE}"`;
 
@@ -59,6 +66,7 @@ global
 defaults
   mode tcp
   option tcpka
+${keepalives(request)}\
   # Without this, a session that is still connecting to a dead host would outlast the end of all others.
   option abortonclose
   # This is the longest that HAProxy allows, so that it ends no long query and no idle session.
@@ -76,6 +84,29 @@ ${[writeSections, readSection, poolerSections].map((render) => render(prefix, re
 ${caPem.trim()}
 .endif
 `;
+}
+
+/**
+ * Returns the settings of the keepalive probes. They outlast the patient checks, so they end a session only
+ * where no check runs, as in the old process after a reload.
+ *
+ * `tcp-ut` is left out on purpose. Linux applies it also to a running server that does not read, so it would
+ * end a COPY that waits for a lock.
+ */
+function keepalives({ heartbeatTimeoutMs, bind }: HaproxyRequest): string {
+  const probes = (side: string, silenceMs: number) => {
+    const seconds = silenceMs / 1_000;
+    const interval = Math.max(KEEPALIVE_INTERVAL_SECONDS_MIN, Math.ceil(seconds / KEEPALIVE_INTERVALS_MAX));
+    // A silence may begin just before the first probe, so only the time from that to the last one counts.
+    return `  ${side}tcpka-idle ${KEEPALIVE_IDLE_SECONDS}s
+  ${side}tcpka-intvl ${interval}s
+  ${side}tcpka-cnt ${Math.ceil(seconds / interval) + 1}
+`;
+  };
+  const serverMs = FAILURES_MAX * patientMsOf(heartbeatTimeoutMs / 2) + 1_000;
+  const clients = isLocalHost(bind) ? "" : probes("cli", Math.max(SILENT_CLIENT_MS, serverMs));
+  return `  # Probes keep idle sessions known to firewalls, and find a dead host after a reload has stopped the checks.
+${probes("srv", serverMs)}${clients}`;
 }
 
 function writeSections(prefix: string, request: HaproxyRequest): string {
