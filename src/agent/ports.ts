@@ -109,6 +109,8 @@ export interface CatalogPort {
     statements: readonly CatalogStatement[],
     recordLeftoverSlot: RecordLeftoverSlot,
   ): Promise<readonly (CatalogFailure | null)[]>;
+  /** Returns the statements of earlier runs that are still running in the background. */
+  runningStatements(): readonly CatalogStatement[];
   /**
    * Reports the current state of logical replication. Subscriptions are read only from databases that declare
    * some.

@@ -50,6 +50,7 @@ import {
   publicationEffectsOf,
 } from "../../decision/replication/judge-publications.ts";
 import { withoutRemovedSlots } from "../../decision/replication/plan-declared-slots.ts";
+import { cancelledDropProblems } from "../../decision/roles/cancelled-drop-problems.ts";
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
 import { dropTargetsToRecord, withoutDropsOfOtherObjects } from "../../decision/roles/guard-drops.ts";
 import {
@@ -184,6 +185,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
   /** The roles that were handled beside this check, so that its own steps for them are out of date. */
   readonly #overtakenRoles = new Set<string>();
   #replicaIdentityProblems: readonly IdentityMismatches[] = [];
+  /** The drops that were cancelled, but were still running at the last check. */
+  #cancelledDrops: readonly DeclaredProblem[] = [];
 
   /** The result of the last check. It is empty unless this member's PostgreSQL is the primary. */
   get report(): DeclaredReport {
@@ -363,10 +366,13 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
       nowMs - (this.#lastInSyncCheck?.atMs ?? nowMs) >=
         (hasProblems ? DATABASE_CONTENTS_RETRY_MS : DATABASE_CONTENTS_INTERVAL_MS);
     if (settled !== null && fingerprint !== settled.fingerprint) this.#shortenRetries();
-    if (isSame && !areContentsDue && nowMs < this.#retryAtMs()) return CHECK_INTERVAL_MS;
+    const isDue = !isSame || areContentsDue || this.#cancelledDrops.length > 0;
+    if (!isDue && nowMs < this.#retryAtMs()) return CHECK_INTERVAL_MS;
     const progress = { sinceMs: nowMs, statements: 0, ...this.#progress, databases: 0 };
     this.#progress = progress;
     this.#overtakenRoles.clear();
+    // A statement that ends while the catalogs are read may be missing from them, so the list is taken first.
+    const running = catalog.runningStatements();
     const observed = await this.#withRolesBeside(
       catalog.read(contentsToRead, () => (progress.databases += 1)),
     );
@@ -379,6 +385,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     // that changes nothing publishes its result.
     if (await this.#runSteps(due, declared, observed)) return 0;
     await this.#recordUnopenedRoles(declared, observed);
+    this.#cancelledDrops = cancelledDropProblems(running, plan.steps);
     this.#publishReport(plan, drifted, declared, observed);
     this.#replicaIdentityProblems = [...contentsToRead.keys()].flatMap((name) =>
       this.#replicaIdentityProblemsIn(name, observed),
@@ -718,7 +725,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     this.#report = {
       ...this.#report,
       revision: declared.revision,
-      problems: [...impossible, ...failed, ...driftProblems],
+      problems: [...impossible, ...failed, ...this.#cancelledDrops, ...driftProblems],
     };
   }
 

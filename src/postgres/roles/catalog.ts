@@ -122,6 +122,10 @@ export class Catalog {
     this.#slowStatements = new SlowStatements(options.clock);
   }
 
+  runningStatements(): readonly CatalogStatement[] {
+    return this.#slowStatements.running;
+  }
+
   /**
    * Returns a fingerprint that changes when any role, membership, setting or database is added, changed or
    * removed. Rejects if PostgreSQL does not answer.

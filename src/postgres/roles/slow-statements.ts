@@ -7,6 +7,7 @@ import { messageOf } from "../../base/message-of.ts";
 import type { CatalogFailure, CatalogStatement } from "../../cluster/roles/catalog.ts";
 
 interface StartedStatement {
+  readonly statement: CatalogStatement;
   readonly text: string;
   /** The sentence that is reported for as long as the statement runs. */
   readonly waitReason: string;
@@ -36,6 +37,12 @@ export class SlowStatements {
 
   constructor(clock: Clock) {
     this.#clock = clock;
+  }
+
+  /** The statements that are still running in the background. */
+  get running(): readonly CatalogStatement[] {
+    const started = [...this.#startedStatements.values()];
+    return started.filter(({ failure }) => failure === undefined).map(({ statement }) => statement);
   }
 
   /**
@@ -76,7 +83,7 @@ export class SlowStatements {
       const waitReason = isWaitingForOthers
         ? (WAIT_REASONS[statement.kind] ?? "It waits for its publisher.")
         : `PostgreSQL is still running a statement for this database (${statement.kind}). pg_stat_activity shows what its session waits for.`;
-      started = { text, waitReason };
+      started = { statement, text, waitReason };
       this.#startedStatements.set(key, started);
       await this.#start(
         started,

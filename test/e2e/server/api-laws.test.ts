@@ -305,12 +305,8 @@ async function writeDuringDrop(item: Sample, drop: Drop): Promise<Breaches> {
   const answer = await api.send({ method: "PUT", path, body: { ...item.bodies?.[0], password: undefined } });
   if (!isSuccess(answer) || !`${answer.body.notices} ${answer.headers.get("x-notice")}`.includes("drop"))
     breaches.push(`${answer.text}, and did not say that it cancels the drop`);
-  // As the notice says, a drop that the primary has already sent may still finish. So the holder outlasts its timeout.
+  // A drop that the primary has already sent may still finish, but not after the item was shown as in force.
   await api.settle();
-  await life.until(
-    "no statement waits for a lock",
-    async () => (await api.sql("SELECT 1 FROM pg_locks WHERE NOT granted")) === "",
-  );
   await api.sql(`SELECT pg_terminate_backend(${holder}, ${WAIT_MS_MAX})`);
   if ((await identityNow()) !== identity) breaches.push(`${path} was dropped after its drop was cancelled`);
   await api.remove(item);

@@ -85,6 +85,7 @@ class Life {
         await this.held[statements[0]?.kind ?? ""];
         return statements.map((statement) => this.#run(statement));
       },
+      runningStatements: () => [],
       replication: async () => ({ databases: [], subscriptions: [] }),
       publicationFacts: async () => null,
       keepPaused: async () => [],
