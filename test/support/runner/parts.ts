@@ -123,7 +123,7 @@ const REAL_TESTS: Runs = [
   ...using({ ...NEWEST, ...MAIN_RELEASE }, [
     ...e2e("upgrade", "in-a-browser", "consensus-partitions", "life-of-a-cluster", "outlived-lease"),
     ...using({ SWITCHOVERS: "3" }, e2e("planned-changes")),
-    ...e2e("surface", "demo", "generated-client", "unopened-servers", "forming", "divergence"),
+    ...e2e("api-laws", "surface", "demo", "generated-client", "unopened-servers", "forming", "divergence"),
     ...e2e("failover", "who-may-do-what", "memory-limits", "upgraded-roles"),
   ]),
 ];
