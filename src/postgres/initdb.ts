@@ -2,6 +2,7 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId } from "../base/ids.ts";
 import { err, ok, type Result } from "../base/result.ts";
+import { clientKeepalives } from "../cluster/parameters/client-keepalives.ts";
 import type { InitdbOptions } from "../cluster/state.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
 import { type JobProgramOptions, type ProgramFailure, runProgram } from "../system/program.ts";
@@ -109,12 +110,18 @@ export function walSizesFor(segmentMb: number): string {
     : "";
 }
 
+/** The lines of a new cluster's `postgresql.conf` with which PostgreSQL probes its clients. */
+export const KEEPALIVE_LINES = [
+  "# PostgreSQL ends the session of a client that has answered no probe for two minutes.\n",
+  ...Object.entries(clientKeepalives()).map(([name, value]) => `${name} = ${value}\n`),
+].join("");
+
 const TUNED_PARAMETERS_HEADING =
   "# Suggested for the hardware at initialization. The spec overrides them: 'guacamole config show'.";
 
 /**
- * Edits the `postgresql.conf` that initdb has written: applies `INITDB_CONF_OVERRIDES`, and appends the parameters that
- * were suggested for the hardware.
+ * Edits the `postgresql.conf` that initdb has written: applies `INITDB_CONF_OVERRIDES`, and appends the keepalives
+ * and the parameters that were suggested for the hardware.
  */
 function adjustPostgresqlConf(
   dataDirectory: string,
@@ -126,7 +133,7 @@ function adjustPostgresqlConf(
     walSegmentMb > WAL_SIZE_OVERRIDE_SEGMENT_MB_MAX ? { logging_collector } : INITDB_CONF_OVERRIDES,
   ).reduce(
     (textSoFar, [name, value]) => textSoFar.replace(new RegExp(`^${name} = \\S+`, "m"), `${name} = ${value}`),
-    readFileSync(file, "utf8"),
+    `${readFileSync(file, "utf8")}\n${KEEPALIVE_LINES}`,
   );
   const lines = Object.entries(parameters).map(([name, value]) => `${name} = ${quoteSetting(value)}\n`);
   const textWithoutTuned = withoutOwnedSettings(text, new Set(Object.keys(parameters)));

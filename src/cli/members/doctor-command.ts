@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import { Command } from "@commander-js/extra-typings";
+import { clientKeepalives } from "../../cluster/parameters/client-keepalives.ts";
 import { megabytesOf } from "../../cluster/parameters/wal-sizes.ts";
 import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
 import { openClient, outputOption, printResult } from "../client/client-command.ts";
@@ -9,13 +10,14 @@ import { MEMBER_CONFIG_OPTION } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { type Client, VALIDATION_DEADLINE_MS } from "../client/typed-client.ts";
 import type { HostFinding } from "./host-finding.ts";
+import { keepaliveGap } from "./keepalive-gap.ts";
 
 /** `guacamole doctor` */
 export function doctorCommand(ports: CliPorts) {
   return new Command("doctor")
     .summary("check this host, and the cluster's readiness for production")
     .description(
-      "Checks this host before or while a member runs on it: the configuration, PostgreSQL's programs and system user, permissions, disk sync latency, ports, addresses, the clock, and the watchdog if one is configured. If a member of a cluster runs here, it also lists what the cluster still lacks for production, with the command for each: a backup that has passed a restore test, alerting, TLS, an explicit pool mode, a third failure domain, buffers that fit the memory. It names each managed role whose password is one of the words that the API shows in place of a password. That list is advice, and does not affect the exit code. The command changes nothing, and asks only this host's member. Run it as the member's user or as root. Exit code 5 means that a check has failed.",
+      "Checks this host before or while a member runs on it: the configuration, PostgreSQL's programs and system user, permissions, disk sync latency, ports, addresses, the clock, and the watchdog if one is configured. If a member of a cluster runs here, it also lists what the cluster still lacks for production, with the command for each: a backup that has passed a restore test, alerting, TLS, an explicit pool mode, a third failure domain, buffers that fit the memory, TCP keepalives that find lost clients. It names each managed role whose password is one of the words that the API shows in place of a password. That list is advice, and does not affect the exit code. The command changes nothing, and asks only this host's member. Run it as the member's user or as root. Exit code 5 means that a check has failed.",
     )
     .addOption(outputOption())
     .option(...MEMBER_CONFIG_OPTION)
@@ -58,6 +60,7 @@ async function checkProductionReadiness(
     const gaps = [
       ...(await checkPasswords(client)),
       ...production.lacks.concat((await checkSharedBuffers(client)) ?? []),
+      ...(await checkKeepalives(client)),
     ];
     const detail = "no gaps were found in the setup; 'guacamole status' shows current failures";
     if (gaps.length === 0) return [{ subject, state: "good", detail, hint: null }];
@@ -126,6 +129,22 @@ async function checkSharedBuffers(client: Client) {
     command: `guacamole config set shared_buffers=${buffers.value} --restart`,
     note: "That is a quarter of the smallest member's memory; give a container its limit first. 'guacamole config suggest' has more values.",
   };
+}
+
+/** Returns a finding if a server keeps the sessions of lost clients for hours, or ends sessions too early. */
+async function checkKeepalives(client: Client) {
+  const deadlineMs = VALIDATION_DEADLINE_MS;
+  const query = { name: Object.keys(clientKeepalives()).join(",") };
+  try {
+    const { timing } = await client.get("/v1/topology", { deadlineMs });
+    const { parameters } = await client.get("/v1/parameters", { query, deadlineMs });
+    const gap = keepaliveGap(parameters, timing.suspectMs);
+    return gap === null ? [] : [gap];
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    const text = `PostgreSQL's TCP keepalives could not be checked: ${error.message}`;
+    return [{ code: "keepalives-unchecked", text, command: "guacamole doctor", note: null }];
+  }
 }
 
 const STATE_LABELS: Readonly<Record<HostFinding["state"], string>> = {

@@ -303,6 +303,8 @@ function connectString(
 
 function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
   const heartbeatTimeoutSeconds = Math.ceil(patienceMs / 1000);
+  // Linux refuses more than 127 keepalive probes, so a long heartbeat timeout needs a longer interval.
+  const probeIntervalSeconds = Math.max(2, Math.ceil(heartbeatTimeoutSeconds / 120));
   return {
     listen_addr: host.listen.host,
     listen_port: host.listen.port,
@@ -338,8 +340,8 @@ function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
     // Keepalives detect a host without power, which rejects no packet. An outage may start just before the
     // first probe, so the probes last longer than the heartbeat timeout.
     tcp_keepidle: 5,
-    tcp_keepintvl: 2,
-    tcp_keepcnt: Math.max(3, Math.floor(heartbeatTimeoutSeconds / 2) + 2),
+    tcp_keepintvl: probeIntervalSeconds,
+    tcp_keepcnt: Math.max(3, Math.floor(heartbeatTimeoutSeconds / probeIntervalSeconds) + 2),
     // pgJDBC sends this parameter. Any other startup parameter that PgBouncer cannot track for each client is
     // refused, not dropped.
     ignore_startup_parameters: "extra_float_digits",

@@ -11,7 +11,7 @@ import { runProgram, SHORT_PROGRAM_MS_MAX } from "../../system/program.ts";
 import { replaceKeepingOriginal } from "../adopt/base-file.ts";
 import { requireControlData } from "../control-data.ts";
 import { writeDataFile } from "../data-files.ts";
-import { walSizesFor } from "../initdb.ts";
+import { KEEPALIVE_LINES, walSizesFor } from "../initdb.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import type { CloneRun } from "../replication/clone.ts";
 import { askByReplicationProtocol } from "./remote-psql.ts";
@@ -24,9 +24,9 @@ const HEADER_COMMENT = `# Settings of the server that this data was copied from.
 `;
 
 /**
- * Gives a clone a new `postgresql.conf` with the source's values of `SETTINGS_COPIED_FROM_SOURCE`. A value
- * that this host's PostgreSQL refuses, such as an unknown locale or time zone, is left out. The source's
- * files are kept beside the new ones.
+ * Gives a clone a new `postgresql.conf` with the keepalives of a new cluster, and with the source's values of
+ * `SETTINGS_COPIED_FROM_SOURCE`. A value that this host's PostgreSQL refuses, such as an unknown locale or
+ * time zone, is left out. The source's files are kept beside the new ones.
  */
 export async function replaceSourceConfigFiles(
   { binDirectory, workDirectory, source, program: { signal } }: CloneRun,
@@ -36,7 +36,7 @@ export async function replaceSourceConfigFiles(
   removePatroniFile(workDirectory);
   replaceKeepingOriginal(join(workDirectory, AUTO_CONF_FILE), "");
   const { walSegmentBytes } = await requireControlData({ binDirectory }, workDirectory);
-  const header = `${HEADER_COMMENT}${walSizesFor(walSegmentBytes / 2 ** 20)}`;
+  const header = `${KEEPALIVE_LINES}\n${HEADER_COMMENT}${walSizesFor(walSegmentBytes / 2 ** 20)}`;
   replaceKeepingOriginal(baseFile, header);
   const remote = {
     binDirectory,

@@ -98,6 +98,8 @@ describeStory(
         const shown = ["max_connections", "timezone", "archive_mode", "work_mem"].map(
           (name) => `current_setting('${name}')`,
         );
+        const idle = "SELECT reset_val FROM pg_settings WHERE name = 'tcp_keepalives_idle'";
+        expect(await life.sql(member, idle)).toBe("10");
         expect(await life.sql(member, `SELECT ${shown.join()}`)).toBe("150|Europe/Amsterdam|off|4MB");
         expect(await life.sql(member, "CREATE TABLE refused ()")).toContain("read-only");
         const files = filesWithPassword(member);
