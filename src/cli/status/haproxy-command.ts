@@ -8,9 +8,13 @@ import { readCertificates } from "../client/read-text.ts";
 import { renderLines } from "../client/render-table.ts";
 import { HAPROXY_PORTS, isLocalHost } from "./dsn-notices.ts";
 import { renderHaproxyConfig } from "./haproxy-config.ts";
+import { isFollowable } from "./haproxy-lookup.ts";
+import { namesIn } from "./haproxy-names.ts";
 
 const SHARED_BALANCER_NOTICE =
   "One HAProxy for several hosts is a single point of failure, and the pg_hba.conf rules see only its address: see docs/guide/connecting.md.";
+const OTHER_HOSTS_NOTICE =
+  "For a member's own host, a pod, SELinux, or a host that has a haproxy.cfg already, see docs/reference/haproxy.md.";
 
 /** Defines `guacamole haproxy`. */
 export function haproxyCommand(ports: CliPorts) {
@@ -49,10 +53,17 @@ export function haproxyCommand(ports: CliPorts) {
       if (options.apiCa === undefined) refuseOwnCertificates(members);
       const { trusted } = await client.get("/v1/certificates/authority");
       const { timing } = await client.get("/v1/topology");
+      const balanced = members.map((member) => ({ ...member, poolerAddress: member.pooler?.address }));
+      const dnsNames = namesIn(
+        balanced.flatMap((each) => [each.apiAddress, each.postgresAddress, each.poolerAddress ?? []].flat()),
+      );
+      const followable = await Promise.all(dnsNames.map(isFollowable));
+      const fixedNames = dnsNames.filter((_, index) => !followable[index]);
       const config = renderHaproxyConfig({
         ...options,
         clusterName: cluster.name,
-        members: members.map((member) => ({ ...member, poolerAddress: member.pooler?.address })),
+        members: balanced,
+        followedNames: dnsNames.filter((_, index) => followable[index]),
         caPem: [...trusted.map(({ certificatePem }) => certificatePem), apiCaPem].join(""),
         heartbeatTimeoutMs: timing.suspectMs,
       });
@@ -64,8 +75,18 @@ export function haproxyCommand(ports: CliPorts) {
             ({ name }) => `${name} is not responding. If it has a pooler, that is missing from this file.`,
           ),
         ...(isLocalHost(options.bind) ? [] : [SHARED_BALANCER_NOTICE]),
+        ...fixedNames.map(
+          (name) =>
+            `HAProxy looks up ${name} only at its start, because DNS does not give this host's address for that name.`,
+        ),
+        ...(balanced.some(({ poolerAddress }) => poolerAddress?.endsWith(`:${options.poolerPort}`))
+          ? [
+              `On a member's host the pooler has port ${options.poolerPort}: choose another --pooler-port there.`,
+            ]
+          : []),
+        OTHER_HOSTS_NOTICE,
       ];
-      if (notices.length > 0) ports.terminal.err(renderLines(notices));
+      ports.terminal.err(renderLines(notices));
     });
 }
 

@@ -5,11 +5,13 @@
  * The frequent checks therefore only choose where new sessions go, and where none passes, HAProxy uses a
  * server that a patient check vouches for. Sessions are ended by proof, which is that another member is the
  * primary, or by a patient check.
+ *
+ * Each check has a backend of its own with the APIs' addresses, which the servers that carry sessions track.
+ * An API may have another name than its PostgreSQL, and HAProxy would resolve a check's `addr` only once.
  */
 
-import { CliError, EXIT } from "../client/exit-code.ts";
-import { splitHostPort } from "./connection-string.ts";
 import { isLocalHost } from "./dsn-notices.ts";
+import { resolversSection, serverLine } from "./haproxy-names.ts";
 
 export interface BalancedMember {
   readonly name: string;
@@ -23,6 +25,8 @@ export interface HaproxyRequest {
   readonly clusterName: string;
   /** The members that have PostgreSQL. */
   readonly members: readonly BalancedMember[];
+  /** The names that HAProxy looks up in DNS while it runs. It resolves all others only at its start. */
+  readonly followedNames: readonly string[];
   /** The CA certificates (PEM) that vouch for the members' APIs. */
   readonly caPem: string;
   readonly heartbeatTimeoutMs: number;
@@ -49,6 +53,8 @@ const KEEPALIVE_INTERVAL_SECONDS_MIN = 2;
 const KEEPALIVE_INTERVALS_MAX = 120;
 /** How long a client on another host may answer no probe. PostgreSQL waits as long for its own clients. */
 const SILENT_CLIENT_MS = 120_000;
+/** HAProxy allocates memory for each descriptor that it may open. This is its own default in new versions. */
+const DESCRIPTORS_MAX = 1_048_576;
 /** HAProxy replaces `.FILE` with the path of the configuration, which contains the CA certificates. */
 const WITH_TLS = `check check-ssl verify required ca-file "\${.FILE}"`;
 
@@ -59,9 +65,17 @@ export function renderHaproxyConfig(request: HaproxyRequest): string {
   return `# HAProxy for the PostgreSQL cluster ${prefix}, with a heartbeat timeout of ${heartbeatTimeoutMs} ms.
 # Run 'guacamole haproxy' again when members, poolers or that timeout change, and before a new CA signs.
 global
+  # Delete these two lines where HAProxy does not start as root, as in a pod.
   user haproxy
   group haproxy
   max-spread-checks 1ms
+.if version_atleast(2.6)
+  fd-hard-limit ${DESCRIPTORS_MAX}
+.endif
+.if version_atleast(3.4)
+  # This changes nothing, but HAProxy warns without it.
+  chroot /
+.endif
 
 defaults
   mode tcp
@@ -78,7 +92,8 @@ ${keepalives(request)}\
   timeout check ${patientMsOf(heartbeatTimeoutMs / 3)}ms
   default-server rise 1
 
-${[writeSections, readSection, poolerSections].map((render) => render(prefix, request)).join("")}\
+${request.followedNames.length === 0 ? "" : resolversSection(prefix)}\
+${[writeSections, readSections, poolerSections].map((render) => render(prefix, request)).join("")}\
 # The checks trust these CA certificates, which they read from this file.
 .if 0
 ${caPem.trim()}
@@ -111,23 +126,29 @@ ${probes("srv", serverMs)}${clients}`;
 
 function writeSections(prefix: string, request: HaproxyRequest): string {
   const { members, heartbeatTimeoutMs } = request;
+  const server = serverWriter(prefix, request);
   const backend = (member: BalancedMember) => `backend ${prefix}_write_${member.name}
-  option httpchk OPTIONS /leader
   use-server ${member.name} if TRUE
   retries 0
   default-server on-marked-down shutdown-sessions
-  ${checkedServer(member)} backup ${WITH_TLS} inter ${patientMsOf(heartbeatTimeoutMs / 2)}ms fastinter 250ms downinter 250ms fall ${FAILURES_MAX}
+  ${server(member.name, member.postgresAddress)} backup track ${prefix}_leader/${member.name}
 ${lines(
   members.filter((other) => other !== member),
   ({ name, postgresAddress }) =>
     `${server(name, postgresAddress)} track ${prefix}_primary/${name} on-marked-up shutdown-backup-sessions`,
 )}
 `;
+  const apiServers = lines(members, ({ name, apiAddress }) => server(name, apiAddress));
   return `# These checks find the primary. Their failure ends no session.
 backend ${prefix}_primary
   option httpchk OPTIONS /primary
   default-server ${WITH_TLS} inter ${PRIMARY_CHECK_MS}ms downinter 250ms fall 1
-${lines(members, ({ name, apiAddress }) => server(name, apiAddress))}
+${apiServers}
+# These checks are patient. A member that fails them loses its writers.
+backend ${prefix}_leader
+  option httpchk OPTIONS /leader
+  default-server ${WITH_TLS} inter ${patientMsOf(heartbeatTimeoutMs / 2)}ms fastinter 250ms downinter 250ms fall ${FAILURES_MAX}
+${apiServers}
 # Writers go to the primary, also while its commits wait or its host is too busy for the checks above.
 frontend ${prefix}_write
   bind ${bindAddress(request, request.writePort)}
@@ -140,13 +161,16 @@ ${routesToPrimary(prefix, members, "")}
 ${members.map(backend).join("")}`;
 }
 
-/** Returns the rules that lead a new session to the primary, if `condition` holds too. */
+/**
+ * Returns the rules that lead a new session to the primary, if `condition` holds too. They name the checks'
+ * backends, because `srv_is_up` is always true of a server that tracks another.
+ */
 function routesToPrimary(prefix: string, members: readonly BalancedMember[], condition: string): string {
   const route = (name: string, checks: string) =>
     `use_backend ${prefix}_write_${name} if ${condition}{ srv_is_up(${checks}/${name}) }`;
   return (
     lines(members, ({ name }) => route(name, `${prefix}_primary`)) +
-    lines(members, ({ name }) => route(name, `${prefix}_write_${name}`))
+    lines(members, ({ name }) => route(name, `${prefix}_leader`))
   );
 }
 
@@ -158,17 +182,22 @@ ${ownHost}  balance source
   hash-type consistent`;
 }
 
-function readSection(prefix: string, request: HaproxyRequest): string {
+function readSections(prefix: string, request: HaproxyRequest): string {
   const intervalMs = patientMsOf(request.heartbeatTimeoutMs / FAILURES_MAX);
-  return `listen ${prefix}_read
+  const server = serverWriter(prefix, request);
+  return `# These checks find the standbys. A member that fails them loses its readers.
+backend ${prefix}_standbys
+  option httpchk OPTIONS /replica
+  default-server ${WITH_TLS} inter ${intervalMs}ms fastinter 100ms downinter 1s fall ${FAILURES_MAX}
+${lines(request.members, ({ name, apiAddress }) => server(name, apiAddress))}
+listen ${prefix}_read
   bind ${bindAddress(request, request.readPort)}
 ${balanceByHost(request)}
   acl no_standby nbsrv(${prefix}_read) eq 0
 ${routesToPrimary(prefix, request.members, "no_standby ")}\
   option redispatch 1
-  option httpchk OPTIONS /replica
-  default-server ${WITH_TLS} inter ${intervalMs}ms fastinter 100ms downinter 1s fall ${FAILURES_MAX} on-marked-down shutdown-sessions
-${lines(request.members, checkedServer)}
+  default-server on-marked-down shutdown-sessions
+${lines(request.members, ({ name, postgresAddress }) => `${server(name, postgresAddress)} track ${prefix}_standbys/${name}`)}
 `;
 }
 
@@ -184,6 +213,7 @@ function poolerSections(prefix: string, request: HaproxyRequest): string {
   if (poolers.length === 0) return "";
   const periodMs = Math.ceil(request.heartbeatTimeoutMs / (FAILURES_MAX - 1));
   const recheckMs = Math.max(HOST_RECHECK_MS_MIN, periodMs - HOST_CHECK_MS);
+  const server = serverWriter(prefix, request);
   const apiServers = lines(poolers, ({ name, apiAddress }) => server(name, apiAddress));
   return `# These checks find the poolers that want new clients. Their failure ends no session.
 backend ${prefix}_poolers
@@ -196,45 +226,41 @@ backend ${prefix}_hosts
   default-server check inter ${HOST_CHECK_MS}ms fastinter ${recheckMs}ms downinter ${HOST_CHECK_MS}ms fall ${FAILURES_MAX}
 ${apiServers}
 listen ${prefix}_pooled
+  # If a pooler on this host has the same port, print this file with another --pooler-port.
   bind ${bindAddress(request, request.poolerPort)}
   timeout connect 2s
   option redispatch 1
 ${balanceByHost(request)}
-  stick-table type ipv6 size 100k
-  stick on src
-  acl all_serve nbsrv(${prefix}_poolers) eq ${poolers.length}
-${lines(poolers, ({ name }) => `use-server ${name} if !all_serve { srv_is_up(${prefix}_poolers/${name}) }`)}\
+${routesToPooler(prefix, poolers)}\
   default-server on-marked-down shutdown-sessions
 ${lines(poolers, ({ name, poolerAddress }) => `${server(name, poolerAddress)} track ${prefix}_hosts/${name}`)}
 `;
+}
+
+/**
+ * Returns the rules that give each application host its own pooler. They remember nothing, so a host leaves its
+ * pooler only while that wants no clients and another one does.
+ */
+function routesToPooler(prefix: string, poolers: readonly { readonly name: string }[]): string {
+  const serves = (name: string) => `{ srv_is_up(${prefix}_poolers/${name}) }`;
+  return `  acl none_serves nbsrv(${prefix}_poolers) eq 0
+${lines(poolers, ({ name }, index) => `acl prefers_${name} src,crc32(1),mod(${poolers.length}) -m int eq ${index}`)}\
+${lines(poolers, ({ name }) => `use-server ${name} if prefers_${name} ${serves(name)} || prefers_${name} none_serves`)}\
+${lines(poolers, ({ name }) => `use-server ${name} if ${serves(name)}`)}`;
 }
 
 function patientMsOf(wantedMs: number): number {
   return Math.max(PATIENT_CHECK_MS_MIN, Math.ceil(wantedMs));
 }
 
-function lines<T>(items: readonly T[], render: (item: T) => string): string {
-  return items.map((item) => `  ${render(item)}\n`).join("");
+function lines<T>(items: readonly T[], render: (item: T, index: number) => string): string {
+  return items.map((item, index) => `  ${render(item, index)}\n`).join("");
 }
 
 function bindAddress({ bind }: HaproxyRequest, port: number): string {
   return bind.includes(":") ? `[${bind}]:${port}` : `${bind}:${port}`;
 }
 
-/** Returns a server's line. @throws {CliError} if HAProxy would read its address as something else. */
-function server(name: string, address: string): string {
-  if (/^[\w.:[\]-]+$/.test(address)) return `server ${name} ${address}`;
-  throw new CliError(
-    EXIT.refused,
-    `HAProxy cannot read the address ${JSON.stringify(address)} of ${name}.`,
-    "Set 'advertise' in that member's guacamole.toml to an IP address or a DNS name.",
-  );
-}
-
-/** Returns a server's line whose checks go to the member's API, which may be on another network. */
-function checkedServer({ name, apiAddress, postgresAddress }: BalancedMember): string {
-  const api = splitHostPort(apiAddress);
-  const apiHost = apiAddress.slice(0, apiAddress.lastIndexOf(":"));
-  const otherHost = api.host === splitHostPort(postgresAddress).host ? "" : ` addr ${apiHost}`;
-  return `${server(name, postgresAddress)}${otherHost} port ${api.port}`;
+function serverWriter(prefix: string, { followedNames }: HaproxyRequest) {
+  return (name: string, address: string) => serverLine(prefix, followedNames, name, address);
 }

@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
-import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ClientAuthority } from "../../support/identity/client-authority.ts";
-import { Haproxy, whyNoHaproxy } from "../../support/status/haproxy.ts";
+import { Haproxy, type HaproxyOptions, whyNoHaproxy } from "../../support/status/haproxy.ts";
+import { endAll, endings, open, PRIMARY, STANDBY, startHost } from "../../support/status/imitated-hosts.ts";
 import { untilTrue } from "../../support/until.ts";
 
 /** Longer than the frequent checks wait for a handshake. */
@@ -14,65 +14,13 @@ const BUSY_MS = 1_200;
 /** More connections than it takes failed checks to end a session, of all kinds together. */
 const CHECKS = 40;
 
-const endings: (() => unknown)[] = [];
-const ignore = () => undefined;
-
-async function listen(serve: (socket: Socket) => void) {
-  const server = createServer((socket) => serve(socket.on("error", ignore))).listen(0, "127.0.0.1");
-  await once(server, "listening");
-  endings.push(() => server.close());
-  return { server, port: (server.address() as AddressInfo).port };
-}
-
-/** Its server and its pooler say the host's name. Its API begins each handshake after `delayMs`, and waits for `answers`. */
-async function startHost(name: string, authority: ClientAuthority, passes: readonly string[]) {
-  const state = { passes, delayMs: 0, checks: 0, answers: Promise.resolve() };
-  const { cert, key } = await authority.issue({ subject: [{ CN: [name] }], usage: "serverAuth" });
-  const api = Bun.serve({
-    hostname: "127.0.0.1",
-    port: 0,
-    tls: { cert, key },
-    fetch: async ({ url }) => {
-      await state.answers;
-      return new Response(null, { status: state.passes.some((path) => url.endsWith(path)) ? 200 : 503 });
-    },
-  });
-  endings.push(() => api.stop(true));
-  const { port: apiPort } = await listen((socket) => {
-    state.checks += 1;
-    const forward = () => socket.pipe(connect(api.port ?? 0, "127.0.0.1").on("error", ignore)).pipe(socket);
-    setTimeout(forward, state.delayMs);
-  });
-  const { server, port } = await listen((socket) => socket.write(name));
-  return Object.assign(state, {
-    name,
-    server,
-    address: "127.0.0.1",
-    apiPort,
-    postgresPort: port,
-    poolerPort: port,
-  });
-}
-
-/** @returns the session, and the host that it has reached; "" if it was refused. */
-async function open(port: number): Promise<{ socket: Socket; host: string }> {
-  const socket = connect(port, "127.0.0.1").on("error", ignore);
-  endings.push(() => socket.destroy());
-  const host = await new Promise<string>((resolve) =>
-    socket.on("data", (data) => resolve(String(data))).on("close", () => resolve("")),
-  );
-  return { socket, host };
-}
-
-const PRIMARY = ["/primary", "/leader", "/pooler"];
-const STANDBY = ["/replica", "/pooler"];
-
 describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "real HAProxy"})`, () => {
   type Host = Awaited<ReturnType<typeof startHost>>;
   let m1: Host;
   let m2: Host;
   let m3: Host;
   let haproxy: Haproxy;
+  let options: HaproxyOptions;
   const untilSaid = (text: string, from = haproxy.said.length) =>
     untilTrue(text, () => haproxy.said.includes(text, from));
   const untilChecked = (host: Host, wanted = host.checks + CHECKS) =>
@@ -84,13 +32,14 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
     m2 = await startHost("m2", authority, PRIMARY);
     m3 = await startHost("m3", authority, STANDBY);
     const directory = mkdtempSync(join(tmpdir(), "guacamole-haproxy-"));
-    haproxy = new Haproxy({
+    options = {
       directory,
       servers: [m1, m2, m3],
       authority: authority.pem,
       hasPoolers: true,
       isOneHost: true,
-    });
+    };
+    haproxy = new Haproxy(options);
     endings.push(
       () => haproxy.remove(),
       () => rmSync(directory, { recursive: true }),
@@ -98,7 +47,7 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
     await untilTrue("HAProxy knows the primary", () => haproxy.writesTo === "m2");
     await untilSaid("orders_read/m2 is DOWN", 0);
   });
-  afterAll(() => Promise.all(endings.map((end) => end())));
+  afterAll(endAll);
 
   test("a host's readers keep to one standby, so that a cancel request finds its query", async () => {
     const sessions = await Promise.all(Array.from({ length: 8 }, () => open(haproxy.readPort)));
@@ -117,11 +66,11 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
 
   test("busy hosts keep their sessions, and get new ones", async () => {
     const ports = [haproxy.writePort, haproxy.readPort, haproxy.pooledPort];
-    const sessions = await Promise.all(ports.map(open));
+    const sessions = await Promise.all(ports.map((port) => open(port)));
     for (const host of [m1, m2, m3]) host.delayMs = BUSY_MS;
     await Promise.all([untilSaid("orders_primary/m2 is DOWN"), untilSaid("'orders_poolers' has no server")]);
     await untilChecked(m2);
-    const reached = (await Promise.all(ports.map(open))).map(({ host }) => host);
+    const reached = (await Promise.all(ports.map((port) => open(port)))).map(({ host }) => host);
     expect(reached).toEqual(["m2", expect.stringMatching(/^m[13]$/), expect.stringMatching(/^m\d$/)]);
     for (const host of [m1, m2, m3]) host.delayMs = 0;
     await Promise.all([untilSaid("orders_primary/m2 is UP"), untilChecked(m2)]);
@@ -173,7 +122,7 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
     await untilTrue("writers are refused", async () => (await open(haproxy.writePort)).host === "");
   });
 
-  test("a pooler in maintenance keeps its clients, and new ones stay with another", async () => {
+  test("a pooler in maintenance keeps its clients, and new ones use another until it is back", async () => {
     const { socket, host } = await open(haproxy.pooledPort);
     const used = [m1, m2, m3].find(({ name }) => name === host) as Host;
     used.passes = [];
@@ -182,6 +131,48 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
     expect([socket.destroyed, next]).toEqual([false, expect.stringMatching(new RegExp(`^(?!${host})m\\d$`))]);
     used.passes = STANDBY;
     await untilSaid(`orders_poolers/${host} is UP`);
-    for (let again = 0; again < 10; again += 1) expect((await open(haproxy.pooledPort)).host).toBe(next);
+    for (let again = 0; again < 10; again += 1) expect((await open(haproxy.pooledPort)).host).toBe(host);
+  });
+
+  test("application hosts spread over the poolers, and only those of an absent pooler move", async () => {
+    const shared = new Haproxy({
+      ...options,
+      directory: mkdtempSync(join(options.directory, "shared-")),
+      isShared: true,
+    });
+    endings.push(() => shared.remove());
+    const sources = Array.from({ length: 24 }, (_, index) => `127.0.2.${index + 1}`);
+    const reached = () =>
+      Promise.all(sources.map(async (from) => (await open(shared.pooledPort, from)).host));
+    await untilTrue("HAProxy serves", async () => !(await reached()).includes(""));
+    const before = await reached();
+    expect(new Set(before).size).toBe(3);
+    m3.passes = [];
+    await untilTrue("m3 is left", async () => !(await reached()).includes("m3"));
+    expect(await reached()).toEqual(before.map((host) => (host === "m3" ? "m1" : host)));
+    m3.passes = STANDBY;
+    await untilTrue("m3 is used again", async () => (await reached()).includes("m3"));
+    expect(await reached()).toEqual(before);
+  });
+
+  test("it starts without a warning with a hard limit of 1,024 descriptors", async () => {
+    const directory = mkdtempSync(join(options.directory, "limited-"));
+    const limited = new Haproxy({ ...options, directory, enter: ["prlimit", "--nofile=1024"] });
+    endings.push(() => limited.remove());
+    await untilTrue("HAProxy serves", async () => (await open(limited.pooledPort)).host !== "");
+    const warnings = limited.said.split("\n").filter((line) => /WARNING|ALERT/.test(line));
+    expect(warnings.filter((line) => !/ is (UP|DOWN)|has no server/.test(line))).toEqual([]);
+  });
+
+  test("the kernel probes the idle sessions of each port within seconds", async () => {
+    m2.passes = PRIMARY;
+    await untilTrue("writers reach m2", async () => (await open(haproxy.writePort)).host === "m2");
+    await Promise.all([haproxy.readPort, haproxy.pooledPort].map((port) => open(port)));
+    const toServers = [m1, m2, m3].map(({ postgresPort }) => `dport = :${postgresPort}`).join(" or ");
+    const sockets = (await Bun.$`ss -Htno state established ${toServers}`.text()).trim().split("\n");
+    expect(sockets.length).toBeGreaterThanOrEqual(3);
+    expect(
+      sockets.filter((line) => /timer:\(keepalive,(\d+min|\d\dsec)|^(?!.*keepalive)/.test(line)),
+    ).toEqual([]);
   });
 });

@@ -6,7 +6,10 @@ import { nextPort } from "../ports-in-turn.ts";
 import { remember, removed } from "../runner/left-behind.ts";
 import { bareEnvironment } from "../tested-binary.ts";
 
-export const HAPROXY = ["/usr/sbin/haproxy", Bun.which("haproxy") ?? ""].find((path) => existsSync(path));
+/** The variable HAPROXY names another version. */
+export const HAPROXY = [process.env["HAPROXY"] ?? "", "/usr/sbin/haproxy", Bun.which("haproxy") ?? ""].find(
+  (path) => existsSync(path),
+);
 
 /** Why there can be none here; null if there can. */
 export const whyNoHaproxy = HAPROXY === undefined ? "HAProxy is not installed" : null;
@@ -17,6 +20,8 @@ const PATIENCE_MS = 6_500;
 export interface BalancedServer {
   readonly name: string;
   readonly address: string;
+  /** Absent: the API is at `address` too. */
+  readonly apiHost?: string;
   readonly postgresPort: number;
   readonly apiPort: number;
   readonly poolerPort?: number | undefined;
@@ -34,6 +39,13 @@ export interface HaproxyOptions {
   readonly hasPoolers?: true;
   /** Absent: readers go to each standby in turn, as those of several application hosts would. */
   readonly isOneHost?: true;
+  /** It tells application hosts apart by their addresses, but still listens on loopback alone. */
+  readonly isShared?: true;
+  readonly followedNames?: readonly string[];
+  /** Changes the printed file. */
+  readonly edit?: (config: string) => string;
+  /** The command that runs HAProxy, such as one that enters a namespace. */
+  readonly enter?: readonly string[];
 }
 
 export class Haproxy {
@@ -43,29 +55,32 @@ export class Haproxy {
   readonly #log: string;
   readonly #process: Bun.Subprocess;
 
-  constructor({ directory, servers, authority, more = "", hasPoolers, isOneHost }: HaproxyOptions) {
+  constructor(options: HaproxyOptions) {
+    const { directory, servers, authority, more = "", hasPoolers, isOneHost, isShared } = options;
+    const { followedNames = [], edit = (text) => text, enter = [] } = options;
     const printed = renderHaproxyConfig({
       clusterName: "orders",
-      members: servers.map(({ name, address, apiPort, postgresPort, poolerPort }) => ({
+      members: servers.map(({ name, address, apiHost = address, apiPort, postgresPort, poolerPort }) => ({
         name,
-        apiAddress: `${address}:${apiPort}`,
+        apiAddress: `${apiHost}:${apiPort}`,
         postgresAddress: `${address}:${postgresPort}`,
         poolerAddress: hasPoolers && `${address}:${poolerPort}`,
       })),
+      followedNames,
       caPem: authority,
       heartbeatTimeoutMs: PATIENCE_MS,
-      bind: "127.0.0.1",
+      bind: isShared ? "0.0.0.0" : "127.0.0.1",
       writePort: this.writePort,
       readPort: this.readPort,
       poolerPort: this.pooledPort,
-    });
+    }).replaceAll("bind 0.0.0.0:", "bind 127.0.0.1:");
     const config = isOneHost ? printed : printed.replace("balance source", "balance leastconn");
     const file = join(directory, "haproxy.cfg");
     // Only root can become another user.
     const usable = process.getuid?.() === 0 ? config : config.replaceAll(/^ {2}(user|group) haproxy\n/gm, "");
-    writeFileSync(file, usable + more);
+    writeFileSync(file, edit(usable) + more);
     this.#log = join(directory, "haproxy.log");
-    this.#process = Bun.spawn([HAPROXY ?? "haproxy", "-db", "-f", file], {
+    this.#process = Bun.spawn([...enter, HAPROXY ?? "haproxy", "-db", "-f", file], {
       env: bareEnvironment(),
       stdout: Bun.file(this.#log),
       stderr: Bun.file(this.#log),

@@ -21,7 +21,7 @@ afterEach(async () => {
 
 test("the file has every member and the CA, and serves its own host alone", async () => {
   const { code, out, err } = await member.guacamole(["haproxy"]);
-  expect([code, err]).toEqual([0, ""]);
+  expect([code, err]).toEqual([0, expect.stringMatching(/^For a member.*reference\/haproxy\.md\.\n$/)]);
   expect(out).toContain(stateOf().authority.certificatePem.trim());
   expect(out.match(/(?<=^ {2}bind ).*/gm)).toEqual(["127.0.0.1:5000", "127.0.0.1:5001"]);
   expect(out.match(/(?<=^ {2}use-server )m\d/gm)).toEqual(["m1", "m2", "m3"]);
@@ -31,13 +31,19 @@ test("the patient checks follow the heartbeat timeout", async () => {
   member.fake.state = stateOf({ featureLevel: 9 });
   applyCommands(member.fake);
   expect(await member.guacamole(["topology", "set", "--patience", "30s"])).toMatchObject({ code: 0 });
-  expect((await member.guacamole(["haproxy"])).out).toMatch(/ backup check .* inter 15000ms /);
+  expect((await member.guacamole(["haproxy"])).out).toMatch(/\/leader\n.* inter 15000ms /);
 });
 
 test("sessions that are half open or half closed do not wait for a dead host", async () => {
   const [defaults] = /^defaults\n(?: .*\n)+/m.exec((await member.guacamole(["haproxy"])).out) ?? [];
   expect(defaults).toContain("  option abortonclose\n");
   expect(defaults).toContain("  timeout server-fin 1s\n");
+});
+
+test("the file limits descriptors where HAProxy can, and never sessions", async () => {
+  const { out } = await member.guacamole(["haproxy"]);
+  expect(out).toContain(".if version_atleast(2.6)\n  fd-hard-limit ");
+  expect(out).not.toContain("maxconn");
 });
 
 test("a shared HAProxy is told its price", async () => {
@@ -70,6 +76,7 @@ test("members with their own API certificate need its CA", async () => {
 const request = (apiAddress: string, postgresAddress: string) => ({
   clusterName: "orders",
   members: [{ name: "m1", apiAddress, postgresAddress }],
+  followedNames: [],
   caPem: "",
   heartbeatTimeoutMs: 6_500,
   bind: "127.0.0.1",
@@ -79,10 +86,23 @@ const request = (apiAddress: string, postgresAddress: string) => ({
 });
 
 test("checks go to the API's own network", () => {
-  expect(renderHaproxyConfig(request("[fd00::1]:8008", "10.0.0.1:5432"))).toContain(
-    "server m1 10.0.0.1:5432 addr [fd00::1] port 8008",
-  );
+  const config = renderHaproxyConfig(request("[fd00::1]:8008", "10.0.0.1:5432"));
+  expect(config).toMatch(/\/leader\n.*\n {2}server m1 \[fd00::1\]:8008\n/);
+  expect(config).toContain("server m1 10.0.0.1:5432 backup track orders_leader/m1\n");
 });
+
+test.each([100, 6_500, 119_000, 600_000])(
+  "with a heartbeat timeout of %d ms, the probes outlast it, within the limits of Linux",
+  (heartbeatTimeoutMs) => {
+    const config = renderHaproxyConfig({ ...request("a:1", "a:2"), bind: "::", heartbeatTimeoutMs });
+    for (const side of ["srv", "cli"]) {
+      const setting = (name: string) => Number(new RegExp(`${side}tcpka-${name} (\\d+)`).exec(config)?.[1]);
+      expect(Math.max(setting("idle"), setting("intvl"))).toBeLessThanOrEqual(30);
+      expect(setting("cnt")).toBeLessThanOrEqual(127);
+      expect((setting("cnt") - 1) * setting("intvl") * 1_000).toBeGreaterThan(2 * heartbeatTimeoutMs);
+    }
+  },
+);
 
 test.each([
   ["a#b:8008", "10.0.0.1:5432"],

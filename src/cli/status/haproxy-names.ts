@@ -1,0 +1,62 @@
+/**
+ * Writes the members' addresses so that HAProxy starts without a name, and follows a name to a new address.
+ *
+ * A server must never enter HAProxy's maintenance for lack of an address. That would end its sessions, and
+ * when it left maintenance it would count as the primary until its first check, which ends those of the real
+ * primary.
+ */
+
+import { parseIpAddress } from "../../base/ip-network.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { splitHostPort } from "./connection-string.ts";
+
+/** The address of a server whose name is unknown. The kernel refuses to connect to it, so its checks fail. */
+const NOWHERE = "255.255.255.255";
+/**
+ * HAProxy drops an address when a lookup has failed for longer than `hold`, which is at most 24 days. With
+ * this many retries, a lookup never counts as failed.
+ */
+const RETRIES_MAX = 2 ** 31 - 1;
+
+/** Returns the DNS names in these addresses, each once. */
+export function namesIn(addresses: readonly string[]): string[] {
+  const hosts = addresses.map((address) => splitHostPort(address).host);
+  return [...new Set(hosts.filter((host) => parseIpAddress(host) === null))];
+}
+
+/** Returns the section with which HAProxy asks the host's name servers while it runs. */
+export function resolversSection(prefix: string): string {
+  return `# HAProxy follows the members' names. While a lookup fails, it keeps the last address.
+resolvers ${prefix}_dns
+  parse-resolv-conf
+  timeout resolve 2s
+  timeout retry 2s
+  resolve_retries ${RETRIES_MAX}
+
+`;
+}
+
+/**
+ * Returns the beginning of a server's line.
+ * @throws {CliError} if HAProxy would read its address as something else.
+ */
+export function serverLine(
+  prefix: string,
+  followedNames: readonly string[],
+  name: string,
+  address: string,
+): string {
+  if (!/^[\w.:[\]-]+$/.test(address))
+    throw new CliError(
+      EXIT.refused,
+      `HAProxy cannot read the address ${JSON.stringify(address)} of ${name}.`,
+      "Set 'advertise' in that member's guacamole.toml to an IP address or a DNS name.",
+    );
+  const [dnsName] = namesIn([address]);
+  if (dnsName === undefined) return `server ${name} ${address}`;
+  // Members listen on IPv4 by default, and several of them may share a host.
+  const following = followedNames.includes(dnsName)
+    ? ` resolvers ${prefix}_dns resolve-prefer ipv4 resolve-opts allow-dup-ip`
+    : "";
+  return `server ${name} ${address} init-addr libc,${NOWHERE}${following}`;
+}

@@ -1,0 +1,66 @@
+/** Hosts that answer HAProxy's checks as a test says, and whose servers say the host's name. */
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import type { ClientAuthority } from "../identity/client-authority.ts";
+
+export const endings: (() => unknown)[] = [];
+export const endAll = () => Promise.all(endings.splice(0).map((end) => end()));
+const ignore = () => undefined;
+
+async function listen(address: string, port: number, serve: (socket: Socket) => void) {
+  const server = createServer((socket) => serve(socket.on("error", ignore))).listen(port, address);
+  await once(server, "listening");
+  endings.push(() => server.close());
+  return { server, port: (server.address() as AddressInfo).port };
+}
+
+/** Its server and its pooler say the host's name. Its API begins each handshake after `delayMs`, and waits for `answers`. */
+export async function startHost(
+  name: string,
+  authority: ClientAuthority,
+  passes: readonly string[],
+  at = { address: "127.0.0.1", apiAddress: "127.0.0.1", apiPort: 0, postgresPort: 0 },
+) {
+  const state = { passes, delayMs: 0, checks: 0, answers: Promise.resolve() };
+  const { cert, key } = await authority.issue({ subject: [{ CN: [name] }], usage: "serverAuth" });
+  const api = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    tls: { cert, key },
+    fetch: async ({ url }) => {
+      await state.answers;
+      return new Response(null, { status: state.passes.some((path) => url.endsWith(path)) ? 200 : 503 });
+    },
+  });
+  endings.push(() => api.stop(true));
+  const { port: apiPort } = await listen(at.apiAddress, at.apiPort, (socket) => {
+    state.checks += 1;
+    const forward = () => socket.pipe(connect(api.port ?? 0, "127.0.0.1").on("error", ignore)).pipe(socket);
+    setTimeout(forward, state.delayMs);
+  });
+  const { server, port } = await listen(at.address, at.postgresPort, (socket) => socket.write(name));
+  return Object.assign(state, {
+    name,
+    server,
+    address: at.address,
+    apiPort,
+    postgresPort: port,
+    poolerPort: port,
+  });
+}
+
+/** @returns the session, and the host that it has reached; "" if it was refused. */
+export async function open(
+  port: number,
+  localAddress = "127.0.0.1",
+): Promise<{ socket: Socket; host: string }> {
+  const socket = connect({ port, host: "127.0.0.1", localAddress }).on("error", ignore);
+  endings.push(() => socket.destroy());
+  const host = await new Promise<string>((resolve) =>
+    socket.on("data", (data) => resolve(String(data))).on("close", () => resolve("")),
+  );
+  return { socket, host };
+}
+
+export const PRIMARY = ["/primary", "/leader", "/pooler"];
+export const STANDBY = ["/replica", "/pooler"];
