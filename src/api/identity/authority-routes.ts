@@ -77,6 +77,6 @@ function noReplacementProblem(): ApiProblem {
   return conflict(
     "stale-operation",
     "The cluster's certificate authority is not being replaced.",
-    "'guacamole certificates rotate-authority' replaces it.",
+    "'guacamole certificates rotate-authority --hold' begins to replace it.",
   );
 }

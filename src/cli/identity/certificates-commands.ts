@@ -81,10 +81,7 @@ Unused join tokens expire when the new CA starts to sign. If the key of the old 
     .option("--hold", "do not use the new CA before 'guacamole certificates resume'")
     .option(...YES_OPTION);
   return withWaitOptions(command, "it has finished (with --hold, see 'guacamole certificates show')")
-    .addHelpText(
-      "after",
-      "\nExamples:\n  guacamole certificates rotate-authority\n  guacamole certificates rotate-authority --hold",
-    )
+    .addHelpText("after", "\nExample:\n  guacamole certificates rotate-authority --hold")
     .action(async (options) => {
       const client = await openClient(ports, options);
       if (options.hold !== true)

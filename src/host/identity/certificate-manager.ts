@@ -362,9 +362,9 @@ function describeProblem({ kind, endsMs }: CertificateProblem): string {
     case "own-ends":
       return `the API's own certificate is valid until ${until} only: replace its files`;
     case "authority-ends":
-      return `the cluster's certificate authority is valid until ${until} only: 'guacamole certificates rotate-authority' replaces it`;
+      return `the cluster's certificate authority is valid until ${until} only: 'guacamole certificates rotate-authority --hold' begins to replace it`;
     case "authority-ended":
-      return `the cluster's certificate authority expired at ${until}, so members cannot connect to each other: 'guacamole certificates rotate-authority' replaces it, but needs a Raft leader. If there is none and the clock is right, stop guacamole on all hosts, run 'guacamole recover force-new-group --make-primary' on the member that 'guacamole recover compare FILES' names, start it, replace the CA there, and join the others again`;
+      return `the cluster's certificate authority expired at ${until}, so members cannot connect to each other: 'guacamole certificates rotate-authority --hold' and then 'guacamole certificates resume' replace it, but that needs a Raft leader. If there is none and the clock is right, stop guacamole on all hosts, run 'guacamole recover force-new-group --make-primary' on the member that 'guacamole recover compare FILES' names, start it, replace the CA there, and join the others again`;
   }
 }
 

@@ -85,7 +85,12 @@ describeLife(
       );
       await cluster.start(survivor);
       await life.seen("it takes writes", ({ isWritable }) => isWritable);
-      expect((await life.ask(survivor, "certificates", "rotate-authority")).exitCode).toBe(0);
+      expect((await life.ask(survivor, "certificates", "rotate-authority", "--hold")).exitCode).toBe(0);
+      expect((await life.ask(survivor, "certificates", "resume")).exitCode).toBe(0);
+      await life.until("the CA is replaced", async () => {
+        const shown = await life.ask(survivor, "certificates", "show", "--output", "json");
+        return JSON.parse(shown.stdout).change === null;
+      });
 
       const others = cluster.members.filter((each) => each !== survivor);
       const clones = () => others.map((each) => life.countEvents(each, "supervisor.clone.started"));
