@@ -3,6 +3,7 @@ import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { ConnectionRequest } from "../status/connection-string.ts";
+import type { ChosenLogin } from "../status/dsn-login.ts";
 import { NO_POOLER_HINT } from "./pooler-commands.ts";
 
 /**
@@ -46,8 +47,8 @@ export function poolerAddresses(
  * Returns the pool mode that a connection string has to suit. Without a role, the string has to suit all
  * roles, and what works with transaction pooling also works with session pooling.
  */
-export function poolModeOf({ settings }: PoolerDocument, role: string | undefined): PoolMode {
+export function poolModeOf({ settings }: PoolerDocument, user: ChosenLogin | undefined): PoolMode {
   const modesByRole = new Map(Object.entries(settings.roles ?? {}).map(([name, { mode }]) => [name, mode]));
-  if (role !== undefined) return modesByRole.get(role) ?? settings.mode;
+  if (user !== undefined) return modesByRole.get(user.login) ?? modesByRole.get(user.role) ?? settings.mode;
   return [...modesByRole.values()].includes("transaction") ? "transaction" : settings.mode;
 }

@@ -115,8 +115,8 @@ const POSTGRES_JS_ATTRIBUTES = { primary: "primary", standby: "prefer-standby", 
 type DriverFormatter = (addresses: readonly string[], request: ConnectionRequest) => string;
 
 const FORMATTERS_BY_DRIVER: Readonly<Record<ConnectionRequest["format"], DriverFormatter>> = {
-  uri,
-  keywords,
+  uri: (addresses, request) => uri(addresses, request, roleParameterOf(request)),
+  keywords: (addresses, request) => keywords(addresses, request, roleParameterOf(request)),
   libpq,
   // `connect_timeout` is left out, because PDO overrides it with its own option.
   pdo: (addresses, request) => `pgsql:${unquotedKeywords(addresses, request, LIBPQ_KEEPALIVE_PARAMETERS)}`,
@@ -238,10 +238,18 @@ export function quoteForShell(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`;
 }
 
+/**
+ * Returns `target_session_attrs`, or leaves it out if any server will do. Go's lib/pq, and asyncpg before 0.29,
+ * pass it to the server, which refuses the session.
+ */
+function roleParameterOf({ role }: ConnectionRequest): DriverParameters {
+  return { target_session_attrs: role === "any" ? undefined : TARGET_SESSION_ATTRS[role] };
+}
+
 function uri(
   addresses: readonly string[],
   { user, database = "", role, more }: ConnectionRequest,
-  formatParameters: DriverParameters = {},
+  formatParameters: DriverParameters,
 ): string {
   const userPrefix = user === undefined ? "" : `${encodeURIComponent(user)}@`;
   const query = renderQuery({
@@ -249,7 +257,7 @@ function uri(
     ...formatParameters,
     ...more,
   });
-  return `postgresql://${userPrefix}${addresses.join(",")}/${encodeURIComponent(database)}?${query}`;
+  return `postgresql://${userPrefix}${addresses.join(",")}/${encodeURIComponent(database)}${query && `?${query}`}`;
 }
 
 function libpq(addresses: readonly string[], request: ConnectionRequest): string {
@@ -279,7 +287,7 @@ function keywordValues(
 function keywords(
   addresses: readonly string[],
   request: ConnectionRequest,
-  formatParameters: DriverParameters = {},
+  formatParameters: DriverParameters,
 ): string {
   return joinParameters(keywordValues(addresses, request, formatParameters), " ", (value) =>
     /^[^\s'\\]+$/.test(value) ? value : `'${value.replaceAll(/['\\]/g, "\\$&")}'`,
@@ -307,18 +315,14 @@ function unquotedKeywords(
   );
 }
 
-/**
- * Renders the URI for asyncpg. `target_session_attrs` is left out if any server will do, because asyncpg
- * before 0.29 passes it to the server, which refuses the session.
- */
 function asyncpg(addresses: readonly string[], request: ConnectionRequest): string {
   // Python cannot parse an IPv6 address in a list of hosts before the path, so such a list goes into the
   // query.
   const areHostsInQuery = addresses.length > 1 && addresses.some((address) => address.startsWith("["));
   return uri(areHostsInQuery ? [] : addresses, request, {
-    target_session_attrs: request.role === "any" ? undefined : TARGET_SESSION_ATTRS[request.role],
+    ...roleParameterOf(request),
     host: areHostsInQuery ? addresses.join(",") : undefined,
-  }).replace(/\?$/, "");
+  });
 }
 
 /**

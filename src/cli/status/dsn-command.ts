@@ -2,7 +2,10 @@ import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { keepsPreparedStatements } from "../../cluster/pooler/pooler-spec.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { renderLines } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
 import { poolerAddresses, poolModeOf } from "../pooler/pooler-addresses.ts";
 import {
   connectionString,
@@ -11,7 +14,8 @@ import {
   splitHostPort,
   TARGET_ROLES,
 } from "./connection-string.ts";
-import { HAPROXY_PORTS, keptStatementNoticesFor, noticesFor } from "./dsn-notices.ts";
+import { type ChosenLogin, chooseLogin } from "./dsn-login.ts";
+import { HAPROXY_PORTS, keptStatementNoticesFor, noticesFor, urlOnlyNoticesFor } from "./dsn-notices.ts";
 
 const NO_TIMEOUTS_NOTICE =
   "This string has no time limits, so a dead host can block a client for minutes. To add timeouts, name your driver with --format: see docs/reference/drivers.md.\n";
@@ -31,7 +35,10 @@ export function dsnCommand(ports: CliPorts) {
     .description(
       "Prints a multi-host connection string, with which clients find the primary automatically, including after a failover. It contains no password. The driver formats include the timeouts that do not limit a query's duration; uri and keywords have none, because no timeout option is common to all drivers. What a driver still needs is printed on stderr. Every driver recovers fastest through 'guacamole haproxy', with --address. With --pooler, the string and options match the pool mode of --user.",
     )
-    .option("--user <role>", "the role that connects")
+    .option(
+      "--user <role>",
+      "the role that connects; a login that a rotation has locked is replaced by the newest",
+    )
     .option("--database <database>", "the database")
     .addOption(
       new Option("--role <role>", "connect to the primary, to a standby if there is one, or to any server")
@@ -68,10 +75,12 @@ export function dsnCommand(ports: CliPorts) {
       const { poolers, notes } =
         options.pooler === true || isImplied ? poolerAddresses(cluster, options) : { notes: [] };
       const pooler = poolers && (await client.get("/v1/pooler"));
-      const poolerOptions = poolers && pooler && { poolers, mode: poolModeOf(pooler, options.user) };
+      const chosen = options.user === undefined ? undefined : await lookUpLogin(client, options.user);
+      if (chosen?.notice) ports.terminal.err(renderLines([chosen.notice]));
+      const poolerOptions = poolers && pooler && { poolers, mode: poolModeOf(pooler, chosen) };
       const keptNotices =
         pooler && keepsPreparedStatements(pooler.settings) ? keptStatementNoticesFor(options.format) : [];
-      const request = { ...options, delayed, ...poolerOptions };
+      const request = { ...options, user: chosen?.login, delayed, ...poolerOptions };
       const [dsn, neededOptions] = [connectionString(cluster, request), driverOptions(request)];
       printResult(
         ports,
@@ -85,12 +94,35 @@ export function dsnCommand(ports: CliPorts) {
         );
       const isGenericFormat = options.format === "uri" || options.format === "keywords";
       if (isGenericFormat && ports.terminal.isInteractive) ports.terminal.err(NO_TIMEOUTS_NOTICE);
-      for (const note of [...noticesFor(request), ...keptNotices, ...notes]) ports.terminal.err(`${note}\n`);
+      for (const note of [
+        ...noticesFor(request),
+        ...urlOnlyNoticesFor(request, dsn),
+        ...keptNotices,
+        ...notes,
+      ])
+        ports.terminal.err(`${note}\n`);
       const bypassesPoolers =
-        poolers === undefined && cluster.members.some(({ pooler }) => pooler !== undefined);
+        poolers === undefined &&
+        !hasServerPortOfHaproxy(options.address) &&
+        cluster.members.some(({ pooler }) => pooler !== undefined);
       if (bypassesPoolers && options.address !== undefined) ports.terminal.err(MAYBE_POOLER_NOTICE);
       else if (bypassesPoolers && ports.terminal.isInteractive) ports.terminal.err(BYPASSED_POOLERS_NOTICE);
     });
+}
+
+async function lookUpLogin(client: Client, user: string): Promise<ChosenLogin> {
+  const { roles } = await client.get("/v1/access/roles").catch((error: unknown) => {
+    // A member of a release without managed roles lacks this route.
+    if (error instanceof CliError && error.problem?.status === 404) return { roles: [] };
+    throw error;
+  });
+  return chooseLogin(user, roles);
+}
+
+/** Checks whether an address has one of the ports at which `guacamole haproxy` leads to the servers. */
+function hasServerPortOfHaproxy(address: string | undefined): boolean {
+  const serverPorts = [HAPROXY_PORTS.write, HAPROXY_PORTS.read];
+  return address !== undefined && serverPorts.includes(Number(splitHostPort(address).port));
 }
 
 /**

@@ -47,6 +47,17 @@ export function keptStatementNoticesFor(format: ConnectionRequest["format"]): re
   return TO_PREPARE[format] === undefined ? [] : [`${opening} For the speed, ${TO_PREPARE[format]}.`];
 }
 
+/**
+ * Returns the notice for an application that passes only a URL to node-postgres. That URL cannot be the printed
+ * one, because it fails wherever the file is missing, even with the CA in the driver's options.
+ */
+export function urlOnlyNoticesFor({ format }: ConnectionRequest, dsn: string): readonly string[] {
+  if (format !== "node-postgres") return [];
+  return [
+    `If the application takes only a URL, save the output of 'guacamole certificates ca' in a file, and put its path in place of CA_FILE: ${dsn}?sslmode=verify-full&sslrootcert=CA_FILE`,
+  ];
+}
+
 /** Checks whether a host is the client's own, under a name that every member's certificate has. */
 export function isLocalHost(host: string): boolean {
   return host === "127.0.0.1" || host === "localhost";

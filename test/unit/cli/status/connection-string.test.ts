@@ -43,7 +43,7 @@ const cases: readonly [ConnectionRequest, string][] = [
   ],
   [
     { user: "o'neil", database: "a b", role: "any", format: "keywords" },
-    "host=10.0.0.1,fd00::2 port=5432,5433 user='o\\'neil' dbname='a b' target_session_attrs=any",
+    "host=10.0.0.1,fd00::2 port=5432,5433 user='o\\'neil' dbname='a b'",
   ],
   [
     { user: "app", database: "orders", role: "standby", format: "jdbc" },
