@@ -5,6 +5,7 @@ import type { DivergedWal } from "../../cluster/failover/diverged-wal.ts";
 import type { Member } from "../../cluster/member.ts";
 import { currentStatusOf } from "../../cluster/monitoring/current-status.ts";
 import { memberById } from "../../cluster/state.ts";
+import { OUTDATED_HAPROXY_NOTICE } from "../../cluster/status/haproxy-notice.ts";
 import {
   foreignDataRemedyOf,
   isAllDataMissing,
@@ -49,7 +50,7 @@ export const memberRoutes = [
     body: JoinTokenRequestSchema,
     answers: { 201: JoinTokenSchema },
     takesKey: false,
-    async run({ ports, body }, commit) {
+    async run({ ports, body, reply }, commit) {
       const { state, selfId } = readSnapshot(ports);
       const id = ports.newId();
       const secret = ports.newSecret();
@@ -64,12 +65,13 @@ export const memberRoutes = [
       const caFingerprint = certificateFingerprint(state.authority.certificatePem);
       const token = formatJoinToken({ id, secret, caFingerprint });
       const address = memberById(state, selfId)?.apiAddress ?? "ADDRESS";
-      return {
+      const created = {
         id,
         token,
         expiresAt: toInstant(expiresAtMs),
         command: `guacamole join ${address} --token ${token}`,
       };
+      return withNotices(created, state.reign === null ? [] : [OUTDATED_HAPROXY_NOTICE], reply);
     },
   }),
   read("GET /v1/members/:name", {

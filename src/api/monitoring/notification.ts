@@ -11,6 +11,7 @@ import {
   type WarningCode,
 } from "../../cluster/monitoring/warning-codes.ts";
 import { memberById } from "../../cluster/state.ts";
+import { OUTDATED_HAPROXY_NOTICE } from "../../cluster/status/haproxy-notice.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { describeEvent } from "../history/describe-event.ts";
 
@@ -44,6 +45,13 @@ const DEFAULT_EVENT_SEVERITIES: ReadonlyMap<string, Severity> = new Map<EventNam
   ["break-glass.opened", "warning"],
   ["break-glass.local-opened", "warning"],
   ["break-glass.left-behind", "critical"],
+]);
+
+/** The events that change the members or their addresses, which can happen without any command. */
+const MEMBERSHIP_EVENTS: ReadonlySet<string> = new Set<EventName>([
+  "member.joined",
+  "member.moved",
+  "member.removed",
 ]);
 
 /** Checks whether a pattern from `NotificationFilter.events` matches an event's name. */
@@ -84,7 +92,8 @@ export function notificationOf(
   const { text: _text, hint: hintField, ...otherFields } = fields;
   const severity = severityOf(event);
   const code = warningCodeOf(event);
-  const hint = typeof hintField === "string" ? hintField : null;
+  const isHaproxyOutdated = state.reign !== null && MEMBERSHIP_EVENTS.has(name);
+  const hint = typeof hintField === "string" ? hintField : isHaproxyOutdated ? OUTDATED_HAPROXY_NOTICE : null;
   const link = code === null || sender === undefined ? null : remedyLink(sender.apiAddress, code);
   const lines =
     name === "warning.ended"

@@ -2,6 +2,7 @@
  * Combines the functions with which the different areas of the API describe the consequences of a requested
  * change, such as its downtime, so that every endpoint can use them.
  */
+import { OUTDATED_HAPROXY_NOTICE } from "../../cluster/status/haproxy-notice.ts";
 import { announceDisabledProtections } from "../backup/announce-ended-protections.ts";
 import { announceUnattendedChanges, lookUpImpact, startImpactLookup } from "../failover/look-up-impact.ts";
 import type { ImpactPorts } from "../http/endpoint.ts";
@@ -22,9 +23,12 @@ export const IMPACT_PORTS: ImpactPorts = {
       request?.method === "DELETE" ? [] : await announceCancelledDrops(ports, snapshot, change);
     const lockoutWarnings = await announceLockouts(ports, snapshot, change);
     const publicationWarnings = await announcePublications(ports, snapshot, change);
+    const isHaproxyOutdated =
+      snapshot.state.reign !== null && spec.timing.suspectMs !== snapshot.state.spec.timing.suspectMs;
     return [
       ...cancelledDrops,
       ...announceDisabledProtections(snapshot.state, spec, request, lockoutWarnings, publicationWarnings),
+      ...(isHaproxyOutdated ? [OUTDATED_HAPROXY_NOTICE] : []),
     ];
   },
 };

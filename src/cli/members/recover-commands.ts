@@ -4,6 +4,7 @@ import { formatPosition } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { Result } from "../../base/result.ts";
+import { OUTDATED_HAPROXY_NOTICE } from "../../cluster/status/haproxy-notice.ts";
 import { fromBackupCommand } from "../backup/from-backup-command.ts";
 import {
   clientCommand,
@@ -241,6 +242,7 @@ function renderMovedMembers(moved: readonly MovedMember[]): string {
         : `${name}: ${address} instead of ${insteadOf}.`,
     ),
     "Run the same command on the other hosts, then start guacamole on all of them.",
+    OUTDATED_HAPROXY_NOTICE,
     "",
   ].join("\n");
 }

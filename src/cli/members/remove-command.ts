@@ -1,5 +1,6 @@
 import { resultOfOperation } from "../../api/history/operation-texts.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
+import { OUTDATED_HAPROXY_NOTICE } from "../../cluster/status/haproxy-notice.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followAndPrintOperation, followOperation } from "../client/follow-operation.ts";
@@ -38,6 +39,8 @@ export function removeCommand(ports: CliPorts) {
         send: (query) => client.delete("/v1/members/:name", { params: { name }, query }),
       });
       if (operation === null) return;
+      if (members.some((each) => each.name === name && each.kind === "data"))
+        ports.terminal.err(`${OUTDATED_HAPROXY_NOTICE}\n`);
       if (!options.wait) {
         await followAndPrintOperation(ports, client, operation, options);
         if (options.output === "table") ports.terminal.out(`\n${describeSecretErasure(operation)}`);
@@ -76,7 +79,7 @@ function describeSecretErasure({ member, isErased }: OperationDocument): string 
   guacamole.toml: a [cluster] secret in it lets a host join, so change that on the other hosts
 `;
   return `${member} has not reported that it has erased the cluster's secrets, so its disk may still have them. Wipe the disk. If somebody else may have read it:
-  guacamole certificates rotate-authority
+  guacamole certificates rotate-authority --hold, and the further steps in its --help
   guacamole site unlink, and link again, if there is a second site
   change the passwords and keys in rules and parameters, and a [cluster] secret in guacamole.toml
 `;

@@ -1,3 +1,4 @@
+import { OUTDATED_HAPROXY_NOTICE } from "../../cluster/status/haproxy-notice.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { parseEndpoint, parsePastedToken } from "../client/connection.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -78,6 +79,11 @@ export function joinCommand(ports: CliPorts) {
         joined,
         () => `This member has joined the cluster '${joined.clusterName}'. 'guacamole status' shows it.\n`,
       );
+      // The host has joined, so a failed read is no error, and the notice is then printed to be safe.
+      const cluster = await client
+        .get("/v1/cluster", { query: { consistency: "linearizable" } })
+        .catch(() => null);
+      if (cluster === null || cluster.reign !== null) ports.terminal.err(`${OUTDATED_HAPROXY_NOTICE}\n`);
     });
   // For this command `--token` is the join token. The command runs over the Unix socket, which needs no API
   // token.

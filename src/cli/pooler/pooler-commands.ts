@@ -13,6 +13,7 @@ import {
   type PoolMode,
 } from "../../cluster/pooler/pooler-spec.ts";
 import { RESET_OFF_NOTICE } from "../../cluster/pooler/reset-default.ts";
+import { OUTDATED_HAPROXY_NOTICE } from "../../cluster/status/haproxy-notice.ts";
 import { checkNames } from "../client/check-names.ts";
 import {
   clientCommand,
@@ -54,8 +55,7 @@ type Host = PoolerDocument["hosts"][number];
 /** How long `pooler set` waits for the poolers to apply a change. A healthy pooler needs about a second. */
 const APPLY_WAIT_MS_MAX = 15_000;
 
-export const NO_POOLER_HINT =
-  "To run one, add the section [pooler] to the host's guacamole.toml, and restart guacamole there: see docs/guide/pooling.md.";
+export const NO_POOLER_HINT = `To run one, add the section [pooler] to the host's guacamole.toml, and restart guacamole there: see docs/guide/pooling.md. ${OUTDATED_HAPROXY_NOTICE}`;
 
 /** `guacamole pooler` */
 export function poolerCommand(ports: CliPorts) {

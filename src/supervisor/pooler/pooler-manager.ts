@@ -23,6 +23,7 @@ import {
   type PoolerSettings,
 } from "../../cluster/pooler/pooler.ts";
 import { trustIdOf } from "../../cluster/pooler/server-trust.ts";
+import { OUTDATED_HAPROXY_NOTICE } from "../../cluster/status/haproxy-notice.ts";
 import { findPgBouncer } from "../../postgres/pooler/pgbouncer.ts";
 import { loginEnvironment } from "../../postgres/pooler/render-pooler.ts";
 import { signalProcess } from "../../system/own-processes.ts";
@@ -403,12 +404,16 @@ export class PoolerManager {
       if (!pgBouncer.ok) throw new Error(pgBouncer.error);
       this.#closeController();
       const hasClients = this.#files.start?.isClosed !== true;
+      const isFirstStart = this.#files.start === null;
       this.#files.recordStart(this.#startOptionsFor(settings), settings);
       this.#files.recordWriterHold(this.#port.holdsWriters);
       await (hasClients ? this.#process.stop() : this.#process.stop(0));
       await this.#files.write(this.#settings ?? settings);
       this.#process.start(pgBouncer.value.program, listen);
-      log.info("supervisor.pooler.started", { ...pgBouncer.value });
+      log.info("supervisor.pooler.started", {
+        ...pgBouncer.value,
+        ...(isFirstStart && { hint: OUTDATED_HAPROXY_NOTICE }),
+      });
     } catch (error) {
       this.#delayStart();
       const problem = messageOf(error);

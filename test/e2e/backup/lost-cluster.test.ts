@@ -156,7 +156,7 @@ for (const tool of BACKUP_TOOLS) {
         for (const [at, member] of others.entries()) {
           const [, token = "", address = ""] =
             /=(\S+) guacamole join (\S+)/.exec(made.joinCommands[at] ?? "") ?? [];
-          expect((await life.ask(member, "join", address, "--token", token)).stderr).toBe("");
+          expect((await life.ask(member, "join", address, "--token", token)).exitCode).toBe(0);
         }
         await life.seen("all have joined", ({ members }) => members.length === 3);
         await life.untilWhole();

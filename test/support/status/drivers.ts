@@ -108,17 +108,22 @@ export const DRIVERS: readonly Driver[] = [
     name: "pgx",
     format: "pgx",
     refusal: unlessInstalled(PGX) ?? unlessInPath("go"),
-    command(root) {
-      const program = join(root, "pgx-client");
-      const GOCACHE = join(ROOT, ".tools", "go-cache");
-      const environment = { GO111MODULE: "off", GOPATH, GOCACHE, CGO_ENABLED: "0" };
-      if (!existsSync(program))
-        compile(["go", "build", "-o", program, join(PROGRAMS, "pgx-client.go")], environment);
-      return [program];
-    },
+    command: (root) => [buildGoProgram(root, "pgx-client")],
     version: () => askDpkg(PGX, "Version"),
   },
 ];
+
+export const whyNoLibPq = unlessInstalled("golang-github-lib-pq-dev") ?? unlessInPath("go");
+
+/** Compiles a Go program of `PROGRAMS` into `root`, once. @returns its path. */
+export function buildGoProgram(root: string, name: string): string {
+  const program = join(root, name);
+  const GOCACHE = join(ROOT, ".tools", "go-cache");
+  const environment = { GO111MODULE: "off", GOPATH, GOCACHE, CGO_ENABLED: "0" };
+  if (!existsSync(program))
+    compile(["go", "build", "-o", program, join(PROGRAMS, `${name}.go`)], environment);
+  return program;
+}
 
 function compile(command: string[], environment: Readonly<Record<string, string>> = {}): void {
   const { success, stderr } = Bun.spawnSync(command, { env: { ...bareEnvironment(), ...environment } });
