@@ -6,8 +6,9 @@ import { ownProperty } from "../../base/records.ts";
 import type { Change } from "../../cluster/command.ts";
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import type { DeclaredItem } from "../../cluster/roles/catalog.ts";
-import type { DeclaredChanges } from "../../cluster/roles/declared.ts";
+import { type DeclaredChanges, roleSpecOf } from "../../cluster/roles/declared.ts";
 import { declarationBeforeDrop } from "../../cluster/roles/former-declarations.ts";
+import { specAtGeneration } from "../../cluster/spec/spec-history.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -15,8 +16,11 @@ import { ApiProblem, conflict } from "../http/problem.ts";
 import { askDeclaredReport, entryStateOf, stateLookupOf } from "./declared-state.ts";
 import { declaredChangesOf } from "./find-withdrawal.ts";
 
-/** How long a change waits for the primary's first attempt at a drop, which is mostly done within a moment. */
-const FIRST_ATTEMPT_WAIT_MS = 3_000;
+/**
+ * How long a change waits for the primary's first attempt at a drop. That is mostly done within a moment, but
+ * `DROP DATABASE` waits five seconds for sessions to end.
+ */
+const FIRST_ATTEMPT_WAIT_MS = 6_000;
 const POLL_MS = 50;
 const NOTICES_MAX = 10;
 
@@ -54,7 +58,7 @@ export async function announceCancelledDrops(
   if (change === null || state.initialization === null) return [];
   const slots = change.kind === "change-spec" ? declaredSlots(change.spec) : [];
   const notices = [
-    ...(await noticesOnDeclaredDrops(ports, snapshot, [...endedDrops(state, declaredChangesOf(change))])),
+    ...(await noticesOnDeclaredDrops(ports, snapshot, declaredChangesOf(change))),
     ...(state.droppedSlots ?? [])
       .filter(({ name }) => slots.includes(name))
       .map(
@@ -65,11 +69,8 @@ export async function announceCancelledDrops(
   return more > 0 ? [...notices.slice(0, NOTICES_MAX), `The same holds for ${more} more.`] : notices;
 }
 
-async function noticesOnDeclaredDrops(
-  ports: ApiPorts,
-  snapshot: ClusterSnapshot,
-  drops: readonly EndedDrop[],
-) {
+async function noticesOnDeclaredDrops(ports: ApiPorts, snapshot: ClusterSnapshot, changes: DeclaredChanges) {
+  const drops = [...endedDrops(snapshot.state, changes)];
   if (drops.length === 0) return [];
   const report = await reportAfterFirstAttempt(ports, snapshot, Math.max(...drops.map(({ since }) => since)));
   const stateOf = stateLookupOf(report);
@@ -83,7 +84,7 @@ async function noticesOnDeclaredDrops(
     if (state === "in-force" || state === "drift") return [];
     const subject = entry === undefined ? `the ${what}` : `the ${what} in ${item.name}`;
     const isKnown = report.ok && report.value.revision !== null;
-    const novelty = noveltyOf(snapshot.state, drop);
+    const novelty = noveltyOf(snapshot.state, changes, drop);
     if (novelty === null)
       return isKnown
         ? [`This cancels the pending drop of ${subject}, unless the primary is just finishing it.`]
@@ -140,13 +141,33 @@ async function reportAfterFirstAttempt(ports: ApiPorts, snapshot: ClusterSnapsho
  * Returns what shows that the change means a new object, or null. An owner or a password counts as new unless
  * the history has it in the declaration from before the drop.
  */
-function noveltyOf(state: ClusterState, { item, entry, after }: EndedDrop): string | null {
+function noveltyOf(state: ClusterState, changes: DeclaredChanges, drop: EndedDrop): string | null {
+  const { item, entry, after } = drop;
   const path = [`${item.kind}s`, item.name, ...(entry === undefined ? [] : [entry.field, entry.name])];
   const isNew = (field: "owner" | "password") => {
     const value: unknown = Reflect.get(after ?? {}, field);
     return typeof value === "string" && value !== declarationBeforeDrop(state, path)?.[field];
   };
-  return isNew("owner") ? "another owner" : isNew("password") ? "a new password" : null;
+  if (isNew("owner")) return "another owner";
+  if (isNew("password")) return "a new password";
+  return hasOwnerNewPassword(state, changes, drop) ? "an owner with a new password" : null;
+}
+
+/**
+ * Checks whether the owner that the change names has got a new password since the drop. A portal that names roles
+ * after databases gives the next tenant the same owner. The password itself is not refused, because it may have leaked.
+ */
+function hasOwnerNewPassword(
+  state: ClusterState,
+  changes: DeclaredChanges,
+  { since, after }: EndedDrop,
+): boolean {
+  const owner: unknown = Reflect.get(after ?? {}, "owner");
+  if (typeof owner !== "string") return false;
+  const role = ownProperty(changes.roles, owner) ?? roleSpecOf(state.spec.declared, owner);
+  const atDrop = specAtGeneration(state, since - 1);
+  const former = atDrop.ok ? roleSpecOf(atDrop.value.declared, owner) : null;
+  return typeof role?.password === "string" && role.password !== former?.password;
 }
 
 function remedyOf({ item: { kind }, entry }: EndedDrop): string {

@@ -18,9 +18,7 @@ export const IMPACT_PORTS: ImpactPorts = {
   noticesOnAutomaticChanges: announceUnattendedChanges,
   async noticesOnHarmfulEffects(ports, snapshot, change, request) {
     const spec = change?.kind === "change-spec" ? change.spec : snapshot.state.spec;
-    // A `DELETE` without `drop` is the deliberate way to cancel a drop.
-    const cancelledDrops =
-      request?.method === "DELETE" ? [] : await announceCancelledDrops(ports, snapshot, change);
+    const cancelledDrops = await announceCancelledDrops(ports, snapshot, change);
     const lockoutWarnings = await announceLockouts(ports, snapshot, change);
     const publicationWarnings = await announcePublications(ports, snapshot, change);
     const isHaproxyOutdated =

@@ -84,7 +84,7 @@ export function isUnusableHash(secret: string): boolean {
  * SQL for the poolers' server connections that are outside any transaction. They are recognized by the name
  * in their certificate.
  */
-const IDLE_POOLED_SESSIONS = `pg_catalog.pg_stat_get_activity(NULL)
+export const IDLE_POOLED_SESSIONS = `pg_catalog.pg_stat_get_activity(NULL)
   WHERE state = 'idle' AND starts_with(ssl_client_dn, '/CN=${POOLER_ROLE}/')`;
 
 /**

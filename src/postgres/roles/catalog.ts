@@ -25,7 +25,7 @@ import {
 import type { DatabaseContentsRequest, DatabaseSpec } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { mayStayConnected, openAsSuperuser, type SuperuserAccess } from "../local-session.ts";
-import { TERMINATE_IDLE_POOLED_QUERY } from "../pooler/login-function.ts";
+import { IDLE_POOLED_SESSIONS, TERMINATE_IDLE_POOLED_QUERY } from "../pooler/login-function.ts";
 import { dropSlots } from "../replication/ask-publisher.ts";
 import {
   readSuperuserCodeTablesAtSource,
@@ -85,6 +85,14 @@ const VERIFIER_PATTERN = /SCRAM-SHA-256\$[^\s'"]*/g;
  */
 const EXTENSION_WORKERS_QUERY = `SELECT backend_type AS name FROM pg_stat_activity WHERE datname = $1
   AND backend_type !~ '^(client backend|autovacuum worker|parallel worker|walsender|logical replication .*)$'`;
+
+/**
+ * Finds a database's sessions that have lasted longer than the five seconds for which `DROP DATABASE` waits. The
+ * statement is not sent while there is one. It would hold up all other databases, and could not be called back if
+ * the drop were cancelled meanwhile.
+ */
+const LASTING_SESSIONS_QUERY = `SELECT pid FROM pg_stat_activity WHERE datname = $1 AND backend_type = 'client backend'
+  AND backend_start < now() - interval '5 s' AND pid NOT IN (SELECT pid FROM ${IDLE_POOLED_SESSIONS})`;
 
 /**
  * The SQLSTATE classes and codes of transient errors, which do not mean that the statement itself is wrong.
@@ -428,6 +436,11 @@ export class Catalog {
       return this.#slowStatements.run(statement, () => failureOf(change));
     }
     const work = async (sql: postgres.Sql) => {
+      if (statement.kind === "drop-database") {
+        const { length } = await sql.unsafe(LASTING_SESSIONS_QUERY, [statement.database]);
+        const message = `database "${statement.database}" is being accessed by other users. The drop waits until they have disconnected (sessions: ${length}).`;
+        if (length > 0) return { isPassing: true, message };
+      }
       const exclusiveDatabase = exclusiveDatabaseOf(statement);
       if (exclusiveDatabase !== null) await sql.unsafe(TERMINATE_IDLE_POOLED_QUERY, [exclusiveDatabase]);
       const failure = await failureOf(() => sql.unsafe(renderCatalogStatement(statement)).simple());

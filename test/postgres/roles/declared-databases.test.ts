@@ -144,6 +144,10 @@ describePrimary((primary) => {
       isPassing: true,
       message: expect.stringContaining("other session"),
     });
+    // The session has outlasted that statement's wait, so the next attempt sends no statement that could not be called back.
+    expect(await carriedOut({ orders: { isAbsent: true } })).toEqual([
+      { isPassing: true, message: expect.stringContaining("sessions: 1") },
+    ]);
     primary.server.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = 'orders'");
     await session.exited;
     await converge({ orders: { isAbsent: true }, 'od"d \\name': { isAbsent: true } });

@@ -74,10 +74,13 @@ describe.each<Write>([
     expect([status, notice.includes("cancels")]).toEqual([200, false]);
   });
 
-  test("is accepted after a DELETE without drop, which says nothing", async () => {
+  test("is accepted after a DELETE without drop", async () => {
     const { fake } = await clusterAfter(...DROPPED);
     for (const path of [SHOP, APP])
-      expect(await send(fake, ["DELETE", path])).toMatchObject({ status: 200, notice: "" });
+      expect(await send(fake, ["DELETE", path])).toMatchObject({
+        status: 200,
+        notice: expect.stringContaining("cancels"),
+      });
     expect((await send(fake, write)).status).toBe(200);
   });
 });
@@ -119,6 +122,16 @@ test.each([
   const write = (spec: unknown): Write => ["PATCH", SHOP, { [field]: { sales: spec } }];
   const { fake } = await clusterAfter(write(first), write(null));
   expect(await send(fake, write(second))).toMatchObject({ status: 409, code: "drop-pending" });
+});
+
+test("a database that is being dropped does not go to its former owner's name with a new password", async () => {
+  const owner = (password: string): Write => ["PUT", "/v1/access/roles/shop", { login: true, password }];
+  const create: Write = ["PUT", SHOP, { owner: "shop" }];
+  const dropped: readonly Write[] = [owner("the first tenant"), create, ["DELETE", `${SHOP}?drop=true`]];
+  const { fake: same } = await clusterAfter(...dropped, owner("the first tenant"));
+  expect((await send(same, create)).status).toBe(200);
+  const { fake: next } = await clusterAfter(...dropped, owner("the second tenant"));
+  expect(await send(next, create)).toMatchObject({ status: 409, code: "drop-pending" });
 });
 
 test("a create that follows a drop at once waits for the primary's first attempt", async () => {

@@ -61,6 +61,7 @@ describe("a database", () => {
     });
     await request(fake, "DELETE", `${PATH}/orders?drop=true`);
     expect(wishOf(fake, "orders")).toEqual({ since: 4, isTrusted: true, isAbsent: true });
+    fake.hosts["declared-report"] = () => ok({ revision: 4, problems: [], corrected: [] });
     expect((await request(fake, "DELETE", `${PATH}/orders`)).status).toBe(200);
     expect(fake.state?.spec.declared).toBeUndefined();
     expect((await request(fake, "DELETE", `${PATH}/orders`)).status).toBe(404);
