@@ -136,7 +136,9 @@ export const ParametersSchema = t.Object(
       }),
       { description: "Configured parameters, and those that differ from PostgreSQL's defaults" },
     ),
-    pendingRestart: t.Array(t.Object({ member: t.String(), names: t.Array(t.String()) })),
+    pendingRestart: t.Array(t.Object({ member: t.String(), names: t.Array(t.String()) }), {
+      description: "The members that need a restart. Those in `unapplied` may be missing",
+    }),
     restartWindow: t.Optional(RestartWindowSchema),
     alterSystem: t.Optional(
       t.Array(t.Object({ member: t.String(), name: t.String(), value: t.String() }), {

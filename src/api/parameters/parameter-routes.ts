@@ -116,6 +116,8 @@ async function showParameters(
   { ports, caller, snapshot, state }: ClusterCall,
   { names, asked: namesToQuery, notices }: ShowOptions,
 ): Promise<ParametersDocument> {
+  // A member that applies the spec while the servers are asked may still give its old values, so this comes first.
+  const unapplied = describeMembersBehindSpec(readSnapshot(ports));
   const firstAnswers = await readSettingsOfAllMembers(ports, snapshot, namesToQuery);
   // A server reports a default value only on request, and it is needed if another server has changed it.
   const missing = names === null && namesToQuery !== null ? namesMissingOnSomeMembers(firstAnswers) : [];
@@ -123,7 +125,6 @@ async function showParameters(
     missing.length === 0
       ? firstAnswers
       : await readSettingsOfAllMembers(ports, snapshot, [...(namesToQuery ?? []), ...missing]);
-  const unapplied = describeMembersBehindSpec(readSnapshot(ports));
   return {
     ...describeParameters({
       state,
