@@ -11,7 +11,7 @@ import { wording, wordingLike } from "../support/wording/wording.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/guide/pooling.md", "docs/reference/pgbouncer.md");
+const page = new Page("docs/guide/pooling.md", "docs/reference/pgbouncer.md", "docs/reference/haproxy.md");
 const CLIENTS = 4;
 const LOAD = join(import.meta.dir, "../support/pooler/node-postgres-load.mjs");
 /** What node-postgres connects with. */
@@ -143,6 +143,24 @@ describeManual(import.meta.path, {}, (part) => {
     const pid = (await app.succeed("pgrep", "--newest", "--exact", "psql")).trim();
     await app.succeed("kill", "-INT", pid);
     expect((await asked).stderr).toContain("canceling statement due to user request");
+  });
+
+  part("HAProxy runs beside a member's pooler, on another port", async (story) => {
+    const m1 = story.host("m1");
+    await m1.install("haproxy");
+    const [dsn] = /postgresql:\S+/.exec(await page.run("on-a-member", m1)) ?? [];
+    await m1.succeed("cp", "/root/haproxy.cfg", "/etc/haproxy/haproxy.cfg");
+    await m1.succeed("systemctl", "restart", "haproxy");
+    const psql = [
+      "env",
+      `PGPASSWORD=${LOGIN.password}`,
+      "psql",
+      "-XAtc",
+      "SELECT pg_is_in_recovery()",
+      `${dsn}`,
+    ];
+    expect(await m1.succeed(...psql)).toBe("f\n");
+    await m1.succeed("systemctl", "disable", "--now", "haproxy");
   });
 
   part(
