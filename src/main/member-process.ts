@@ -43,7 +43,7 @@ import { storePaths } from "../store/marker.ts";
 import { revokeGroupAccessToKey, storeKeyPathOf } from "../store/store-key.ts";
 import { STARTED_BY_SUPERVISOR_VARIABLE } from "../supervisor/process/member-guard.ts";
 import { PortSharingCheck } from "../supervisor/process/next-release.ts";
-import { ConnectionLimit } from "../supervisor/status/connection-limit.ts";
+import { ConnectionLimit, defaultConnectionsMax } from "../supervisor/status/connection-limit.ts";
 import { portOpenerFor } from "../supervisor/status/port-opener.ts";
 import { apiPorts } from "./api-ports.ts";
 import { bootstrapperOf, localApiClientOf } from "./bootstrapper-of.ts";
@@ -259,7 +259,9 @@ export class MemberProcess {
       },
       answerDiscovery: async (question) => this.#bootstrapper?.answer(question) ?? null,
     });
-    const api: Api = createApi(apiParts, watchRequestLoad(clock, compileEagerly));
+    // Held health checks leave three quarters of the connections to operators and to plain checks.
+    const heldChecksMax = Math.floor(defaultConnectionsMax() / 4);
+    const api: Api = createApi(apiParts, watchRequestLoad(clock, compileEagerly), heldChecksMax);
     this.#bootstrapper = bootstrapperOf(this.#options, api, () => {
       if (this.#memberId === null) return this.#enrolment.isBegun ? "entering" : null;
       if (this.#controlPlane === null) return "entering";

@@ -29,6 +29,7 @@ import { TokenUseTracker } from "../identity/token-use.ts";
 import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
 import { describeSelfForMonitoring } from "../status/compatible-reads.ts";
 import { HealthObserver } from "../status/health-observer.ts";
+import { HeldChecks } from "../status/held-checks.ts";
 import { isHealthCheck } from "../status/probe-routes.ts";
 import { endpointsOf } from "./endpoints.ts";
 import { openApiRoute } from "./openapi.ts";
@@ -79,14 +80,21 @@ export interface Api {
 /**
  * Creates the API. Its request handlers never throw or reject, because every error becomes a problem
  * document.
+ * @param heldChecksMax how many health checks may be held open at a time.
  */
-export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
+export function createApi(ports: ApiPorts, onRequest?: () => void, heldChecksMax = 0): Api {
   const tokenUse = new TokenUseTracker(ports);
   const auditor = new RequestAuditor(ports);
   const gate = new IdentityAuthenticator(ports);
   const tickets = new TicketAuthenticator(ports);
   const observer = new HealthObserver(ports);
-  const documentedEndpoints = endpointsOf({ tokenUse, auditor, gate, tickets, observer });
+  const heldChecks = new HeldChecks({
+    clock: ports.clock,
+    consensus: () => ports.consensus(),
+    view: () => observer.currentView(tryReadSnapshot(ports)),
+    countMax: heldChecksMax,
+  });
+  const documentedEndpoints = endpointsOf({ tokenUse, auditor, gate, tickets, observer, heldChecks });
   const endpoints = [...documentedEndpoints, openApiRoute(documentedEndpoints)];
   const route = createRouter(ports, endpoints, (author, why) => auditor.recordUncommitted(author, why));
   const routes = new RouteTable(endpoints);

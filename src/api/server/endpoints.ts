@@ -65,6 +65,7 @@ import { fullSpecRoutes } from "../spec/full-spec-routes.ts";
 import { specRoutes } from "../spec/spec-routes.ts";
 import { clusterRoutes } from "../status/cluster-routes.ts";
 import type { HealthObserver } from "../status/health-observer.ts";
+import type { HeldChecks } from "../status/held-checks.ts";
 import { hostRoutes } from "../status/host-routes.ts";
 import { probeRoutes } from "../status/probe-routes.ts";
 import type { RequestAuditor } from "./request-auditor.ts";
@@ -77,15 +78,16 @@ export interface Services {
   readonly gate: IdentityAuthenticator;
   readonly tickets: TicketAuthenticator;
   readonly observer: HealthObserver;
+  readonly heldChecks: HeldChecks;
 }
 
 /**
  * Returns all endpoints. Some groups of routes are created by functions, because their endpoints use a
  * service or hold state.
  */
-export function endpointsOf({ tokenUse, auditor, gate, tickets, observer }: Services) {
+export function endpointsOf({ tokenUse, auditor, gate, tickets, observer, heldChecks }: Services) {
   return [
-    probeRoutes(observer),
+    probeRoutes(observer, heldChecks),
     metricsRoutes,
     clusterRoutes,
     productionRoutes,

@@ -1,6 +1,11 @@
 import type { TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
-import { HEALTH_CHECKS, HEALTH_MEANINGS, statusCodeOf } from "../../cluster/status/health.ts";
+import {
+  HEALTH_CHECKS,
+  HEALTH_MEANINGS,
+  type HealthView,
+  statusCodeOf,
+} from "../../cluster/status/health.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Call, plain } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -13,6 +18,7 @@ import {
   describeSelfForMonitoring,
 } from "./compatible-reads.ts";
 import type { HealthObserver } from "./health-observer.ts";
+import { allowedHoldMsOf, type HeldChecks } from "./held-checks.ts";
 import { acceptsHtml, renderLandingPage } from "./landing-page.ts";
 
 const PATRONI_SCHEMA_OPTIONS = {
@@ -86,16 +92,18 @@ export function isHealthCheck(method: string, path: string): boolean {
  * Returns the routes of the health checks for load balancers, and of the Patroni-compatible documents for
  * monitoring.
  */
-export function probeRoutes(observer: HealthObserver) {
+export function probeRoutes(observer: HealthObserver, heldChecks: HeldChecks) {
   const publicRoute = { scope: "none", group: "health" } as const;
   const checks = Object.entries(HEALTH_CHECKS).flatMap(([path, check]) => {
-    const handle = ({ ports, request }: Call) => {
+    const handle = async ({ ports, request }: Call) => {
+      const query = new URL(request.url).searchParams;
+      const verdictOf = (view: HealthView | null) => check(view, query, ports.stalledReason());
+      const fails = (view: HealthView | null) => statusCodeOf(verdictOf(view)) === 503;
+      const holdMs = allowedHoldMsOf(query, request.headers);
+      if (holdMs > 0 && fails(observer.currentView(tryReadSnapshot(ports))))
+        await heldChecks.hold(fails, holdMs);
       const snapshot = tryReadSnapshot(ports);
-      const verdict = check(
-        observer.currentView(snapshot),
-        new URL(request.url).searchParams,
-        ports.stalledReason(),
-      );
+      const verdict = verdictOf(observer.currentView(snapshot));
       const status = statusCodeOf(verdict);
       if (request.method !== "GET") return new Response(null, { status });
       if (path === "/" && acceptsHtml(request))

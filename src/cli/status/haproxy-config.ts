@@ -6,6 +6,9 @@
  * server that a patient check vouches for. Sessions are ended by proof, which is that another member is the
  * primary, or by a patient check.
  *
+ * A member holds the check of a server that is down, and answers as soon as it passes. Members that answer at
+ * once are asked again after `downinter`, which therefore must not get shorter.
+ *
  * Each check has a backend of its own with the APIs' addresses, which the servers that carry sessions track.
  * An API may have another name than its PostgreSQL, and HAProxy would resolve a check's `addr` only once.
  */
@@ -40,7 +43,11 @@ export interface HaproxyRequest {
 /** The shortest time that a patient check allows for a handshake, and again for the answer. */
 const PATIENT_CHECK_MS_MIN = 2_000;
 /** The interval at which the primary is asked whether it still is the primary. */
-const PRIMARY_CHECK_MS = 500;
+const PRIMARY_CHECK_MS = 1_000;
+/** The time for the handshake of that check. A lost packet delays the news of a new primary by this long. */
+const PRIMARY_HANDSHAKE_MS = 500;
+/** How long before HAProxy's timeout a member ends the hold of a check. */
+const HOLD_MARGIN_MS = 300;
 /** The interval of the check of a host, which is also the time that its kernel has to accept a connection. */
 const HOST_CHECK_MS = 500;
 const HOST_RECHECK_MS_MIN = 50;
@@ -89,7 +96,7 @@ ${keepalives(request)}\
   # Java waits for the server's answer when it closes a connection, and a dead host sends none.
   timeout server-fin 1s
   timeout connect ${patientMsOf(heartbeatTimeoutMs / 2)}ms
-  timeout check ${patientMsOf(heartbeatTimeoutMs / 3)}ms
+  timeout check ${answerMsOf(request)}ms
   default-server rise 1
 
 ${request.followedNames.length === 0 ? "" : resolversSection(prefix)}\
@@ -141,19 +148,25 @@ ${lines(
   const apiServers = lines(members, ({ name, apiAddress }) => server(name, apiAddress));
   return `# These checks find the primary. Their failure ends no session.
 backend ${prefix}_primary
-  option httpchk OPTIONS /primary
+${heldCheck("/primary", request)}
+  http-check expect status 200
+  # This records which member passed last, and how many were up before that.
+  http-check set-var(check.up) nbsrv(${prefix}_primary)
+  http-check set-var(${lastPassVariable(prefix)}) srv_name,concat(/,check.up)
+  timeout connect ${PRIMARY_HANDSHAKE_MS}ms
   default-server ${WITH_TLS} inter ${PRIMARY_CHECK_MS}ms downinter 250ms fall 1
 ${apiServers}
 # These checks are patient. A member that fails them loses its writers.
 backend ${prefix}_leader
-  option httpchk OPTIONS /leader
+${heldCheck("/leader", request)}
   default-server ${WITH_TLS} inter ${patientMsOf(heartbeatTimeoutMs / 2)}ms fastinter 250ms downinter 250ms fall ${FAILURES_MAX}
 ${apiServers}
 # Writers go to the primary, also while its commits wait or its host is too busy for the checks above.
 frontend ${prefix}_write
   bind ${bindAddress(request, request.writePort)}
-  # If two members pass, one result is outdated. A new session then waits for the next check.
+  # If two members pass, one result is outdated. Unless one has just taken over, a new session waits for the next check.
   tcp-request inspect-delay ${PRIMARY_CHECK_MS}ms
+${lines(members, ({ name }) => `tcp-request content accept if ${hasTakenOver(prefix, name)}`)}\
   tcp-request content accept if { nbsrv(${prefix}_primary) le 1 } || WAIT_END
 ${routesToPrimary(prefix, members, "")}
 # A member's writers are disconnected as soon as another member is the primary. A refused connection is
@@ -169,9 +182,39 @@ function routesToPrimary(prefix: string, members: readonly BalancedMember[], con
   const route = (name: string, checks: string) =>
     `use_backend ${prefix}_write_${name} if ${condition}{ srv_is_up(${checks}/${name}) }`;
   return (
+    lines(
+      members,
+      ({ name }) => `use_backend ${prefix}_write_${name} if ${condition}${hasTakenOver(prefix, name)}`,
+    ) +
     lines(members, ({ name }) => route(name, `${prefix}_primary`)) +
     lines(members, ({ name }) => route(name, `${prefix}_leader`))
   );
+}
+
+/**
+ * Returns the condition that a member gave the last 200 for `/primary`, while one member was up. If two are up
+ * now, that answer made it two, so the other one is the former primary. A late answer of the former primary
+ * finds two members up, and meets the condition for neither.
+ */
+function hasTakenOver(prefix: string, name: string): string {
+  const isUp = (checks: string) => `{ srv_is_up(${prefix}_${checks}/${name}) }`;
+  return `{ var(${lastPassVariable(prefix)}) -m str ${name}/1 } ${isUp("primary")} ${isUp("leader")}`;
+}
+
+/** The name of a variable cannot contain a hyphen. */
+function lastPassVariable(prefix: string): string {
+  return `proc.${prefix.replaceAll("-", "__")}_last_pass`;
+}
+
+/** Returns the lines of a check that the member may hold while HAProxy counts the server as down. */
+function heldCheck(path: string, request: HaproxyRequest): string {
+  return `  option httpchk OPTIONS ${path}?hold_ms=${answerMsOf(request) - HOLD_MARGIN_MS}
+  http-check send-state`;
+}
+
+/** Returns how long a check waits for the answer, once its handshake is done. */
+function answerMsOf({ heartbeatTimeoutMs }: HaproxyRequest): number {
+  return patientMsOf(heartbeatTimeoutMs / 3);
 }
 
 /** Returns the rules that lead all sessions of one host to the same server, and other hosts to others. */
@@ -187,7 +230,7 @@ function readSections(prefix: string, request: HaproxyRequest): string {
   const server = serverWriter(prefix, request);
   return `# These checks find the standbys. A member that fails them loses its readers.
 backend ${prefix}_standbys
-  option httpchk OPTIONS /replica
+${heldCheck("/replica", request)}
   default-server ${WITH_TLS} inter ${intervalMs}ms fastinter 100ms downinter 1s fall ${FAILURES_MAX}
 ${lines(request.members, ({ name, apiAddress }) => server(name, apiAddress))}
 listen ${prefix}_read

@@ -19,9 +19,7 @@ export interface ConnectionLimitOptions {
   /** Returns the ports whose connections are limited. */
   readonly ports: () => readonly number[];
   readonly log: Log;
-  /**
-   * If absent, the limit is `CONNECTIONS_MAX`, or half of this process's file descriptors if that is less.
-   */
+  /** If absent, the limit is `defaultConnectionsMax()`. */
   readonly connectionsMax?: number;
   /**
    * If set, no timer is used, because the owner triggers the checks often enough whenever connections can
@@ -57,8 +55,7 @@ export class ConnectionLimit {
 
   constructor(options: ConnectionLimitOptions) {
     this.#options = options;
-    this.#connectionsMax =
-      options.connectionsMax ?? Math.min(CONNECTIONS_MAX, Math.floor(this.#descriptorsMax / 2));
+    this.#connectionsMax = options.connectionsMax ?? defaultConnectionsMax();
     this.#scheduleCheck(CHECK_INTERVAL_MS);
   }
 
@@ -158,6 +155,11 @@ function nextDescriptor(): number | null {
     // Any other error may concern the entire host, and is not caused by the clients.
     return error instanceof Error && "code" in error && error.code === "EMFILE" ? null : 0;
   }
+}
+
+/** Returns `CONNECTIONS_MAX`, or half of this process's file descriptors if that is less. */
+export function defaultConnectionsMax(): number {
+  return Math.min(CONNECTIONS_MAX, Math.floor(descriptorsMax() / 2));
 }
 
 /** How many files this process may have open. */

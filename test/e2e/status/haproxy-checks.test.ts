@@ -103,6 +103,30 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
     );
   });
 
+  test("a member that has just taken over gets new writers while the former primary still counts as up", async () => {
+    const directory = mkdtempSync(join(options.directory, "takeover-"));
+    // The former primary is not asked again, and a session that waited for its next check would wait for ever.
+    const edit = (config: string) => config.replaceAll(/(?<= inter | inspect-delay )1000ms/g, "1h");
+    const unhurried = new Haproxy({ ...options, directory, edit });
+    endings.push(() => unhurried.remove());
+    await untilTrue("HAProxy knows the standbys", () =>
+      ["primary/m1", "primary/m3", "leader/m3"].every((each) => unhurried.said.includes(`${each} is DOWN`)),
+    );
+    [m2.passes, m3.passes] = [STANDBY, PRIMARY];
+    await untilTrue("m3 passes", () =>
+      ["primary/m3", "leader/m3"].every((each) => unhurried.said.includes(`${each} is UP`)),
+    );
+    expect((await open(unhurried.writePort)).host).toBe("m3");
+    expect(unhurried.said).not.toContain("orders_primary/m2 is DOWN");
+    unhurried.remove();
+    await untilTrue("writers go to m3", () => haproxy.writesTo === "m3");
+    [m2.passes, m3.passes] = [PRIMARY, STANDBY];
+    await untilTrue(
+      "writers reach m2",
+      async () => haproxy.writesTo === "m2" && (await open(haproxy.writePort)).host === "m2",
+    );
+  });
+
   test("writers stay while commits wait for a standby, and leave when another member is the primary", async () => {
     const { socket } = await open(haproxy.writePort);
     m2.passes = ["/leader", "/pooler"];

@@ -1,6 +1,7 @@
 /** Hosts that answer HAProxy's checks as a test says, and whose servers say the host's name. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { parseRequestUrl } from "../../../src/base/request-url.ts";
 import type { ClientAuthority } from "../identity/client-authority.ts";
 
 export const endings: (() => unknown)[] = [];
@@ -29,7 +30,7 @@ export async function startHost(
     tls: { cert, key },
     fetch: async ({ url }) => {
       await state.answers;
-      return new Response(null, { status: state.passes.some((path) => url.endsWith(path)) ? 200 : 503 });
+      return new Response(null, { status: state.passes.includes(parseRequestUrl(url).pathname) ? 200 : 503 });
     },
   });
   endings.push(() => api.stop(true));

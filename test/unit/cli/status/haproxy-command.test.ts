@@ -31,7 +31,7 @@ test("the patient checks follow the heartbeat timeout", async () => {
   member.fake.state = stateOf({ featureLevel: 9 });
   applyCommands(member.fake);
   expect(await member.guacamole(["topology", "set", "--patience", "30s"])).toMatchObject({ code: 0 });
-  expect((await member.guacamole(["haproxy"])).out).toMatch(/\/leader\n.* inter 15000ms /);
+  expect((await member.guacamole(["haproxy"])).out).toMatch(/\/leader\?hold_ms=9700\n.*\n.* inter 15000ms /);
 });
 
 test("sessions that are half open or half closed do not wait for a dead host", async () => {
@@ -87,7 +87,7 @@ const request = (apiAddress: string, postgresAddress: string) => ({
 
 test("checks go to the API's own network", () => {
   const config = renderHaproxyConfig(request("[fd00::1]:8008", "10.0.0.1:5432"));
-  expect(config).toMatch(/\/leader\n.*\n {2}server m1 \[fd00::1\]:8008\n/);
+  expect(config).toMatch(/_leader\n(?: {2}(?!server).*\n)+ {2}server m1 \[fd00::1\]:8008\n/);
   expect(config).toContain("server m1 10.0.0.1:5432 backup track orders_leader/m1\n");
 });
 
