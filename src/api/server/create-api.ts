@@ -5,7 +5,7 @@
  */
 import { hashJson } from "../../base/json-hash.ts";
 import { nullOnError } from "../../base/on-error.ts";
-import { normalizeHealthPath } from "../../cluster/status/health.ts";
+import { HEALTH_CHECKS, normalizeHealthPath, statusCodeOf } from "../../cluster/status/health.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import { isTicket } from "../console/ticket.ts";
 import { requireEndpointAllowsTicket, TicketAuthenticator } from "../console/ticket-gate.ts";
@@ -30,7 +30,7 @@ import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
 import { describeSelfForMonitoring } from "../status/compatible-reads.ts";
 import { HealthObserver } from "../status/health-observer.ts";
 import { HeldChecks } from "../status/held-checks.ts";
-import { isHealthCheck } from "../status/probe-routes.ts";
+import { isHealthCheck, runHealthCheck } from "../status/probe-routes.ts";
 import { endpointsOf } from "./endpoints.ts";
 import { openApiRoute } from "./openapi.ts";
 import { AuditedRequest, RequestAuditor } from "./request-auditor.ts";
@@ -145,6 +145,14 @@ export function createApi(ports: ApiPorts, onRequest?: () => void, heldChecksMax
     const isScrape = origin === "in-clear" && attempt.target.pathname === "/metrics";
     const pathname = isScrape ? PATRONI_METRICS_PATH : normalizeHealthPath(attempt.target.pathname);
     if (origin === "in-clear" && !isHealthCheck(method, pathname)) throw tlsRequired();
+    // This is how HAProxy asks. It needs none of the steps below, which would double the cost of the answer.
+    const check =
+      method === "OPTIONS" && Object.hasOwn(HEALTH_CHECKS, pathname) ? HEALTH_CHECKS[pathname] : undefined;
+    if (check !== undefined) {
+      const services = { ports, observer, heldChecks };
+      const { verdict } = await runHealthCheck(services, check, attempt.target.searchParams, request.headers);
+      return new Response(null, { status: statusCodeOf(verdict) });
+    }
     refuseCrossSite(request);
     const { endpoint, checkBody } = routes.find(method, pathname);
     const { scope: requiredScope, takes, isSecret = false } = endpoint;

@@ -3,8 +3,10 @@ import { t } from "elysia";
 import {
   HEALTH_CHECKS,
   HEALTH_MEANINGS,
+  type HealthCheck,
   type HealthView,
   statusCodeOf,
+  type Verdict,
 } from "../../cluster/status/health.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Call, plain } from "../http/endpoint.ts";
@@ -88,6 +90,31 @@ export function isHealthCheck(method: string, path: string): boolean {
   return isKnown && CHECK_METHODS.includes(method);
 }
 
+interface CheckServices {
+  readonly ports: ApiPorts;
+  readonly observer: HealthObserver;
+  readonly heldChecks: HeldChecks;
+}
+
+/** Decides a health check. After a hold it decides anew, so that no answer is older than its sending. */
+export async function runHealthCheck(
+  { ports, observer, heldChecks }: CheckServices,
+  check: HealthCheck,
+  query: URLSearchParams,
+  headers: Headers,
+): Promise<{ readonly snapshot: ClusterSnapshot | null; readonly verdict: Verdict }> {
+  const verdictOf = (view: HealthView | null) => check(view, query, ports.stalledReason());
+  const decide = () => {
+    const snapshot = tryReadSnapshot(ports);
+    return { snapshot, verdict: verdictOf(observer.currentView(snapshot)) };
+  };
+  const first = decide();
+  const holdMs = statusCodeOf(first.verdict) === 503 ? allowedHoldMsOf(query, headers) : 0;
+  if (holdMs === 0) return first;
+  await heldChecks.hold((view) => statusCodeOf(verdictOf(view)) === 503, holdMs);
+  return decide();
+}
+
 /**
  * Returns the routes of the health checks for load balancers, and of the Patroni-compatible documents for
  * monitoring.
@@ -97,13 +124,12 @@ export function probeRoutes(observer: HealthObserver, heldChecks: HeldChecks) {
   const checks = Object.entries(HEALTH_CHECKS).flatMap(([path, check]) => {
     const handle = async ({ ports, request }: Call) => {
       const query = new URL(request.url).searchParams;
-      const verdictOf = (view: HealthView | null) => check(view, query, ports.stalledReason());
-      const fails = (view: HealthView | null) => statusCodeOf(verdictOf(view)) === 503;
-      const holdMs = allowedHoldMsOf(query, request.headers);
-      if (holdMs > 0 && fails(observer.currentView(tryReadSnapshot(ports))))
-        await heldChecks.hold(fails, holdMs);
-      const snapshot = tryReadSnapshot(ports);
-      const verdict = verdictOf(observer.currentView(snapshot));
+      const { snapshot, verdict } = await runHealthCheck(
+        { ports, observer, heldChecks },
+        check,
+        query,
+        request.headers,
+      );
       const status = statusCodeOf(verdict);
       if (request.method !== "GET") return new Response(null, { status });
       if (path === "/" && acceptsHtml(request))

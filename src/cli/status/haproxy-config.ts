@@ -62,8 +62,13 @@ const KEEPALIVE_INTERVALS_MAX = 120;
 const SILENT_CLIENT_MS = 120_000;
 /** HAProxy allocates memory for each descriptor that it may open. This is its own default in new versions. */
 const DESCRIPTORS_MAX = 1_048_576;
-/** HAProxy replaces `.FILE` with the path of the configuration, which contains the CA certificates. */
-const WITH_TLS = `check check-ssl verify required ca-file "\${.FILE}"`;
+/**
+ * HAProxy replaces `.FILE` with the path of the configuration, which contains the CA certificates.
+ *
+ * A check carries no secret, and costs HAProxy half as much with TLS 1.2 as with 1.3. The minimum is set too,
+ * because HAProxy would not start with a higher one from the host's own `global` section.
+ */
+const WITH_TLS = `check check-ssl ssl-min-ver TLSv1.2 ssl-max-ver TLSv1.2 verify required ca-file "\${.FILE}"`;
 
 /** Returns the text of `haproxy.cfg`. @throws {CliError} if a member's address cannot be written in it. */
 export function renderHaproxyConfig(request: HaproxyRequest): string {
