@@ -1,7 +1,7 @@
 /** `make bench-applications`: how soon real applications commit again after each failure, on each path, beside Patroni behind HAProxy. */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { cpus, release } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { systemClock } from "../../src/system/system-clock.ts";
 import { whyNoApplications } from "../support/applications/install.ts";
@@ -22,6 +22,7 @@ import { publishTables } from "./publish.ts";
 
 /** The peer comes after `haproxy`, whose strings its applications get. */
 const ROUTES: readonly Route[] = ["haproxy", "haproxy-pooled", "direct", "pooled", "patroni"];
+const MEASURED = join(import.meta.dir, "applications/measured.json");
 const FORMATS = STACKS.map(({ format }) => format);
 
 const HELP = `make bench-applications ARGS="[options]"
@@ -34,8 +35,10 @@ failures in turn (about 5 min a run). A list has commas between its words; witho
   --failures LIST  ${FAILURES.join(", ")}
   --runs N         runs of each cell; medians are reported (3)
   --watch N        seconds after the server is back until an application is said to hang (30)
+  --binary BINARY  measure another build of guacamole
   --keep-logs D    keep the logs of the clusters and of HAProxy in this directory
   --publish        rewrite the tables of docs/benchmarks.md and the README, and test/bench/applications/measured.json
+                   with --paths or --failures: only those rows; all others are those of the last whole run
 
 It needs root, HAProxy, node, a JDK and mmdebstrap. The frameworks and Patroni are unpacked from Debian's unstable into .tools.
 `;
@@ -48,6 +51,7 @@ const { values: flags } = parseArgs({
     runs: { type: "string", default: "3" },
     watch: { type: "string", default: "30" },
     "keep-logs": { type: "string" },
+    binary: { type: "string" },
     publish: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
   },
@@ -58,6 +62,7 @@ if (flags.help) {
   process.exit();
 }
 
+if (flags.binary !== undefined) process.env["TESTED_BINARY"] = resolve(flags.binary);
 const cleanUps = new CleanUps();
 await runAndExit(main, cleanUps);
 
@@ -67,8 +72,8 @@ async function main(): Promise<void> {
   const routes = chosen("--paths", flags.paths, ROUTES);
   const failures = chosen("--failures", flags.failures, FAILURES);
   const [runs, watchMs] = [wholeNumber("--runs", flags.runs), 1_000 * wholeNumber("--watch", flags.watch, 5)];
-  if (flags.publish && (flags.stacks ?? flags.paths ?? flags.failures) !== undefined)
-    throw new Error("the table holds all cells: --publish goes without --stacks, --paths and --failures");
+  if (flags.publish && flags.stacks !== undefined)
+    throw new Error("a row holds all stacks: --publish goes without --stacks");
   if (routes.includes("patroni") && !routes.includes("haproxy"))
     throw new Error("the peer's applications get the strings of the path haproxy: add that to --paths");
   const refusal = NamespaceNetwork.refusal() ?? whyNoApplications() ?? whyNoHaproxy ?? whyNoPgBouncer();
@@ -118,9 +123,13 @@ async function main(): Promise<void> {
   const report: ApplicationsReport = { place, setUps: [...setUps], trials };
   process.stdout.write(`\n${markdown(report)}\n`);
   if (!flags.publish) return;
-  writeFileSync(join(import.meta.dir, "applications/measured.json"), `${JSON.stringify(report)}\n`);
-  publishTables("applications", markdown(report));
-  publishTables("applications", summary(report), ["README.md"]);
+  const isWhole = routes.length === ROUTES.length && failures.length === FAILURES.length;
+  const published: ApplicationsReport = isWhole
+    ? report
+    : { ...JSON.parse(readFileSync(MEASURED, "utf8")), repeated: report };
+  writeFileSync(MEASURED, `${JSON.stringify(published)}\n`);
+  publishTables("applications", markdown(published));
+  publishTables("applications", summary(published), ["README.md"]);
 }
 
 /** In the order of `all`. @throws if the list has another word. */

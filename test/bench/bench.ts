@@ -31,6 +31,8 @@ import { KEPT_FIXTURES } from "./growth/fixtures.ts";
 import { type Growth, growthTable, measureGrowth } from "./growth/growth-bench.ts";
 import { leakTable, type MemoryAtRest, measureLeak } from "./growth/leak-bench.ts";
 import { LoneMember } from "./growth/lone-member.ts";
+import { measureHosts } from "./hosts/hosts-bench.ts";
+import { costsTable, type HostsReport, hostsFacts, hostsTable } from "./hosts/hosts-report.ts";
 import { measureIdle } from "./idle/idle-bench.ts";
 import { type IdleReport, idleTable } from "./idle/idle-report.ts";
 import { CACHE_SET_UPS, type CacheSetUp, measureCache } from "./load/cache-bench.ts";
@@ -50,7 +52,15 @@ import { minuteOf, publishTables, versionOf } from "./publish.ts";
 import type { Stage } from "./stage.ts";
 
 const LOAD_PARTS = ["throughput", "pooler", "recovery", "cache"] as const;
-type Part = ConsensusPart | (typeof LOAD_PARTS)[number] | "idle" | "major" | "archive" | "tenfold" | "leak";
+type Part =
+  | ConsensusPart
+  | (typeof LOAD_PARTS)[number]
+  | "idle"
+  | "hosts"
+  | "major"
+  | "archive"
+  | "tenfold"
+  | "leak";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "consensus/latency-over-load.svg");
@@ -61,6 +71,7 @@ const HELP = `make bench ARGS="[what …] [options]"
   consensus              guacamole's Raft, compared with etcd and with a bare fsync
 ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --full: ${full}`).join("\n")}
   idle                   CPU, memory and disk writes of an idle host, compared with Patroni with etcd (as root): 3.5 min
+  hosts                  what up to 300 application hosts with HAProxy cost, and how soon they hear of a failover, compared with 0.7.0 (as root): 11 min
   load                   pgbench (as root)
     throughput           compared with the same servers without a manager: 2 min; --full: 5 min
     pooler               through the connection pooler, compared with a plain PgBouncer: 3 min; --full: 8 min
@@ -71,17 +82,17 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
   tenfold                what each job costs at a usual size and at ten times that: 13 min; keeps ${KEPT_FIXTURES}
   leak                   memory at rest during a million health checks and 50,000 scrapes: 10 min; only if named
 
-Without a name: everything else, quickly (about 50 min; --full: about 80 min).
+Without a name: everything else, quickly (about 60 min; --full: about 90 min).
 
   --full                 more rounds, more kills, longer loads
-  --rounds N             of each load, of each upgrade, and of each failure under pgbench
-  --seconds N            idle (120), of each pgbench (2), or after a failure (9; cache: 10); warm-ups shrink with it
+  --rounds N             of each load, of each upgrade, and of each failure under pgbench; hosts: of each kind of failover (20)
+  --seconds N            idle (120), of each number of hosts (10), of each pgbench (2), or after a failure (9; cache: 10); warm-ups shrink with it
                          tenfold: the longest that a job is waited for (60; long jobs three times that)
   --dimensions A,B       of tenfold: ${Object.keys(DIMENSIONS).join(", ")}
   --binary BINARY        measure another build of guacamole
   --scale N              of pgbench's tables (10; recovery: 20)
   --set-ups A,B          of cache: ${CACHE_SET_UPS.join(", ")}
-  --beside BINARY        idle: another build of guacamole in the same run
+  --beside BINARY        idle: another build of guacamole in the same run; hosts: in the place of 0.7.0
   --kills N              of each group's leader
   --hour                 'steady' lasts an hour
   --json FILE            save all results as JSON
@@ -150,6 +161,7 @@ async function main(parts: ReadonlySet<Part>): Promise<void> {
   try {
     if (consensusParts.size > 0) results["consensus"] = await runConsensus(consensusParts);
     if (parts.has("idle")) results["idle"] = await runIdle();
+    if (parts.has("hosts")) results["hosts"] = await runHosts();
     if (parts.has("throughput"))
       results["throughput"] = await runThroughput("throughput", measureThroughput, 6);
     if (parts.has("pooler")) results["pooler"] = await runThroughput("pooler", measurePooler, 3);
@@ -206,6 +218,16 @@ async function runConsensus(parts: ReadonlySet<ConsensusPart>): Promise<Consensu
 async function runIdle(): Promise<IdleReport> {
   const report = await measureIdle(stage(), chosen("seconds", 120), flags.beside);
   await conclude("idle", idleTable(report), report.versions);
+  return report;
+}
+
+async function runHosts(): Promise<HostsReport> {
+  const effort = { rounds: chosen("rounds", 20), seconds: chosen("seconds", 10) };
+  const report = await measureHosts(stage(), effort, flags.beside && resolve(flags.beside));
+  if (flags.publish)
+    writeFileSync(join(import.meta.dir, "hosts/measured.json"), `${JSON.stringify(report)}\n`);
+  await conclude("hosts", hostsTable(report), hostsFacts(report));
+  await conclude("costs of hosts", costsTable(report), hostsFacts(report));
   return report;
 }
 
@@ -337,7 +359,15 @@ function publish(report: ConsensusReport): void {
 }
 
 function chosenParts(names: readonly string[]): ReadonlySet<Part> {
-  const all: readonly Part[] = [...CONSENSUS_PARTS, "idle", ...LOAD_PARTS, "major", "archive", "tenfold"];
+  const all: readonly Part[] = [
+    ...CONSENSUS_PARTS,
+    "idle",
+    "hosts",
+    ...LOAD_PARTS,
+    "major",
+    "archive",
+    "tenfold",
+  ];
   const groups: Readonly<Record<string, readonly Part[]>> = {
     consensus: CONSENSUS_PARTS,
     load: LOAD_PARTS,

@@ -1,6 +1,8 @@
 /** What a process takes from its host, as the kernel counts it. */
 import { dlopen, FFIType, ptr } from "bun:ffi";
 import { readFileSync } from "node:fs";
+import { cpus } from "node:os";
+import { sum } from "./measured.ts";
 
 export interface Memory {
   readonly rssMb: number;
@@ -43,6 +45,18 @@ export function processorSeconds(
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
   const childrenTicks = whose === "without children" ? 0 : Number(fields[13]) + Number(fields[14]);
   return Number(time[0]) + Number(time[1]) / 1e9 + childrenTicks / TICKS_PER_SECOND;
+}
+
+/** The ticks of all cores so far. */
+export function processorTicks(): { readonly idle: number; readonly all: number } {
+  const times = cpus().map((each) => each.times);
+  return { idle: sum(times.map(({ idle }) => idle)), all: sum(times.flatMap(Object.values)) };
+}
+
+/** The share of all cores that was in use. */
+export function busyShareSince(before: ReturnType<typeof processorTicks>): number {
+  const now = processorTicks();
+  return 1 - (now.idle - before.idle) / (now.all - before.all);
 }
 
 /** What `read` says of each that has not ended. */

@@ -12,6 +12,8 @@ export interface ApplicationsReport {
   /** A line for each manager, with its version. */
   readonly setUps: readonly string[];
   readonly trials: readonly (Trial & { readonly route: Route })[];
+  /** A later run of only some rows, which replace those of this run. */
+  readonly repeated?: ApplicationsReport;
 }
 
 const FAILURE_TITLES: Readonly<Record<Failure, string>> = {
@@ -30,7 +32,16 @@ const SLOW_REQUEST_MS = 1_000;
 
 const seconds = (ms: number): string => (ms / 1_000).toFixed(1);
 
-export function markdown({ place, setUps, trials }: ApplicationsReport): string {
+const rowTitle = ({ failure, route }: ApplicationsReport["trials"][number]): string =>
+  `${FAILURE_TITLES[failure]}: ${ROUTE_TITLES[route]}`;
+
+function newestTrials({ trials, repeated }: ApplicationsReport): ApplicationsReport["trials"] {
+  const later = repeated?.trials ?? [];
+  return [...trials.filter((each) => !later.map(rowTitle).includes(rowTitle(each))), ...later];
+}
+
+export function markdown(report: ApplicationsReport): string {
+  const trials = newestTrials(report);
   const all = trials.flatMap(({ recoveries }) => recoveries);
   const stacks = STACKS.map(({ name }) => name).filter((name) => all.some(({ stack }) => stack === name));
   const rows = Object.entries(FAILURE_TITLES).flatMap(([failure, failureTitle]) => {
@@ -39,33 +50,50 @@ export function markdown({ place, setUps, trials }: ApplicationsReport): string 
       const own = of(route);
       if (own.length === 0) return [];
       const slowest = slowestMs(own);
+      const serverMs = median(own.map((each) => each.serverMs));
       const ratio = slowest / slowestMs(of("patroni"));
       const times = Number.isFinite(ratio) ? `, ×${ratio.toFixed(2)}` : "";
       return [
         [
           `${failureTitle}: ${routeTitle}`,
-          seconds(median(own.map(({ serverMs }) => serverMs))),
+          seconds(serverMs),
           ...stacks.map((stack) => cellOf(stack, own)),
           Number.isFinite(slowest) ? `${seconds(slowest)} s${times}` : "–",
+          Number.isFinite(slowest) ? `${((slowest - serverMs) / 1_000).toFixed(2)} s` : "–",
         ],
       ];
     });
   });
-  const header = ["seconds; errors", "server", ...stacks, "slowest, × Patroni's"];
+  const header = [
+    "seconds; errors",
+    "server",
+    ...stacks,
+    "slowest, × Patroni's",
+    "the slowest minus the server",
+  ];
   const tally = (isOfPeer: boolean): string => {
     const own = trials
       .filter(({ route }) => (route === "patroni") === isOfPeer)
       .flatMap((each) => each.recoveries);
     return `${sum(own.map(({ lost }) => lost))} of ${sum(own.map(({ commits }) => commits)).toLocaleString("en-US")}`;
   };
-  const times = trials.map(({ atWallMs }) => atWallMs);
-  const busy = trials.map(({ busyShare }) => Math.round(100 * busyShare));
-  const facts = [...setUps, ...new Set(all.map(({ versions }) => versions)), place, runsText(trials)];
+  const { repeated } = report;
+  const titles = [...new Set(repeated?.trials.map((each) => `"${rowTitle(each)}"`))].join(", ");
+  const later =
+    repeated === undefined ? "" : `\n\nThe rows ${titles} are from a later run: ${factsOf(repeated)}`;
   return `${table(header, rows)}
 
 Acknowledged commits lost: ${tally(false)} with guacamole, and ${tally(true)} with Patroni.
 
-${facts.join("; ")}; measured ${minuteOf(Math.min(...times))} UTC, with the cores ${Math.min(...busy)} to ${Math.max(...busy)} % busy.`;
+${factsOf(report)}${later}`;
+}
+
+function factsOf({ place, setUps, trials }: ApplicationsReport): string {
+  const times = trials.map(({ atWallMs }) => atWallMs);
+  const busy = trials.map(({ busyShare }) => Math.round(100 * busyShare));
+  const versions = new Set(trials.flatMap(({ recoveries }) => recoveries.map((each) => each.versions)));
+  const facts = [...setUps, ...versions, place, runsText(trials)];
+  return `${facts.join("; ")}; measured ${minuteOf(Math.min(...times))} UTC, with the cores ${Math.min(...busy)} to ${Math.max(...busy)} % busy.`;
 }
 
 const SUMMARY_ROUTES: readonly (readonly [Route, title: string])[] = [
@@ -75,7 +103,8 @@ const SUMMARY_ROUTES: readonly (readonly [Route, title: string])[] = [
 ];
 
 /** For the README: the paths through HAProxy, each with the times of its fastest and its slowest application, and the errors of all. */
-export function summary({ trials }: ApplicationsReport): string {
+export function summary(report: ApplicationsReport): string {
+  const trials = newestTrials(report);
   const rows = Object.entries(FAILURE_TITLES).map(([failure, title]) => [
     title,
     ...SUMMARY_ROUTES.map(([route]) =>

@@ -1,5 +1,4 @@
 /** One failure under newly started applications, which all share it. */
-import { cpus } from "node:os";
 import type { Clock } from "../../../src/base/clock.ts";
 import { RunningApplication } from "../../support/applications/application.ts";
 import { untilTrue } from "../../support/until.ts";
@@ -7,7 +6,7 @@ import { type Arena, primaryOf } from "../failover/arena.ts";
 import { postmasterPid, signal } from "../failover/bench-hosts.ts";
 import type { RivalServer } from "../failover/rival.ts";
 import { connect } from "../failover/writers.ts";
-import { sum } from "../measured.ts";
+import { busyShareSince, processorTicks } from "../resources.ts";
 import type { SetUp } from "./set-ups.ts";
 
 /** In the order in which one cluster gets them: only at first is the primary sure to be on the first host. */
@@ -93,7 +92,7 @@ export async function runTrial(
     )
       await clock.sleep(POLL_MS);
 
-    const ticks = processorTicks();
+    const busyShare = busyShareSince(ticksBefore);
     const seen = applications.map((application) => {
       const outcome = application.hasEnded ? "exits" : isSteady(application) ? "recovers" : "hangs";
       return { application, ...recoveryOf(application, outcome, { atWallMs, beganWallMs, backWallMs }) };
@@ -107,7 +106,6 @@ export async function runTrial(
       })),
     ).finally(() => sql.end({ timeout: 1 }));
     await repair(failure, former, arena);
-    const busyShare = 1 - (ticks.idle - ticksBefore.idle) / (ticks.all - ticksBefore.all);
     return { failure, atWallMs, serverMs: outage.forMs, busyShare, recoveries };
   } finally {
     await Promise.all(applications.map((each) => each.remove()));
@@ -181,9 +179,4 @@ function recoveryOf(
     messages: outcome === "exits" ? [...messages, application.lastWords] : messages,
     isWarned: /host dies.* hang/.test(application.printed.notices),
   };
-}
-
-function processorTicks(): { readonly idle: number; readonly all: number } {
-  const times = cpus().map((each) => each.times);
-  return { idle: sum(times.map(({ idle }) => idle)), all: sum(times.flatMap(Object.values)) };
 }

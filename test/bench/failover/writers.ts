@@ -120,6 +120,11 @@ export class Writers {
     return this.#latest.every((latest) => latest !== null && latest.server !== server);
   }
 
+  /** Some writer's latest acknowledgement is from another server than this one. */
+  anyLeft(server: number): boolean {
+    return this.#latest.some((latest) => latest !== null && latest.server !== server);
+  }
+
   /** Every writer's latest acknowledgement came over a connection that is newer than this. */
   allReconnectedSince(connection: number): boolean {
     return this.#latest.every((latest) => latest !== null && latest.connection > connection);

@@ -20,6 +20,10 @@ export class LocalHaproxy {
     remember(this);
   }
 
+  get pid(): number {
+    return this.#process.pid;
+  }
+
   /** All that it has logged: which servers it took out, and why. */
   get said(): string {
     return readFileSync(this.#log, "utf8");

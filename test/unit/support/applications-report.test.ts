@@ -51,4 +51,14 @@ describe("the tables of applications", () => {
     );
     expect(markdown(REPORT)).toContain("| 0.5; 1 | **hangs** in 1 of 3 | – |");
   });
+
+  test("take the rows of a later run, and name its build", () => {
+    const repeated = { place: "there", setUps: ["a later build"], trials: [crash("haproxy", 400, 500)] };
+    const tables = markdown({ ...REPORT, repeated });
+    expect(tables).toContain(
+      "| PostgreSQL killed: HAProxy | 0.3 | 0.4; 1 | 0.5; 2 | 0.5 s, ×0.25 | 0.20 s |",
+    );
+    expect(tables).toContain('The rows "PostgreSQL killed: HAProxy" are from a later run: a later build;');
+    expect(summary({ ...REPORT, repeated })).toContain("| 0.4 to 0.5 s, 3 errors | not all recover |");
+  });
 });

@@ -192,6 +192,12 @@ export class GuacamoleServers implements Rival {
     return { primary: seen.reign.primary, leader: seen.raft.leader };
   }
 
+  async failoverCount(): Promise<number> {
+    const seen = await this.#cluster.statusFromAnyMember();
+    if (seen === null) throw new Error("the cluster has no leader");
+    return seen.failoverCount;
+  }
+
   agents(index: number): readonly number[] {
     const { configPath } = this.#member(index);
     // Whoever started it: it may be the supervisor that did.
