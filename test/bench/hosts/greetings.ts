@@ -28,7 +28,7 @@ const SSL_3 = 0x0300;
 /** The headers of the record and of the message, the version and the random bytes come before the session's id. */
 const SESSION_ID_AT = 43;
 
-/** Runs the file with a listener of this process in the place of every API. */
+/** Runs the file with a listener of this process in the place of every server. */
 export async function hearGreetings(
   file: string,
   checks: readonly PrintedCheck[],
@@ -45,12 +45,8 @@ export async function hearGreetings(
       },
     },
   });
-  const apis = new Set(checks.map(({ hostname, port }) => `${hostname}:${port}`));
   const path = join(directory, "overheard.cfg");
-  writeFileSync(
-    path,
-    file.replaceAll(/[\d.]+:\d+/g, (address) => (apis.has(address) ? `127.0.0.1:${listener.port}` : address)),
-  );
+  writeFileSync(path, file.replaceAll(/^( +server \S+) \S+( port \d+)?/gm, `$1 127.0.0.1:${listener.port}`));
   const haproxy = new LocalHaproxy(path);
   try {
     const hasHello = checks.some(({ kind }) => kind === "hello");

@@ -32,10 +32,12 @@ interface Section {
 /** These directives change neither what a check sends nor when. A member passes a check only with the status 200. */
 const UNRELATED =
   /^(user|group|max-spread-checks|fd-hard-limit|chroot|nbthread|maxconn|mode tcp|option (tcpka|abortonclose)|(srv|cli)tcpka-\w+|timeout (client|server|server-fin)|http-check (expect status 200|set-var\S+))( |$)/;
-const SERVER_FLAGS = ["check", "check-ssl", "no-ssl-reuse"];
+/** These only route sessions. The file of 0.7.0 has them in sections with checks. */
+const ROUTING = /^(bind|acl|use-server|use_backend|retries|balance|hash-type|tcp-request|option redispatch) /;
+const SERVER_FLAGS = ["check", "check-ssl", "no-ssl-reuse", "backup"];
 const SERVER_SETTINGS = [
   ...["inter", "fastinter", "downinter", "rise", "fall"],
-  ...["verify", "ca-file", "ssl-max-ver"],
+  ...["verify", "ca-file", "ssl-max-ver", "port", "track", "on-marked-down", "on-marked-up"],
 ];
 const UNITS_MS: Readonly<Record<string, number>> = { "": 1, ms: 1, s: 1_000, m: 60_000 };
 
@@ -82,7 +84,7 @@ function checksOf(backend: string, lines: readonly Words[]): readonly PrintedChe
     else if (timeout !== undefined) timeouts.set(timeout, millisecondsOf(time));
     else if (words[0] === "default-server") defaults.push(...words.slice(1));
     else if (words[0] === "server") servers.push(words.toSpliced(3, 0, ...defaults));
-    else if (!UNRELATED.test(line)) throw unknown(line);
+    else if (!UNRELATED.test(line) && !ROUTING.test(line)) throw unknown(line);
   }
   const [connectMs, answerMs] = [timeouts.get("connect"), timeouts.get("check")];
   if (connectMs === undefined || answerMs === undefined) throw unknown(`${backend} without its timeouts`);
@@ -95,7 +97,7 @@ function checksOf(backend: string, lines: readonly Words[]): readonly PrintedChe
     const interMs = millisecondsOf(settings.get("inter") ?? "2s");
     const intervalOf = (name: string) => millisecondsOf(settings.get(name) ?? String(interMs));
     checks.push({
-      ...{ backend, server, hostname, port: Number(port), kind, request, sendsState },
+      ...{ backend, server, hostname, port: Number(settings.get("port") ?? port), kind, request, sendsState },
       isTls12: settings.get("ssl-max-ver") === "TLSv1.2",
       mayResume: !settings.has("no-ssl-reuse"),
       ...{ interMs, fastinterMs: intervalOf("fastinter"), downinterMs: intervalOf("downinter") },

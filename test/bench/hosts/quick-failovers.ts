@@ -5,8 +5,10 @@ import { DEFAULT_FAILOVER } from "../../../src/cluster/spec/spec.ts";
 import type { LocalHaproxy } from "../../support/applications/local-haproxy.ts";
 import { type Arena, primaryOf, until } from "../failover/arena.ts";
 import { postmasterPid, signal } from "../failover/bench-hosts.ts";
+import { short } from "../failover/report.ts";
 import type { RivalServer } from "../failover/rival.ts";
 import { ask, connect, FAST, Writers } from "../failover/writers.ts";
+import { say } from "../program.ts";
 import type { Failover } from "./hosts-report.ts";
 
 const WRITE_PORT = 5000;
@@ -57,6 +59,9 @@ export async function failInTurn(
         reignsMs.push(clock.nowMs() - backMs);
         const failed = await failOnce(failure, former, { ...arena, writers }, clock);
         failovers.push(failed.failover);
+        say(
+          `  ${failure}: server ${short(failed.failover.serverMs)}, session ${short(failed.failover.sessionMs)} later`,
+        );
         backMs = failed.backMs;
       } finally {
         await haproxy.remove();
