@@ -71,7 +71,7 @@ const HELP = `make bench ARGS="[what …] [options]"
   consensus              guacamole's Raft, compared with etcd and with a bare fsync
 ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --full: ${full}`).join("\n")}
   idle                   CPU, memory and disk writes of an idle host, compared with Patroni with etcd (as root): 3.5 min
-  hosts                  what up to 300 application hosts with HAProxy cost, and how soon they hear of a failover, compared with 0.7.0 (as root): 11 min
+  hosts                  what up to 300 application hosts with HAProxy cost, and how soon they hear of a failover, compared with 0.7.0 (as root): 10 min
   load                   pgbench (as root)
     throughput           compared with the same servers without a manager: 2 min; --full: 5 min
     pooler               through the connection pooler, compared with a plain PgBouncer: 3 min; --full: 8 min
@@ -86,7 +86,7 @@ Without a name: everything else, quickly (about 60 min; --full: about 90 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench; hosts: of each kind of failover (20)
-  --seconds N            idle (120), of each number of hosts (10), of each pgbench (2), or after a failure (9; cache: 10); warm-ups shrink with it
+  --seconds N            idle (120), of each number of hosts (8), of each pgbench (2), or after a failure (9; cache: 10); warm-ups shrink with it
                          tenfold: the longest that a job is waited for (60; long jobs three times that)
   --dimensions A,B       of tenfold: ${Object.keys(DIMENSIONS).join(", ")}
   --binary BINARY        measure another build of guacamole
@@ -222,7 +222,7 @@ async function runIdle(): Promise<IdleReport> {
 }
 
 async function runHosts(): Promise<HostsReport> {
-  const effort = { rounds: chosen("rounds", 20), seconds: chosen("seconds", 10) };
+  const effort = { rounds: chosen("rounds", 20), seconds: chosen("seconds", 8) };
   const report = await measureHosts(stage(), effort, flags.beside && resolve(flags.beside));
   if (flags.publish)
     writeFileSync(join(import.meta.dir, "hosts/measured.json"), `${JSON.stringify(report)}\n`);

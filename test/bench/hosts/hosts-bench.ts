@@ -29,8 +29,11 @@ export interface HostsEffort {
   readonly seconds: number;
 }
 
+/** After its failovers, a member compiles and collects garbage for a while. */
+const REST_MS = 6_000;
 const CROWDS: readonly Crowd[] = [
-  ...[0, 1, 10].map((hosts) => ({ hosts, isReal: true })),
+  // The row without hosts is subtracted from the others, so it keeps further away from the failovers.
+  ...[1, 0, 10].map((hosts) => ({ hosts, isReal: true })),
   ...[10, 30, 100, MOST_HOSTS].map((hosts) => ({ hosts, isReal: false })),
 ];
 
@@ -66,6 +69,7 @@ async function measureBuild(
   say(`bench: ${rival.version}: ${rounds} crashes and switchovers`);
   const alone = await fail(["crash", "switchover"], starter.answerMs);
 
+  await clock.sleep(REST_MS);
   const costs: Cost[] = [];
   for (const crowd of CROWDS) {
     // The largest crowd runs even so, to show whether an overload causes a failover.
@@ -77,6 +81,7 @@ async function measureBuild(
     say(`bench: ${rival.version}: ${crowd.hosts} hosts, cores ${Math.round(100 * cost.busyShare)} % busy`);
   }
 
+  costs.sort((a, b) => a.hosts - b.hosts);
   const hosts = mostHostsThatFit(costs);
   say(`bench: ${rival.version}: ${rounds} crashes with ${hosts} hosts`);
   // The many hosts are in all phases at once, so these crashes need no random wait.

@@ -38,7 +38,7 @@ export interface BuildReport {
   readonly version: string;
   /** The key exchange that HAProxy prefers. */
   readonly group: string;
-  /** The first has no hosts, and the light client's follow in ascending order. */
+  /** In ascending order, so the first has no hosts. */
   readonly costs: readonly Cost[];
   /** With the one HAProxy that the new sessions go through. */
   readonly alone: Series;
