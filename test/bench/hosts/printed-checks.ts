@@ -37,7 +37,7 @@ const ROUTING = /^(bind|acl|use-server|use_backend|retries|balance|hash-type|tcp
 const SERVER_FLAGS = ["check", "check-ssl", "no-ssl-reuse", "backup"];
 const SERVER_SETTINGS = [
   ...["inter", "fastinter", "downinter", "rise", "fall"],
-  ...["verify", "ca-file", "ssl-max-ver", "port", "track", "on-marked-down", "on-marked-up"],
+  ...["verify", "ca-file", "ssl-min-ver", "ssl-max-ver", "port", "track", "on-marked-down", "on-marked-up"],
 ];
 const UNITS_MS: Readonly<Record<string, number>> = { "": 1, ms: 1, s: 1_000, m: 60_000 };
 
