@@ -2,7 +2,8 @@
  * A program that checks the members as many HAProxies would: `bun light-client.ts PLAN`, with a `LightPlan` in JSON.
  *
  * HAProxy 2.6 was seen to open a connection for each check, to offer the last TLS session of that check, to send a request of HTTP/1.0, and
- * to end with a TLS alert and a reset. It counts an interval from the end of a check. This client does the same, but verifies no certificate.
+ * to end with a TLS alert and a reset. It counts an interval from the end of a check. This client does the same, but verifies no certificate,
+ * names the address in its handshake, and sends a FIN before the reset.
  */
 import type { Socket } from "bun";
 import type { Greetings } from "./greetings.ts";
