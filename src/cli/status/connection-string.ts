@@ -115,7 +115,7 @@ const POSTGRES_JS_ATTRIBUTES = { primary: "primary", standby: "prefer-standby", 
 type DriverFormatter = (addresses: readonly string[], request: ConnectionRequest) => string;
 
 const FORMATTERS_BY_DRIVER: Readonly<Record<ConnectionRequest["format"], DriverFormatter>> = {
-  uri: (addresses, request) => uri(addresses, request, roleParameterOf(request)),
+  uri: plainUri,
   keywords: (addresses, request) => keywords(addresses, request, roleParameterOf(request)),
   libpq,
   // `connect_timeout` is left out, because PDO overrides it with its own option.
@@ -244,6 +244,14 @@ export function quoteForShell(text: string): string {
  */
 function roleParameterOf({ role }: ConnectionRequest): DriverParameters {
   return { target_session_attrs: role === "any" ? undefined : TARGET_SESSION_ATTRS[role] };
+}
+
+/** Renders the format `uri`. It always has a parameter, because scripts append `&sslmode=…` to it. */
+function plainUri(addresses: readonly string[], request: ConnectionRequest): string {
+  const [only, ...others] = addresses;
+  if (only === undefined || others.length > 0 || request.role !== "any") return uri(addresses, request, {});
+  // Repeating the port changes nothing, and every driver that reads libpq's URIs accepts it.
+  return uri(addresses, request, { ...roleParameterOf(request), port: `${splitHostPort(only).port}` });
 }
 
 function uri(

@@ -8,8 +8,8 @@ import { readCertificates } from "../client/read-text.ts";
 import { renderLines } from "../client/render-table.ts";
 import { HAPROXY_PORTS, isLocalHost } from "./dsn-notices.ts";
 import { renderHaproxyConfig } from "./haproxy-config.ts";
-import { isFollowable } from "./haproxy-lookup.ts";
-import { namesIn } from "./haproxy-names.ts";
+import { lookUpName } from "./haproxy-lookup.ts";
+import { type KnownName, type KnownNames, namesIn } from "./haproxy-names.ts";
 
 const SHARED_BALANCER_NOTICE =
   "One HAProxy for several hosts is a single point of failure, and the pg_hba.conf rules see only its address: see docs/guide/connecting.md.";
@@ -33,6 +33,10 @@ export function haproxyCommand(ports: CliPorts) {
       HAPROXY_PORTS.pooler,
     )
     .option("--api-ca <file>", "the CA certificate of members that have [api] certificate-file")
+    .option(
+      "--no-follow-names",
+      "let HAProxy look up the members' names only at its start, as any program does",
+    )
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole haproxy > haproxy.cfg\n  guacamole dsn --address 127.0.0.1:5000 --format jdbc --user app --database orders\n  guacamole dsn --pooler --address 127.0.0.1:6432 --format django --user app --database orders",
@@ -57,13 +61,12 @@ export function haproxyCommand(ports: CliPorts) {
       const dnsNames = namesIn(
         balanced.flatMap((each) => [each.apiAddress, each.postgresAddress, each.poolerAddress ?? []].flat()),
       );
-      const followable = await Promise.all(dnsNames.map(isFollowable));
-      const fixedNames = dnsNames.filter((_, index) => !followable[index]);
+      const knownNames = await lookUpNames(dnsNames, options.followNames);
       const config = renderHaproxyConfig({
         ...options,
         clusterName: cluster.name,
         members: balanced,
-        followedNames: dnsNames.filter((_, index) => followable[index]),
+        knownNames,
         caPem: [...trusted.map(({ certificatePem }) => certificatePem), apiCaPem].join(""),
         heartbeatTimeoutMs: timing.suspectMs,
       });
@@ -75,10 +78,7 @@ export function haproxyCommand(ports: CliPorts) {
             ({ name }) => `${name} is not responding. If it has a pooler, that is missing from this file.`,
           ),
         ...(isLocalHost(options.bind) ? [] : [SHARED_BALANCER_NOTICE]),
-        ...fixedNames.map(
-          (name) =>
-            `HAProxy looks up ${name} only at its start, because DNS does not give this host's address for that name.`,
-        ),
+        ...dnsNames.flatMap((name) => noticeOnName(name, knownNames.get(name), options.followNames) ?? []),
         ...(balanced.some(({ poolerAddress }) => poolerAddress?.endsWith(`:${options.poolerPort}`))
           ? [
               `On a member's host the pooler has port ${options.poolerPort}: choose another --pooler-port there.`,
@@ -88,6 +88,24 @@ export function haproxyCommand(ports: CliPorts) {
       ];
       ports.terminal.err(renderLines(notices));
     });
+}
+
+async function lookUpNames(names: readonly string[], mayFollow: boolean): Promise<KnownNames> {
+  const found = await Promise.all(names.map(lookUpName));
+  return new Map(
+    names.flatMap((name, index) => {
+      const known = found[index];
+      return known ? [[name, { ...known, isFollowed: mayFollow && known.isFollowed }]] : [];
+    }),
+  );
+}
+
+function noticeOnName(name: string, known: KnownName | undefined, mayFollow: boolean): string | null {
+  if (known === undefined)
+    return `The lookup of ${name} has failed, so HAProxy starts only while that name resolves. Print the file again when DNS works.`;
+  return known.isFollowed || !mayFollow
+    ? null
+    : `HAProxy looks up ${name} only at its start, because DNS does not give this host's address for that name, or gives both IPv4 and IPv6.`;
 }
 
 /**

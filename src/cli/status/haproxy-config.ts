@@ -14,7 +14,7 @@
  */
 
 import { isLocalHost } from "./dsn-notices.ts";
-import { resolversSection, serverLine } from "./haproxy-names.ts";
+import { type KnownNames, resolversSection, serverLine, withoutName } from "./haproxy-names.ts";
 
 export interface BalancedMember {
   readonly name: string;
@@ -28,8 +28,7 @@ export interface HaproxyRequest {
   readonly clusterName: string;
   /** The members that have PostgreSQL. */
   readonly members: readonly BalancedMember[];
-  /** The names that HAProxy looks up in DNS while it runs. It resolves all others only at its start. */
-  readonly followedNames: readonly string[];
+  readonly knownNames: KnownNames;
   /** The CA certificates (PEM) that vouch for the members' APIs. */
   readonly caPem: string;
   readonly heartbeatTimeoutMs: number;
@@ -74,6 +73,7 @@ const WITH_TLS = `check check-ssl ssl-min-ver TLSv1.2 ssl-max-ver TLSv1.2 verify
 export function renderHaproxyConfig(request: HaproxyRequest): string {
   const { clusterName, heartbeatTimeoutMs, caPem } = request;
   const prefix = clusterName.replaceAll(/[^\w.-]/g, "_");
+  const followsNames = request.knownNames.values().some(({ isFollowed }) => isFollowed);
   return `# HAProxy for the PostgreSQL cluster ${prefix}, with a heartbeat timeout of ${heartbeatTimeoutMs} ms.
 # Run 'guacamole haproxy' again when members, poolers or that timeout change, and before a new CA signs.
 global
@@ -104,7 +104,7 @@ ${keepalives(request)}\
   timeout check ${answerMsOf(request)}ms
   default-server rise 1
 
-${request.followedNames.length === 0 ? "" : resolversSection(prefix)}\
+${followsNames ? resolversSection(prefix) : ""}\
 ${[writeSections, readSections, poolerSections].map((render) => render(prefix, request)).join("")}\
 # The checks trust these CA certificates, which they read from this file.
 .if 0
@@ -147,7 +147,7 @@ function writeSections(prefix: string, request: HaproxyRequest): string {
 ${lines(
   members.filter((other) => other !== member),
   ({ name, postgresAddress }) =>
-    `${server(name, postgresAddress)} track ${prefix}_primary/${name} on-marked-up shutdown-backup-sessions`,
+    `${server(name, withoutName(postgresAddress))} track ${prefix}_primary/${name} on-marked-up shutdown-backup-sessions`,
 )}
 `;
   const apiServers = lines(members, ({ name, apiAddress }) => server(name, apiAddress));
@@ -309,6 +309,6 @@ function bindAddress({ bind }: HaproxyRequest, port: number): string {
   return bind.includes(":") ? `[${bind}]:${port}` : `${bind}:${port}`;
 }
 
-function serverWriter(prefix: string, { followedNames }: HaproxyRequest) {
-  return (name: string, address: string) => serverLine(prefix, followedNames, name, address);
+function serverWriter(prefix: string, { knownNames }: HaproxyRequest) {
+  return (name: string, address: string) => serverLine(prefix, knownNames, name, address);
 }

@@ -18,6 +18,17 @@ const NOWHERE = "255.255.255.255";
  */
 const RETRIES_MAX = 2 ** 31 - 1;
 
+/** What the host that prints the file knows of a member's name. */
+export interface KnownName {
+  /** Whether HAProxy looks the name up in DNS while it runs. Otherwise it does so only at its start. */
+  readonly isFollowed: boolean;
+  /** The address with which HAProxy starts if its own lookup fails, as in a reload while DNS is down. */
+  readonly address: string | null;
+}
+
+/** A name without an entry is written plainly, so HAProxy starts only if it resolves. */
+export type KnownNames = ReadonlyMap<string, KnownName>;
+
 /** Returns the DNS names in these addresses, each once. */
 export function namesIn(addresses: readonly string[]): string[] {
   const hosts = addresses.map((address) => splitHostPort(address).host);
@@ -40,23 +51,26 @@ resolvers ${prefix}_dns
  * Returns the beginning of a server's line.
  * @throws {CliError} if HAProxy would read its address as something else.
  */
-export function serverLine(
-  prefix: string,
-  followedNames: readonly string[],
-  name: string,
-  address: string,
-): string {
+export function serverLine(prefix: string, knownNames: KnownNames, name: string, address: string): string {
   if (!/^[\w.:[\]-]+$/.test(address))
     throw new CliError(
       EXIT.refused,
       `HAProxy cannot read the address ${JSON.stringify(address)} of ${name}.`,
       "Set 'advertise' in that member's guacamole.toml to an IP address or a DNS name.",
     );
-  const [dnsName] = namesIn([address]);
-  if (dnsName === undefined) return `server ${name} ${address}`;
+  const known = knownNames.get(splitHostPort(address).host);
+  if (known === undefined) return `server ${name} ${address}`;
   // Members listen on IPv4 by default, and several of them may share a host.
-  const following = followedNames.includes(dnsName)
+  const following = known.isFollowed
     ? ` resolvers ${prefix}_dns resolve-prefer ipv4 resolve-opts allow-dup-ip`
     : "";
-  return `server ${name} ${address} init-addr libc,${NOWHERE}${following}`;
+  return `server ${name} ${address} init-addr libc,${known.address ?? NOWHERE}${following}`;
+}
+
+/**
+ * Returns the address for a server that only passes on the result of a check, and is to get no sessions. It has no
+ * name, because each name delays HAProxy's start while a name server is dead.
+ */
+export function withoutName(address: string): string {
+  return namesIn([address]).length === 0 ? address : `${NOWHERE}:${splitHostPort(address).port}`;
 }

@@ -13,7 +13,10 @@ const RESPONSE_CODES = { works: 0, fails: 2, forgets: 3, refuses: 5 };
 /** A lookup that failed after HAProxy's default of three tries would have sent fewer queries. */
 const QUERIES_PER_NAME = 8;
 
+/** This name also has the address ::1. */
+const DUAL_STACK = "dual.db.test";
 const zone = new Map([
+  [DUAL_STACK, "127.0.3.9"],
   ["m1.db.test", "127.0.3.1"],
   ["m2.db.test", "127.0.3.2"],
   ["api.m2.db.test", "127.0.4.2"],
@@ -35,12 +38,15 @@ function answer(query: Buffer): Buffer | null {
   if (dns.mode === "is silent") return null;
   const address = zone.get(name);
   const code = RESPONSE_CODES[dns.mode === "works" && address === undefined ? "forgets" : dns.mode];
-  const hasRecord = address !== undefined && code === 0 && query.readUInt16BE(at + 1) === 1;
+  const type = query.readUInt16BE(at + 1);
+  const ipv6 = name === DUAL_STACK ? [...Array(15).fill(0), 1] : undefined;
+  const data = type === 1 ? address?.split(".").map(Number) : ipv6;
+  const hasRecord = data !== undefined && code === 0;
   return Buffer.from([
     ...query.subarray(0, 2),
     ...[0x85, 0x80 | code, 0, 1, 0, Number(hasRecord), 0, 0, 0, 0],
     ...query.subarray(12, at + 5),
-    ...(hasRecord ? [0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 1, 0, 4, ...address.split(".").map(Number)] : []),
+    ...(hasRecord ? [0xc0, 12, 0, type, 0, 1, 0, 0, 0, 1, 0, data.length, ...data] : []),
   ]);
 }
 
@@ -93,7 +99,12 @@ describe.skipIf(refusal !== null)(`HAProxy and names (${refusal ?? "real HAProxy
         { ...m2, address: "m2.db.test", apiHost: "api.m2.db.test" },
         { ...m3, address: "m3.db.test", apiHost: "api.m3.db.test" },
       ],
-      followedNames: ["listed", "m1", "m2", "api.m2", "m3", "api.m3"].map((name) => `${name}.db.test`),
+      knownNames: new Map(
+        ["listed", "m1", "m2", "api.m2", "m3", "api.m3"].map((name) => [
+          `${name}.db.test`,
+          { isFollowed: true, address: null },
+        ]),
+      ),
       authority: authority.pem,
       hasPoolers: true,
       enter,
@@ -153,18 +164,41 @@ describe.skipIf(refusal !== null)(`HAProxy and names (${refusal ?? "real HAProxy
     await untilReached(haproxy.writePort, "moved");
   });
 
+  /** What the command finds out about these names, on the test's host. */
+  function lookUp(...names: readonly string[]) {
+    const source = join(import.meta.dir, "../../../src/cli/status/haproxy-lookup.ts");
+    const program = `const { lookUpName } = await import(${JSON.stringify(source)});
+      console.log(JSON.stringify(await Promise.all(${JSON.stringify(names)}.map(lookUpName))));`;
+    return Bun.$`${enter} ${process.execPath} -e ${program}`.json();
+  }
+
   test("the command lets HAProxy follow no name to which DNS would give another address", async () => {
     const expected = {
-      "m1.db.test": true,
-      "unknown.db.test": true,
-      "own.db.test": true,
-      "listed.db.test": false,
-      "overridden.db.test": false,
-      m1: false,
+      "m1.db.test": { isFollowed: true, address: "127.0.3.1" },
+      "unknown.db.test": { isFollowed: true, address: null },
+      "own.db.test": { isFollowed: true, address: "127.0.3.9" },
+      "listed.db.test": { isFollowed: false, address: "127.0.3.1" },
+      "overridden.db.test": { isFollowed: false, address: "127.0.3.1" },
+      [DUAL_STACK]: { isFollowed: false, address: "127.0.3.9" },
+      m1: { isFollowed: false, address: "127.0.3.1" },
     };
-    const source = join(import.meta.dir, "../../../src/cli/status/haproxy-lookup.ts");
-    const program = `const { isFollowable } = await import(${JSON.stringify(source)});
-      console.log(JSON.stringify(await Promise.all(${JSON.stringify(Object.keys(expected))}.map(isFollowable))));`;
-    expect(await Bun.$`${enter} ${process.execPath} -e ${program}`.json()).toEqual(Object.values(expected));
+    expect(await lookUp(...Object.keys(expected))).toEqual(Object.values(expected));
+  });
+
+  test("while the name server fails, no name counts as unknown, and HAProxy starts with the printed addresses", async () => {
+    const [known] = await lookUp("m1");
+    dns.mode = "fails";
+    expect(await lookUp("m1", "m1.db.test")).toEqual([null, null]);
+    m1.passes = PRIMARY;
+    const directory = mkdtempSync(join(tmpdir(), "guacamole-haproxy-"));
+    const servers = [{ ...m1, address: "m1", apiHost: "m1" }];
+    const knownNames = new Map([["m1", known]]);
+    const second = new Haproxy({ directory, servers, knownNames, authority: authority.pem, enter });
+    endings.push(
+      () => second.remove(),
+      () => rmSync(directory, { recursive: true }),
+    );
+    await untilTrue("HAProxy has checked m1", () => second.said.includes("_standbys/m1 is DOWN"));
+    expect((await open(second.writePort)).host).toBe("m1");
   });
 });

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { renderHaproxyConfig } from "../../../src/cli/status/haproxy-config.ts";
+import type { KnownNames } from "../../../src/cli/status/haproxy-names.ts";
 import { nextPort } from "../ports-in-turn.ts";
 import { remember, removed } from "../runner/left-behind.ts";
 import { bareEnvironment } from "../tested-binary.ts";
@@ -41,7 +42,7 @@ export interface HaproxyOptions {
   readonly isOneHost?: true;
   /** It tells application hosts apart by their addresses, but still listens on loopback alone. */
   readonly isShared?: true;
-  readonly followedNames?: readonly string[];
+  readonly knownNames?: KnownNames;
   /** Changes the printed file. */
   readonly edit?: (config: string) => string;
   /** The command that runs HAProxy, such as one that enters a namespace. */
@@ -57,7 +58,7 @@ export class Haproxy {
 
   constructor(options: HaproxyOptions) {
     const { directory, servers, authority, more = "", hasPoolers, isOneHost, isShared } = options;
-    const { followedNames = [], edit = (text) => text, enter = [] } = options;
+    const { knownNames = new Map(), edit = (text) => text, enter = [] } = options;
     const printed = renderHaproxyConfig({
       clusterName: "orders",
       members: servers.map(({ name, address, apiHost = address, apiPort, postgresPort, poolerPort }) => ({
@@ -66,7 +67,7 @@ export class Haproxy {
         postgresAddress: `${address}:${postgresPort}`,
         poolerAddress: hasPoolers && `${address}:${poolerPort}`,
       })),
-      followedNames,
+      knownNames,
       caPem: authority,
       heartbeatTimeoutMs: PATIENCE_MS,
       bind: isShared ? "0.0.0.0" : "127.0.0.1",

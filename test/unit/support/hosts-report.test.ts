@@ -13,7 +13,7 @@ const FILE = renderHaproxyConfig({
       poolerAddress: `10.0.0.${at}:6432`,
     },
   })),
-  ...{ followedNames: [], caPem: "CA", heartbeatTimeoutMs: 6_500, bind: "127.0.0.1" },
+  ...{ knownNames: new Map(), caPem: "CA", heartbeatTimeoutMs: 6_500, bind: "127.0.0.1" },
   ...{ writePort: 5000, readPort: 5001, poolerPort: 6432 },
 });
 

@@ -76,7 +76,7 @@ test("members with their own API certificate need its CA", async () => {
 const request = (apiAddress: string, postgresAddress: string) => ({
   clusterName: "orders",
   members: [{ name: "m1", apiAddress, postgresAddress }],
-  followedNames: [],
+  knownNames: new Map(),
   caPem: "",
   heartbeatTimeoutMs: 6_500,
   bind: "127.0.0.1",
