@@ -8,7 +8,7 @@ export const endings: (() => unknown)[] = [];
 export const endAll = () => Promise.all(endings.splice(0).map((end) => end()));
 const ignore = () => undefined;
 
-async function listen(address: string, port: number, serve: (socket: Socket) => void) {
+export async function listen(address: string, port: number, serve: (socket: Socket) => void) {
   const server = createServer((socket) => serve(socket.on("error", ignore))).listen(port, address);
   await once(server, "listening");
   endings.push(() => server.close());
