@@ -64,8 +64,8 @@ const DESCRIPTORS_MAX = 1_048_576;
 /**
  * HAProxy replaces `.FILE` with the path of the configuration, which contains the CA certificates.
  *
- * A check carries no secret, and costs HAProxy half as much with TLS 1.2 as with 1.3. The minimum is set too,
- * because HAProxy would not start with a higher one from the host's own `global` section.
+ * A check carries no secret, and is cheaper with TLS 1.2, which resumes a session without a key exchange. The
+ * minimum is set too, because HAProxy would not start with a higher one from the host's own `global` section.
  */
 const WITH_TLS = `check check-ssl ssl-min-ver TLSv1.2 ssl-max-ver TLSv1.2 verify required ca-file "\${.FILE}"`;
 
