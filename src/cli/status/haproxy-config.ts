@@ -61,13 +61,8 @@ const KEEPALIVE_INTERVALS_MAX = 120;
 const SILENT_CLIENT_MS = 120_000;
 /** HAProxy allocates memory for each descriptor that it may open. This is its own default in new versions. */
 const DESCRIPTORS_MAX = 1_048_576;
-/**
- * HAProxy replaces `.FILE` with the path of the configuration, which contains the CA certificates.
- *
- * A check carries no secret, and is cheaper with TLS 1.2, which resumes a session without a key exchange. The
- * minimum is set too, because HAProxy would not start with a higher one from the host's own `global` section.
- */
-const WITH_TLS = `check check-ssl ssl-min-ver TLSv1.2 ssl-max-ver TLSv1.2 verify required ca-file "\${.FILE}"`;
+/** HAProxy replaces `.FILE` with the path of the configuration, which contains the CA certificates. */
+const WITH_TLS = `check check-ssl verify required ca-file "\${.FILE}"`;
 
 /** Returns the text of `haproxy.cfg`. @throws {CliError} if a member's address cannot be written in it. */
 export function renderHaproxyConfig(request: HaproxyRequest): string {
@@ -153,8 +148,10 @@ ${lines(
   const apiServers = lines(members, ({ name, apiAddress }) => server(name, apiAddress));
   return `# These checks find the primary. Their failure ends no session.
 backend ${prefix}_primary
-${heldCheck("/primary", request)}
-  http-check expect status 200
+  option httpchk
+  http-check send-state
+  # A held answer may be old when it is read, so a second request has to confirm it.
+${[heldPath("/primary", request), "/primary"].map(checkStep).join("")}\
   # This records which member passed last, and how many were up before that.
   http-check set-var(check.up) nbsrv(${prefix}_primary)
   http-check set-var(${lastPassVariable(prefix)}) srv_name,concat(/,check.up)
@@ -213,8 +210,20 @@ function lastPassVariable(prefix: string): string {
 
 /** Returns the lines of a check that the member may hold while HAProxy counts the server as down. */
 function heldCheck(path: string, request: HaproxyRequest): string {
-  return `  option httpchk OPTIONS ${path}?hold_ms=${answerMsOf(request) - HOLD_MARGIN_MS}
+  return `  option httpchk OPTIONS ${heldPath(path, request)}
   http-check send-state`;
+}
+
+function heldPath(path: string, request: HaproxyRequest): string {
+  return `${path}?hold_ms=${answerMsOf(request) - HOLD_MARGIN_MS}`;
+}
+
+/** Returns the lines of one request of a check that has several. */
+function checkStep(path: string): string {
+  return `  http-check connect default
+  http-check send meth OPTIONS uri ${path}
+  http-check expect status 200
+`;
 }
 
 /** Returns how long a check waits for the answer, once its handshake is done. */

@@ -42,7 +42,13 @@ async function repeat(check: PrintedCheck): Promise<never> {
   }
 }
 
-function passes(check: PrintedCheck, health: number): Promise<boolean> {
+async function passes(check: PrintedCheck, health: number): Promise<boolean> {
+  for (const request of check.kind === "https" ? check.requests : [""])
+    if (!(await passesStep(check, request, health))) return false;
+  return true;
+}
+
+function passesStep(check: PrintedCheck, request: string, health: number): Promise<boolean> {
   const { hostname, port, kind } = check;
   const { promise, resolve } = Promise.withResolvers<boolean>();
   let opened: Socket | undefined;
@@ -67,7 +73,7 @@ function passes(check: PrintedCheck, health: number): Promise<boolean> {
     rejectUnauthorized: false,
     ecdhCurve: plan.groups.join(":"),
     minVersion: TLS_1_2,
-    maxVersion: check.isTls12 ? TLS_1_2 : TLS_1_3,
+    maxVersion: TLS_1_3,
   };
   const handlers = {
     open(socket: Socket) {
@@ -82,7 +88,7 @@ function passes(check: PrintedCheck, health: number): Promise<boolean> {
       if (check.mayResume) sessions.set(check, session);
     },
     handshake(socket: Socket) {
-      if (!isOver) send(socket, `${check.request}${check.sendsState ? stateHeader(check, health) : ""}\r\n`);
+      if (!isOver) send(socket, `${request}${check.sendsState ? stateHeader(check, health) : ""}\r\n`);
     },
     data(_: Socket, bytes: Buffer) {
       end(

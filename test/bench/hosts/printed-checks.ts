@@ -7,10 +7,9 @@ export interface PrintedCheck {
   readonly port: number;
   /** `hello` is `ssl-hello-chk`, and `connect` is a check that sends nothing. */
   readonly kind: "https" | "hello" | "connect";
-  /** The request line and the headers, without the state's header and the final empty line. */
-  readonly request: string;
+  /** The request lines, each for a connection of its own. The check ends at the first one that fails. */
+  readonly requests: readonly string[];
   readonly sendsState: boolean;
-  readonly isTls12: boolean;
   readonly mayResume: boolean;
   readonly interMs: number;
   readonly fastinterMs: number;
@@ -31,13 +30,13 @@ interface Section {
 
 /** These directives change neither what a check sends nor when. A member passes a check only with the status 200. */
 const UNRELATED =
-  /^(user|group|max-spread-checks|fd-hard-limit|chroot|nbthread|maxconn|mode tcp|option (tcpka|abortonclose)|(srv|cli)tcpka-\w+|timeout (client|server|server-fin)|http-check (expect status 200|set-var\S+))( |$)/;
+  /^(user|group|max-spread-checks|fd-hard-limit|chroot|nbthread|maxconn|mode tcp|option (tcpka|abortonclose)|(srv|cli)tcpka-\w+|timeout (client|server|server-fin)|option httpchk$|http-check (connect default|expect status 200|set-var\S+))( |$)/;
 /** These only route sessions. The file of 0.7.0 has them in sections with checks. */
 const ROUTING = /^(bind|acl|use-server|use_backend|retries|balance|hash-type|tcp-request|option redispatch) /;
 const SERVER_FLAGS = ["check", "check-ssl", "no-ssl-reuse", "backup"];
 const SERVER_SETTINGS = [
   ...["inter", "fastinter", "downinter", "rise", "fall"],
-  ...["verify", "ca-file", "ssl-min-ver", "ssl-max-ver", "port", "track", "on-marked-down", "on-marked-up"],
+  ...["verify", "ca-file", "port", "track", "on-marked-down", "on-marked-up"],
 ];
 const UNITS_MS: Readonly<Record<string, number>> = { "": 1, ms: 1, s: 1_000, m: 60_000 };
 
@@ -73,12 +72,13 @@ function checksOf(backend: string, lines: readonly Words[]): readonly PrintedChe
   const defaults: string[] = [];
   const timeouts = new Map<string, number>();
   const servers: Words[] = [];
-  let [kind, request, sendsState]: [PrintedCheck["kind"], string, boolean] = ["connect", "", false];
+  let [kind, requests, sendsState]: [PrintedCheck["kind"], string[], boolean] = ["connect", [], false];
   for (const words of lines) {
     const line = words.join(" ");
-    const [, method, path] = /^option httpchk (\S+) (\S+)$/.exec(line) ?? [];
+    const [, method, path] =
+      /^(?:option httpchk|http-check send meth) (\S+) (?:uri )?(\S+)$/.exec(line) ?? [];
     const [, timeout, time] = /^timeout (connect|check) (\S+)$/.exec(line) ?? [];
-    if (path !== undefined) [kind, request] = ["https", `${method} ${path} HTTP/1.0\r\n`];
+    if (path !== undefined) [kind, requests] = ["https", [...requests, `${method} ${path} HTTP/1.0\r\n`]];
     else if (line === "option ssl-hello-chk") kind = "hello";
     else if (line === "http-check send-state") sendsState = true;
     else if (timeout !== undefined) timeouts.set(timeout, millisecondsOf(time));
@@ -97,8 +97,15 @@ function checksOf(backend: string, lines: readonly Words[]): readonly PrintedChe
     const interMs = millisecondsOf(settings.get("inter") ?? "2s");
     const intervalOf = (name: string) => millisecondsOf(settings.get(name) ?? String(interMs));
     checks.push({
-      ...{ backend, server, hostname, port: Number(settings.get("port") ?? port), kind, request, sendsState },
-      isTls12: settings.get("ssl-max-ver") === "TLSv1.2",
+      ...{
+        backend,
+        server,
+        hostname,
+        port: Number(settings.get("port") ?? port),
+        kind,
+        requests,
+        sendsState,
+      },
       mayResume: !settings.has("no-ssl-reuse"),
       ...{ interMs, fastinterMs: intervalOf("fastinter"), downinterMs: intervalOf("downinter") },
       ...{ rise: Number(settings.get("rise") ?? 2), fall: Number(settings.get("fall") ?? 3) },

@@ -77,6 +77,18 @@ describe.skipIf(whyNoHaproxy !== null)(`HAProxy's checks (${whyNoHaproxy ?? "rea
     expect(sessions.map(({ socket }) => socket.destroyed)).toEqual([false, false, false]);
   });
 
+  test("a held 200 that has become wrong on its way ends no writer of the real primary", async () => {
+    const { socket } = await open(haproxy.writePort);
+    const from = haproxy.said.length;
+    m3.isHeldAnswerOld = true;
+    await untilChecked(m3);
+    m3.isHeldAnswerOld = false;
+    expect([socket.destroyed, haproxy.said.includes("orders_primary/m3 is UP", from)]).toEqual([
+      false,
+      false,
+    ]);
+  });
+
   test("a writer that a stopped server refuses does not reach that server when it is back", async () => {
     m2.server.close();
     const refused = open(haproxy.writePort);

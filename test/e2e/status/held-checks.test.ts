@@ -93,7 +93,7 @@ async function sharesOfChecks(life: ClusterLife, members: readonly LocalMember[]
 
 /** Returns the pauses between the checks of a file, by path and setting, as in `/primary downinter`. */
 function pausesOf(config: string): Record<string, number> {
-  const checks = [...config.matchAll(/OPTIONS (\/\w+)[\s\S]*?( inter .*)/g)];
+  const checks = [...config.matchAll(/OPTIONS (?:uri )?(\/\w+)[\s\S]*?( inter .*)/g)];
   return Object.fromEntries(
     checks.flatMap(([, path, settings = ""]) =>
       [...settings.matchAll(/(\w*inter) (\d+)(m?s)/g)].map(([, key, count, unit]) => [

@@ -15,14 +15,17 @@ export async function listen(address: string, port: number, serve: (socket: Sock
   return { server, port: (server.address() as AddressInfo).port };
 }
 
-/** Its server and its pooler say the host's name. Its API begins each handshake after `delayMs`, and waits for `answers`. */
+/**
+ * Its server and its pooler say the host's name. Its API begins each handshake after `delayMs`, and waits for `answers`.
+ * With `isHeldAnswerOld`, a held check for `/primary` gets the 200 of a time when the host was the primary.
+ */
 export async function startHost(
   name: string,
   authority: ClientAuthority,
   passes: readonly string[],
   at = { address: "127.0.0.1", apiAddress: "127.0.0.1", apiPort: 0, postgresPort: 0 },
 ) {
-  const state = { passes, delayMs: 0, checks: 0, answers: Promise.resolve() };
+  const state = { passes, isHeldAnswerOld: false, delayMs: 0, checks: 0, answers: Promise.resolve() };
   const { cert, key } = await authority.issue({ subject: [{ CN: [name] }], usage: "serverAuth" });
   const api = Bun.serve({
     hostname: "127.0.0.1",
@@ -30,7 +33,9 @@ export async function startHost(
     tls: { cert, key },
     fetch: async ({ url }) => {
       await state.answers;
-      return new Response(null, { status: state.passes.includes(parseRequestUrl(url).pathname) ? 200 : 503 });
+      const { pathname, searchParams } = parseRequestUrl(url);
+      const isOld = state.isHeldAnswerOld && pathname === "/primary" && searchParams.has("hold_ms");
+      return new Response(null, { status: isOld || state.passes.includes(pathname) ? 200 : 503 });
     },
   });
   endings.push(() => api.stop(true));

@@ -22,7 +22,7 @@ describe("the light client of the benchmark", () => {
     const checks = printedChecks(FILE).filter(({ server }) => server === "m2");
     expect(checks.find(({ backend }) => backend === "orders_primary")).toMatchObject({
       ...{ hostname: "10.0.0.2", port: 8008, kind: "https", rise: 1, fall: 1 },
-      request: expect.stringMatching(/^OPTIONS \/primary\S* HTTP\/1\.0\r\n$/),
+      requests: [expect.stringMatching(/^OPTIONS \/primary\?hold_ms=/), "OPTIONS /primary HTTP/1.0\r\n"],
       sendsState: true,
     });
   });
