@@ -28,6 +28,7 @@ const ports: CliPorts = {
     return socketPathIn(configPath, process.env);
   },
   readClusters: async () => (await import("../config/clusters-file.ts")).readClusters(process.env),
+  lookUpName: async (name) => (await import("../cli/status/haproxy-lookup.ts")).lookUpName(name),
   loadSpecSchema: async () => (await import("../api/spec/spec-form.ts")).SPEC_FILE_VALIDATOR,
   readLine: async (question) => (await import("./process/read-line.ts")).readLine(question),
   readSecret: async (question) => (await import("./process/read-line.ts")).readSecret(question),

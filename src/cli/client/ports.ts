@@ -6,6 +6,7 @@ import type { ReleaseResult } from "../adopt/released.ts";
 import type { HostFinding } from "../members/host-finding.ts";
 import type { RecoverPorts } from "../members/recover-ports.ts";
 import type { Terminal } from "../program/terminal.ts";
+import type { KnownName } from "../status/haproxy-names.ts";
 
 /** Everything that the command line needs from the rest of the program. `main` supplies it. */
 export interface CliPorts {
@@ -36,6 +37,8 @@ export interface CliPorts {
   socketPathOf(configPath: string): Promise<Result<string, string>>;
   /** Reads the user's `clusters.toml`, which has the addresses and credentials of several clusters. */
   readClusters(): Promise<Result<ClustersFile, string>>;
+  /** Looks up a member's name for HAProxy's file. Returns null if the name servers fail. */
+  lookUpName(name: string): Promise<KnownName | null>;
   /**
    * Loads the schema and validation of a spec file. They need the API's libraries, so they are loaded on
    * demand, and other commands do not wait for those libraries.

@@ -8,7 +8,6 @@ import { readCertificates } from "../client/read-text.ts";
 import { renderLines } from "../client/render-table.ts";
 import { HAPROXY_PORTS, isLocalHost } from "./dsn-notices.ts";
 import { renderHaproxyConfig } from "./haproxy-config.ts";
-import { lookUpName } from "./haproxy-lookup.ts";
 import { type KnownName, type KnownNames, namesIn } from "./haproxy-names.ts";
 
 const SHARED_BALANCER_NOTICE =
@@ -61,7 +60,7 @@ export function haproxyCommand(ports: CliPorts) {
       const dnsNames = namesIn(
         balanced.flatMap((each) => [each.apiAddress, each.postgresAddress, each.poolerAddress ?? []].flat()),
       );
-      const knownNames = await lookUpNames(dnsNames, options.followNames);
+      const knownNames = await lookUpNames(ports, dnsNames, options.followNames);
       const config = renderHaproxyConfig({
         ...options,
         clusterName: cluster.name,
@@ -90,8 +89,12 @@ export function haproxyCommand(ports: CliPorts) {
     });
 }
 
-async function lookUpNames(names: readonly string[], mayFollow: boolean): Promise<KnownNames> {
-  const found = await Promise.all(names.map(lookUpName));
+async function lookUpNames(
+  ports: CliPorts,
+  names: readonly string[],
+  mayFollow: boolean,
+): Promise<KnownNames> {
+  const found = await Promise.all(names.map((name) => ports.lookUpName(name)));
   return new Map(
     names.flatMap((name, index) => {
       const known = found[index];

@@ -92,6 +92,7 @@ export async function startFakeMember(): Promise<FakeMember> {
         newId: () => `key-${++ids}`,
         socketPathOf: async () => ok(socketPath),
         readClusters: nothing,
+        lookUpName: async () => ({ isFollowed: true, address: "192.0.2.1" }),
         loadSpecSchema: async () => SPEC_FILE_VALIDATOR,
         readLine: async () => null,
         readSecret: async () => null,

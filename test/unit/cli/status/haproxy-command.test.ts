@@ -27,6 +27,13 @@ test("the file has every member and the CA, and serves its own host alone", asyn
   expect(out.match(/(?<=^ {2}use-server )m\d/gm)).toEqual(["m1", "m2", "m3"]);
 });
 
+test("names are followed unless that is turned off, and keep their addresses as a fallback", async () => {
+  expect((await member.guacamole(["haproxy"])).out).toContain("init-addr libc,192.0.2.1 resolvers ");
+  const { out } = await member.guacamole(["haproxy", "--no-follow-names"]);
+  expect(out).toContain("init-addr libc,192.0.2.1");
+  expect(out).not.toContain("resolvers");
+});
+
 test("the patient checks follow the heartbeat timeout", async () => {
   member.fake.state = stateOf({ featureLevel: 9 });
   applyCommands(member.fake);
