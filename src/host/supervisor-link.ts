@@ -132,7 +132,14 @@ export class SupervisorLink implements SupervisorPort {
     const { release, desiredSettings: wanted, start, clock, log } = options;
     const replace =
       start === null ? null : () => replaceSupervisorProcess(this.#howToStart(start, REPLACE_DEADLINE_MS));
-    this.#replacer = new SupervisorReplacer({ release, desiredSettings: wanted, replace, clock, log });
+    this.#replacer = new SupervisorReplacer({
+      release,
+      desiredSettings: wanted,
+      replace,
+      answersHealthChecks: () => this.#lastShareHealthRequest !== null,
+      clock,
+      log,
+    });
   }
 
   async request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {

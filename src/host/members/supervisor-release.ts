@@ -24,6 +24,8 @@ export interface SupervisorReplacerOptions {
    * why the old supervisor keeps running. Null if the supervisor is not started by the member.
    */
   readonly replace: (() => Promise<Result<number, string>>) | null;
+  /** Returns whether the member has taken over the health checks from the supervisor. */
+  readonly answersHealthChecks: () => boolean;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -37,9 +39,12 @@ const WHY_STARTED_SEPARATELY =
 const WHY_ALREADY_REPLACED = "it was replaced once already: restart guacamole";
 const RETRY_MS_MIN = 5_000;
 const RETRY_MS_MAX = 600_000;
+/** How long after its start a member that answers no health checks yet keeps the old supervisor for them. */
+const FIRST_STATUS_WAIT_MS = 10_000;
 
 export class SupervisorReplacer {
   readonly #options: SupervisorReplacerOptions;
+  readonly #startedAtMs: number;
   #reportedRelease: string | null = null;
   #differingSettings = "";
   /**
@@ -54,6 +59,7 @@ export class SupervisorReplacer {
 
   constructor(options: SupervisorReplacerOptions) {
     this.#options = options;
+    this.#startedAtMs = options.clock.nowMs();
   }
 
   /** The supervisor's release, and why it has not been replaced. Null if no supervisor has answered yet. */
@@ -102,9 +108,20 @@ export class SupervisorReplacer {
       this.#whyIrreplaceable(reportedRelease === release, startedWith) ?? whySupervisorIsBusy(report);
     if (why !== null) this.#whyNotReplaced = why;
     if (replace === null || why !== null || clock.nowMs() < this.#retryAtMs) return;
+    if (this.#isNeededForHealthChecks(report)) return;
     this.#replacing = this.#replace(replace, reportedRelease).finally(() => {
       this.#replacing = null;
     });
+  }
+
+  /**
+   * Checks whether only the old supervisor knows that the running server is sound. Without it, a member whose
+   * first probe is slow would fail the health checks, and load balancers would end the server's sessions.
+   */
+  #isNeededForHealthChecks({ postmaster }: SupervisorReport): boolean {
+    const { answersHealthChecks, clock } = this.#options;
+    const isStarting = clock.nowMs() - this.#startedAtMs < FIRST_STATUS_WAIT_MS;
+    return postmaster !== null && isStarting && !answersHealthChecks();
   }
 
   #whyIrreplaceable(isSameRelease: boolean, startedWith: SupervisorStartSettings | undefined): string | null {

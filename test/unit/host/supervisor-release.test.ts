@@ -43,7 +43,7 @@ function ofRelease(release: string): SupervisorReport {
 }
 
 /** A member of release `new`, and how often it tried to replace its supervisor. */
-function member(outcome: Result<number, string>) {
+function member(outcome: Result<number, string>, answersHealthChecks = () => true) {
   let nowMs = 0;
   let tries = 0;
   const replace = async () => {
@@ -52,7 +52,14 @@ function member(outcome: Result<number, string>) {
   };
   const clock = { ...realClock, nowMs: () => nowMs };
   return {
-    release: new SupervisorReplacer({ release: "new", desiredSettings: wanted, replace, clock, log }),
+    release: new SupervisorReplacer({
+      release: "new",
+      desiredSettings: wanted,
+      replace,
+      answersHealthChecks,
+      clock,
+      log,
+    }),
     tries: () => tries,
     wait: (durationMs: number) => {
       nowMs += durationMs;
@@ -72,6 +79,22 @@ test("a supervisor of the member's release stays, one of another or an unknown r
   expect(release.status).toEqual({ release: wording("or-older") });
   release.handleReport(ofRelease("new"));
   expect(release.status).toEqual({ release: "new" });
+});
+
+test("the supervisor of a running server stays until the member answers the health checks, or has taken too long", async () => {
+  const running = { ...ofRelease("old"), postmaster: { pid: 9, startedAtMs: 0 } } as SupervisorReport;
+  let isAnswering = false;
+  const [quick, slow] = [member(ok(8), () => isAnswering), member(ok(8), () => false)];
+  const triesAfterReport = () =>
+    [quick, slow].map(({ release, tries }) => {
+      release.handleReport(running);
+      return tries();
+    });
+  expect(triesAfterReport()).toEqual([0, 0]);
+  isAnswering = true;
+  expect(triesAfterReport()).toEqual([1, 0]);
+  slow.wait(10_000);
+  expect(triesAfterReport()).toEqual([1, 1]);
 });
 
 test("the replacement waits for long work, and is retried at growing intervals, with the reason of a failure", async () => {
@@ -96,6 +119,7 @@ test("a supervisor that somebody else starts stays, and the message says what to
     release: "new",
     desiredSettings: wanted,
     replace: null,
+    answersHealthChecks: () => true,
     clock: realClock,
     log,
   });
@@ -142,6 +166,7 @@ test("a supervisor that somebody else starts has settings of its own, unless the
     release: "new",
     desiredSettings: named,
     replace: null,
+    answersHealthChecks: () => true,
     clock: realClock,
     log,
   });
