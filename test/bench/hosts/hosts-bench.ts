@@ -73,7 +73,7 @@ async function measureBuild(
   const costs: Cost[] = [];
   for (const crowd of CROWDS) {
     // The largest crowd runs even so, to show whether an overload causes a failover.
-    if (costs.some((cost) => !cost.isReal && isFull(cost)) && crowd.hosts < MOST_HOSTS) continue;
+    if (costs.some((cost) => !cost.isReal && isFull(cost, costs)) && crowd.hosts < MOST_HOSTS) continue;
     const before = await rival.failoverCount();
     const cost = await among(crowd, (pids) => watchCost(rival, pids, seconds, clock));
     await until(clock, "the cluster is at rest", () => rival.isSettled(null));

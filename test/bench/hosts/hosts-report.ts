@@ -62,13 +62,20 @@ interface Figure {
 export const MOST_HOSTS = 300;
 const FULL_SHARE = 0.85;
 
-/** The light client has one thread, so it also falls behind once it fills one core. */
-export function isFull({ busyShare, hostsPercent, isReal }: Cost): boolean {
-  return busyShare > FULL_SHARE || (!isReal && hostsPercent > 100 * FULL_SHARE);
+/**
+ * The light client has one thread, so it also falls behind once it fills one core. It can do so earlier, and then
+ * makes fewer connections for each host than in the smallest crowd.
+ */
+export function isFull(cost: Cost, costs: readonly Cost[]): boolean {
+  const { busyShare, hostsPercent, isReal } = cost;
+  const rateOf = (each: Cost) => most(each, "connectionsPerSecond") / each.hosts;
+  const smallest = costs.find((each) => !each.isReal) ?? cost;
+  const isBehind = hostsPercent > 100 * FULL_SHARE || rateOf(cost) < FULL_SHARE * rateOf(smallest);
+  return busyShare > FULL_SHARE || (!isReal && isBehind);
 }
 
 export function mostHostsThatFit(costs: readonly Cost[]): number {
-  return Math.max(0, ...costs.filter((cost) => !isFull(cost)).map(({ hosts }) => hosts));
+  return Math.max(0, ...costs.filter((cost) => !isFull(cost, costs)).map(({ hosts }) => hosts));
 }
 
 export function hostsTable({ ours, peer }: HostsReport): string {
@@ -148,7 +155,7 @@ export function hostsFacts({ ours, haproxy, rounds, seconds }: HostsReport): rea
 function likeness(build: BuildReport, name: string): string {
   const real = build.costs.findLast(({ isReal }) => isReal);
   const light = findCost(build, { hosts: real?.hosts ?? 0, isReal: false });
-  if (real === undefined || light === undefined || isFull(real) || isFull(light))
+  if (real === undefined || light === undefined || isFull(real, build.costs) || isFull(light, build.costs))
     return `With ${name}, the cores were too full to compare the light client with HAProxy.`;
   const total = (cost: Cost | undefined, key: keyof MemberCost) =>
     sum(cost?.members.map((each) => each[key]) ?? []);
@@ -162,9 +169,9 @@ function likeness(build: BuildReport, name: string): string {
 /** The highest figure among the members. Where the cores were full, it is on the line through no hosts and the most that fit. */
 function memberFigure(build: BuildReport, crowd: Crowd, key: keyof MemberCost): Figure {
   const own = findCost(build, crowd);
-  if (own !== undefined && !isFull(own)) return { amount: most(own, key) };
+  if (own !== undefined && !isFull(own, build.costs)) return { amount: most(own, key) };
   const from = mostHostsThatFit(build.costs);
-  const base = build.costs.findLast((cost) => cost.hosts === from && !isFull(cost));
+  const base = build.costs.findLast((cost) => cost.hosts === from && !isFull(cost, build.costs));
   return extrapolate(most(build.costs[0], key), most(base, key), from, crowd.hosts);
 }
 
