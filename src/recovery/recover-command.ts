@@ -40,7 +40,7 @@ const STATE_MACHINE_RULES = { apply };
 /** Reads and checks the member's Raft store and PostgreSQL data, without changing anything. */
 export async function inspect(location: MemberPaths): Promise<Result<Inspection, string>> {
   const { dataDir } = location;
-  return catchStorageErrors(() => {
+  return catchStorageErrors(async () => {
     const { database } = storePaths(dataDir);
     const { identity, state, hard, last, floor, applied, config, flaws } = inspectStore(database);
     if (identity === null) return err(whyUnreadable(database, flaws));
@@ -58,7 +58,9 @@ export async function inspect(location: MemberPaths): Promise<Result<Inspection,
       recoveryEpoch: identity.recoveryEpoch,
       memberId: identity.memberId,
       memberName: state === null ? identity.memberId : memberName(state, identity.memberId),
-      ...(latestState === null ? {} : describeSurvivingCommits(location, latestState, identity.memberId)),
+      ...(latestState === null
+        ? {}
+        : await describeSurvivingCommits(location, latestState, identity.memberId)),
       term: hard?.term ?? 0,
       lastTerm: last?.term ?? 0,
       lastIndex: last?.index ?? 0,
@@ -80,11 +82,11 @@ export async function inspect(location: MemberPaths): Promise<Result<Inspection,
  * Describes which commits the member's PostgreSQL has, so that the operator can compare this member with
  * other survivors.
  */
-function describeSurvivingCommits(
+async function describeSurvivingCommits(
   location: MemberPaths,
   state: ClusterState,
   id: MemberId,
-): Pick<Inspection, "lacks" | "wal" | "whyNoWal"> {
+): Promise<Pick<Inspection, "lacks" | "wal" | "whyNoWal">> {
   const member = memberById(state, id);
   if (member?.kind === "witness") return { lacks: "witness" };
   const data = inspectSurvivingData(location, systemIdentifierOn(state, id));
@@ -93,7 +95,7 @@ function describeSurvivingCommits(
   const wal =
     data === null
       ? err("PostgreSQL's data was not found: name the member's guacamole.toml with --config")
-      : walOfSurvivor(data, state);
+      : await walOfSurvivor(data, state);
   return {
     ...(isDelayed ? { lacks: "delayed" } : {}),
     ...(wal.ok ? { wal: wal.value } : { whyNoWal: wal.error }),

@@ -62,15 +62,15 @@ export function inspectSurvivingData(
  * Returns where the surviving WAL ends, together with the epoch that wrote it, because two timelines can have
  * the same number. The error is a clause.
  */
-export function walOfSurvivor(
+export async function walOfSurvivor(
   { paths, promises }: SurvivingData,
   { reign }: ClusterState,
-): Result<SurvivingWal, string> {
+): Promise<Result<SurvivingWal, string>> {
   const { dataDirectory } = paths;
   if (existsSync(paths.cloneMarkFile)) return err("a clone is about to replace its data");
   if (promises.walEpoch === EPOCH_ZERO) return err(`${paths.promisesFile} has no record of its WAL`);
   try {
-    const end = endOfWal(join(dataDirectory, "pg_wal"));
+    const end = await endOfWal(join(dataDirectory, "pg_wal"));
     if (end === null) return err(`${dataDirectory} has no WAL`);
     const directory = directoryId(dataDirectory);
     const isWriting = !isStandby(dataDirectory) && directory !== null && allPostgresIn(directory).length > 0;

@@ -4,7 +4,12 @@ import { join } from "node:path";
 import { crc32c } from "../../src/base/crc32c.ts";
 import type { TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
-import { afterPageHeader, aligned, RECORD_HEADER_BYTES } from "../../src/postgres/wal/wal-records.ts";
+import {
+  afterPageHeader,
+  aligned,
+  RECORD_HEADER_BYTES,
+  XLOG_SWITCH,
+} from "../../src/postgres/wal/wal-records.ts";
 import { segmentName, type WalSizes } from "../../src/postgres/wal/wal-segments.ts";
 
 const CHECKSUM_AT = 20;
@@ -30,6 +35,18 @@ export class WalStream {
     return this.#end;
   }
 
+  /** Appends one record of `length` bytes. @returns where it ends. */
+  add(length: number): number {
+    this.#append(length, 0xaa);
+    return this.#end;
+  }
+
+  /** Appends a WAL switch record, which is the stream's last. @returns where it ends. */
+  addSwitch(): number {
+    this.#append(RECORD_HEADER_BYTES, 0, [XLOG_SWITCH, 0]);
+    return this.#end;
+  }
+
   /** Writes the segment at `startLsn` as a standby has it that has received the WAL up to `endLsn`. @returns its path. */
   writeSegment(directory: string, timeline: number, startLsn: number, endLsn: number, rest = STALE): string {
     const { segmentBytes } = this.#form;
@@ -40,11 +57,11 @@ export class WalStream {
     return path;
   }
 
-  #append(length: number, fill: number): void {
+  #append(length: number, fill: number, kindAndManager = [0, LOGICAL_MESSAGE_MANAGER]): void {
     const record = Buffer.alloc(length, fill).fill(0, 0, RECORD_HEADER_BYTES);
     record.writeUInt32LE(length, 0);
     record.writeBigUInt64LE(BigInt(this.#previous), 8);
-    record.writeUInt8(LOGICAL_MESSAGE_MANAGER, 17);
+    record.set(kindAndManager, 16);
     const view = new DataView(record.buffer, record.byteOffset, length);
     const checksum = crc32c(view, 0, CHECKSUM_AT, crc32c(view, RECORD_HEADER_BYTES, length));
     record.writeUInt32LE(checksum, CHECKSUM_AT);

@@ -17,8 +17,10 @@ import type { ReplicationConnection } from "../conninfo.ts";
 import { readControlData } from "../control-data.ts";
 import { readDataDirectoryState } from "../failover/data-trace.ts";
 import { psql } from "../psql.ts";
+import { readPageContents, type SegmentFile } from "../wal/last-page.ts";
+import { endOfWal } from "../wal/wal-end.ts";
 import { classifySegments, countWrittenPages, segmentsIn } from "../wal/wal-pages.ts";
-import { hasRecordAt, validPartOfPage } from "../wal/wal-records.ts";
+import { hasTimestamp } from "../wal/wal-records.ts";
 import { segmentName, type WalSizes } from "../wal/wal-segments.ts";
 
 /** The first bytes of a WAL page, as far as they are final and will not be overwritten. */
@@ -55,15 +57,12 @@ export async function readStandbyWal(
   if (trace === null || !control.ok) return null;
   const { consistentAt, walSegmentBytes: segmentBytes, walPageBytes: pageBytes } = control.value;
   const form = { segmentBytes, pageBytes };
-  const samples = newestPageSamples(join(dataDirectory, "pg_wal"), form, control.value.checkpointLsn);
+  const walDirectory = join(dataDirectory, "pg_wal");
+  const samples = await newestPageSamples(walDirectory, form, control.value.checkpointLsn);
   if (samples.length === 0) return null;
-  const { newestTimeline } = trace.found;
-  const continuesAfter = (lsn: Lsn): boolean => {
-    const startLsn = lsn - (lsn % segmentBytes);
-    const name = segmentName(newestTimeline, lsn, segmentBytes);
-    const path = join(dataDirectory, "pg_wal", name);
-    return withFileIfExists(path, (file) => hasRecordAt(file, lsn - startLsn, startLsn, form)) ?? false;
-  };
+  const end = await endOfWal(walDirectory);
+  const continuesAfter = (lsn: Lsn): boolean =>
+    end !== null && end.timeline >= trace.found.newestTimeline && end.lsn > lsn;
   return { data: { ...trace.found, consistentAt, continuesAfter }, samples, walSizes: form };
 }
 
@@ -147,34 +146,50 @@ function pageComparisonQuery({ lsn, bytes, hash }: WalPageSample, { segmentBytes
  * Returns the last two WAL pages that have been written to, the newest first. Every server with the same
  * history has the same bytes. A standby that was just created may have only one page.
  */
-function newestPageSamples(
+async function newestPageSamples(
   walDirectory: string,
   form: WalSizes,
   checkpointLsn: Lsn,
-): readonly WalPageSample[] {
+): Promise<readonly WalPageSample[]> {
   const samples: WalPageSample[] = [];
   for (const segment of classifySegments(walDirectory, form, checkpointLsn).begun) {
     const { name, startLsn } = segment;
     if (samples.length === COMPARED_PAGE_COUNT) break;
     // This skips a segment that was already read on a later timeline.
     if (samples.some(({ lsn }) => lsn < startLsn + form.segmentBytes)) continue;
-    withFileIfExists(join(walDirectory, name), (file) => {
-      const writtenPageCount = countWrittenPages(walDirectory, file, segment, form);
-      for (let page = writtenPageCount - 1; page >= 0 && samples.length < COMPARED_PAGE_COUNT; page -= 1)
-        samples.push(pageSampleAt(file, page * form.pageBytes, startLsn, form));
-    });
+    const path = join(walDirectory, name);
+    const writtenPageCount =
+      withFileIfExists(path, (file) => countWrittenPages(walDirectory, file, segment, form)) ?? 0;
+    for (let page = writtenPageCount - 1; page >= 0 && samples.length < COMPARED_PAGE_COUNT; page -= 1) {
+      const lsn = (startLsn + page * form.pageBytes) as Lsn;
+      const isFull = samples.at(-1)?.lsn === lsn + form.pageBytes;
+      const sample = await pageSampleAt({ ...segment, path }, lsn, isFull, form);
+      if (sample !== null) samples.push(sample);
+    }
   }
   return samples;
 }
 
-function pageSampleAt(file: number, offset: number, startLsn: Lsn, form: WalSizes): WalPageSample {
-  const { bytes, hasTimestamp: isDated } = validPartOfPage(file, offset, startLsn, form);
-  const contents = Buffer.alloc(bytes);
-  readSync(file, contents, 0, bytes, offset);
-  return {
-    lsn: (startLsn + offset) as Lsn,
-    bytes,
-    hash: createHash("sha256").update(contents).digest("hex"),
-    hasTimestamp: isDated,
-  };
+/**
+ * Returns null if the file has been removed or cut short.
+ * @param isFull true if the next page is written, so that all of this page is WAL, even a torn record.
+ */
+async function pageSampleAt(
+  segment: SegmentFile,
+  lsn: Lsn,
+  isFull: boolean,
+  form: WalSizes,
+): Promise<WalPageSample | null> {
+  const { bytes, records } = await readPageContents(segment, lsn, form);
+  if (bytes === 0) return null;
+  const contents = Buffer.alloc(isFull ? form.pageBytes : bytes);
+  return withFileIfExists(segment.path, (file) => {
+    readSync(file, contents, 0, contents.length, lsn - segment.startLsn);
+    return {
+      lsn,
+      bytes: contents.length,
+      hash: createHash("sha256").update(contents).digest("hex"),
+      hasTimestamp: records.some(({ header, end }) => end <= lsn + bytes && hasTimestamp(header)),
+    };
+  });
 }

@@ -7,10 +7,10 @@ import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
 import type { TimelineLineage } from "../../cluster/safety/epoch-state.ts";
 import { readHead } from "../../disk/read-part.ts";
+import { isCompleteSegment } from "../wal/last-page.ts";
 import { RecoveryPages } from "../wal/recovery-pages.ts";
 import { firstRecordFrom, readRecordChain } from "../wal/replay-end.ts";
 import { isUnwritten } from "../wal/wal-pages.ts";
-import { endsWithSwitch } from "../wal/wal-records.ts";
 import { hasPageAt, openIfExists, segmentName, type WalSegment, type WalSizes } from "../wal/wal-segments.ts";
 
 /**
@@ -51,15 +51,15 @@ const LONG_PAGE_HEADER = { bytes: 40, timelineAt: 4, systemAt: 24 } as const;
  * the same WAL. Null if there is none.
  * @param switchLsn where the archive's history leaves the timeline of `localFile`. From there on the two differ.
  */
-export function whyFetchedSegmentIsInvalid(
+export async function whyFetchedSegmentIsInvalid(
   file: string,
   { timeline, startLsn }: WalSegment,
   systemIdentifier: string,
   localFile: string | null,
   form: WalSizes,
   switchLsn = Infinity,
-): string | null {
-  const { segmentBytes, pageBytes } = form;
+): Promise<string | null> {
+  const { segmentBytes } = form;
   if (statSync(file).size !== segmentBytes) return `its size is not ${segmentBytes} bytes`;
   const fetched = openIfExists(file);
   const local = localFile === null ? null : openIfExists(localFile);
@@ -75,7 +75,7 @@ export function whyFetchedSegmentIsInvalid(
       headerView.getUint32(LONG_PAGE_HEADER.timelineAt, IS_LITTLE_ENDIAN) > timeline
     )
       return "its contents do not match its name";
-    if (!hasPageAt(fetched, segmentBytes - pageBytes, startLsn) && !endsWithSwitch(fetched, startLsn, form))
+    if (!(await isCompleteSegment({ path: file, timeline, startLsn, isFetched: true }, form)))
       return "it is not complete";
     return local === null || startsWithLocalPages(local, fetched, startLsn, switchLsn, form)
       ? null

@@ -7,8 +7,7 @@
 import type { Lsn } from "../../base/lsn.ts";
 import { xidPrecedes } from "./open-effects.ts";
 import type { WalSource } from "./read-ahead.ts";
-import { decodeRecord } from "./record-meaning.ts";
-import { readRecordChain } from "./replay-end.ts";
+import { readDecodedChain } from "./record-meaning.ts";
 import { RECORD_INFO_OFFSET, RESOURCE_MANAGER_OFFSET } from "./wal-records.ts";
 
 /**
@@ -24,9 +23,8 @@ export async function willAcceptSessionsBy(
 ): Promise<boolean> {
   let firstNextXid: number | null = null;
   let isAccepting = true;
-  await readRecordChain(pages, redoLsn, (record) => {
+  await readDecodedChain({ pages, major }, redoLsn, (record, meaning) => {
     if (record.start >= endLsn) return false;
-    const meaning = decodeRecord(record, major);
     const isShutdownCheckpoint =
       record.header[RESOURCE_MANAGER_OFFSET] === 0 && (record.header[RECORD_INFO_OFFSET] ?? 0) >> 4 === 0;
     if (isShutdownCheckpoint) isAccepting = true;

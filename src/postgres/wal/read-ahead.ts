@@ -8,9 +8,9 @@
  */
 import type { Lsn } from "../../base/lsn.ts";
 import { type UncommittedEffect, UncommittedEffectTracker } from "./open-effects.ts";
-import { decodeRecord } from "./record-meaning.ts";
+import { readDecodedChain } from "./record-meaning.ts";
 import type { RecoveryPages } from "./recovery-pages.ts";
-import { firstRecordFrom, readRecordChain } from "./replay-end.ts";
+import { firstRecordFrom } from "./replay-end.ts";
 
 /** The WAL that a recovery replays. */
 export interface WalSource {
@@ -83,8 +83,8 @@ async function forecastRecoveryFromLsn(
   const lookaheadBytes = LOOKAHEAD_SEGMENTS * pages.form.segmentBytes;
   const openEffects = new UncommittedEffectTracker(atUs, lookaheadBytes);
   let stopPoint: Pick<RecoveryForecast, "endLsn" | "nextCommitMs"> | undefined;
-  const walEnd = await readRecordChain(pages, fromLsn, (record) => {
-    const [meaning, lsn] = [decodeRecord(record, major), record.start];
+  const walEnd = await readDecodedChain({ pages, major }, fromLsn, (record, meaning) => {
+    const lsn = record.start;
     const commitUs = meaning !== null && "xids" in meaning ? meaning.atUs : null;
     if (lsn >= endLsn || (commitUs ?? 0) > atUs)
       stopPoint ??= { endLsn: lsn, nextCommitMs: commitUs === null ? null : Math.floor(commitUs / 1_000) };
@@ -140,8 +140,7 @@ async function firstCommitUs({ pages, major }: WalSource, segment: number): Prom
   const fromLsn = await firstRecordFrom(pages, segment * segmentBytes);
   let commitUs: number | null = Infinity;
   if (fromLsn === null) return commitUs;
-  await readRecordChain(pages, fromLsn, (record) => {
-    const meaning = decodeRecord(record, major);
+  await readDecodedChain({ pages, major }, fromLsn, (record, meaning) => {
     if (meaning !== null && "xids" in meaning) commitUs = meaning.atUs;
     else if (record.end >= (segment + 1) * segmentBytes) commitUs = null;
     return commitUs === Infinity;

@@ -4,8 +4,9 @@
  *
  * @see xlogrecord.h, xact.h, standbydefs.h, heapam_xlog.h, dbcommands_xlog.h and tablespace.h
  */
-import { IS_LITTLE_ENDIAN } from "./recovery-pages.ts";
-import type { WalRecord } from "./replay-end.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import { IS_LITTLE_ENDIAN, type RecoveryPages } from "./recovery-pages.ts";
+import { readRecordChain, type WalRecord } from "./replay-end.ts";
 import { RECORD_HEADER_BYTES, RECORD_INFO_OFFSET, RESOURCE_MANAGER_OFFSET } from "./wal-records.ts";
 
 /** The decoded content of a WAL record. Times are microseconds since 1970. */
@@ -44,8 +45,25 @@ const GLOBAL_TABLESPACE = 1664;
 /** PostgreSQL's timestamps begin at the year 2000. This is that moment in microseconds since 1970. */
 const POSTGRES_EPOCH_US = 946_684_800_000_000;
 
+/** The resource managers of the records whose data `decodeRecord` reads. */
+const DECODED_MANAGERS: readonly (number | undefined)[] = [XACT, STANDBY, HEAP];
+
+/** Reads consecutive records as `readRecordChain` does, and decodes each for the callback. */
+export function readDecodedChain(
+  { pages, major }: { readonly pages: RecoveryPages; readonly major: number },
+  fromLsn: Lsn,
+  shouldContinue: (record: WalRecord, meaning: DecodedRecord | null) => boolean,
+): Promise<Lsn | null> {
+  return readRecordChain(
+    pages,
+    fromLsn,
+    (record) => shouldContinue(record, decodeRecord(record, major)),
+    (header) => DECODED_MANAGERS.includes(header[RESOURCE_MANAGER_OFFSET]),
+  );
+}
+
 /** Decodes a record. Returns null if the record is of none of the kinds in `DecodedRecord`. */
-export function decodeRecord(record: WalRecord, major: number): DecodedRecord | null {
+function decodeRecord(record: WalRecord, major: number): DecodedRecord | null {
   const { header } = record;
   const [resourceManager, info] = [header[RESOURCE_MANAGER_OFFSET], header[RECORD_INFO_OFFSET] ?? 0];
   const operation = info & OPERATION_MASK;

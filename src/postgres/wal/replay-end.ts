@@ -21,14 +21,11 @@ import {
   xlogKindOf,
 } from "./wal-records.ts";
 
-/**
- * The offset of the flags in `XLogPageHeaderData`, and two of the flags. The first says that the page
- * continues a record. The second says that the page was written in place of the rest of a record that a crash
- * has cut off.
- */
+/** The offset of the flags in `XLogPageHeaderData`, and the flag which says that the page continues a record. */
 const PAGE_FLAGS_OFFSET = 2;
 const XLP_FIRST_IS_CONTRECORD = 0x0001;
-const XLP_FIRST_IS_OVERWRITE_CONTRECORD = 0x0008;
+/** The `XLOG_PAGE_MAGIC` of PostgreSQL 18, with which each of its pages begins. Later versions have higher ones. */
+const PAGE_MAGIC_OF_18 = 0xd118;
 /**
  * The offset of the checksum in `XLogRecord`. The checksum covers the record's data, and then the header up
  * to this offset.
@@ -108,26 +105,33 @@ export async function firstRecordOfEarlierPage(pages: RecoveryPages, pageLsn: nu
  * beyond the page if that record fills the page.
  */
 function lsnAfterContinuedRecord(page: DataView, pageLsn: number, { form: sizes }: RecoveryPages): number {
-  const continuedBytes =
-    flagsOf(page) & XLP_FIRST_IS_CONTRECORD ? page.getUint32(CONTINUED_BYTES_OFFSET, IS_LITTLE_ENDIAN) : 0;
   const offset = pageLsn % sizes.segmentBytes;
-  return pageLsn - offset + afterPageHeader(offset, sizes) + aligned(continuedBytes);
+  return pageLsn - offset + afterPageHeader(offset, sizes) + aligned(continuedBytesOf(page));
+}
+
+/** Returns how many bytes remain of the record that a page continues, or 0 if the page continues none. */
+export function continuedBytesOf(page: DataView): number {
+  return flagsOf(page) & XLP_FIRST_IS_CONTRECORD
+    ? page.getUint32(CONTINUED_BYTES_OFFSET, IS_LITTLE_ENDIAN)
+    : 0;
 }
 
 /**
  * Reads consecutive records until one is invalid, or until the callback returns false.
  * @param shouldContinue is called with each complete record.
+ * @param needsBytes chooses by their headers the records whose bytes are kept. A record may be a gigabyte long.
  * @returns the end LSN of the last record that was read, or null if there is none.
  */
 export async function readRecordChain(
   pages: RecoveryPages,
   fromLsn: number,
   shouldContinue: (record: WalRecord) => boolean = () => true,
+  needsBytes: (header: Buffer) => boolean = () => false,
 ): Promise<Lsn | null> {
   let lastRecord: WalRecord | null = null;
   let nextLsn = fromLsn;
   for (;;) {
-    const record = await readRecord(pages, nextLsn, lastRecord);
+    const record = await readRecord(pages, nextLsn, lastRecord, needsBytes);
     if (record === null) return (lastRecord?.end ?? null) as Lsn | null;
     if (typeof record !== "number" && !shouldContinue(record)) return record.end as Lsn;
     if (typeof record !== "number") lastRecord = record;
@@ -137,7 +141,7 @@ export async function readRecordChain(
 
 export interface WalRecord {
   readonly header: Buffer;
-  /** All bytes of the record, in one chunk for each page that it lies on. */
+  /** All bytes of the record, in one chunk for each page that it lies on. Empty unless they were asked for. */
   readonly chunks: readonly Uint8Array[];
   readonly start: Lsn;
   /** The LSN at which the next record may begin. PostgreSQL reports this LSN as replayed. */
@@ -145,7 +149,8 @@ export interface WalRecord {
 }
 
 /**
- * Reads and validates one record.
+ * Reads and validates one record. The checksum grows page by page, so that other work runs between the reads
+ * of a long record, and its pages need not stay in memory.
  * @returns null if the record is incomplete or invalid. If a crash has cut the record off and PostgreSQL has
  * overwritten its rest, the result is the LSN at which the chain continues.
  */
@@ -153,6 +158,7 @@ async function readRecord(
   pages: RecoveryPages,
   lsn: number,
   previous: WalRecord | null,
+  needsBytes: (header: Buffer) => boolean,
 ): Promise<WalRecord | number | null> {
   const { pageBytes, segmentBytes } = pages.form;
   const skipPageHeader = (at: number) =>
@@ -164,24 +170,22 @@ async function readRecord(
   if (length < RECORD_HEADER_BYTES) return null;
   const header = Buffer.alloc(RECORD_HEADER_BYTES);
   const parts: Uint8Array[] = [];
-  const dataRanges: [page: DataView, from: number, to: number][] = [];
-  let [at, readBytes] = [start, 0];
+  let [at, readBytes, checksum] = [start, 0, 0];
   for (;;) {
     const [offset, partBytes] = [at % pageBytes, Math.min(length - readBytes, pageBytes - (at % pageBytes))];
     const headerBytes = Math.max(0, Math.min(partBytes, RECORD_HEADER_BYTES - readBytes));
     const part = new Uint8Array(page.buffer, page.byteOffset + offset, partBytes);
     parts.push(part);
     if (headerBytes > 0) header.set(part.subarray(0, headerBytes), readBytes);
-    dataRanges.push([page, offset + headerBytes, offset + partBytes]);
+    checksum = crc32c(page, offset + headerBytes, offset + partBytes, checksum);
     [at, readBytes] = [at + partBytes, readBytes + partBytes];
+    if (readBytes >= RECORD_HEADER_BYTES && !needsBytes(header)) parts.length = 0;
     if (readBytes === length) break;
     page = await pages.at(at);
-    if (page !== null && flagsOf(page) & XLP_FIRST_IS_OVERWRITE_CONTRECORD) return at;
+    if (page !== null && overwritesContinuation(page)) return at;
     if (page === null || !continuesRecord(page, length - readBytes)) return null;
     at = skipPageHeader(at);
   }
-  // The checksum is computed only for a complete record, because a torn one may be a gigabyte long.
-  const checksum = dataRanges.reduce((sum, range) => crc32c(...range, sum), 0);
   if (!isValidRecord(header, checksum, previous)) return null;
   const isSwitch = xlogKindOf(header) === XLOG_SWITCH;
   return {
@@ -207,6 +211,15 @@ export function continuesRecord(page: DataView, remainingBytes: number): boolean
     (flagsOf(page) & XLP_FIRST_IS_CONTRECORD) !== 0 &&
     page.getUint32(CONTINUED_BYTES_OFFSET, IS_LITTLE_ENDIAN) === remainingBytes
   );
+}
+
+/**
+ * Checks whether a page was written in place of the rest of a record that a crash has cut off. PostgreSQL 19
+ * moved that flag (`XLP_FIRST_IS_OVERWRITE_CONTRECORD`) to a bit which earlier versions set on most pages.
+ */
+function overwritesContinuation(page: DataView): boolean {
+  const flag = page.getUint16(0, IS_LITTLE_ENDIAN) > PAGE_MAGIC_OF_18 ? 0x0004 : 0x0008;
+  return (flagsOf(page) & flag) !== 0;
 }
 
 function flagsOf(page: DataView): number {

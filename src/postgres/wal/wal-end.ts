@@ -5,9 +5,9 @@ import { readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { withFileIfExists } from "../../disk/with-file.ts";
+import { readPageContents } from "./last-page.ts";
 import { countWrittenPages } from "./wal-pages.ts";
-import { validPartOfPage } from "./wal-records.ts";
-import { parseWalSegment, type WalSizes } from "./wal-segments.ts";
+import { parseWalSegment, type WalSegment, type WalSizes } from "./wal-segments.ts";
 
 /** The offset of the segment size in `XLogLongPageHeaderData`. The page size follows it. */
 const SEGMENT_SIZE_OFFSET = 32;
@@ -16,7 +16,7 @@ const SEGMENT_SIZE_OFFSET = 32;
  * Returns the end of the WAL that was written or received on the newest timeline, or null if no file has WAL.
  * @throws {Error} if a file cannot be read.
  */
-export function endOfWal(walDirectory: string): Position | null {
+export async function endOfWal(walDirectory: string): Promise<Position | null> {
   const names = readdirSync(walDirectory);
   // Segment names sort by timeline, and then by LSN.
   const newestFirst = names
@@ -24,31 +24,31 @@ export function endOfWal(walDirectory: string): Position | null {
     .sort()
     .reverse();
   for (const name of newestFirst) {
-    const end = withFileIfExists(join(walDirectory, name), (file) =>
-      endOfWalInSegment(walDirectory, file, name),
-    );
-    if (end !== null) return end;
+    const path = join(walDirectory, name);
+    const last = withFileIfExists(path, (file) => lastWrittenPage(walDirectory, file, name));
+    if (last === null) continue;
+    const { bytes } = await readPageContents({ ...last.segment, path }, last.lsn, last.sizes);
+    return { timeline: last.segment.timeline, lsn: (last.lsn + bytes) as Lsn };
   }
   return null;
 }
 
 /**
- * Returns the end of the WAL in one segment, or null if the file is preallocated or recycled and still
+ * Returns the last written page of one segment, or null if the file is preallocated or recycled and still
  * unwritten.
  */
-function endOfWalInSegment(walDirectory: string, file: number, name: string): Position | null {
+function lastWrittenPage(
+  walDirectory: string,
+  file: number,
+  name: string,
+): { readonly segment: WalSegment; readonly sizes: WalSizes; readonly lsn: number } | null {
   const sizes = new Uint32Array(2);
   readSync(file, new Uint8Array(sizes.buffer), 0, sizes.byteLength, SEGMENT_SIZE_OFFSET);
   const [segmentBytes = 0, pageBytes = 0] = sizes;
   const segment = pageBytes === 0 ? null : parseWalSegment(name, segmentBytes);
   if (segment === null) return null;
-  const { timeline, startLsn } = segment;
   const walSizes: WalSizes = { segmentBytes, pageBytes };
   const writtenPages = countWrittenPages(walDirectory, file, segment, walSizes);
   if (writtenPages === 0) return null;
-  const lastPageOffset = (writtenPages - 1) * pageBytes;
-  return {
-    timeline,
-    lsn: (startLsn + lastPageOffset + validPartOfPage(file, lastPageOffset, startLsn, walSizes).bytes) as Lsn,
-  };
+  return { segment, sizes: walSizes, lsn: segment.startLsn + (writtenPages - 1) * pageBytes };
 }

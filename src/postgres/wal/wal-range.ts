@@ -3,9 +3,8 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import { unlessMissingSync } from "../../disk/missing.ts";
-import { withFileIfExists } from "../../disk/with-file.ts";
-import { endsWithSwitch } from "./wal-records.ts";
-import { hasPageAt, parseWalSegment, type WalSizes } from "./wal-segments.ts";
+import { isCompleteSegment, type SegmentFile } from "./last-page.ts";
+import { parseWalSegment, type WalSizes } from "./wal-segments.ts";
 
 /**
  * Returns the start LSN of the oldest segment in a directory, or null if there is no segment. Earlier WAL is
@@ -45,31 +44,24 @@ export function unbrokenWalStartLsn(walDirectory: string, redoLsn: Lsn, segmentB
  * first segment that is missing or incomplete. A server that has replayed everything in the directory asks
  * its upstream for that segment.
  */
-export function completeWalUntil(walDirectory: string, fromLsn: Lsn, sizes: WalSizes): Lsn {
-  const pathsByStartLsn = new Map<number, string[]>();
-  for (const name of namesIn(walDirectory)) {
+export async function completeWalUntil(walDirectory: string, fromLsn: Lsn, sizes: WalSizes): Promise<Lsn> {
+  const files = namesIn(walDirectory).flatMap((name): SegmentFile[] => {
     const segment = parseWalSegment(name, sizes.segmentBytes);
-    if (segment === null) continue;
-    const path = join(walDirectory, name);
-    pathsByStartLsn.set(segment.startLsn, [...(pathsByStartLsn.get(segment.startLsn) ?? []), path]);
-  }
+    return segment === null ? [] : [{ ...segment, path: join(walDirectory, name) }];
+  });
+  const filesByStartLsn = Map.groupBy(files, ({ startLsn }): number => startLsn);
+  const hasCompleteFile = async (lsn: number) => {
+    for (const file of filesByStartLsn.get(lsn) ?? []) if (await isCompleteSegment(file, sizes)) return true;
+    return false;
+  };
   let startLsn = fromLsn - (fromLsn % sizes.segmentBytes);
-  const isComplete = (path: string) => isCompleteSegment(path, startLsn, sizes);
-  while (pathsByStartLsn.get(startLsn)?.some(isComplete) === true) startLsn += sizes.segmentBytes;
+  while (await hasCompleteFile(startLsn)) startLsn += sizes.segmentBytes;
   return startLsn as Lsn;
 }
 
 /** Lists a directory. The list is empty if the directory is missing, as it is while it is being replaced. */
 function namesIn(directory: string): readonly string[] {
   return unlessMissingSync(() => readdirSync(directory)) ?? [];
-}
-
-/** Checks whether a segment is written up to its last page, or up to a WAL switch record. */
-function isCompleteSegment(path: string, startLsn: number, sizes: WalSizes): boolean {
-  const lastPageOffset = sizes.segmentBytes - sizes.pageBytes;
-  const isComplete = (file: number) =>
-    hasPageAt(file, lastPageOffset, startLsn) || endsWithSwitch(file, startLsn, sizes);
-  return withFileIfExists(path, isComplete) ?? false;
 }
 
 /**

@@ -1,11 +1,10 @@
 /**
- * Reads records in the file of one WAL segment, in PostgreSQL's layout (`xlogrecord.h`, `xlog_internal.h`)
- * and the machine's byte order. These functions do not verify checksums. `replay-end.ts` has a reader that
- * does.
+ * The layout of WAL pages and records (`xlogrecord.h`, `xlog_internal.h`), in the machine's byte order. Where
+ * records begin and whether they are valid is decided by the reader in `replay-end.ts`.
  */
 import { readSync } from "node:fs";
 import { endianness } from "node:os";
-import { hasPageAt, type WalSizes, writtenPagesAmong } from "./wal-segments.ts";
+import type { WalSizes } from "./wal-segments.ts";
 
 /** The aligned size of `XLogPageHeaderData`, and the size of the long header on a segment's first page. */
 const PAGE_HEADER_BYTES = 24;
@@ -81,106 +80,21 @@ export function readRecordBytes(
   return Buffer.concat(parts);
 }
 
-/**
- * Checks whether a segment ends with a WAL switch record, which closes it before it is full (`pg_switch_wal`,
- * `archive_timeout`, the end of a base backup). Only zeros follow that record, so a file that has the record
- * has the complete segment.
- */
-export function endsWithSwitch(file: number, startLsn: number, sizes: WalSizes): boolean {
-  let offset = lastRecordStart(file, startLsn, sizes);
-  while (offset !== null) {
-    const header = readRecordBytes(file, offset, RECORD_HEADER_BYTES, sizes);
-    if (header === null || recordLengthOf(header) < RECORD_HEADER_BYTES) return false;
-    // In a recycled file, old records may follow the last valid one. Their links to the previous record have
-    // much lower LSNs.
-    if (previousLsnOf(header) <= startLsn - sizes.segmentBytes) return false;
-    if (xlogKindOf(header) === XLOG_SWITCH) return true;
-    offset = offsetAfterRecord(offset, recordLengthOf(header), sizes);
-  }
-  return false;
+/** Checks whether a record is a commit or a checkpoint, which contain a timestamp. */
+export function hasTimestamp(header: Buffer): boolean {
+  const isCommit =
+    header[RESOURCE_MANAGER_OFFSET] === RM_XACT_ID &&
+    ((header[RECORD_INFO_OFFSET] ?? 0) & XLOG_XACT_OPMASK) === 0;
+  return isCommit || CHECKPOINT_KINDS.includes(xlogKindOf(header));
 }
 
-/**
- * Checks whether a record begins at an offset in the file of the segment that starts at `startLsn`. The
- * offset must be the end of the previous record, where the WAL may also have ended.
- */
-export function hasRecordAt(file: number, offset: number, startLsn: number, sizes: WalSizes): boolean {
-  // Pages are written in order, and an unwritten page of a recycled file holds old WAL.
-  if (!hasPageAt(file, offset - (offset % sizes.pageBytes), startLsn)) return false;
-  const header = readRecordBytes(file, offset, RECORD_HEADER_BYTES, sizes);
-  if (header === null || recordLengthOf(header) < RECORD_HEADER_BYTES) return false;
-  const previousLsn = previousLsnOf(header);
-  return previousLsn < startLsn + offset && previousLsn > startLsn - sizes.segmentBytes;
-}
-
-/**
- * Returns the offset of the first record that begins on the last written page. If no record begins there,
- * earlier pages are searched.
- */
-function lastRecordStart(file: number, startLsn: number, sizes: WalSizes): number | null {
-  const { segmentBytes, pageBytes } = sizes;
-  const writtenPages = writtenPagesAmong(file, startLsn, segmentBytes / pageBytes, pageBytes);
-  for (let page = writtenPages - 1; page >= 0; page -= 1) {
-    const offset = firstRecordStart(file, page * pageBytes, sizes);
-    // The last page may hold only the end of a record, such as the end of a WAL switch record.
-    if (offset < (page + 1) * pageBytes && hasRecordAt(file, offset, startLsn, sizes)) return offset;
-  }
-  return null;
-}
-
-/**
- * Returns the offset after a page's header and after the rest of a record from an earlier page. The offset
- * lies beyond the page if that record fills the page.
- */
-function firstRecordStart(file: number, pageOffset: number, sizes: WalSizes): number {
-  const header = Buffer.alloc(PAGE_HEADER_BYTES);
-  readSync(file, header, 0, header.length, pageOffset);
-  const continuedBytes =
-    endianness() === "LE"
-      ? header.readUInt32LE(CONTINUED_BYTES_OFFSET)
-      : header.readUInt32BE(CONTINUED_BYTES_OFFSET);
-  return afterPageHeader(pageOffset, sizes) + aligned(continuedBytes);
-}
-
-/**
- * Returns how many bytes of a partly written page are WAL. `hasTimestamp` is true if a commit or a
- * checkpoint, which contain a timestamp, is among them. A standby receives WAL up to the end of a record or
- * of a page, and the bytes after that in its file may be anything.
- */
-export function validPartOfPage(
-  file: number,
-  pageOffset: number,
-  startLsn: number,
-  sizes: WalSizes,
-): { readonly bytes: number; readonly hasTimestamp: boolean } {
-  const end = pageOffset + sizes.pageBytes;
-  let offset = firstRecordStart(file, pageOffset, sizes);
-  let isDated = false;
-  while (offset + RECORD_HEADER_BYTES <= end && hasRecordAt(file, offset, startLsn, sizes)) {
-    const header = readRecordBytes(file, offset, RECORD_HEADER_BYTES, sizes);
-    if (header === null) break;
-    offset += aligned(recordLengthOf(header));
-    const isCommit =
-      header[RESOURCE_MANAGER_OFFSET] === RM_XACT_ID &&
-      ((header[RECORD_INFO_OFFSET] ?? 0) & XLOG_XACT_OPMASK) === 0;
-    isDated ||= offset <= end && (isCommit || CHECKPOINT_KINDS.includes(xlogKindOf(header)));
-  }
-  return { bytes: Math.min(offset, end) - pageOffset, hasTimestamp: isDated };
-}
-
-/**
- * Returns the offset at which the next record begins, or null if the record reaches the end of the segment.
- */
-function offsetAfterRecord(start: number, length: number, sizes: WalSizes): number | null {
-  let offset = start;
-  let remainingBytes = length;
-  while (remainingBytes > 0) {
-    offset = afterPageHeader(offset, sizes);
-    const partBytes = Math.min(remainingBytes, sizes.pageBytes - (offset % sizes.pageBytes));
-    offset += partBytes;
-    remainingBytes -= partBytes;
-  }
-  return aligned(offset) < sizes.segmentBytes ? aligned(offset) : null;
+/** Counts the bytes between two LSNs, without the headers of pages. */
+export function recordBytesBetween(fromLsn: number, toLsn: number, sizes: WalSizes): number {
+  const startsOf = (unitBytes: number) => Math.ceil(toLsn / unitBytes) - Math.ceil(fromLsn / unitBytes);
+  const headerBytes =
+    startsOf(sizes.pageBytes) * PAGE_HEADER_BYTES +
+    startsOf(sizes.segmentBytes) * (FIRST_PAGE_HEADER_BYTES - PAGE_HEADER_BYTES);
+  return toLsn - fromLsn - headerBytes;
 }
 
 /** Skips the page header if the offset is the start of a page. Any other offset is returned unchanged. */

@@ -157,7 +157,7 @@ export class ArchiveFiles {
       if (!existsSync(localFile) || !existsSync(copy) || isPlaceholderHistory(copy)) return "not-here";
       const isComplete =
         wal.endsWith(".partial") ||
-        whyWalFileIsInvalid(copy, wal, ancestors, await this.#readWalIdentity()) === null;
+        (await whyWalFileIsInvalid(copy, wal, ancestors, await this.#readWalIdentity())) === null;
       return isComplete ? await this.offer(request, path) : "not-here";
     } finally {
       await rm(join(dataDirectory, REARCHIVE_DIRECTORY), { recursive: true, force: true }).finally(() => {
@@ -182,7 +182,7 @@ export class ArchiveFiles {
    */
   async #withFetched<T>(
     { wal, restoreCommand }: FetchRequest,
-    inspect: (fetched: string | null, walIdentity: WalIdentity) => T,
+    inspect: (fetched: string | null, walIdentity: WalIdentity) => T | Promise<T>,
   ): Promise<T> {
     const { dataDirectory } = this.#options.paths;
     const system = await this.#readWalIdentity();
@@ -192,7 +192,7 @@ export class ArchiveFiles {
     const fetched = join(dataDirectory, path);
     try {
       const isFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path });
-      return inspect(isFetched && existsSync(fetched) ? fetched : null, system);
+      return await inspect(isFetched && existsSync(fetched) ? fetched : null, system);
     } finally {
       rmSync(fetched, { force: true });
     }
@@ -210,15 +210,15 @@ export class ArchiveFiles {
  * Returns why the file is not the complete WAL file of that name on the history with these ancestors, or null
  * if it is.
  */
-function whyWalFileIsInvalid(
+async function whyWalFileIsInvalid(
   file: string,
   wal: string,
   ancestors: readonly Ancestor[],
   walIdentity: WalIdentity,
-): string | null {
+): Promise<string | null> {
   const segment = parseWalSegment(wal, walIdentity.segmentBytes);
   if (segment !== null)
-    return whyFetchedSegmentIsInvalid(file, segment, walIdentity.systemIdentifier, null, walIdentity);
+    return await whyFetchedSegmentIsInvalid(file, segment, walIdentity.systemIdentifier, null, walIdentity);
   if (isPlaceholderHistory(file) && ancestors.some(({ timeline }) => timeline === timelineOfWal(wal)))
     return null;
   const parents = ancestors.filter(({ timeline }) => timeline < timelineOfWal(wal));

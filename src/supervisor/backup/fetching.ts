@@ -136,7 +136,14 @@ export class StandbyWalFetcher {
     const switchLsn = ancestors.find(({ timeline }) => timeline === local?.timeline)?.endLsn;
     const why =
       isFetched && existsSync(file)
-        ? whyFetchedSegmentIsInvalid(file, segment, control.systemIdentifier, localFile, form, switchLsn)
+        ? await whyFetchedSegmentIsInvalid(
+            file,
+            segment,
+            control.systemIdentifier,
+            localFile,
+            form,
+            switchLsn,
+          )
         : "restore_command does not return it";
     if (why !== null) throw new RequestRefused("program-failed", `${wal}: ${why}`);
     await syncPath(file);

@@ -220,7 +220,7 @@ async function fetchSegmentToInbox(run: CatchUpRun, segment: WalSegment): Promis
     const why =
       file === null
         ? "restore_command cannot fetch it"
-        : whyFetchedSegmentIsInvalid(file, segment, backup.systemIdentifier, null, walSizesOf(control));
+        : await whyFetchedSegmentIsInvalid(file, segment, backup.systemIdentifier, null, walSizesOf(control));
     if (file !== null && why === null) {
       requirePrimaryTimeline(run);
       renameSync(file, join(dataDirectory, WAL_INBOX_DIRECTORY, segment.name));

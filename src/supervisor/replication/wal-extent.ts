@@ -151,7 +151,7 @@ export class WalExtent {
     data.invalidateControl();
     const before = await data.readControl();
     if (before === null) return null;
-    const lsn = completeWalUntil(
+    const lsn = await completeWalUntil(
       join(dataDirectory, "pg_wal"),
       backupStartLsn ?? before.redoLsn,
       walSizesOf(before),

@@ -37,7 +37,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
 
     test.each([8, 16, 24])(
       "a segment is whole whose last record begins %d bytes before the end of a page",
-      (left) => {
+      async (left) => {
         const form = formOf();
         m1.sql("SELECT pg_switch_wal()");
         const from = lsnOf("SELECT pg_current_wal_insert_lsn()");
@@ -49,7 +49,9 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       END $$`);
         const now = lsnOf("SELECT pg_current_wal_insert_lsn()");
         const walDirectory = join(m1.paths.dataDirectory, "pg_wal");
-        expect(completeWalUntil(walDirectory, from, form)).toBe((now - (now % form.segmentBytes)) as Lsn);
+        expect(await completeWalUntil(walDirectory, from, form)).toBe(
+          (now - (now % form.segmentBytes)) as Lsn,
+        );
       },
     );
 
@@ -75,14 +77,14 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
             const begunAt = lsnOf("SELECT pg_current_wal_flush_lsn()");
             copyFileSync(join(walDirectory, name), join(copies, name));
             const startLsn = (begunAt - (begunAt % segmentBytes)) as Lsn;
-            expect(completeWalUntil(copies, startLsn, form)).toBe(startLsn);
+            expect(await completeWalUntil(copies, startLsn, form)).toBe(startLsn);
           }
           m1.sql("SELECT pg_switch_wal()");
         }
         const now = lsnOf("SELECT pg_current_wal_lsn()");
         const begun = now - (now % segmentBytes);
         expect(begun - (from - (from % segmentBytes))).toBe(40 * segmentBytes);
-        expect(completeWalUntil(walDirectory, from, form)).toBe(begun as Lsn);
+        expect(await completeWalUntil(walDirectory, from, form)).toBe(begun as Lsn);
       } finally {
         rmSync(copies, { recursive: true });
       }

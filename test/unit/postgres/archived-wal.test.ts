@@ -75,29 +75,29 @@ describe("a file from the archive", () => {
       FORM,
     );
 
-  test("is taken if it is complete, and goes on where this member's WAL ends", () => {
-    expect(why({})).toBeNull();
-    expect(why({ writtenOn: 2 })).toBeNull();
-    expect(why({}, { pages: 3 })).toBeNull();
+  test("is taken if it is complete, and goes on where this member's WAL ends", async () => {
+    expect(await why({})).toBeNull();
+    expect(await why({ writtenOn: 2 })).toBeNull();
+    expect(await why({}, { pages: 3 })).toBeNull();
     // The last page here may have been written further.
-    expect(why({}, { pages: 1, fill: 8 })).toBeNull();
+    expect(await why({}, { pages: 1, fill: 8 })).toBeNull();
   });
 
-  test("may differ from this member's WAL from the page on which its timeline was left", () => {
+  test("may differ from this member's WAL from the page on which its timeline was left", async () => {
     const [fetched, own] = [write("fetched", {}), write("own", { pages: 3, fill: 8 })];
     const whyWithSwitchAt = (offset: number) =>
       whyFetchedSegmentIsInvalid(fetched, segment, SYSTEM, own, FORM, segment.startLsn + offset);
-    expect(whyWithSwitchAt(1_000)).toBeNull();
-    expect(whyWithSwitchAt(FORM.pageBytes)).toContain(wording("other-wal-than-this-member"));
+    expect(await whyWithSwitchAt(1_000)).toBeNull();
+    expect(await whyWithSwitchAt(FORM.pageBytes)).toContain(wording("other-wal-than-this-member"));
   });
 
-  test("is refused if it is another one", () => {
-    expect(why({ system: "1" })).toContain(wording("another-system"));
-    expect(why({ at: 3 * SEGMENT })).toContain(wording("other-wal-than-its-name"));
-    expect(why({ writtenOn: 4 })).toContain(wording("other-wal-than-its-name"));
-    expect(why({}, { pages: 3, fill: 8 })).toContain(wording("other-wal-than-this-member"));
+  test("is refused if it is another one", async () => {
+    expect(await why({ system: "1" })).toContain(wording("another-system"));
+    expect(await why({ at: 3 * SEGMENT })).toContain(wording("other-wal-than-its-name"));
+    expect(await why({ writtenOn: 4 })).toContain(wording("other-wal-than-its-name"));
+    expect(await why({}, { pages: 3, fill: 8 })).toContain(wording("other-wal-than-this-member"));
     writeFileSync(join(directory, "short"), "");
-    expect(whyFetchedSegmentIsInvalid(join(directory, "short"), segment, SYSTEM, null, FORM)).toContain(
+    expect(await whyFetchedSegmentIsInvalid(join(directory, "short"), segment, SYSTEM, null, FORM)).toContain(
       wording("it-has-not-bytes"),
     );
   });

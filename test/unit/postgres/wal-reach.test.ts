@@ -56,35 +56,35 @@ function write(segment: number, pages = 4, timeline = 1): void {
 const until = (from: Lsn) => completeWalUntil(walDirectory, from, FORM);
 
 describe("the WAL of a server reaches", () => {
-  test("up to the first missing segment", () => {
+  test("up to the first missing segment", async () => {
     for (const segment of [3, 4, 6]) write(segment);
-    expect(until(lsn(3, 100))).toBe(lsn(5));
-    expect(until(lsn(6))).toBe(lsn(7));
-    expect(until(lsn(2, 8))).toBe(lsn(2));
+    expect(await until(lsn(3, 100))).toBe(lsn(5));
+    expect(await until(lsn(6))).toBe(lsn(7));
+    expect(await until(lsn(2, 8))).toBe(lsn(2));
   });
 
-  test("up to a segment that is incomplete, or only has its name", () => {
+  test("up to a segment that is incomplete, or only has its name", async () => {
     write(3);
     write(4, 3);
     write(5);
-    expect(until(lsn(3))).toBe(lsn(4));
+    expect(await until(lsn(3))).toBe(lsn(4));
     write(4, 0);
-    expect(until(lsn(3))).toBe(lsn(4));
+    expect(await until(lsn(3))).toBe(lsn(4));
     writeFileSync(join(walDirectory, nameOf(4)), "");
-    expect(until(lsn(3))).toBe(lsn(4));
+    expect(await until(lsn(3))).toBe(lsn(4));
   });
 
-  test("across changes of timelines, whichever of them has the complete segment", () => {
+  test("across changes of timelines, whichever of them has the complete segment", async () => {
     write(3);
     write(4, 2);
     write(4, 4, 2);
     write(5, 4, 2);
-    expect(until(lsn(3))).toBe(lsn(6));
+    expect(await until(lsn(3))).toBe(lsn(6));
   });
 
-  test("nowhere without a directory", () => {
+  test("nowhere without a directory", async () => {
     rmSync(walDirectory, { recursive: true });
-    expect([oldestSegmentStartLsn(walDirectory, FORM.segmentBytes), until(lsn(3, 7))]).toEqual([
+    expect([oldestSegmentStartLsn(walDirectory, FORM.segmentBytes), await until(lsn(3, 7))]).toEqual([
       null,
       lsn(3),
     ]);
