@@ -176,6 +176,11 @@ export interface LocalPostgres {
    */
   readonly isResponding?: (address: string, deadlineMs: number) => Promise<boolean>;
   /**
+   * As `isResponding`, but with packets of full size in both directions. A server that is starting or stopping
+   * does not count.
+   */
+  readonly isRespondingAtFullSize?: (address: string, deadlineMs: number) => Promise<boolean>;
+  /**
    * Checks whether the host refuses connections to `address` (host:port), which shows that nothing listens
    * there. Never rejects. If absent, no port is probed.
    */

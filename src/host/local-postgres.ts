@@ -18,7 +18,7 @@ import type { PostgresConfig } from "../config/config.ts";
 import { mayBeSidecar } from "../config/sidecar.ts";
 import { isWritable } from "../disk/may-access.ts";
 import { knownAddresses } from "../peer/known-addresses.ts";
-import { pingPostgres } from "../peer/ping-postgres.ts";
+import { pingPostgres, pingPostgresAtFullSize } from "../peer/ping-postgres.ts";
 import { isPortRefusing } from "../peer/port-refusal.ts";
 import { plannedSettingsOf } from "../postgres/adopt/planned-settings.ts";
 import { usualConfigPaths } from "../postgres/adopt/released-config.ts";
@@ -182,6 +182,7 @@ export function createMemberPostgres(
     settings: listenLocations.afterNextStart,
     hashSettings,
     isResponding: pingPostgres,
+    isRespondingAtFullSize: pingPostgresAtFullSize,
     isRefusing: isPortRefusing,
     processorWaitMs,
     knownAddresses,

@@ -34,6 +34,8 @@ const SENTENCES = Object.entries({
   "member.room-made": "A session was terminated, so that guacamole or a standby can connect.",
   "member.checkpoint-skipped": "The checkpoint before the shutdown failed, and is skipped.",
   "member.hang-up-failed": "Stale PostgreSQL connections could not be closed.",
+  "member.full-size-probe-failed":
+    "PostgreSQL at {upstream} did not answer a probe with large packets. The network's MTU may be wrong, or that server is starting or stopping.",
   "member.not-erased": "This removed member could not erase the cluster's secrets from its disk.",
   "(key|directory).closed":
     "A key or data directory was open to other users. Its permissions were tightened.",

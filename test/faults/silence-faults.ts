@@ -1,5 +1,9 @@
 /** Each sort of silence, under the patience of a new cluster: 5 s of it do no harm, and more than the patience causes a failover. */
 
+import { readFileSync } from "node:fs";
+import postgres from "postgres";
+import { SMALL_ANSWERS_MS_MAX } from "../../src/agent/replication/stream-watch.ts";
+import { defined } from "../../src/base/assert.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { stall } from "./disk-faults.ts";
@@ -137,4 +141,116 @@ function faultsOf(setup: Setup, mode: "quorum" | "async"): readonly Fault[] {
 export const SILENCE_FAULTS: readonly Fault[] = [
   ...faultsOf("three, patient", "quorum"),
   ...faultsOf("three, patient, async", "async"),
+];
+
+/** Large packets between the primary's host and the other members vanish. This process still reaches every host. */
+function dropLargePackets({ cluster, primary }: Scene): Injected {
+  const nft = (member: LocalMember, script: string) => {
+    const { success, stderr } = Bun.spawnSync([...cluster.hostOf(member).enter, "nft", script]);
+    if (!success) throw new Error(`nft on ${member.name}: ${stderr.toString().trim()}`);
+  };
+  // Packets are dropped on arrival, because a sender's own firewall would report the loss to TCP.
+  for (const member of cluster.members) {
+    const senders = member === primary ? cluster.othersThan(primary) : [primary];
+    const rule = `ip saddr { ${senders.map(({ host }) => host.address).join()} } ip length > 1400 drop`;
+    nft(member, `table ip mtu { chain in { type filter hook input priority 0; ${rule}; }; }`);
+  }
+  const mend = () => {
+    for (const member of cluster.members) nft(member, "delete table ip mtu");
+  };
+  return { what: primary.name, mend };
+}
+
+/** One large record stalls the streams. PostgreSQL ends them by itself in the end, which must not be what causes the failover. */
+async function stallStreams(scene: Scene): Promise<Injected> {
+  const { cluster, primary, standbys } = scene;
+  const logOf = ({ dataDirectory }: LocalMember) =>
+    readFileSync(`${dataDirectory}.guacamole/postgresql.log`, "utf8");
+  const logged = standbys.map((standby) => logOf(standby).length);
+  const injected = dropLargePackets(scene);
+  cluster.signal(primary, "member", "SIGKILL");
+  await cluster.sql(
+    primary,
+    "set synchronous_commit = local; select pg_logical_emit_message(true, 'large', repeat('x', 50000))",
+  );
+  return {
+    ...injected,
+    mend: async () => {
+      await injected.mend?.();
+      await cluster.boot(primary);
+    },
+    judge: async () =>
+      standbys
+        .filter((standby, at) =>
+          /walreceiver due to timeout|timed out/.test(logOf(standby).slice(logged[at])),
+        )
+        .map(({ name }) => `the stream of ${name} lasted until PostgreSQL's own timeout`),
+  };
+}
+
+/** Opens sessions as the superuser until the server refuses one. */
+async function takeAll(primary: LocalMember, connection: Record<string, string>): Promise<postgres.Sql[]> {
+  const place = {
+    host: primary.socketDirectory,
+    port: primary.postgresPort,
+    user: "postgres",
+    database: "postgres",
+  };
+  const sessions: postgres.Sql[] = [];
+  for (;;) {
+    const session = postgres({ ...place, connection, max: 1, max_lifetime: null, fetch_types: false });
+    sessions.push(session);
+    try {
+      await session`select`.simple();
+    } catch (error) {
+      if (error instanceof postgres.PostgresError && error.code === TOO_MANY_CONNECTIONS) return sessions;
+      throw error;
+    }
+  }
+}
+
+/** The primary's member ends. Before it returns, a session that has been idle all the time must still commit. */
+function stopMember(isFull: boolean): Fault["inject"] {
+  return async ({ cluster, primary }) => {
+    const idle = connect(
+      defined(
+        cluster.servers.find(({ name }) => name === primary.name),
+        "it is a server",
+      ),
+      LOGIN,
+      10,
+    );
+    await idle`select`;
+    cluster.signal(primary, "member", "SIGKILL");
+    const taken = isFull
+      ? [...(await takeAll(primary, {})), ...(await takeAll(primary, { replication: "database" }))]
+      : [];
+    const mend = async () => {
+      const commit = idle`select pg_logical_emit_message(true, 'late', '')`.then(() => null, String);
+      const problem = await Promise.race([commit, realClock.sleep(COMMIT_MS_MAX).then(() => "it hangs")]);
+      await Promise.all([idle, ...taken].map((session) => session.end({ timeout: 1 })));
+      await cluster.boot(primary);
+      if (problem !== null) throw new Error(`a commit fails on the primary without its member: ${problem}`);
+    };
+    return { what: `${primary.name}, ${taken.length} more sessions`, mend };
+  };
+}
+
+/** Small answers alone would have stopped counting long before, even after the last WAL of an idle server. */
+const STOPPED_MS = 2 * SMALL_ANSWERS_MS_MAX + 10_000;
+const COMMIT_MS_MAX = 30_000;
+const TOO_MANY_CONNECTIONS = "53300";
+
+/** While the primary's member is silent, only PostgreSQL's port shows whether a quiet stream is dead. */
+export const QUIET_STREAM_FAULTS: readonly Fault[] = [
+  { name: "wrong MTU at the primary", setup: "three, patient", expects: "failover", inject: stallStreams },
+  ...[false, true].map(
+    (isFull): Fault => ({
+      name: `member of ${isFull ? "a full" : "an idle"} primary stopped`,
+      setup: "three, patient",
+      expects: "nothing",
+      isQuiet: true,
+      inject: briefly(stopMember(isFull), STOPPED_MS),
+    }),
+  ),
 ];

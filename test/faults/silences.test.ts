@@ -4,7 +4,7 @@ import { test } from "bun:test";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { shareOf } from "../support/share.ts";
 import { expectToBear } from "./expect-to-bear.ts";
-import { SILENCE_FAULTS } from "./silence-faults.ts";
+import { QUIET_STREAM_FAULTS, SILENCE_FAULTS } from "./silence-faults.ts";
 
 const refusal = NamespaceNetwork.refusal();
 
@@ -19,3 +19,10 @@ test
   )(`each sort of silence %s${refusal === null ? "" : ` (${refusal})`}`, async (ending) => {
   await expectToBear(SILENCE_FAULTS.filter(({ name }) => name.endsWith(ending)));
 });
+
+const quietRefusal = refusal ?? (Bun.which("nft") === null ? "nft is not installed" : null);
+
+test.skipIf(quietRefusal !== null).each(shareOf(QUIET_STREAM_FAULTS))(
+  `a quiet stream: $name${quietRefusal === null ? "" : ` (${quietRefusal})`}`,
+  (fault) => expectToBear([fault]),
+);

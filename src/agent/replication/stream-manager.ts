@@ -11,7 +11,7 @@ import type { MemberView } from "../../decision/member-view.ts";
 import { abandonedSenderPids, observeUpstream } from "../../decision/replication/stream-peers.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { LocalPostgres } from "../ports.ts";
-import { StreamWatch } from "./stream-watch.ts";
+import { FULL_SIZE_PROBE_MS, StreamWatch } from "./stream-watch.ts";
 
 const DEADLINE_MS = 2_000;
 /** The least time between two attempts to terminate WAL senders. */
@@ -66,11 +66,13 @@ export class StreamManager {
     const {
       postgres,
       shouldProbe,
+      shouldProbeAtFullSize,
       whyReconnect,
       isWalOverdue: isInDoubt,
     } = this.#watch.observe(observation, nowMs);
     this.#isWalOverdue = isInDoubt;
     if (shouldProbe && upstream !== null) void this.#probeUpstream(upstream.address);
+    if (shouldProbeAtFullSize && upstream !== null) void this.#probeUpstreamAtFullSize(upstream.address);
     if (whyReconnect !== null) void this.#terminateReceiver(whyReconnect);
     this.#terminateDeadSenders(view, facts, nowMs);
     return postgres;
@@ -79,6 +81,12 @@ export class StreamManager {
   async #probeUpstream(address: string): Promise<void> {
     if ((await this.#local.isResponding?.(address, DEADLINE_MS)) === true)
       this.#watch.recordProbeAnswer(address, this.#clock.nowMs());
+  }
+
+  async #probeUpstreamAtFullSize(address: string): Promise<void> {
+    const hasAnswered = await this.#local.isRespondingAtFullSize?.(address, FULL_SIZE_PROBE_MS);
+    if (hasAnswered === true) this.#watch.recordFullSizeAnswer(address, this.#clock.nowMs());
+    else if (hasAnswered === false) this.#log.warn("member.full-size-probe-failed", { upstream: address });
   }
 
   #terminateDeadSenders(view: MemberView, { gone }: StreamFacts, nowMs: number): void {

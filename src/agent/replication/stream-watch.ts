@@ -5,6 +5,9 @@
  * An idle upstream sends nothing, and PostgreSQL requests a reply from it only after half of
  * `wal_receiver_timeout`. So the evidence that the upstream is alive comes from elsewhere. It comes from the
  * status of the upstream's member, and while there is no recent status, from probing the upstream's port.
+ *
+ * The port's answers are small packets, which also pass where a wrong MTU has stalled the stream. So they are
+ * evidence for a limited time only, which each answer to a probe with packets of full size renews.
  */
 import type { Lsn } from "../../base/lsn.ts";
 import type { FailureTimeouts } from "../../cluster/failover/timeouts.ts";
@@ -42,6 +45,15 @@ const RECENT_REPLAY_MS = 1_000;
  * the others during that time.
  */
 const OBSERVATION_GAP_MS_MAX = 3_000;
+/** The interval between probes with packets of full size, and the time that each may take. */
+export const FULL_SIZE_PROBE_MS = 5_000;
+/** For how long small answers alone are evidence of life. Four probes of full size fit into this time. */
+export const SMALL_ANSWERS_MS_MAX = 5 * FULL_SIZE_PROBE_MS;
+/**
+ * The most that one small answer uses of that time. An outage or a pause thus uses up next to nothing, and the
+ * first small answer after it still counts.
+ */
+const SMALL_ANSWER_MS_MAX = 2_000;
 
 const NEVER = Number.NEGATIVE_INFINITY;
 
@@ -57,6 +69,8 @@ export interface StreamVerdict {
   readonly postgres: PostgresStatus;
   /** True if the upstream's port is to be probed at once. */
   readonly shouldProbe: boolean;
+  /** True if the upstream is to be probed with packets of full size at once. */
+  readonly shouldProbeAtFullSize: boolean;
   /**
    * The reason to terminate the WAL receiver, so that PostgreSQL reconnects. Null if the receiver is to keep
    * running.
@@ -74,6 +88,9 @@ interface UpstreamConnection {
   /** The last time at which the standby had all of the upstream's WAL, or was receiving WAL. */
   suppliedAtMs: number;
   probedAtMs: number;
+  probedAtFullSizeAtMs: number;
+  /** For how long small answers of the port have been the only evidence of life. */
+  smallAnswersMs: number;
   /** The time of the first probe since the last evidence of life. Null if no probe is unanswered. */
   unansweredSinceMs: number | null;
   /** Since when the upstream has had more WAL, and none has arrived. Null if no WAL is overdue. */
@@ -104,13 +121,23 @@ export class StreamWatch {
     const connection = this.#connection;
     if (connection?.address !== address) return;
     const { connectingSinceMs, unansweredSinceMs } = connection;
+    if (connectingSinceMs === null && connection.smallAnswersMs >= SMALL_ANSWERS_MS_MAX) return;
     if (connectingSinceMs !== null && unansweredSinceMs !== null)
       connection.isReachableAgain ||=
         nowMs - Math.max(connectingSinceMs, unansweredSinceMs) >= SYN_BACKOFF_AFTER_MS;
     connection.unansweredSinceMs = null;
     // An answer from the port is no evidence for a stream that fails to deliver existing WAL, or for one that
     // has not started.
-    if (connection.walOverdueSinceMs === null && connectingSinceMs === null) connection.aliveAtMs = nowMs;
+    if (connection.walOverdueSinceMs !== null || connectingSinceMs !== null) return;
+    connection.smallAnswersMs += Math.min(nowMs - connection.aliveAtMs, SMALL_ANSWER_MS_MAX);
+    connection.aliveAtMs = nowMs;
+  }
+
+  /** Records that the server at `address` has answered a probe with packets of full size. */
+  recordFullSizeAnswer(address: string, nowMs: number): void {
+    if (this.#connection?.address !== address) return;
+    this.#connection.smallAnswersMs = 0;
+    this.recordProbeAnswer(address, nowMs);
   }
 
   /** Records an observation, and returns the verdict on the stream. */
@@ -127,7 +154,13 @@ export class StreamWatch {
       // One observation in which the server does not answer must not reset the duration of the silence.
       if (postgres.kind !== "unknown" && postgres.kind !== "unresponsive") this.#connection = null;
       const plainStatus = standby === null ? postgres : withStreamVerdict(standby, null, null);
-      return { postgres: plainStatus, shouldProbe: false, whyReconnect: null, isWalOverdue: false };
+      return {
+        postgres: plainStatus,
+        shouldProbe: false,
+        shouldProbeAtFullSize: false,
+        whyReconnect: null,
+        isWalOverdue: false,
+      };
     }
     if (this.#connection?.address !== upstream.address) this.#connection = newConnection(upstream, nowMs);
     const connection = this.#connection;
@@ -156,6 +189,12 @@ export class StreamWatch {
       nowMs - connection.probedAtMs >= (upstream.isFar ? timings.askAfterMs : timings.askEveryMs);
     if (shouldProbe)
       [connection.probedAtMs, connection.unansweredSinceMs] = [nowMs, connection.unansweredSinceMs ?? nowMs];
+    const shouldProbeAtFullSize =
+      shouldProbe &&
+      isStreaming &&
+      connection.smallAnswersMs >= FULL_SIZE_PROBE_MS &&
+      nowMs - connection.probedAtFullSizeAtMs >= FULL_SIZE_PROBE_MS;
+    if (shouldProbeAtFullSize) connection.probedAtFullSizeAtMs = nowMs;
     const isOverdue =
       nowMs - (connection.walOverdueSinceMs ?? connection.unansweredSinceMs ?? nowMs) >= IN_TRANSIT_MS_MAX;
     const isSilent = withoutEvidenceMs >= timings.silentMs && isOverdue && (isStreaming || isConnecting);
@@ -182,6 +221,7 @@ export class StreamWatch {
           ? postgres
           : withStreamVerdict(standby, isSilent ? withoutEvidenceMs : null, unfedMs, hasTimedOut),
       shouldProbe,
+      shouldProbeAtFullSize,
       whyReconnect,
       isWalOverdue:
         connection.walOverdueSinceMs !== null && !isBehind && nowMs - connection.suppliedAtMs < 2 * limitMs,
@@ -224,6 +264,8 @@ function newConnection({ address }: ObservedUpstream, nowMs: number): UpstreamCo
     aliveAtMs: nowMs,
     suppliedAtMs: nowMs,
     probedAtMs: NEVER,
+    probedAtFullSizeAtMs: NEVER,
+    smallAnswersMs: 0,
     unansweredSinceMs: null,
     walOverdueSinceMs: null,
     connectingSinceMs: null,
@@ -242,7 +284,7 @@ function newConnection({ address }: ObservedUpstream, nowMs: number): UpstreamCo
 function recordEvidenceOfLife(
   connection: UpstreamConnection,
   standby: StandbyStatus | null,
-  { wal, heardAtMs }: ObservedUpstream,
+  { isFar, wal, heardAtMs }: ObservedUpstream,
   nowMs: number,
 ): void {
   const previousLsn = connection.receivedLsn;
@@ -262,6 +304,9 @@ function recordEvidenceOfLife(
   const isCaughtUp = wal !== null && !isBehindUpstream;
   connection.suppliedAtMs = Math.max(connection.suppliedAtMs, arrivedAtMs, isCaughtUp ? wal.atMs : NEVER);
   const aliveAtMs = Math.max(arrivedAtMs, isCaughtUp ? (heardAtMs ?? NEVER) : NEVER);
+  // Small answers suffice for a server at another site: no failover waits for that stream, and that server's
+  // `pg_hba.conf` may lack the rule for a probe of full size.
+  connection.smallAnswersMs = isFar ? 0 : Math.min(connection.smallAnswersMs, nowMs - aliveAtMs);
   if (aliveAtMs <= connection.aliveAtMs) return;
   connection.aliveAtMs = aliveAtMs;
   if (aliveAtMs > (connection.unansweredSinceMs ?? nowMs)) connection.unansweredSinceMs = null;

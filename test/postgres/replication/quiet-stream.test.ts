@@ -1,7 +1,7 @@
 /** What members tell a quiet stream from a silent one by, and how they dial again. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { pingPostgres } from "../../../src/peer/ping-postgres.ts";
+import { pingPostgres, pingPostgresAtFullSize } from "../../../src/peer/ping-postgres.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -40,6 +40,8 @@ for (const installation of postgresMajors())
       expect(walReceiver).toMatchObject({ upstream: address, quiet: { isReplayed: true } });
       expect(m2.sql(RECEIVER)).toBe(first);
       expect(log().slice(logged)).not.toMatch(/SSL|startup packet|could not receive/);
+      expect(await pingPostgresAtFullSize(address, WAIT_MS_MAX)).toBe(true);
+      expect(m2.sql(RECEIVER)).toBe(first);
 
       await m2.ask({ kind: "hang-up", what: "receiver" });
       const isNew = async (old: string) => (["", old].includes(m2.sql(RECEIVER)) ? null : m2.sql(RECEIVER));
@@ -63,6 +65,7 @@ test("a port that accepts and closes gives no sign of life", async () => {
   });
   try {
     expect(await pingPostgres(`127.0.0.1:${proxy.port}`, WAIT_MS_MAX)).toBe(false);
+    expect(await pingPostgresAtFullSize(`127.0.0.1:${proxy.port}`, WAIT_MS_MAX)).toBe(false);
   } finally {
     proxy.stop(true);
   }

@@ -131,7 +131,8 @@ export class MemberProcess {
           : {
               supervisor: this.#supervisor,
               probe,
-              isResponding: (address, deadlineMs) => probe.askForSign(address, deadlineMs),
+              isResponding: (address, deadlineMs) => probe.askForSign(address, deadlineMs, "small"),
+              isRespondingAtFullSize: (address, deadlineMs) => probe.askForSign(address, deadlineMs, "full"),
               isRefusing: (address) => this.#isRefusing(address),
               processorWaitMs: () => STARVED_SHARE * (world.nowMs - (this.#starvedSinceMs ?? world.nowMs)),
               settings: { listenAddresses: "*", port: 5432, socketDirectory: "/tmp" },

@@ -415,10 +415,14 @@ export class ModelProbePort implements ProbePort {
     await this.#work(deadlineMs, () => this.#host.postgres.endSenders(senderPids));
   }
 
-  /** As `LocalPostgres.askForSign`. */
-  askForSign(address: string, deadlineMs: number): Promise<boolean> {
+  /** As `LocalPostgres.isResponding` and `isRespondingAtFullSize`. */
+  askForSign(address: string, deadlineMs: number, size: "small" | "full"): Promise<boolean> {
     return this.#ask(deadlineMs, false, () => {
-      const upstream = this.#host.postgres.reach(address.slice(0, address.lastIndexOf(":")));
+      const host = address.slice(0, address.lastIndexOf(":"));
+      const server = this.#world.hosts.find(
+        ({ postgres }) => postgres.getsSmallPackets && postgres.name === host,
+      );
+      const upstream = (size === "small" ? server?.postgres : null) ?? this.#host.postgres.reach(host);
       return upstream === null || upstream.isFrozen ? null : upstream.isRunning;
     });
   }

@@ -135,6 +135,8 @@ export class ModelPostgres {
   readonly slots = new Map<string, ModelSlot>();
   /** All its processes are stopped by a signal. */
   isFrozen = false;
+  /** A cut of its network lets a probe's small packets pass, as a wrong MTU does. */
+  getsSmallPackets = false;
   /** Somebody changed roles and databases so that it lets its member into none. */
   isClosed = false;
   /** The server that has lost its shared memory, and whether its member's session went with it. */

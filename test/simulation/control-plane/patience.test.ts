@@ -1,5 +1,6 @@
 /** F20: a silence that is shorter than the patience does no harm. */
 import { expect, test } from "bun:test";
+import { SMALL_ANSWERS_MS_MAX } from "../../../src/agent/replication/stream-watch.ts";
 import { defined } from "../../../src/base/assert.ts";
 import { failureTimeoutsOf } from "../../../src/cluster/failover/timeouts.ts";
 import type { Host } from "./host.ts";
@@ -161,6 +162,30 @@ test("a host whose ports both refuse is given up at once", () => {
 
 /** Clusters of three and of five whose commits need standbys. With the other seeds a lease ends the primary. */
 const QUORUM_SEEDS = [2, 3, 8];
+
+test.each(QUORUM_SEEDS)(
+  "a primary that only small packets reach is replaced within a minute: seed %d",
+  (seed) => {
+    const [simulation, harms] = watched(seed, "patient");
+    const { world } = simulation;
+    const primary = primaryOf(world);
+    primary.postgres.getsSmallPackets = true;
+    SILENCES["network"]?.(world, primary);
+    pass(simulation, SMALL_ANSWERS_MS_MAX - RECOVERY_MS);
+    expect(harms).not.toContain("fence: member-lost");
+    pass(simulation, 60_000 - SMALL_ANSWERS_MS_MAX);
+    expect(world.latest.failovers?.at(-1)).toMatchObject({ from: primary.name, reason: "member-lost" });
+  },
+);
+
+test.each(QUORUM_SEEDS)("a primary whose member has ended keeps its role: seed %d", (seed) => {
+  const [simulation, harms] = watched(seed, "patient");
+  const primary = primaryOf(simulation.world);
+  primary.process?.end();
+  primary.process = null;
+  pass(simulation, 4 * SMALL_ANSWERS_MS_MAX);
+  expect(harms).toEqual([]);
+});
 
 /** The programs of every other host end, and their ports refuse. @returns the hosts. */
 function endOthers(world: World, primary: Host): readonly Host[] {

@@ -1,6 +1,6 @@
 /**
  * PostgreSQL servers without a supervisor or a member, for the tests of what PostgreSQL itself does. They talk over Unix
- * sockets only. Started as root, they run as PostgreSQL's own user.
+ * sockets, unless a test gives one a port. Started as root, they run as PostgreSQL's own user.
  */
 
 import { test } from "bun:test";
@@ -105,6 +105,8 @@ export class PlainServers {
 export class PlainServer {
   readonly name: string;
   readonly directory: string;
+  /** A test that sets the parameter `port` sets this too, because the socket is named after it. */
+  port = 5432;
   readonly #socketDirectory: string;
   readonly #binDirectory: string;
   readonly #frozen = new Set<number>();
@@ -121,7 +123,7 @@ export class PlainServer {
   }
 
   get conninfo(): string {
-    return `host=${this.#socketDirectory} user=postgres dbname=postgres`;
+    return `host=${this.#socketDirectory} port=${this.port} user=postgres dbname=postgres`;
   }
 
   get isRunning(): boolean {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { StreamWatch } from "../../../src/agent/replication/stream-watch.ts";
+import { SMALL_ANSWERS_MS_MAX, StreamWatch } from "../../../src/agent/replication/stream-watch.ts";
 import { failureTimeoutsOf } from "../../../src/cluster/failover/timeouts.ts";
 import type { StandbyStatus } from "../../../src/cluster/observation.ts";
 import { clusterState, lsn, standby } from "../../support/situation.ts";
@@ -10,6 +10,10 @@ const PATIENCE = { ...failureTimeoutsOf(clusterState().spec), hostMs: 1_000, str
 interface Moment {
   readonly isHeard?: boolean;
   readonly answers?: boolean;
+  readonly answersAtFullSize?: boolean;
+  readonly isFar?: boolean;
+  /** When the stream last delivered something. */
+  readonly arrivedAtMs?: number;
   readonly hasMore?: boolean;
   readonly isBehind?: boolean;
   readonly isConnecting?: boolean;
@@ -18,15 +22,17 @@ interface Moment {
   readonly unacknowledgedMs?: number;
 }
 
-/** Ten seconds after the last WAL came, with a look every 50 ms. @returns when each thing happened first. */
-function played(at: (nowMs: number) => Moment) {
+/** Plays the time after the last WAL came, with a look every 50 ms. @returns when each thing happened first. */
+function played(at: (nowMs: number) => Moment, forMs = 10_000) {
   const watch = new StreamWatch();
   const first: { asked?: number; silent?: number; redial?: number; unfed?: number; over?: number } = {};
   let heardAtMs = 0;
-  for (let nowMs = 0; nowMs < 10_000; nowMs += 50) {
+  for (let nowMs = 0; nowMs < forMs; nowMs += 50) {
     const { isHeard = true, answers = true, waitsForDisk = false, unacknowledgedMs = 0, ...is } = at(nowMs);
     if (isHeard) heardAtMs = nowMs;
-    const quiet = is.isShut ? {} : { quiet: { forMs: nowMs, isReplayed: !is.isBehind } };
+    const quiet = is.isShut
+      ? {}
+      : { quiet: { forMs: nowMs - (is.arrivedAtMs ?? 0), isReplayed: !is.isBehind } };
     const postgres = standby({
       receivedLsn: lsn(100),
       replayedLsn: lsn(is.isBehind ? 50 : 100),
@@ -35,12 +41,14 @@ function played(at: (nowMs: number) => Moment) {
         : { upstream: ADDRESS, status: "streaming", ...quiet },
     });
     const wal = isHeard ? { lsn: lsn(is.hasMore ? 200 : 100), atMs: nowMs } : null;
-    const upstream = { address: ADDRESS, isFar: false, heardAtMs, wal, unacknowledgedMs };
+    const upstream = { address: ADDRESS, isFar: is.isFar === true, heardAtMs, wal, unacknowledgedMs };
     const verdict = watch.observe({ postgres, upstream, waitsForDisk, patience: PATIENCE }, nowMs);
     const { walReceiver, unfedMs = 0 } = verdict.postgres as StandbyStatus;
     expect(walReceiver?.quiet).toBeUndefined();
     if (verdict.shouldProbe) first.asked ??= nowMs;
     if (verdict.shouldProbe && answers) watch.recordProbeAnswer(ADDRESS, nowMs + 5);
+    if (verdict.shouldProbeAtFullSize && answers && is.answersAtFullSize !== false)
+      watch.recordFullSizeAnswer(ADDRESS, nowMs + 5);
     if (walReceiver?.silentMs !== undefined) first.silent ??= nowMs;
     if (walReceiver?.status === "silent") first.over ??= nowMs;
     if (verdict.whyReconnect !== null) first.redial ??= nowMs;
@@ -92,4 +100,63 @@ test("it dials again if only its acknowledgements are held up", () => {
 test("a receiver that connects begins again when the port is back, and a slow login gets its time", () => {
   expect(played((nowMs) => ({ isConnecting: true, answers: nowMs >= 3_300 })).redial).toBe(3_350);
   expect(played(() => ({ isConnecting: true })).redial).toBe(5_000);
+});
+
+const HOUR_MS = 3_600_000;
+const SMALL_ONLY = { isHeard: false, answersAtFullSize: false };
+
+test("answers of full size keep a quiet stream alive for hours", () => {
+  expect(played(() => ({ isHeard: false }), 2 * HOUR_MS)).toEqual({ asked: 650 });
+});
+
+test.each([false, true])(
+  "small answers alone count for a limited time, and no stream is ended (no session: %p)",
+  (isShut) => {
+    const { silent = 0, over = 0, redial } = played(() => ({ ...SMALL_ONLY, isShut }), 60_000);
+    expect(silent).toBeWithin(SMALL_ANSWERS_MS_MAX, SMALL_ANSWERS_MS_MAX + 1_500);
+    expect(over).toBeWithin(silent, silent + PATIENCE.streamMs);
+    expect(redial).toBeUndefined();
+  },
+);
+
+test("three failed probes of full size in a row do no harm", () => {
+  const at = (nowMs: number) => ({ isHeard: false, answersAtFullSize: nowMs % 60_000 > 16_000 });
+  expect(played(at, 600_000)).toEqual({ asked: 650 });
+});
+
+test("whatever arrives on the stream renews the time of small answers", () => {
+  const at = (nowMs: number) => ({ ...SMALL_ONLY, arrivedAtMs: nowMs - (nowMs % 20_000) });
+  expect(played(at, 600_000)).toEqual({ asked: 650 });
+});
+
+test("small answers suffice for a server at another site", () => {
+  expect(played(() => ({ ...SMALL_ONLY, isFar: true }), 600_000)).toEqual({ asked: 4_000 });
+});
+
+/** Returns a function that observes once, lets the port give a small answer or none, and says whether the stream was silent. */
+function watchWithoutMember(watch: StreamWatch) {
+  const upstream = { address: ADDRESS, isFar: false, heardAtMs: 0, wal: null, unacknowledgedMs: 0 };
+  return (nowMs: number, answers: boolean): boolean => {
+    const quiet = { forMs: nowMs, isReplayed: true };
+    const postgres = standby({ walReceiver: { upstream: ADDRESS, status: "streaming", quiet } });
+    const verdict = watch.observe({ postgres, upstream, waitsForDisk: false, patience: PATIENCE }, nowMs);
+    if (verdict.shouldProbe && answers) watch.recordProbeAnswer(ADDRESS, nowMs);
+    return (verdict.postgres as StandbyStatus).walReceiver?.silentMs !== undefined;
+  };
+}
+
+test("the first small answer after a long outage counts", () => {
+  const isSilentAt = watchWithoutMember(new StreamWatch());
+  for (let nowMs = 0; nowMs < 100_000; nowMs += 500) isSilentAt(nowMs, false);
+  expect([isSilentAt(100_000, true), isSilentAt(100_500, true)]).toEqual([true, false]);
+});
+
+test("a late answer of full size ends the silence, unless it comes from another server", () => {
+  const watch = new StreamWatch();
+  const isSilentAt = watchWithoutMember(watch);
+  for (let nowMs = 0; nowMs < 40_000; nowMs += 500) isSilentAt(nowMs, true);
+  watch.recordFullSizeAnswer("m3.test:5432", 40_000);
+  expect(isSilentAt(40_000, true)).toBe(true);
+  watch.recordFullSizeAnswer(ADDRESS, 40_400);
+  expect([isSilentAt(40_500, true), isSilentAt(41_500, true), isSilentAt(42_500, true)]).not.toContain(true);
 });
