@@ -28,7 +28,7 @@ export const OPERATION_STALL_MS_MAX = UNTRACKED_CHECKPOINT_MS_MAX.primary + 60_0
 export const SILENT_WORK_MS_MAX = 30 * 60_000;
 
 /**
- * Fails the first overdue operation, or logs why an adoption is being refused.
+ * Fails the first overdue operation, or logs why an adoption or a start is being refused.
  * @param otherwise is the leader's decision without this check, which often shows what an operation waits
  * for.
  * @returns null if nothing is overdue.
@@ -40,7 +40,9 @@ export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): Cl
     if (status !== "running") continue;
     const failedReinit = failReinit(view, operation);
     if (failedReinit !== null) return propose(failedReinit, "operation-overdue");
-    const refusal = stalledMs < LOG_REFUSAL_AFTER_MS ? null : unloggedAdoptionRefusal(view, operation);
+    const refusal =
+      unloggedStartRefusal(view, operation) ??
+      (stalledMs < LOG_REFUSAL_AFTER_MS ? null : unloggedAdoptionRefusal(view, operation));
     if (refusal !== null) return advanceOperation(operationId, operation.phase, refusal);
     if (stalledMs < OPERATION_STALL_MS_MAX) continue;
     const why = whyOverdue(view, operation, { passedMs: stalledMs, otherwise });
@@ -57,7 +59,10 @@ export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): Cl
   return null;
 }
 
-/** How long an adoption must make no progress before the reason is written to the operation's log. */
+/**
+ * How long an adoption must make no progress, or a start must last, before the reason is written to the
+ * operation's log.
+ */
 const LOG_REFUSAL_AFTER_MS = 5_000;
 
 /**
@@ -70,6 +75,27 @@ function unloggedAdoptionRefusal(view: ClusterView, { id, memberId, log }: Opera
   if (!isAdoption || systemIdentifier !== null || recentStatusOf(view, memberId)?.detail == null) return null;
   const refusalMessage = describeMemberReason(view, memberId);
   return log.some(({ message }) => message === refusalMessage) ? null : refusalMessage;
+}
+
+/**
+ * Returns the message on why a member that is to start waits for an operator. Null if it does not, or if the
+ * operation's log already says so.
+ */
+function unloggedStartRefusal(
+  view: ClusterView,
+  { kind, memberId, log, startedAtMs }: Operation,
+): string | null {
+  // Each attempt to start counts as progress, so the time counts from the request.
+  if (kind !== "start" || view.nowWallMs - startedAtMs < LOG_REFUSAL_AFTER_MS) return null;
+  const status = recentStatusOf(view, memberId);
+  if (status === undefined || (status.reason !== "promises-missing" && status.startProblem === undefined))
+    return null;
+  // PostgreSQL's error may differ at each attempt, and every new line would count as progress.
+  const prefix = `${memberName(view.state, memberId)} reports: `;
+  if (log.some(({ message }) => message?.startsWith(prefix))) return null;
+  return status.startProblem === undefined
+    ? describeMemberReason(view, memberId)
+    : `${prefix}${status.startProblem}`;
 }
 
 interface Stall {

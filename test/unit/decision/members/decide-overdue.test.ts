@@ -80,6 +80,19 @@ test.each(["switchover", "reinitialize", "remove", "stop", "start"] as const)(
   },
 );
 
+test("a start that waits for an operator says so once, long before it is overdue", () => {
+  const withoutState: Seen = { ...STUCK, more: { reason: "promises-missing", detail: "move it" } };
+  const failing: Seen = { ...STUCK, more: { startProblem: "no memory" } };
+  for (const seen of [withoutState, failing]) {
+    expect(say("start", 0, seen)).toBe("progress-operation");
+    const operations = [
+      { ...operation("start"), log: [{ atMs: 0, message: "m3 reports: an earlier error" }] },
+    ];
+    expect(say("start", 5_000, seen, { operations })).toBeNull();
+    expect(say("start", OPERATION_STALL_MS_MAX, seen, { operations })).toStartWith("failed");
+  }
+});
+
 test("a switchover whose primary does not stop is taken back", () => {
   const switchover = { operationId: "op1", epoch: epoch(1), targetId: id("m3") };
   expect(say("switchover", OPERATION_STALL_MS_MAX, STUCK, { switchover })).toMatch(
