@@ -102,7 +102,7 @@ export async function validateRules(
     status: 503,
     code: "hba-untried",
     detail: `No PostgreSQL could check the rules (${tried.map(({ member, detail }) => `${member}: ${detail}`).join("; ")}). Nothing was changed.`,
-    hint: "Try again when PostgreSQL runs on at least one member: see 'guacamole status'.",
+    hint: "The check needs guacamole on one member with data, but no running PostgreSQL. 'guacamole status' shows the state of each.",
     headers: { "retry-after": "1" },
   });
 }

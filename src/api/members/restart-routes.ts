@@ -228,7 +228,7 @@ function noPendingRestartProblem(lateMembers: readonly string[]): ApiProblem {
     status: 503,
     code: "pending-unknown",
     detail: `It is not known yet whether a restart is pending on ${lateMembers.join(", ")}. Nothing was restarted.`,
-    hint: "Try again in a moment. 'guacamole config diff' shows what each member waits for.",
+    hint: "Try again in a moment. 'guacamole config diff' shows what each member waits for. If a server refuses new sessions, 'guacamole member restart NAME' restarts it without this check.",
     headers: { "retry-after": "1" },
   });
 }

@@ -76,7 +76,7 @@ export function describeParameters(view: ParametersView): ParametersDocument {
         layers,
         name,
         firstSettingNamed(name),
-        firstSettingNamed(SHARED_PRELOAD_LIBRARIES)?.pendingRestart === true,
+        answeredMembers.length === 0 || firstSettingNamed(SHARED_PRELOAD_LIBRARIES)?.pendingRestart === true,
       ),
       overrides: describeOverrides(
         name,
@@ -231,7 +231,7 @@ function describeDefinition(
   layers: ParameterLayers,
   name: string,
   setting: ServerSetting | null,
-  awaitsLibraries: boolean,
+  awaitsStart: boolean,
 ): Omit<ParameterDocument, "members" | "overrides"> {
   return {
     name: setting?.name ?? name,
@@ -240,8 +240,8 @@ function describeDefinition(
     allowed: setting === null ? "" : describeAllowedValues(setting),
     // A parameter that no server knows takes effect at a reload, which stores the value for the application
     // or library that will read it. While a change of the preloaded libraries is pending, it needs the
-    // restart.
-    takesEffect: setting === null ? (awaitsLibraries ? "restart" : "reload") : whenChangeTakesEffect(setting),
+    // restart. If no server answers, only a start is sure to apply the value.
+    takesEffect: setting === null ? (awaitsStart ? "restart" : "reload") : whenChangeTakesEffect(setting),
     needs: whyManagedByGuacamole(name) !== null ? "nobody" : needsAdmin(layers, name) ? "admin" : "operator",
   };
 }

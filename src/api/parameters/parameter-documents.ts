@@ -77,7 +77,8 @@ const MemberParameterSchema = t.Object(
     desiredFrom: orNull(t.Union([t.Literal("cluster"), t.Literal("role"), t.Literal("member")])),
     effective: orNull(
       t.String({
-        description: "The value that PostgreSQL reports. Null: the server does not have this parameter",
+        description:
+          "The value that PostgreSQL reports. Null: the server does not have this parameter, or is in `unseen`",
       }),
     ),
     source: orNull(
@@ -105,12 +106,10 @@ export const ParametersSchema = t.Object(
         description: t.String(),
         unit: orNull(t.String({ description: "The unit of a value without one" })),
         allowed: t.String({ description: "The accepted values" }),
-        takesEffect: t.Union([
-          t.Literal("reload"),
-          t.Literal("new-connections"),
-          t.Literal("restart"),
-          t.Literal("never"),
-        ]),
+        takesEffect: t.Union(
+          [t.Literal("reload"), t.Literal("new-connections"), t.Literal("restart"), t.Literal("never")],
+          { description: "`restart` also if no server could be asked" },
+        ),
         needs: t.Union([t.Literal("operator"), t.Literal("admin"), t.Literal("nobody")], {
           description: "The scope that can change it; `nobody`: guacamole manages it",
         }),

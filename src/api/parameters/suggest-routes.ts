@@ -9,6 +9,7 @@ import { desiredParameters } from "../../cluster/parameters/parameters.ts";
 import type { ServerSettings } from "../../cluster/parameters/server-settings.ts";
 import {
   DEFAULT_CONNECTIONS,
+  SLOT_WAL_LIMIT_PARAMETER,
   type Suggestion,
   suggestParameters,
   WORKLOADS,
@@ -86,19 +87,18 @@ export const suggestRoutes = [
       const names = suggestions.map(({ name }) => name);
       const answer =
         comparedMember === undefined ? null : await ports.ask(comparedMember.id, READ_SETTINGS, { names });
+      const server = answer?.ok === true ? answer.value : null;
       return {
         for: onlyMember?.name ?? "cluster",
         workload: workloadKind,
         connections,
         machines,
-        suggestions: suggestions.map((each) =>
-          describeSuggestion(
-            snapshot,
-            comparedMember ?? null,
-            answer?.ok === true ? answer.value : null,
-            each,
+        suggestions: suggestions
+          .map((each) => describeSuggestion(snapshot, comparedMember ?? null, server, each))
+          // A lower limit can invalidate a slot, so none is suggested while the present one is unknown.
+          .filter(
+            ({ name, desired }) => name !== SLOT_WAL_LIMIT_PARAMETER || server !== null || desired !== null,
           ),
-        ),
         unseen,
       };
     },

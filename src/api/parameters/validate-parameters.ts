@@ -6,6 +6,9 @@
  * test start on each server, and the libraries that define extension parameters. The primary must answer for
  * a change of the cluster or of a role, and a member must answer for a change of its own layer. Other members
  * that do not answer only cause a notice.
+ *
+ * A parameter may be the very reason why a server does not start, or refuses sessions. So the binaries on a
+ * member's host answer in place of a server that cannot be queried.
  */
 
 import type { MemberId } from "../../base/ids.ts";
@@ -36,6 +39,7 @@ import {
   parametersOf,
 } from "../../cluster/parameters/parameters.ts";
 import { PREPARED_LIMIT_PARAMETER, whyPreparedLimitTooLow } from "../../cluster/parameters/prepared-limit.ts";
+import { describeRemovedLibraries } from "../../cluster/parameters/removed-libraries.ts";
 import { testResultOf } from "../../cluster/parameters/server-settings.ts";
 import { defaultHidingRule, hasMask, MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -51,7 +55,11 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.ts";
 import { describeSiteLimitNotices } from "../site/describe-limits.ts";
 import { roleIn, type SettingsAnswers } from "./describe-parameters.ts";
-import { readParameterDefinitions } from "./parameter-definitions.ts";
+import {
+  readDefinitionsOnHost,
+  readParameterDefinitions,
+  wouldNotStartProblem,
+} from "./parameter-definitions.ts";
 
 /**
  * Validates a change of parameters on the servers, which also test it with a start in a scratch directory.
@@ -78,12 +86,18 @@ export async function validateParameters(
   if (isBeforeFirstStart) refuseDuringFirstStart(snapshot);
   const ids = state.members.map(({ id }) => id);
   const after = changedLayers(state.spec.postgres?.parameters ?? {}, change, ids);
-  const answers = isBeforeFirstStart
+  const reported = isBeforeFirstStart
     ? await readSettingsBeforeFirstStart(ports, snapshot, change)
     : await readSettingsOfAllMembers(ports, snapshot, [...namesOf(change), SHARED_PRELOAD_LIBRARIES]);
-  const servers = serversThatAnswered(state, answers);
-  const setsValues = valuesIn(change).some(([, value]) => value !== null);
-  const requiredIds = setsValues ? requireAnswersFromServers(state, change, servers, answers) : [];
+  const setsValues = namesSetBy(change).length > 0;
+  const requiredMembers = setsValues ? membersThatMustValidate(snapshot, change, reported) : [];
+  const answers = isBeforeFirstStart
+    ? reported
+    : await withAnswersOfBinaries(ports, snapshot, reported, { requiredMembers, change, after });
+  requireAnswers(requiredMembers, answers);
+  const requiredIds = requiredMembers.map(({ id }) => id);
+  // A host that cannot start with its own parameters must not block the correction of another host's.
+  const servers = serversThatAnswered(state, answers).filter(({ memberId }) => affects(change, memberId));
   const configuredNames = new Set(namesOf(state.spec.postgres?.parameters ?? {}));
   const mayBeCustomSetting = (name: string) => allowsCustomSettings || configuredNames.has(name);
   await refuseIssues(
@@ -92,17 +106,21 @@ export async function validateParameters(
     checkAgainstServers(change, after, servers, mayBeCustomSetting, (name) => !isCustomParameter(name)),
   );
   refuseLowPreparedLimit(change, after, servers);
-  // Every server tests the configuration, which shows whether it has the libraries. Only the required servers
-  // also query the libraries for their parameters.
-  const { tried, untried } = await testOnAllServers(
-    ports,
-    state,
-    after,
-    setsValues ? servers : [],
-    (server) =>
-      requiredIds.includes(server.memberId)
-        ? namesOnlyLibrariesCanCheck(change, after, server, mayBeCustomSetting)
-        : [],
+  // Every affected server tests the configuration, which shows whether it has the libraries. Only the required
+  // servers also query the libraries for their parameters.
+  const { tried, untried } = await testOnAllServers(ports, after, setsValues ? servers : [], (server) =>
+    requiredIds.includes(server.memberId)
+      ? namesOnlyLibrariesCanCheck(change, after, server, mayBeCustomSetting)
+      : [],
+  );
+  // The primary's test is required, and so is the test on a host whose server has checked nothing. Before the
+  // first start every member's test is, because any member may become the primary, and there are no parameters
+  // of an earlier start to fall back to.
+  requireTests(
+    untried.filter(
+      ({ memberId }) =>
+        state.initialization === null || roleIn(state, memberId) === "primary" || !reported.get(memberId)?.ok,
+    ),
   );
   const requiredServers = tried.filter(({ memberId }) => requiredIds.includes(memberId));
   await refuseIssues(
@@ -110,16 +128,20 @@ export async function validateParameters(
     snapshot,
     checkAgainstServers(change, after, requiredServers, mayBeCustomSetting, isCustomParameter),
   );
+  const checkedServers = setsValues ? tried : servers;
+  // A server that is down gets the values at its start, so nothing is pending there.
+  const runningServers = checkedServers.filter(({ memberId }) => !isDown(snapshot, reported, memberId));
   const notices = [
+    ...describeRemovedLibraries(state, after, serversThatAnswered(state, reported)),
     ...delayedEffectNoticesOf(
       change,
-      setsValues ? tried : servers,
+      runningServers.length > 0 ? runningServers : checkedServers,
       state.spec.postgres?.drift === "report",
-      isBeforeFirstStart,
+      isBeforeFirstStart || runningServers.length === 0,
     ),
     ...describeKeysInCommands(valuesIn(change)),
     ...describeSiteLimitNotices(snapshot, change),
-    ...noticesOfUnansweringMembers(state, answers),
+    ...(await noticesOfUnansweringMembers(ports, snapshot, { reported, answers, change, after })),
     ...untried.map(
       ({ member, why }) =>
         `${member}: it was not checked whether PostgreSQL starts with these parameters (${why}).`,
@@ -131,6 +153,38 @@ export async function validateParameters(
 function valuesIn({ cluster, primary, standby, members }: ParameterLayersChange) {
   const layers = [cluster, primary, standby, ...Object.values(members ?? {})];
   return layers.flatMap((layer) => Object.entries(layer ?? {}));
+}
+
+function namesSetBy(change: ParameterLayersChange): readonly string[] {
+  return valuesIn(change).flatMap(([name, value]) => (value === null ? [] : [name]));
+}
+
+function changesSharedLayer({ cluster, primary, standby }: ParameterLayersChange): boolean {
+  return cluster !== undefined || primary !== undefined || standby !== undefined;
+}
+
+function affects(change: ParameterLayersChange, id: MemberId): boolean {
+  return changesSharedLayer(change) || change.members?.[id] !== undefined;
+}
+
+/** Checks whether a member is unreachable, or has not been seen since this member started. */
+function isOutOfReach(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  return isUnreachable(snapshot, id) || statusOf(snapshot, id) === null;
+}
+
+function hasStartProblem(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  return !isUnreachable(snapshot, id) && statusOf(snapshot, id)?.startProblem !== undefined;
+}
+
+/** Checks whether a server has not answered because it does not run, as opposed to being too busy. */
+function isDown(snapshot: ClusterSnapshot, reported: SettingsAnswers, id: MemberId): boolean {
+  const isStopped = statusOf(snapshot, id)?.postgres.kind === "stopped";
+  return reported.get(id)?.ok !== true && (isStopped || hasStartProblem(snapshot, id));
+}
+
+/** Returns the parameters that a member starts with. Every server starts as a standby. */
+function startParametersOf(layers: ParameterLayers, id: MemberId) {
+  return parametersOf(layers, id, "standby") ?? {};
 }
 
 /** Refuses a value that was masked in an API answer and then sent back. @throws {ApiProblem} 422 */
@@ -268,8 +322,7 @@ async function readSettingsBeforeFirstStart(
   snapshot: ClusterSnapshot,
   change: ParameterLayersChange,
 ): Promise<SettingsAnswers> {
-  const names = valuesIn(change).flatMap(([name, value]) => (value === null ? [] : [name]));
-  const answer = await readParameterDefinitions(ports, snapshot, names);
+  const answer = await readParameterDefinitions(ports, snapshot, namesSetBy(change));
   return new Map(
     stayingDataMembers(snapshot.state).map(({ id }) => [
       id,
@@ -306,42 +359,64 @@ function serversThatAnswered(state: ClusterState, answers: SettingsAnswers): rea
 }
 
 /**
- * Requires an answer from each server that must check the change. A change of a member's layer needs that
- * member. A change of the cluster's or a role's layer needs the primary, the standby leader in a standby
- * cluster, or any one member before the first start.
- *
- * @returns the ids of the required members.
- * @throws {ApiProblem} 503 if a required member has not answered.
+ * Returns the members that must check the change. A change of a member's layer needs that member. A change of
+ * the cluster's or a role's layer needs the primary, the standby leader in a standby cluster, or any one member
+ * before the first start.
  */
-function requireAnswersFromServers(
-  state: ClusterState,
-  { cluster, primary, standby, members }: ParameterLayersChange,
-  servers: readonly ServerAnswer[],
-  answers: SettingsAnswers,
-): readonly MemberId[] {
-  const changesSharedLayer = cluster !== undefined || primary !== undefined || standby !== undefined;
-  const decidingId = memberThatMustValidate(state, servers);
-  const requiredMembers = stayingDataMembers(state).filter(
-    ({ id }) => (changesSharedLayer && decidingId === id) || members?.[id] !== undefined,
+function membersThatMustValidate(
+  snapshot: ClusterSnapshot,
+  change: ParameterLayersChange,
+  reported: SettingsAnswers,
+): readonly Member[] {
+  const { state } = snapshot;
+  const members = stayingDataMembers(state);
+  const leadingId =
+    state.reign?.primaryId ??
+    state.following?.headId ??
+    (members.find(({ id }) => reported.get(id)?.ok) ?? members[0])?.id;
+  // A lost primary cannot be replaced while the standbys do not start, so one of those checks in its place.
+  const substitute =
+    leadingId !== undefined && isOutOfReach(snapshot, leadingId)
+      ? members.find(({ id }) => hasStartProblem(snapshot, id))
+      : undefined;
+  const decidingId = changesSharedLayer(change) ? (substitute?.id ?? leadingId) : undefined;
+  return members.filter(({ id }) => id === decidingId || change.members?.[id] !== undefined);
+}
+
+interface ChangeToCheck {
+  readonly change: ParameterLayersChange;
+  readonly after: ParameterLayers;
+}
+
+/** Lets the binaries answer on each required member that can be reached, and whose server has not answered. */
+async function withAnswersOfBinaries(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  reported: SettingsAnswers,
+  { requiredMembers, change, after }: ChangeToCheck & { readonly requiredMembers: readonly Member[] },
+): Promise<SettingsAnswers> {
+  const answers = await Promise.all(
+    requiredMembers
+      .filter(({ id }) => reported.get(id)?.ok !== true && !isOutOfReach(snapshot, id))
+      .map(async (member) => {
+        const wanted = startParametersOf(after, member.id);
+        return [member.id, await readDefinitionsOnHost(ports, member, namesSetBy(change), wanted)] as const;
+      }),
   );
-  const missing = requiredMembers.find(({ id }) => !servers.some(({ memberId }) => memberId === id));
-  if (missing === undefined) return requiredMembers.map(({ id }) => id);
+  return new Map([...reported, ...answers]);
+}
+
+/** @throws {ApiProblem} 503 if one of the members has not answered. */
+function requireAnswers(members: readonly Member[], answers: SettingsAnswers): void {
+  const missing = members.find(({ id }) => answers.get(id)?.ok !== true);
+  if (missing === undefined) return;
   throw new ApiProblem({
     status: 503,
     code: "member-unreachable",
     detail: `PostgreSQL on ${missing.name} cannot check the parameters now (${whyNoAnswer(answers, missing)}). Nothing was changed.`,
-    hint: "Try again when it runs: 'guacamole status' shows its state.",
+    hint: "The check needs guacamole on that host, but no running PostgreSQL. 'guacamole status' shows the member's state. 'guacamole config reset NAME' needs no check.",
     headers: { "retry-after": "1" },
   });
-}
-
-function memberThatMustValidate(state: ClusterState, servers: readonly ServerAnswer[]): MemberId | undefined {
-  return (
-    state.reign?.primaryId ??
-    state.following?.headId ??
-    servers[0]?.memberId ??
-    stayingDataMembers(state)[0]?.id
-  );
 }
 
 function whyNoAnswer(answers: SettingsAnswers, { id }: Member): string {
@@ -349,14 +424,39 @@ function whyNoAnswer(answers: SettingsAnswers, { id }: Member): string {
   return answer === undefined || answer.ok ? "it was not asked" : answer.error;
 }
 
-function noticesOfUnansweringMembers(state: ClusterState, answers: SettingsAnswers): readonly string[] {
-  return stayingDataMembers(state).flatMap((member) =>
-    answers.get(member.id)?.ok === true
-      ? []
-      : [
-          `${member.name}: its PostgreSQL has not checked the parameters (${whyNoAnswer(answers, member)}). It applies them when it is back.`,
-        ],
+/**
+ * Returns a notice for each affected member whose server has not answered. A host on which PostgreSQL fails to
+ * start tests the parameters, so that the notice says whether the change helps there. If it does not, the
+ * change is accepted all the same, because the other hosts may need it.
+ */
+function noticesOfUnansweringMembers(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  { reported, answers, change, after }: ChangeToCheck & Record<"reported" | "answers", SettingsAnswers>,
+): Promise<readonly string[]> {
+  const describe = async (member: Member) => {
+    const { id, name } = member;
+    const passedNotice = `${name}: a test start on its host has passed with these parameters.`;
+    if (answers.get(id)?.ok === true) return passedNotice;
+    const result = hasStartProblem(snapshot, id)
+      ? testResultOf(await ports.ask(id, TRY_PARAMETERS, { parameters: startParametersOf(after, id) }))
+      : null;
+    if (result?.kind === "fits") return passedNotice;
+    return result?.kind === "refused"
+      ? `${name}: PostgreSQL would not start with these parameters either: ${result.why}. 'guacamole config set NAME=VALUE --member ${name}' gives it a value of its own.`
+      : `${name}: its PostgreSQL has not checked the parameters (${whyNoAnswer(answers, member)}). It applies them when it is back.`;
+  };
+  return Promise.all(
+    stayingDataMembers(snapshot.state)
+      .filter(({ id }) => affects(change, id) && reported.get(id)?.ok !== true)
+      .map(describe),
   );
+}
+
+interface UntestedMember {
+  readonly memberId: MemberId;
+  readonly member: string;
+  readonly why: string;
 }
 
 /**
@@ -365,18 +465,16 @@ function noticesOfUnansweringMembers(state: ClusterState, answers: SettingsAnswe
  *
  * @param namesFor returns the parameters about which a server should query its libraries.
  * @returns one entry in `tried` for each test, and in `untried` the members that could not run a test.
- * @throws {ApiProblem} 422 with PostgreSQL's message if a server would not start, 503 if the primary could
- * not run the test.
+ * @throws {ApiProblem} 422 with PostgreSQL's message if a server would not start.
  */
 async function testOnAllServers(
   ports: ApiPorts,
-  state: ClusterState,
   after: ParameterLayers,
   servers: readonly ServerAnswer[],
   namesFor: (server: ServerAnswer) => readonly string[],
 ): Promise<{
   readonly tried: readonly ServerAnswer[];
-  readonly untried: readonly { readonly member: string; readonly why: string }[];
+  readonly untried: readonly UntestedMember[];
 }> {
   const resultsByServer = await Promise.all(
     servers.map(async (server) => {
@@ -398,31 +496,25 @@ async function testOnAllServers(
     }),
   );
   const results = resultsByServer.flat();
-  for (const { member, result } of results) {
-    if (result.kind !== "refused") continue;
-    throw new ApiProblem({
-      status: 422,
-      code: "parameter-refused",
-      detail: `PostgreSQL on ${member} would not start with these parameters: ${result.why}. Nothing was changed.`,
-    });
-  }
+  for (const { member, result } of results)
+    if (result.kind === "refused") throw wouldNotStartProblem(member, result.why);
   const untestedMembers = results.flatMap(({ memberId, member, result }) =>
     result.kind === "unknown" ? [{ memberId, member, why: result.why }] : [],
-  );
-  // The primary's test is required. Before the first start every member's test is, because any member may
-  // become the primary, and there are no parameters of an earlier start to fall back to.
-  const untestedPrimary = untestedMembers.find(
-    ({ memberId }) => state.initialization === null || roleIn(state, memberId) === "primary",
   );
   const tried = results.map(({ server, result }) => ({
     ...server,
     libraries: result.kind === "fits" ? result.libraries : undefined,
   }));
-  if (untestedPrimary === undefined) return { tried, untried: untestedMembers };
+  return { tried, untried: untestedMembers };
+}
+
+/** @throws {ApiProblem} 503 if there is a member among those whose test is required and could not run. */
+function requireTests([untested]: readonly UntestedMember[]): void {
+  if (untested === undefined) return;
   throw new ApiProblem({
     status: 503,
     code: "member-unreachable",
-    detail: `It could not be checked whether PostgreSQL on ${untestedPrimary.member} starts with these parameters: ${untestedPrimary.why}. Nothing was changed.`,
+    detail: `It could not be checked whether PostgreSQL on ${untested.member} starts with these parameters: ${untested.why}. Nothing was changed.`,
     hint: "Try again in a moment. If the supervisor runs an older release, 'guacamole status' says how to replace it.",
   });
 }

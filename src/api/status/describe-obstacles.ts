@@ -10,6 +10,7 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName } from "../../cluster/state.ts";
 import { isAllDataMissing, NO_DATA_REMEDY } from "../../cluster/status/missing-data.ts";
 import type { Obstacles, UnresolvedName } from "../../cluster/status/obstacles.ts";
+import { EXITS_AT_START_PREFIX, OLD_PARAMETERS_SUFFIX } from "../../cluster/status/start-failure.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
@@ -139,8 +140,28 @@ export function remedyForObstacles(
   return (
     connectionRemedy ??
     remedyForFullDisk(snapshot, generalRemedy) ??
+    remedyForFailingStarts(snapshot, generalRemedy) ??
     remedyDuringRecovery(snapshot, generalRemedy)
   );
+}
+
+/**
+ * Returns the remedy for members whose PostgreSQL exits before it has read its data, or null if there are
+ * none. If that is so on every member, none is missing and no data is in doubt, so the general remedy, which
+ * may suggest a loss or a restore, is left out.
+ */
+function remedyForFailingStarts(snapshot: ClusterSnapshot, generalRemedy: string | null): string | null {
+  const members = snapshot.state.members.filter(({ kind }) => kind === "data");
+  const failing = members.filter(({ id }) => {
+    const why = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.startProblem;
+    return (
+      why !== undefined && !why.startsWith(EXITS_AT_START_PREFIX) && !why.endsWith(OLD_PARAMETERS_SUFFIX)
+    );
+  });
+  if (failing.length === 0) return null;
+  const otherwise =
+    generalRemedy === null || failing.length === members.length ? "" : ` Otherwise: ${generalRemedy}`;
+  return `PostgreSQL does not start on ${failing.map(({ name }) => name).join(", ")}: fix the error that 'guacamole status' shows. 'guacamole config set NAME=VALUE' changes a parameter without a running server.${otherwise}`;
 }
 
 /**

@@ -345,7 +345,7 @@ function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {
     // PostgreSQL's message may be in any language, so the hint depends only on what guacamole has determined
     // itself, and on file names.
     const repair = `Fix that error on ${name}: PostgreSQL then starts automatically.`;
-    let hint = `${repair} If that is a parameter, see 'guacamole config show'. The port and the socket are postgres.listen and postgres.socket-dir in its file.`;
+    let hint = `${repair} If a parameter is the cause, change it with 'guacamole config set NAME=VALUE', which needs no running server; add '--member ${name}' for this member only. The port and the socket are postgres.listen and postgres.socket-dir in its file.`;
     if (lacksSpaceToStart(status))
       hint = `Enlarge the full disk of ${name}, or free space on it: PostgreSQL then starts automatically.`;
     else if (why.startsWith(EXITS_AT_START_PREFIX))
@@ -355,7 +355,8 @@ function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {
     else if (why.includes("postgresql.auto.conf"))
       hint = `Remove that line from the file on ${name}: PostgreSQL then starts automatically. If the primary has it too, run ALTER SYSTEM RESET there, or install its version of PostgreSQL on ${name}.`;
     else if (why.endsWith(OLD_PARAMETERS_SUFFIX))
-      hint = "Correct the parameter ('guacamole config show'), then run 'guacamole restart --pending-only'.";
+      hint =
+        "Correct the parameter with 'guacamole config set NAME=VALUE', then run 'guacamole restart --pending-only'.";
     return [{ code: "start-refused", member: name, text: `${name}: ${why}.`, hint }];
   });
 }

@@ -80,13 +80,17 @@ export async function showImpact(
 /** From this feature level on, every member refuses a dry run that it does not support. */
 const DRY_RUN_FEATURE_LEVEL = 6;
 
+export async function supportsDryRun(client: Client): Promise<boolean> {
+  return (await client.get("/v1/consensus")).featureLevel >= DRY_RUN_FEATURE_LEVEL;
+}
+
 /**
  * Checks that a dry run is safe to send.
  * @throws {CliError} `refused` if the request could reach an old member that would ignore `dryRun` and really
  * make the change.
  */
 export async function requireDryRunSupport(client: Client): Promise<void> {
-  if ((await client.get("/v1/consensus")).featureLevel >= DRY_RUN_FEATURE_LEVEL) return;
+  if (await supportsDryRun(client)) return;
   throw new CliError(
     EXIT.refused,
     "The cluster may have members of a release before 0.4.0, which would take a dry run for the change. Nothing was changed.",

@@ -2,6 +2,8 @@ import { Argument, Command, Option } from "@commander-js/extra-typings";
 import type { ParametersChange, ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import type { RequestValue } from "../../api/server/typed-request.ts";
 import { didYouMean } from "../../base/nearest.ts";
+import { SHARED_PRELOAD_LIBRARIES } from "../../cluster/parameters/check-parameters.ts";
+import { isRemovedLibrariesNotice } from "../../cluster/parameters/removed-libraries.ts";
 import {
   type ClientOptions,
   clientCommand,
@@ -24,6 +26,7 @@ import {
   renderImpact,
   requireDryRunSupport,
   showImpact,
+  supportsDryRun,
 } from "../failover/show-impact.ts";
 import { awaitPendingRestart } from "../members/restart-commands.ts";
 import { editCommand } from "../spec/edit-command.ts";
@@ -147,19 +150,31 @@ export const RESTART_OPTION = [
 /**
  * Shows the impact of a restart before a change with `--restart`, while a person can still cancel. A script
  * gets the impact later, and only if a restart is needed.
+ *
+ * @param librariesChange a change of the preloaded libraries, so that the impact names those that it removes.
  */
 export async function warnOfRestart(
   ports: CliPorts,
   options: ClientOptions & { readonly yes?: true },
+  librariesChange: RequestValue<ParametersChange> | null = null,
 ): Promise<void> {
   if (!shouldAskUser(ports, options)) return;
-  const impact = await readImpact(await openClient(ports, options), { change: "restart" });
-  await showImpact(ports, options, RESTART_IF_NEEDED_TEXT, impact);
+  const client = await openClient(ports, options);
+  const impact = await readImpact(client, { change: "restart" });
+  const canPreview = librariesChange !== null && (await supportsDryRun(client));
+  const notices = canPreview ? await previewNotices(client, librariesChange) : [];
+  const what = [...notices.filter(isRemovedLibrariesNotice), RESTART_IF_NEEDED_TEXT].join("\n");
+  await showImpact(ports, options, what, impact);
+}
+
+async function previewNotices(client: Client, body: RequestValue<ParametersChange>) {
+  const request = { query: { dryRun: true }, body, deadlineMs: VALIDATION_DEADLINE_MS };
+  return (await client.patch("/v1/parameters", request)).notices;
 }
 
 const RESTART_IF_NEEDED_TEXT = "If a restart is needed, this does a rolling restart.";
 
-/** Runs `config set --dry-run`. */
+/** Runs `config set` or `config reset` with `--dry-run`. */
 async function dryRunChange(
   ports: CliPorts,
   options: ClientOptions & { readonly restart?: true },
@@ -167,12 +182,7 @@ async function dryRunChange(
 ): Promise<void> {
   const client = await openClient(ports, options);
   await requireDryRunSupport(client);
-  const query = { dryRun: true };
-  const { notices } = await client.patch("/v1/parameters", {
-    query,
-    body,
-    deadlineMs: VALIDATION_DEADLINE_MS,
-  });
+  const notices = await previewNotices(client, body);
   const impact = options.restart === true ? await readImpact(client, { change: "restart" }) : null;
   printResult(ports, options.output, { notices, price: impact }, () =>
     renderLines([
@@ -204,7 +214,10 @@ function setCommand(ports: CliPorts) {
       const changes = Object.fromEntries(values.map(parseAssignment));
       const body = { ...changeForLayer(options, changes), declare: options.declare };
       if (options.dryRun === true) return dryRunChange(ports, options, body);
-      if (options.restart === true) await warnOfRestart(ports, options);
+      const namesLibraries = Object.keys(changes).some(
+        (name) => name.toLowerCase() === SHARED_PRELOAD_LIBRARIES,
+      );
+      if (options.restart === true) await warnOfRestart(ports, options, namesLibraries ? body : null);
       await changeParameters(ports, options, body, options.restart === true);
     });
 }
@@ -218,6 +231,7 @@ function resetCommand(ports: CliPorts) {
     .argument("<parameters...>", "names of parameters")
     .addOption(roleOption())
     .addOption(memberOption())
+    .option(...DRY_RUN_OPTION)
     .option(...YES_TO_DISABLING_PROTECTION)
     .addHelpText(
       "after",
@@ -225,7 +239,8 @@ function resetCommand(ports: CliPorts) {
     )
     .action(async (names, options) => {
       const changes = Object.fromEntries(names.map((name) => [name, null]));
-      await changeParameters(ports, options, changeForLayer(options, changes));
+      const body = changeForLayer(options, changes);
+      await (options.dryRun === true ? dryRunChange : changeParameters)(ports, options, body);
     });
 }
 
@@ -251,10 +266,15 @@ function diffCommand(ports: CliPorts) {
             : { ...parameter, members: parameter.members.filter(isPendingOrDrifting) },
         )
         .filter(({ members }) => members.length > 0);
+      const isAnyActive = current.parameters.some(({ members }) =>
+        members.some(({ effective }) => effective !== null),
+      );
+      const isInOrder =
+        (current.alterSystem ?? []).length === 0 && (isAnyActive || current.unseen.length === 0);
       printResult(ports, options.output, { ...current, parameters: differingParameters }, (shown) =>
         renderParameters(shown, {
           isDetailed: false,
-          none: (current.alterSystem ?? []).length > 0 ? "" : "All parameters are active as configured.\n",
+          none: isInOrder ? "All parameters are active as configured.\n" : "",
           withAlterSystem: true,
           memberCount: Math.max(0, ...current.parameters.map(({ members }) => members.length)),
           widthMax: ports.terminal.widthMax(),

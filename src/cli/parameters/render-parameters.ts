@@ -27,21 +27,25 @@ interface RenderOptions {
  */
 export function renderParameters(document: ParametersDocument, options: RenderOptions): string {
   const { isDetailed, none: emptyText } = options;
+  const unseen = new Set(document.unseen.map(({ member }) => member));
+  const textWithoutRows = emptyText ?? (unseen.size > 0 ? "" : "Every parameter has PostgreSQL's default.\n");
   const table =
-    document.parameters.length === 0
-      ? (emptyText ?? "Every parameter has PostgreSQL's default.\n")
-      : renderRows(document.parameters, options);
-  const details = isDetailed ? document.parameters.map(renderDetails) : [];
+    document.parameters.length === 0 ? textWithoutRows : renderRows(document.parameters, options, unseen);
+  const details = isDetailed ? document.parameters.map((each) => renderDetails(each, unseen)) : [];
   const altered = options.withAlterSystem === true ? renderAlterSystemValues(document) : "";
   return [table, ...details, altered, renderNotices(document)].filter((part) => part !== "").join("\n");
 }
 
-function renderRows(parameters: readonly Parameter[], options: RenderOptions): string {
+function renderRows(
+  parameters: readonly Parameter[],
+  options: RenderOptions,
+  unseen: ReadonlySet<string>,
+): string {
   const { isDetailed, widthMax, memberCount } = options;
   const render = (valueLengthMax: number) =>
     renderTable(
       ["parameter", "members", "configured", "for", "active", "source", ""],
-      parameters.flatMap((parameter) => rowsOf(parameter, valueLengthMax, memberCount)),
+      parameters.flatMap((parameter) => rowsOf(parameter, valueLengthMax, unseen, memberCount)),
     );
   const fullTable = render(Number.POSITIVE_INFINITY);
   if (isDetailed || widthOf(fullTable) <= (widthMax ?? NON_TERMINAL_WIDTH_MAX)) return fullTable;
@@ -88,9 +92,12 @@ function truncate(value: string, max: number): string {
 function rowsOf(
   { name, members, overrides, differsBetweenMembers }: Parameter,
   valueLengthMax: number,
+  unseen: ReadonlySet<string>,
   memberCount = members.length,
 ): readonly (readonly string[])[] {
-  const groups = Map.groupBy(members, (each) => JSON.stringify({ ...each, member: "", role: "" }));
+  const groups = Map.groupBy(members, (each) =>
+    JSON.stringify({ ...each, member: unseen.has(each.member), role: "" }),
+  );
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
     if (first === undefined) return [];
@@ -102,7 +109,7 @@ function rowsOf(
         membersLabel,
         truncate(first.desired ?? "-", valueLengthMax),
         first.desiredFrom ?? "",
-        truncate(formatActiveValue(name, first), valueLengthMax),
+        unseen.has(first.member) ? "unknown" : truncate(formatActiveValue(name, first), valueLengthMax),
         first.source?.replace("base-file", "postgresql.conf") ?? "",
         [
           formatState(first) || (differsBetweenMembers === true ? "differs" : ""),
@@ -138,8 +145,14 @@ const TAKES_EFFECT_TEXTS: Readonly<Record<Parameter["takesEffect"], string>> = {
   never: "cannot be set",
 };
 
-function renderDetails({ name, description, allowed, takesEffect, needs, overrides }: Parameter): string {
+function renderDetails(parameter: Parameter, unseen: ReadonlySet<string>): string {
+  const { name, description, allowed, takesEffect, needs, overrides, members } = parameter;
   const permissionText = needs === "nobody" ? "managed by guacamole" : `changing it needs the scope ${needs}`;
+  if (members.every(({ member }) => unseen.has(member)))
+    return renderLines([
+      `${name}: no server can be asked for its value, or for its description`,
+      `  without a configured value, each host's postgresql.conf applies, which 'guacamole config set' overrides; ${permissionText}`,
+    ]);
   const { count, first } = overrides;
   const lines = [
     `${name}: ${description}`,

@@ -1,5 +1,6 @@
 import type { SpecBody } from "../../api/spec/spec-body.ts";
 import type { SpecAppliedDocument, SpecChangeDocument } from "../../api/spec/spec-documents.ts";
+import { isRemovedLibrariesNotice } from "../../cluster/parameters/removed-libraries.ts";
 import { isModeNotice } from "../../cluster/pooler/mode-notices.ts";
 import { clientCommand, openClient, printResult, REASON_OPTION } from "../client/client-command.ts";
 import { confirmDataLoss } from "../client/confirm-consequences.ts";
@@ -19,7 +20,8 @@ const SPEC_PATH = "/v1/spec";
 const DATABASE_DROP_PATH = /^declared\.databases\.(.+)\.isAbsent$/;
 
 /**
- * Warns at an interactive terminal if a spec would drop databases, or disconnect clients of the poolers.
+ * Warns at an interactive terminal if a spec would drop databases, remove preloaded libraries, or disconnect
+ * clients of the poolers.
  * @param preview returns the changes that the spec would make, without applying them.
  */
 export async function warnOfDropsAndDisconnects(
@@ -39,6 +41,7 @@ export async function warnOfDropsAndDisconnects(
     ...(droppedDatabases.length === 0
       ? []
       : [`This drops databases with everything in them: ${droppedDatabases.join(", ")}.`]),
+    ...notices.filter(isRemovedLibrariesNotice),
     ...notices.filter(isModeNotice),
   ];
   if (losses.length > 0)

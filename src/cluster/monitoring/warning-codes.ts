@@ -173,7 +173,7 @@ export const WARNINGS = {
   ),
   "start-refused": critical(
     "PostgreSQL does not start on a member.",
-    "`guacamole status` shows PostgreSQL's error. Fix the cause, such as a missing directory or a full disk, and PostgreSQL starts automatically. After correcting a parameter (`guacamole config show`), run `guacamole restart --pending-only`.",
+    "`guacamole status` shows PostgreSQL's error. Fix the cause, such as a missing directory or a full disk, and PostgreSQL starts automatically. `guacamole config set` changes a parameter without a running server. If the server runs with its old parameters, run `guacamole restart --pending-only` afterwards.",
   ),
   "config-rejected": warning(
     "PostgreSQL rejects the `postgresql.conf` in a member's data directory, or a file that it includes. The last accepted version is used instead, if there is one.",

@@ -28,7 +28,7 @@ const KB = 1024;
 const MB = 1024 * KB;
 const GB = 1024 * MB;
 
-const SLOT_WAL_LIMIT_PARAMETER = "max_slot_wal_keep_size";
+export const SLOT_WAL_LIMIT_PARAMETER = "max_slot_wal_keep_size";
 
 /** The number of connections that is assumed for each workload if the user gives none. */
 export const DEFAULT_CONNECTIONS: Readonly<Record<Workload, number>> = {

@@ -156,6 +156,14 @@ export const STANDBY: StandbyStatus = {
   walReceiver: { upstream: "m1.test:5432", status: "streaming" },
 };
 
+export const STOPPED: PostgresStatus = {
+  kind: "stopped",
+  systemIdentifier: PRIMARY.systemIdentifier,
+  timeline: PRIMARY.timeline,
+  checkpointLsn: PRIMARY.writtenLsn,
+  isClean: true,
+};
+
 export function statusOf(
   memberId: MemberId,
   postgres: PostgresStatus,

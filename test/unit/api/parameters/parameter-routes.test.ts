@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ParametersDocument } from "../../../../src/api/parameters/parameter-documents.ts";
 import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
+import { defined } from "../../../../src/base/assert.ts";
 import type { MemberId } from "../../../../src/base/ids.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import type { Parameters } from "../../../../src/cluster/parameters/parameters.ts";
@@ -27,6 +28,7 @@ import {
   read,
   request,
   STANDBY,
+  STOPPED,
   stateOf,
   statusOf,
   VIEWER,
@@ -220,7 +222,7 @@ describe("PATCH /v1/parameters", () => {
     expect(of.fake.commands).toEqual([]);
   });
 
-  test("needs an answer of the primary's server, or of the member's own; other silent ones are named", async () => {
+  test("needs an answer of the primary's host, or of the member's own; other silent ones are named", async () => {
     const of = world();
     of.silent = [M1];
     expect(await codeOf(await change(of, { cluster: { work_mem: "1MB" } }))).toEqual([
@@ -318,6 +320,95 @@ describe("PATCH /v1/parameters", () => {
     expect(await codeOf(await change(of, { members: { m3: { work_mem: "1MB" } } }))).toEqual([
       409,
       "member-unsuitable",
+    ]);
+  });
+});
+
+describe("while PostgreSQL does not start", () => {
+  const libraries = { settings: [WORK_MEM, CONNECTIONS], prefixes: [], rejected: [], unloaded: {} };
+
+  /** The hosts `down` start only with `work_mem` of 1MB, which their `postgresql.conf` does not have. */
+  function outage(down: readonly MemberId[], lost: readonly MemberId[] = []): World {
+    const of = world();
+    of.silent = [...down, ...lost];
+    const failing = { startProblem: "no memory" };
+    for (const id of down) of.fake.observations.set(id, observed(statusOf(id, STOPPED, failing)));
+    if (down.includes(M1)) of.fake.local = statusOf(M1, STOPPED, failing);
+    for (const id of lost) of.fake.observations.delete(id);
+    of.fake.hosts["try-parameters"] = (id, { parameters }) => {
+      if (lost.includes(id)) return err("it does not answer");
+      const starts = !down.includes(id) || parameters["work_mem"] === "1MB";
+      return ok(starts ? { kind: "fits", libraries } : { kind: "refused", why: "no memory" });
+    };
+    return of;
+  }
+  const noticesOf = async (response: Response) => (await read<ParametersDocument>(response)).notices;
+
+  test("only a change with which it starts is accepted, and nothing waits for a restart", async () => {
+    const of = outage([M1, M2, M3]);
+    const refusalOf = async (cluster: object) => codeOf(await change(of, { cluster }));
+    expect(await refusalOf({ work_mem: "2MB" })).toEqual([422, "parameter-refused"]);
+    expect(await refusalOf({ work_mem: "1MB", wrok_mem: "1MB" })).toEqual([422, "parameter-unknown"]);
+    expect(await refusalOf({ work_mem: "1MB", max_connections: "many" })).toEqual([422, "parameter-invalid"]);
+    expect(of.fake.commands).toEqual([]);
+    const notices = await noticesOf(await change(of, { cluster: { work_mem: "1MB", max_connections: 50 } }));
+    expect(notices).toEqual(
+      ["m1", "m2", "m3"].map((name) => expect.stringMatching(new RegExp(`^${name}: .*test start`))),
+    );
+  });
+
+  test("one broken host blocks neither the correction of another, nor a change for all", async () => {
+    const of = outage([M2, M3]);
+    expect((await change(of, { members: { m2: { work_mem: "1MB" } } })).status).toBe(200);
+    expect(await noticesOf(await change(of, { cluster: { work_mem: "2MB" } }))).toEqual([
+      expect.stringMatching(/^m2: .*test start/),
+      expect.stringMatching(/^m3: .*would not start.*no memory.*--member m3/),
+    ]);
+  });
+
+  test("a host that runs with its old parameters does not block the correction of another", async () => {
+    const of = outage([M2, M3]);
+    of.silent = [];
+    expect((await change(of, { members: { m2: { work_mem: "1MB" } } })).status).toBe(200);
+  });
+
+  test("a standby checks in place of a lost primary, but only if it fails to start", async () => {
+    const body = { cluster: { work_mem: "1MB" } };
+    expect((await change(outage([M1, M3], [M2]), body)).status).toBe(200);
+    const [failing, sound] = [outage([M1, M3], [M2]), outage([], [M2])];
+    const reign = { ...defined(stateOf().reign, "a reign"), primaryId: M2 };
+    for (const { fake } of [failing, sound]) fake.state = stateOf({ featureLevel: 4, reign });
+    expect((await change(failing, body)).status).toBe(200);
+    expect(await codeOf(await change(sound, body))).toEqual([503, "member-unreachable"]);
+  });
+
+  test("a change that no test start has checked is refused", async () => {
+    const of = outage([M2]);
+    of.fake.hosts["try-parameters"] = () => ok({ kind: "unknown", why: "the disk is full" });
+    const body = { members: { m2: { "app.tenant": "1" } }, declare: true };
+    expect(await codeOf(await change(of, body))).toEqual([503, "member-unreachable"]);
+  });
+});
+
+describe("a new value of shared_preload_libraries", () => {
+  const name = "shared_preload_libraries";
+  const removals = async (of: World, value: string | null, query = "?dryRun=true") => {
+    const answer = await ask(of, "PATCH", `/v1/parameters${query}`, { cluster: { [name]: value } });
+    return (await read<ParametersDocument>(answer)).notices.filter((each) => each.includes("this removes"));
+  };
+
+  test("names the libraries that go, whether the spec or postgresql.conf has listed them", async () => {
+    const of = world();
+    of.settings = [{ ...ARCHIVE, name, context: "postmaster", setting: "pgaudit, pg_cron" }];
+    expect(await removals(of, "pg_cron,$libdir/pgaudit.so,auto_explain")).toEqual([]);
+    expect(await removals(of, "pg_cron,auto_explain", "")).toEqual([
+      expect.stringContaining("removes pgaudit at the next start (on m1, m2, m3)"),
+    ]);
+    of.silent = [M1, M2, M3];
+    expect(await removals(of, null)).toEqual([
+      expect.stringContaining(
+        "removes pg_cron, auto_explain at the next start, unless postgresql.conf lists them",
+      ),
     ]);
   });
 });

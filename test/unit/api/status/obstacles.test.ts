@@ -9,7 +9,18 @@ import { type TransactionIdAges, wraparoundOf } from "../../../../src/cluster/st
 import { OLD_PARAMETERS_SUFFIX } from "../../../../src/cluster/status/start-failure.ts";
 import { type ClusterSnapshot, writability } from "../../../../src/decision/cluster-snapshot.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
-import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
+import {
+  createFake,
+  M1,
+  M2,
+  M3,
+  observed,
+  PRIMARY,
+  STANDBY,
+  STOPPED,
+  stateOf,
+  statusOf,
+} from "../fixture.ts";
 
 /** m1 is primary, and m3 answers. */
 function seeing(m1: Partial<MemberStatus>, m2: Partial<MemberStatus> = {}, isM2Connected = true) {
@@ -35,6 +46,17 @@ test("where commits wait for standbys, what keeps these away is the way out, and
   const unresolved = seeing({}, { obstacles: { upstream, names } });
   expect(codesOf(unresolved)).toEqual(["name-unresolved"]);
   expect(remedyForObstacles(unresolved, "quorum-lost", "usual")).toContain(wording("host-name-of", "m1"));
+});
+
+test("servers that do not start get the command that changes a parameter, and no restore if none is missing", () => {
+  const failing = { postgres: STOPPED, startProblem: "no memory" } as const;
+  const way = (snapshot: ClusterSnapshot) => remedyForObstacles(snapshot, "waiting-for-pledges", "usual");
+  expect(way(seeing({}, failing))).toMatch(/ on m2: .*guacamole config set.* usual$/);
+  expect(way(seeing({}, failing, false))).toBe("usual");
+  expect(way(seeing({}, { startProblem: `no memory; ${OLD_PARAMETERS_SUFFIX}` }))).toBe("usual");
+  const everywhere = { ...seeing(failing, failing), selfStatus: statusOf(M3, failing.postgres, failing) };
+  expect(way(everywhere)).toContain("guacamole config set");
+  expect(way(everywhere)).not.toContain("usual");
 });
 
 test("nothing is said by an old report, or of a primary that does not run", () => {

@@ -3,9 +3,10 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { ok } from "../../../../src/base/result.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands } from "../../api/fixture.ts";
+import { applyCommands, stateOf, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -50,6 +51,19 @@ describe("on a terminal", () => {
       expect([member.fake.commands.length, member.fake.state]).toEqual([...before]);
     },
   );
+
+  test("a restart for new preloaded libraries first names those that go", async () => {
+    const name = "shared_preload_libraries";
+    const loaded = { ...WORK_MEM, name, type: "string", context: "postmaster", setting: "pgaudit" } as const;
+    member.fake.hosts["read-settings"] = () =>
+      ok({ settings: [loaded], prefixes: [], fileErrors: [], takenOut: [] });
+    member.fake.hosts["try-parameters"] = () => ok({ kind: "fits" });
+    member.fake.state = stateOf({ featureLevel: 6 });
+    member.onSleep = () => member.interrupt.abort();
+    const { code } = await member.guacamole(["config", "set", `${name}=pg_cron`, "--restart"], onTerminal);
+    expect(said).toContain("removes pgaudit");
+    expect([code, member.fake.commands]).toEqual([3, []]);
+  });
 
   test("five seconds later it begins, and at once with Enter or --yes", async () => {
     const slept: number[] = [];
