@@ -21,7 +21,7 @@ import {
   syncStandbysInEffect,
 } from "../cluster/safety/writable.ts";
 import { isPausedForUpgrade } from "../cluster/site/exchange.ts";
-import { type ClusterState, longestLeaseMs, memberName } from "../cluster/state.ts";
+import { type ClusterState, longestLeaseMs, memberName, standbyNameOf } from "../cluster/state.ts";
 import { whyUnfitForSomeClients } from "../cluster/status/fitness.ts";
 import { isAllDataMissing } from "../cluster/status/missing-data.ts";
 import { wraparoundStopsWrites } from "../cluster/status/obstacles.ts";
@@ -113,6 +113,29 @@ export function isStatusOutdated(snapshot: ClusterSnapshot, id: MemberId): boole
 }
 
 /**
+ * Checks whether a member's status may be missing only because there is no Raft leader, which forwards the
+ * statuses. That says nothing against the member, unless this member's own connection to it is known to be down.
+ */
+export function lacksStatusWithoutLeader(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  if (id === snapshot.selfId || currentStatusOf(snapshot, id) !== null) return false;
+  return snapshot.observations.get(id)?.isConnected !== false && snapshot.raft.leaderId === null;
+}
+
+/**
+ * Checks whether the server of a member without a current status is still seen in a replication stream, by
+ * the other end of that stream.
+ */
+export function hasOpenStream(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  const { state } = snapshot;
+  const { reign } = state;
+  if (reign === null || !isStatusOutdated(snapshot, id)) return false;
+  if (id === reign.primaryId) return syncStandbysReportingStream(snapshot, reign).length > 0;
+  const primary = currentStatusOf(snapshot, reign.primaryId)?.postgres;
+  const standbyName = standbyNameOf(state, id);
+  return primary?.kind === "primary" && primary.standbys.some(({ name }) => name === standbyName);
+}
+
+/**
  * Returns the PostgreSQL status of the appointed primary, or null unless that member is reachable and its
  * PostgreSQL has left recovery.
  */
@@ -158,11 +181,36 @@ function syncStandbysReportingStream(
   });
 }
 
-/** Determines whether a write would be accepted and acknowledged now, and gives the reason for people. */
-export function writability(snapshot: ClusterSnapshot): {
+interface Writability {
   readonly isWritable: boolean;
+  /** Set if the primary's commits cannot be seen, so that `isWritable` is only what the streams suggest. */
+  readonly isUnknown?: true;
   readonly reason: string;
-} {
+}
+
+/**
+ * Judges a primary whose member has no current status. While enough standbys stream from it, it counts as
+ * writable, so that a stopped member raises no false alarm and takes no clients away. But a stream can look
+ * alive while no commit gets through.
+ */
+function writabilityOfSilentPrimary(snapshot: ClusterSnapshot, reign: EpochState): Writability {
+  const name = memberName(snapshot.state, reign.primaryId);
+  const standbys = syncStandbysReportingStream(snapshot, reign);
+  const isWritable = standbys.length > 0 && standbys.length >= reign.cohort.k;
+  const lacksLeader = lacksStatusWithoutLeader(snapshot, reign.primaryId);
+  if (!isWritable && !lacksLeader) return { isWritable, reason: `the primary ${name} cannot be reached` };
+  const cause = lacksLeader
+    ? `no status of the primary ${name} arrives without a Raft leader`
+    : `guacamole on the primary ${name} does not respond`;
+  const names = standbys.map((id) => memberName(snapshot.state, id)).join(" and ");
+  const streams = isWritable
+    ? `, but ${names} still ${standbys.length > 1 ? "stream" : "streams"} from it`
+    : "";
+  return { isWritable, isUnknown: true, reason: `${cause}${streams}` };
+}
+
+/** Determines whether a write would be accepted and acknowledged now, and gives the reason for people. */
+export function writability(snapshot: ClusterSnapshot): Writability {
   const notWritable = (reason: string) => ({ isWritable: false, reason });
   const { state } = snapshot;
   const { reign } = state;
@@ -184,15 +232,12 @@ export function writability(snapshot: ClusterSnapshot): {
     return notWritable(`${name} has stopped for a change of the major version`);
   if (reign.fence !== null) return notWritable(`a failover is running: ${name} is being replaced`);
   const status = statusOf(snapshot, reign.primaryId);
-  if (status === null) return notWritable(`the primary ${name} has not reported yet`);
-  if (isStatusOutdated(snapshot, reign.primaryId)) {
-    const standbys = syncStandbysReportingStream(snapshot, reign);
-    if (standbys.length === 0 || standbys.length < reign.cohort.k)
-      return notWritable(`the primary ${name} cannot be reached`);
-    const names = standbys.map((id) => memberName(state, id)).join(" and ");
-    const reason = `${name} accepts writes: ${names} ${standbys.length > 1 ? "stream" : "streams"} from it. guacamole is not responding on that host`;
-    return { isWritable: true, reason };
+  if (status === null) {
+    const isStreamedFrom = syncStandbysReportingStream(snapshot, reign).length > 0;
+    const unseen = notWritable(`the primary ${name} has not reported yet`);
+    return isStreamedFrom ? { ...unseen, isUnknown: true } : unseen;
   }
+  if (isStatusOutdated(snapshot, reign.primaryId)) return writabilityOfSilentPrimary(snapshot, reign);
   const postgres = asSeenByClients(status.postgres);
   if (postgres.kind === "standby") return notWritable(`${name} is being promoted`);
   const refusal = status.checks?.refusal;

@@ -42,9 +42,9 @@ export const HOLD_REMEDIES: Partial<Readonly<Record<Reason, string>>> = {
   "promotion-waiting":
     "Start the missing members. If they are lost, 'guacamole site promote' shows the possible data loss without them.",
   "primary-silent":
-    "Check the primary's host. A failover is decided once the heartbeat timeout has passed ('guacamole topology show'); soon after another failover, that timeout is doubled.",
+    "Check the primary's host, and the network to it. A failover is decided once the heartbeat timeout has passed ('guacamole topology show'); soon after another failover, that timeout is doubled.",
   "primary-silent-but-streaming":
-    "Start guacamole on the primary's host; 'journalctl -u guacamole' there shows why it is not responding. PostgreSQL keeps working meanwhile. Only if guacamole cannot start, replace the primary with 'guacamole failover'.",
+    "Start guacamole on the primary's host; 'journalctl -u guacamole' there shows why it is not responding. If it runs, check the network between that host and the Raft leader, also with large packets (MTU). Only if commits hang, or guacamole cannot start, replace the primary with 'guacamole failover'.",
   "primary-outlives-lease":
     "Stop the old primary on its host: start guacamole there (it stops PostgreSQL), run 'pg_ctl -m immediate stop', or switch the host off. The failover then continues automatically. Until then, a promotion would leave two primaries accepting writes.",
   "primary-not-answering":

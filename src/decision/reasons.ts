@@ -63,7 +63,7 @@ export const REASONS = {
   "member-gone": "The primary's host refused or closed connections, and no standby streams from it.",
   "primary-silent": "The primary's host is not responding. The heartbeat timeout has not passed yet.",
   "primary-silent-but-streaming":
-    "guacamole does not answer on the primary's host, but PostgreSQL works there: a standby still streams from it.",
+    "guacamole does not answer on the primary's host, but PostgreSQL runs there: a standby still streams from it.",
   "primary-outlives-lease":
     "The primary's lease has expired, and its PostgreSQL still runs: a standby streams from it, and nothing on its host stops it.",
   "primary-not-answering": "PostgreSQL or its supervisor does not answer on the primary.",

@@ -57,11 +57,12 @@ export function describeExplanation(
   const isHeldNow =
     outcome === "held" && isAboutPresentState && reign?.fence === null && !writabilityNow.isWritable;
   const notWritablePrefix =
-    isHeldNow && !isAllDataMissing(snapshot) ? `Not writable now: ${writabilityNow.reason}. ` : "";
+    isHeldNow && !isAllDataMissing(snapshot) ? `${whyWritesAreNotSeen(snapshot)} ` : "";
   return {
     lost: lostIds.map(nameOf),
     outcome,
-    sentence: `${notWritablePrefix}${explanationSentenceOf(snapshot, explained)}`,
+    ...(writabilityNow.isUnknown && { isWritableUnknown: writabilityNow.isUnknown }),
+    sentence: `${notWritablePrefix}${explanationSentenceOf(snapshot, explained, lostIds)}`,
     reason,
     reasonText: reason === null ? null : REASONS[reason],
     wayOut: reason === "not-initialized" ? `${adviceWithoutPrimary(snapshot)}.` : wayOut,
@@ -91,7 +92,7 @@ export function describeExplanation(
             return {
               member: name,
               outcome: singleLoss.outcome,
-              sentence: explanationSentenceOf(snapshot, singleLoss),
+              sentence: explanationSentenceOf(snapshot, singleLoss, [id]),
             };
           }),
     seenAgoMs: Object.fromEntries(
@@ -135,9 +136,24 @@ function withAsyncCommitLoss(snapshot: ClusterSnapshot, explained: ExplainedLoss
 /** The reasons for which a primary that is down is not replaced, whatever WAL the standbys have. */
 const LASTING_HOLD_REASONS: ReadonlySet<string | null> = new Set(["paused", "crash-loop", "majority-lost"]);
 
-function explanationSentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
+/** Says why writes have stopped, or why it is unknown whether they have. */
+function whyWritesAreNotSeen(snapshot: ClusterSnapshot): string {
+  const { isUnknown, reason } = writability(snapshot);
+  return `${isUnknown ? "It is unknown whether writes continue" : "Not writable now"}: ${reason}.`;
+}
+
+function explanationSentenceOf(
+  snapshot: ClusterSnapshot,
+  explained: ExplainedLoss,
+  lostIds: readonly MemberId[],
+): string {
   const { outcome, reason, detail, successorId, detectionMs, writableAfterMs, loss } = explained;
-  if (isAllDataMissing(snapshot)) return `Not writable now: ${writability(snapshot).reason}.`;
+  if (isAllDataMissing(snapshot)) return whyWritesAreNotSeen(snapshot);
+  const predictsWrites = outcome === "goes-on" || outcome === "commits-weaker";
+  if (predictsWrites && writability(snapshot).isUnknown)
+    return lostIds.length === 0
+      ? whyWritesAreNotSeen(snapshot)
+      : "The effect is unknown, because the primary's commits cannot be seen now.";
   const detailSuffix = detail === null ? "" : ` (${detail})`;
   const why = reason === null ? "" : `${REASONS[reason]}${detailSuffix}`;
   switch (outcome) {
@@ -150,7 +166,7 @@ function explanationSentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLo
     case "commits-weaker":
       return "Writes continue with fewer copies of each commit.";
     case "commits-wait":
-      return reason === null ? `Not writable now: ${detail}.` : `Writes are blocked. ${why}`;
+      return reason === null ? whyWritesAreNotSeen(snapshot) : `Writes are blocked. ${why}`;
     case "held":
       return `No automatic failover: ${why}`;
     case "failover": {

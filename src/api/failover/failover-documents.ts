@@ -114,6 +114,11 @@ export const ExplanationSchema = t.Object(
       t.Literal("failover"),
       t.Literal("held"),
     ]),
+    isWritableUnknown: t.Optional(
+      t.Literal(true, {
+        description: "As in GET /v1/cluster. The outcome `goes-on` is then only an assumption",
+      }),
+    ),
     sentence: t.String(),
     reason: orNull(t.String()),
     reasonText: orNull(t.String()),

@@ -9,7 +9,14 @@ import { WHY_HOST_SHUT_DOWN } from "../../cluster/members/host-shutdown.ts";
 import { type MemberStatus, positionOf } from "../../cluster/observation.ts";
 import { isUnfencedPrimary } from "../../cluster/safety/writable.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isStatusOutdated, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  hasOpenStream,
+  isStatusOutdated,
+  lacksStatusWithoutLeader,
+  lagOf,
+  statusOf,
+} from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
 import type { HooksDocument, MemberDocument } from "./member-documents.ts";
@@ -46,13 +53,13 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     replayLagMs: lag?.replayedMs ?? null,
     upstream,
     follows: state.members.find((each) => isSameAddress(each.postgresAddress, upstream ?? ""))?.name ?? null,
-    reason: status?.ending === undefined ? (status?.reason ?? null) : "shutdown",
-    detail: status?.ending === undefined ? (status?.detail ?? null) : WHY_HOST_SHUT_DOWN,
+    ...describeReason(snapshot, member, status),
     isLeader: snapshot.raft.leaderId === member.id,
     isVoter: snapshot.raft.voterIds.includes(member.id),
     ...describeVote(snapshot, member),
     stopped: describeStop(snapshot.state, member),
     isConnected: isSelf ? true : (observation?.isConnected ?? null),
+    ...(hasOpenStream(snapshot, member.id) ? { hasOpenStream: true as const } : {}),
     isInCohort: snapshot.state.reign?.cohort.standbyIds.includes(member.id) ?? false,
     seenAgoMs: isSelf
       ? 0
@@ -81,6 +88,19 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
         : { release: status.supervisor.release, whyKept: status.supervisor.whyKept ?? null },
     ...(pooler === null ? {} : { pooler: describeMemberPooler(pooler) }),
   };
+}
+
+function describeReason(
+  snapshot: ClusterSnapshot,
+  { id }: Member,
+  status: MemberStatus | null,
+): Pick<MemberDocument, "reason" | "detail"> {
+  if (lacksStatusWithoutLeader(snapshot, id)) {
+    const connection = snapshot.observations.has(id) ? "connected, but " : "";
+    return { reason: null, detail: `${connection}no status arrives without a Raft leader` };
+  }
+  if (status?.ending !== undefined) return { reason: "shutdown", detail: WHY_HOST_SHUT_DOWN };
+  return { reason: status?.reason ?? null, detail: status?.detail ?? null };
 }
 
 /**
@@ -194,7 +214,7 @@ const WORK_STATES = {
 
 /** Returns a member's state as one word, such as `streaming`. */
 export function stateOf(snapshot: ClusterSnapshot, member: Member, status: MemberStatus | null): string {
-  if (status === null) return "unknown";
+  if (status === null || lacksStatusWithoutLeader(snapshot, member.id)) return "unknown";
   if (isStatusOutdated(snapshot, member.id)) return "unreachable";
   if (status.work !== null) return WORK_STATES[status.work.kind];
   const { postgres } = status;

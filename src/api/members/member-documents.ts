@@ -125,6 +125,12 @@ export const MemberSchema = t.Object(
       }),
     ),
     isConnected: orNull(t.Boolean({ description: "The answering member has a working connection to it" })),
+    hasOpenStream: t.Optional(
+      t.Literal(true, {
+        description:
+          "The member is silent, but another one still sees a replication connection with its server",
+      }),
+    ),
     isInCohort: t.Boolean({
       description: "The member is a synchronous standby: its acknowledgements count for commits",
     }),

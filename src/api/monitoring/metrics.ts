@@ -12,6 +12,7 @@ import { delayOf } from "../../cluster/replication/delays.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
+  lacksStatusWithoutLeader,
   lagOf,
   leaderActivityOf,
   reachablePrimaryOf,
@@ -178,6 +179,11 @@ const CLUSTER_METRICS: readonly Metric[] = [
     (view) => writability(view).isWritable,
   ),
   singleMetric(
+    "cluster_writable_unknown",
+    "1 if the primary's member is silent, so that guacamole_cluster_writable is only what the standbys' streams suggest.",
+    (view) => writability(view).isUnknown === true,
+  ),
+  singleMetric(
     "site_following",
     "1 if this is a standby cluster, which is not meant to accept writes.",
     ({ state }) => state.following?.ending === null,
@@ -256,9 +262,14 @@ const CLUSTER_METRICS: readonly Metric[] = [
   memberMetric("member_connected", "1 if the connection to the member works.", (view, { id }, status) =>
     status === null && id !== view.selfId ? null : !isUnreachable(view, id),
   ),
-  labelledMemberMetric("member_state", ["state"], "1 for the member's present state.", (...args) => [
-    [stateOf(...args), 1],
-  ]),
+  // A sample with the state `unknown` would raise the alert `standby-down` for a standby that works.
+  labelledMemberMetric(
+    "member_state",
+    ["state"],
+    "1 for the member's present state. Without a Raft leader, absent for other members unless they are unreachable.",
+    (view, member, status) =>
+      lacksStatusWithoutLeader(view, member.id) ? [] : [[stateOf(view, member, status), 1]],
+  ),
   memberMetric(
     "member_stopped",
     "1 if an operator has stopped the member, or taken its host out of service.",

@@ -76,6 +76,12 @@ export const ClusterSchema = t.Object(
     isWritable: t.Boolean({
       description: "The primary is out of recovery and not fenced, and enough synchronous standbys stream",
     }),
+    isWritableUnknown: t.Optional(
+      t.Literal(true, {
+        description:
+          "The primary's member is silent, so its commits cannot be seen. `isWritable` is then only what the standbys' streams suggest",
+      }),
+    ),
     isReadOnlyByDefault: t.Optional(
       t.Literal(true, { description: "default_transaction_read_only is on for the whole primary" }),
     ),

@@ -35,7 +35,7 @@ export function describeCluster(
   const { name: answeredBy, clock } = ports;
   const { state, raft } = snapshot;
   const { reign, switchover } = state;
-  const { isWritable, reason } = writability(snapshot);
+  const { isWritable, isUnknown, reason } = writability(snapshot);
   const outage = isWritable ? null : ports.outage();
   const upgrade = finishableUpgradeOf(snapshot);
   const site = describeSite(snapshot, clock.wallMs());
@@ -46,6 +46,7 @@ export function describeCluster(
     isInitialized: state.initialization !== null,
     systemIdentifier: state.systemIdentifier,
     isWritable,
+    ...(isUnknown && { isWritableUnknown: isUnknown }),
     ...(reign !== null && statusOf(snapshot, reign.primaryId)?.readOnly?.file != null
       ? { isReadOnlyByDefault: true as const }
       : {}),

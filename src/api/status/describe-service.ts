@@ -4,11 +4,17 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
+import type { Member } from "../../cluster/member.ts";
 import { currentStatusOf } from "../../cluster/monitoring/current-status.ts";
 import { isPausedForUpgrade } from "../../cluster/site/exchange.ts";
 import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
 import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, writability } from "../../decision/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  hasOpenStream,
+  lacksStatusWithoutLeader,
+  writability,
+} from "../../decision/cluster-snapshot.ts";
 import { explain } from "../../decision/failover/explain.ts";
 import { type FailoverReadiness, failoverReadiness } from "../../decision/failover/failover-readiness.ts";
 import { voterOfPair } from "../../decision/members/pair.ts";
@@ -33,7 +39,9 @@ export function describeAvailabilityProblems(snapshot: ClusterSnapshot, isQuorum
     warnings.push({
       code: "not-writable",
       reporters: [],
-      text: `The cluster accepts no writes${isQuorumLost ? `, as far as ${memberName(state, selfId)} can tell` : ""}: ${writes.reason}.`,
+      text: writes.isUnknown
+        ? `It is unknown whether the cluster accepts writes: ${writes.reason}.`
+        : `The cluster accepts no writes${isQuorumLost ? `, as far as ${memberName(state, selfId)} can tell` : ""}: ${writes.reason}.`,
       hint: "'guacamole explain' shows what the cluster is waiting for, and what you can do.",
     });
   // While a major upgrade pauses writes, the standbys are stopped on purpose, and the warning `not-writable`
@@ -42,7 +50,9 @@ export function describeAvailabilityProblems(snapshot: ClusterSnapshot, isQuorum
   const voterId = voterOfPair(state, snapshot.raft.voterIds);
   if (voterId !== null) return [...warnings, describePair(snapshot, reign.primaryId, voterId, failover)];
   if (!failover.isPossible) {
-    const unreachableList = unreachableNames(snapshot).join(", ");
+    const unreachableList = unreachableMembers(snapshot)
+      .map(({ name }) => name)
+      .join(", ");
     warnings.push({
       code: "no-failover",
       reporters: [],
@@ -83,21 +93,36 @@ function describePair(
 }
 
 export function describeUnreachableMembers(snapshot: ClusterSnapshot): Warning[] {
-  return unreachableNames(snapshot).map((name) => ({
+  return unreachableMembers(snapshot).map((member) => ({
     code: "member-unreachable",
-    member: name,
-    text: `The member ${name} cannot be reached.`,
-    hint: `Check that its host is up, and that guacamole runs there ('systemctl status guacamole'). If the host is lost for good: 'guacamole member replace ${name}'.`,
+    member: member.name,
+    text: `The member ${member.name} cannot be reached.`,
+    hint: hintForUnreachable(snapshot, member),
   }));
 }
 
 /**
- * Returns the names of the other members that do not respond. Hosts in maintenance mode are left out, because
- * they have a separate warning.
+ * Advises on a silent member, which looks the same whether it is down or cut off. A replacement is offered
+ * only if a leader could carry it out, and nothing shows that the member's server still runs.
  */
-function unreachableNames(snapshot: ClusterSnapshot): readonly string[] {
+function hintForUnreachable(snapshot: ClusterSnapshot, { id, name, peerAddress }: Member): string {
+  const { state, raft, selfId } = snapshot;
+  // Members learn of each other through the leader, so its connection is the one that counts.
+  const observerId = raft.leaderId === null || raft.leaderId === id ? selfId : raft.leaderId;
+  const checks = `that guacamole runs there ('systemctl status guacamole'), and that the network lets ${memberName(state, observerId)} reach ${peerAddress} ('guacamole member hosts').`;
+  if (hasOpenStream(snapshot, id))
+    return `Its PostgreSQL still has a replication connection, so it may only be cut off. Check ${checks}`;
+  const replacement =
+    raft.leaderId === null ? "" : ` If the host is lost for good: 'guacamole member replace ${name}'.`;
+  return `It is unknown whether it is down or cut off. Check that its host is up, ${checks}${replacement}`;
+}
+
+/**
+ * Returns the other members that do not respond. Hosts in maintenance mode are left out, because they have a
+ * separate warning.
+ */
+function unreachableMembers(snapshot: ClusterSnapshot): readonly Member[] {
   return snapshot.state.members
     .filter(({ id, stopped }) => id !== snapshot.selfId && stopped?.isHostAway !== true)
-    .filter(({ id }) => currentStatusOf(snapshot, id) === null)
-    .map(({ name }) => name);
+    .filter(({ id }) => currentStatusOf(snapshot, id) === null && !lacksStatusWithoutLeader(snapshot, id));
 }

@@ -179,7 +179,7 @@ export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
       : ` The likely cause: guacamole's own disk had no room left on ${fullDiskNames}.`;
   const firstRemedy =
     fullDiskNames === ""
-      ? "Start the other members."
+      ? "Start the other members. If they run, check the network between the hosts."
       : `Free space on ${fullDiskNames}, and start guacamole there.`;
   return [
     {

@@ -182,7 +182,7 @@ async function renderImpactIfWritable(client: Client, to: string | undefined): P
   if (cluster?.isWritable !== true) return null;
   const impact = await readImpact(client, { members: to }, IMPACT_DEADLINE_MS);
   return renderLines([
-    `The primary ${cluster.reign?.primary} accepts writes. ${REPLACEMENT_WARNING}`,
+    `The primary ${cluster.reign?.primary} ${cluster.isWritableUnknown ? "may still accept" : "accepts"} writes. ${REPLACEMENT_WARNING}`,
     // Only risks and losses are shown. The other sentences describe a switchover's downtime and its pause of
     // the poolers, which do not apply to a failover.
     ...("losses" in impact ? [...(impact.risks ?? []), ...impact.losses] : impact.sentences),

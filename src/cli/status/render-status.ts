@@ -23,10 +23,20 @@ export function renderStatus(cluster: ClusterDocument, isVerbose = false): strin
   const failover = cluster.recentFailover;
   const leadingLines = [
     ...(worst === null || isBeingSetUp(cluster) ? [] : [renderVerdict(worst)]),
-    ...(failover == null ? [] : [`${failover.text} Details: 'guacamole history show ${failover.number}'`]),
+    ...(failover == null
+      ? []
+      : [
+          `${isLaterOutage(cluster, failover.at) ? "Earlier: " : ""}${failover.text} Details: 'guacamole history show ${failover.number}'`,
+        ]),
   ];
   const top = leadingLines.length === 0 ? "" : `${renderLines(leadingLines)}\n`;
   return `${top}${renderHeadline(cluster)}\n\n${renderMembers(cluster.members)}${renderFootnotes(cluster, isVerbose)}`;
+}
+
+/** Checks whether writes have stopped, or are in doubt, for another reason than the failover at this time. */
+function isLaterOutage({ unwritableSince, isWritableUnknown }: ClusterDocument, failoverAt: string): boolean {
+  if (isWritableUnknown) return true;
+  return unwritableSince != null && Date.parse(unwritableSince.at) > Date.parse(failoverAt);
 }
 
 /**
@@ -37,7 +47,14 @@ const isBeingSetUp = ({ reign, site }: ClusterDocument) => reign === null && sit
 
 /** Returns the cluster's most severe problem, or null if nothing is wrong. */
 export function worstProblemOf(cluster: ClusterDocument): WorstProblem | null {
-  if (cluster.isWritable || cluster.site?.role === "standby") return worstWarning(cluster);
+  const worst = worstWarning(cluster);
+  // A stopped member beside a sound primary must wake nobody, so doubt alone is only a warning.
+  if (cluster.isWritableUnknown && !(cluster.isWritable && worst?.severity === "critical"))
+    return {
+      severity: cluster.isWritable ? "warning" : "critical",
+      text: `unknown whether writes continue: ${cluster.writableReason}`,
+    };
+  if (cluster.isWritable || cluster.site?.role === "standby") return worst;
   const caveat = cluster.isCutOff ? ` (as far as ${cluster.freshness.answeredBy} can tell)` : "";
   return {
     severity: "critical",
@@ -69,16 +86,21 @@ export function renderHeadline(cluster: ClusterDocument): string {
   return withoutControls(parts.join(" · "));
 }
 
-/**
- * Renders whether the cluster accepts writes. It may accept them even though guacamole on the primary's host
- * does not answer.
- */
-function renderWritable({ isWritable, isCutOff, freshness, reign, members }: ClusterDocument): string {
-  if (!isWritable)
-    return isCutOff === true ? `NOT writable as far as ${freshness.answeredBy} can tell` : "NOT writable";
-  const primary = members.find(({ name }) => name === reign?.primary);
-  if (primary?.state !== "unreachable") return "writable";
-  return `writable, but guacamole on ${primary.name} has not responded${renderTimeSinceContact(primary)}`;
+function renderWritable({
+  isWritable,
+  isWritableUnknown,
+  isCutOff,
+  freshness,
+  reign,
+  members,
+}: ClusterDocument): string {
+  // Members of releases before 0.8.0 do not send `isWritableUnknown`.
+  const isPrimarySilent = members.some(
+    ({ name, state }) => name === reign?.primary && state === "unreachable",
+  );
+  if (isWritableUnknown || (isWritable && isPrimarySilent)) return "writes UNKNOWN";
+  if (isWritable) return "writable";
+  return isCutOff === true ? `NOT writable as far as ${freshness.answeredBy} can tell` : "NOT writable";
 }
 
 function renderTimeSinceContact({ seenAgoMs }: MemberDocument): string {
@@ -134,11 +156,14 @@ function renderReplayLag({ lagBytes, replayLagBytes, replayLagMs }: MemberDocume
 function renderReason(member: MemberDocument, primary: string | undefined): string {
   const { work, follows } = member;
   // The last status of an unreachable member is outdated, so its reason is not shown.
-  if (member.state === "unreachable") return `no response${renderTimeSinceContact(member)}`;
+  if (member.state === "unreachable") {
+    const doubt = member.hasOpenStream ? "replication is still connected" : "down or cut off";
+    return `no response${renderTimeSinceContact(member)}; ${doubt}`;
+  }
   const reason = [member.reason, member.detail].filter((each) => each !== null && each !== "").join(": ");
   const isCascaded = member.reason === "streaming" && follows != null && follows !== primary;
   const base = isCascaded ? `${reason} from ${follows}` : reason;
-  if (work === null) return base;
+  if (work === null || member.state === "unknown") return base;
   const progressText = renderProgress(work);
   return [base, `${work.kind} ${work.phase}`, progressText].filter((each) => each !== "").join(" · ");
 }

@@ -36,8 +36,8 @@ export const WARNINGS = {
     "`guacamole explain` says what blocks the failover or the commits, and names the command that fixes it.",
   ),
   "member-unreachable": warning(
-    "A member cannot be reached.",
-    "Start its host, or see `journalctl -u guacamole` there. If the host is permanently lost, run `guacamole member replace NAME`.",
+    "A member cannot be reached. It may be down, or only cut off from the Raft leader.",
+    "Start its host, or see `journalctl -u guacamole` there. If guacamole runs there, check the network: `guacamole member hosts` shows which hosts reach each other. If the host is permanently lost, run `guacamole member replace NAME`.",
   ),
   "no-failover": warning(
     "If the primary, or the only voter of a pair, failed now, writes would not resume automatically.",

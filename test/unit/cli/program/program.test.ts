@@ -251,10 +251,10 @@ describe("status", () => {
     ).toEqual(["m2"]);
   });
 
-  test("says why the cluster is not writable", async () => {
+  test("says why it cannot tell whether the cluster is writable", async () => {
     member.fake.local = null;
     const { out } = await member.guacamole(["status"]);
-    expect(out).toContain(wording("not-writable"));
+    expect(out).toContain("writes UNKNOWN");
     expect(out).toContain(wording("primary-has-not-reported-yet", "m1"));
   });
 

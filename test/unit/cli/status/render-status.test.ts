@@ -21,9 +21,10 @@ function withSilentPrimary(standby: typeof STANDBY, heldMs = 60_000): string {
   return renderStatus(describeCluster({ ...snapshot, raft }, fake.ports, "local"));
 }
 
-test("a primary whose guacamole does not answer is writable as long as standbys stream from it", () => {
+test("a primary whose guacamole does not answer is not called down as long as standbys stream from it", () => {
   const shown = withSilentPrimary(STANDBY);
-  expect(shown).toContain(wording("writable-but-guacamole", "m1", wording("unseen-for-seconds", "20")));
+  expect(shown).toContain("· writes UNKNOWN ·");
+  expect(shown).toContain(wording("unseen-for-seconds", "20"));
   expect(shown).not.toContain(wording("not-writable"));
   expect(shown).toContain(wording("render-status-what-helps", wording("start-guacamole-on-primary-host")));
 });

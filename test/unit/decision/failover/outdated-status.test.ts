@@ -55,6 +55,7 @@ test("`status` takes neither 'writable' nor 'running' from an outdated status", 
     const snapshot = {
       ...viewWith(statusAgeMs, isStreaming),
       selfStatus: null,
+      raft: { leaderId: id("m2") },
     } as unknown as ClusterSnapshot;
     const status = snapshot.observations.get(id("m1"))?.status ?? null;
     return [writability(snapshot).isWritable, stateOf(snapshot, member("m1"), status)];
