@@ -130,7 +130,7 @@ function Impact({ cluster, query }: { readonly cluster: ClusterDocument; readonl
   const { value, failure } = usePolledRoute(
     "GET /v1/price",
     { query },
-    { everyMs: 30_000, version: clusterFingerprintOf(cluster) },
+    { everyMs: 30_000, version: clusterFingerprintOf(cluster), isPrediction: true },
   );
   if (value === null)
     return (

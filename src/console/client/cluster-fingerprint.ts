@@ -15,6 +15,9 @@ export function clusterFingerprintOf({
   warnings,
 }: ClusterDocument): string {
   const states = members.map(({ name, state, vote }) => [name, state, vote]);
+  // A lost member counts as a voter until the heartbeat timeout, and then only the text of this warning
+  // changes. Its numbers are left out, because a lag or an age would change the string every second.
+  const obstacle = warnings.find(({ code }) => code === "no-failover")?.text.replaceAll(/\d+/g, "");
   return JSON.stringify([
     states,
     reign,
@@ -24,5 +27,6 @@ export function clusterFingerprintOf({
     isWritable,
     decision?.reason,
     warnings.map(({ code }) => code),
+    obstacle,
   ]);
 }

@@ -21,11 +21,13 @@ interface PollOptions {
   readonly everyMs: number;
   /** When this value changes, the route is read again immediately. */
   readonly version?: string | number;
+  /** Drops the answer when `version` changes, because it predicts from a state that has passed. */
+  readonly isPrediction?: true;
   readonly deadlineMs?: number;
 }
 
 interface CachedAnswer<Value> extends Omit<PolledAnswer<Value>, "isStale"> {
-  /** The route and the parameters that `value` belongs to, as JSON. */
+  /** The route and the parameters that `value` belongs to, and the version of a prediction, as JSON. */
   readonly target: string;
   /** The value becomes stale `afterMs` after `from`. */
   readonly due: { readonly from: Timestamp; readonly afterMs: number } | null;
@@ -40,9 +42,9 @@ const EMPTY_READ = { value: null, asked: null, failure: null, due: null } as con
 export function usePolledRoute<R extends Route>(
   route: R,
   parts: RouteArguments<R>,
-  { everyMs, version = "", deadlineMs }: PollOptions,
+  { everyMs, version = "", isPrediction, deadlineMs }: PollOptions,
 ): PolledAnswer<Answer<R>> {
-  const target = JSON.stringify([route, parts]);
+  const target = JSON.stringify([route, parts, isPrediction && version]);
   const cached = useSignal<CachedAnswer<Answer<R>>>({ ...EMPTY_READ, target });
   const isStale = useComputed(() => {
     const { due } = cached.value;

@@ -49,9 +49,12 @@ export function MemberCard({ member, source, disks, usage }: Props) {
           </>
         )}
         {!isReachable && (
-          <LabelledLine label="Last contact">
+          <LabelledLine label={state === "unknown" ? "Last status" : "Last contact"}>
             {seenAgoMs === null ? "not yet" : `${formatTimeSpan(seenAgoMs)} ago`}
           </LabelledLine>
+        )}
+        {state === "unknown" && member.detail !== null && (
+          <LabelledLine label="Reason">{member.detail}</LabelledLine>
         )}
         {isReachable &&
           toneOf(member) !== "good" &&

@@ -17,8 +17,8 @@ import { FailureReadinessTiles } from "./safety.tsx";
 import { statusBannerOf } from "./verdict.ts";
 
 /**
- * The overview screen. It first shows whether writes are accepted, and if not, since when, why, and the
- * remedy. The members follow.
+ * The overview screen. It first shows what is down and whether writes are accepted, and if not, since when,
+ * why, and the remedy. That banner speaks only of the present, so the last failover has a card of its own.
  */
 export function OverviewScreen({
   cluster,
@@ -70,14 +70,10 @@ export function OverviewScreen({
           <p>
             <TextWithCommands text={reason} />
           </p>
-          {cluster.recentFailover != null && (
-            <p>
-              {cluster.recentFailover.text} <a href="#/history">Details</a>
-            </p>
-          )}
-          {!cluster.isWritable && cluster.isInitialized && tone !== "good" && !isStale && (
-            <Remedy cluster={cluster} />
-          )}
+          {(!cluster.isWritable || cluster.isWritableUnknown) &&
+            cluster.isInitialized &&
+            tone !== "good" &&
+            !isStale && <Remedy cluster={cluster} />}
         </div>
         {cluster.warnings.length > 0 && (
           <button type="button" class="button" onClick={() => warningsSection.current?.focus()}>
@@ -87,6 +83,14 @@ export function OverviewScreen({
       </section>
       <PausesAndOperations cluster={cluster} />
       {cluster.reign !== null && <FailureReadinessTiles cluster={cluster} primary={cluster.reign.primary} />}
+      {cluster.recentFailover != null && (
+        <Card title="Last failover">
+          <p>
+            <RelativeTime at={cluster.recentFailover.at} /> ago: {cluster.recentFailover.text}{" "}
+            <a href="#/history">Details</a>
+          </p>
+        </Card>
+      )}
       <Card title="Members" tools={tools}>
         {mayAct && whyNot !== null && <p class="quiet">{whyNot}</p>}
         <MembersDiagram
@@ -136,7 +140,7 @@ function Remedy({ cluster }: { readonly cluster: ClusterDocument }) {
   const { value: explanation } = usePolledRoute(
     "GET /v1/explain",
     {},
-    { everyMs: 10_000, version: clusterFingerprintOf(cluster) },
+    { everyMs: 10_000, version: clusterFingerprintOf(cluster), isPrediction: true },
   );
   const { at, isExact = false } = cluster.unwritableSince ?? {};
   const isRecentOutage = isExact && wallMs.value - Date.parse(at ?? "") < ADVICE_AFTER_MS;

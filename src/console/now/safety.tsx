@@ -17,13 +17,11 @@ interface Props {
 /** Shows the tiles that say how well the cluster would survive the next failure. */
 export function FailureReadinessTiles({ cluster, primary }: Props) {
   const { short, long } = durabilityOf(cluster);
+  const isUnknown = cluster.isWritableUnknown || (!cluster.isWritable && cluster.isCutOff);
   return (
     <dl class="tiles">
       {cluster.isWritable && <PrimaryLossTile cluster={cluster} primary={primary} />}
-      <Tile
-        label="Commits"
-        value={cluster.isWritable ? short : cluster.isCutOff ? "Unknown" : "Not possible now"}
-      >
+      <Tile label="Commits" value={isUnknown ? "Unknown" : cluster.isWritable ? short : "Not possible now"}>
         {long}
       </Tile>
       <LastPrimaryChangeTile version={cluster.freshness.index} />
@@ -36,10 +34,11 @@ function PrimaryLossTile({ cluster, primary }: Props) {
   const read = usePolledRoute(
     "GET /v1/explain",
     { query: { lost: primary } },
-    { everyMs: 60_000, version: clusterFingerprintOf(cluster) },
+    { everyMs: 60_000, version: clusterFingerprintOf(cluster), isPrediction: true },
   );
   const label = `If ${primary} is lost`;
-  if (read.failure !== null) return <Tile label={label} value={<Status tone="unknown">Unknown</Status>} />;
+  if (read.failure !== null || read.isStale)
+    return <Tile label={label} value={<Status tone="unknown">Unknown</Status>} />;
   if (read.value === null) return <Tile label={label} value="…" />;
   const { outcome, writableAfterMs, loss, reasonText } = read.value;
   const { tone, summary: words } = summarizeOutcome(read.value);

@@ -1,6 +1,7 @@
+import type { MemberDocument } from "../../api/members/member-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { worstWarning } from "../../api/status/worst-warning.ts";
-import { clauseToSentence, type Tone } from "../parts/format-text.ts";
+import { clauseToSentence, formatList, type Tone } from "../parts/format-text.ts";
 import { toneOf } from "../parts/member-tone.ts";
 
 /**
@@ -17,16 +18,47 @@ export interface StatusBanner {
   readonly since: { readonly at: string; readonly isExact: boolean } | null;
 }
 
+const WRITES_ACCEPTED = "Writes are accepted";
+
 /**
- * Returns the banner, whose headline is the worst current problem: that writes are not accepted (or not known
- * to be), or else the worst warning.
+ * Returns the banner. Its headline says what is down, and whether writes go on. If nothing is down and writes
+ * are known to go on, the headline is the worst warning.
  */
 export function statusBannerOf(cluster: ClusterDocument, isStale: boolean): StatusBanner {
   const writes = writeAvailabilityOf(cluster, isStale);
-  const worst = worstWarning(cluster);
-  if (worst === null || (writes.tone !== "good" && writes.tone !== "warn")) return writes;
-  const tone = worst.severity === "critical" ? "bad" : "warn";
-  return { ...writes, tone, headline: worst.text, reason: `${writes.headline}. ${writes.reason}` };
+  if (isStale) return writes;
+  const worst = writes.tone === "good" || writes.tone === "warn" ? worstWarning(cluster) : null;
+  const tone = worst === null ? writes.tone : worst.severity === "critical" ? "bad" : "warn";
+  const outages = describeOutages(cluster);
+  if (outages.length === 0 && !cluster.isWritableUnknown)
+    return worst === null
+      ? writes
+      : { ...writes, tone, headline: worst.text, reason: `${writes.headline}. ${writes.reason}` };
+  const clauses = [...outages, writes.headline === WRITES_ACCEPTED ? "Writes continue" : writes.headline];
+  const reason = worst === null ? writes.reason : `${writes.reason} ${worst.text}`;
+  return { ...writes, tone, headline: `${clauses.join(". ")}.`, reason };
+}
+
+/** Returns a clause for each kind of outage, which names all the members that have it. */
+function describeOutages({ members, raft, freshness }: ClusterDocument): readonly string[] {
+  const membersByOutage = Map.groupBy(members, outageOf);
+  return [...membersByOutage].flatMap(([outage, affected]) => {
+    if (outage === null) return [];
+    const names = formatList(affected.map(({ name }) => name));
+    const are = affected.length === 1 ? "is" : "are";
+    if (outage === "maintenance") return `${names} ${are} in maintenance`;
+    if (outage === "stopped" || outage === "unresponsive") return `PostgreSQL is ${outage} on ${names}`;
+    // Without a leader, the answering member may be the one that is cut off.
+    if (raft.leader === null) return `${freshness.answeredBy} cannot reach ${names}`;
+    return outage === "down" ? `${names} ${are} down` : `${names} ${are} not responding`;
+  });
+}
+
+/** Classifies what is wrong with a member. One whose server is still seen in a stream is only `silent`. */
+function outageOf({ state, stopped, hasOpenStream }: MemberDocument) {
+  if (stopped?.isHostAway === true) return "maintenance";
+  if (state === "unreachable") return hasOpenStream ? "silent" : "down";
+  return state === "stopped" || state === "unresponsive" ? state : null;
 }
 
 /**
@@ -55,12 +87,19 @@ export function writeAvailabilityOf(cluster: ClusterDocument, isStale: boolean):
       since,
     };
   }
+  if (cluster.isWritableUnknown && cluster.isReadOnlyByDefault !== true)
+    return {
+      tone: isWritable ? "warn" : "bad",
+      headline: "It is unknown whether writes continue",
+      reason,
+      since,
+    };
   if (isWritable) {
     if (cluster.isReadOnlyByDefault === true) {
       const readOnlyReason = `default_transaction_read_only is on for ${reign?.primary}: it refuses writes, unless a session turns that off.`;
       return { tone: "bad", headline: "Writes are refused by default", reason: readOnlyReason, since };
     }
-    const headline = "Writes are accepted";
+    const headline = WRITES_ACCEPTED;
     if (raft.leader === null)
       return {
         tone: "warn",

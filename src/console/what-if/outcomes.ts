@@ -12,10 +12,13 @@ export function summarizeOutcome({
   loss,
   isMajorityLeft,
   writableAfterMs,
+  isWritableUnknown,
 }: ExplanationDocument): {
   readonly tone: Tone;
   readonly summary: string;
 } {
+  if (isWritableUnknown && (outcome === "goes-on" || outcome === "commits-weaker"))
+    return { tone: "unknown", summary: "It is unknown whether writes continue" };
   switch (outcome) {
     case "failover":
       if (writableAfterMs === null)

@@ -23,7 +23,7 @@ export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument })
   const read = usePolledRoute(
     "GET /v1/explain",
     { query },
-    { everyMs: 30_000, version: clusterFingerprintOf(cluster) },
+    { everyMs: 30_000, version: clusterFingerprintOf(cluster), isPrediction: true },
   );
   const zones = [...new Set(members.flatMap(({ tags }) => tags.zone ?? []))].toSorted();
   const toggle = (name: string) => {

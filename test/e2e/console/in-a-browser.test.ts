@@ -177,12 +177,43 @@ describeLife(
           expect(await judgePage(page)).toEqual([]);
           await press(page, "Resume");
           await confirm(page, wording("automatic-failover-is-on"));
-          await headline(page, wording("no-failover-warning"));
-          await verdict.getByText(wording("writes-are-accepted")).waitFor();
-          await verdict.getByText(wording("recent-failover-from", former.name)).waitFor();
+          await headline(page, `${former.name} is down. Writes continue.`);
+          const failover = wording("recent-failover-from", former.name);
+          await page.locator("section", { hasText: "Last failover" }).getByText(failover).waitFor();
+          expect(await verdict.textContent()).not.toContain(failover);
         });
         await life.cluster.start(former);
         await life.untilWhole();
+      },
+    );
+
+    part(
+      "it shows no prediction that a loss has outdated, and no commits that it cannot see",
+      async (life) => {
+        const primary = await life.primary();
+        const [first, second] = (await life.standbys()) as [LocalMember, LocalMember];
+        await onConsole(life, first, async (page) => {
+          const prediction = page.locator(".tiles > *", { hasText: `If ${primary.name} is lost` });
+          await prediction.getByText("takes over").waitFor();
+          // The new prediction is held back, so that the old one would stay in view.
+          const released = Promise.withResolvers<void>();
+          await page.route("**/v1/explain*", (route) => released.promise.then(() => route.continue()));
+          await life.cluster.killEverything(second);
+          await headline(page, `${second.name} is down. Writes continue.`);
+          expect(await prediction.textContent()).not.toContain("takes over");
+          released.resolve();
+          await prediction.getByText("No failover").waitFor();
+          await life.cluster.start(second);
+          await life.untilWhole();
+
+          await life.cluster.killMemberProcess(primary);
+          await headline(page, `${primary.name} is not responding. It is unknown whether writes continue.`);
+          await page.locator(".tiles > *", { hasText: "Commits" }).getByText("Unknown").first().waitFor();
+          expect(await judgePage(page)).toEqual([]);
+          expect((await life.ask(first, "status", "--check")).stdout).toStartWith("WARNING: unknown whether");
+          await life.cluster.start(primary);
+          await headline(page, wording("writes-are-accepted"));
+        });
       },
     );
   },

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { clusterFingerprintOf } from "../../../src/console/client/cluster-fingerprint.ts";
 import { statusBannerOf } from "../../../src/console/now/verdict.ts";
 import { durabilityOf } from "../../../src/console/parts/durability.ts";
 import { regex, wording } from "../../support/wording/wording.ts";
@@ -79,4 +80,49 @@ test("a member whose state is not known, and commits that wait for nobody, are n
   for (const over of [{ members: [memberWith("m2", { state: "unknown" })] }, { warnings }])
     expect(statusBannerOf({ ...HEALTHY, ...over }, false).tone).toBe("warn");
   expect(durabilityOf({ ...HEALTHY, warnings }).short).toBe(wording("some-on-one-host"));
+});
+
+const NO_FAILOVER = {
+  code: "no-failover",
+  severity: "warning",
+  text: "No failover. Why.",
+  hint: "",
+} as const;
+const AWAY = { by: "ann", at: SINCE.at, reason: null, isHostAway: true };
+
+test.each([
+  ["m3 is down. Writes continue.", { state: "unreachable" }],
+  ["m3 is not responding. Writes continue.", { state: "unreachable", hasOpenStream: true }],
+  ["m3 is in maintenance. Writes continue.", { state: "unreachable", stopped: AWAY }],
+  ["PostgreSQL is stopped on m3. Writes continue.", { state: "stopped" }],
+] as const)("the headline is '%s', and the worst warning follows it", (headline, over) => {
+  const cluster = { ...HEALTHY, members: [memberWith("m3", over)], warnings: [NO_FAILOVER] };
+  expect(statusBannerOf(cluster, false)).toMatchObject({
+    tone: "warn",
+    headline,
+    reason: expect.stringMatching(/ No failover\.$/),
+  });
+});
+
+test("members that are down are named in an outage, but a member without a leader only misses them", () => {
+  const members = ["m2", "m3"].map((name) => memberWith(name, { state: "unreachable" }));
+  const headlineOf = (over: object) => statusBannerOf({ ...STOPPED, members, ...over }, false).headline;
+  expect(headlineOf({})).toBe("m2 and m3 are down. Writes are not accepted.");
+  expect(headlineOf({ raft: LEADERLESS, isCutOff: true })).toStartWith("m1 cannot reach m2 and m3. ");
+});
+
+test("no warning displaces the doubt about writes", () => {
+  expect(
+    statusBannerOf({ ...HEALTHY, isWritableUnknown: true, warnings: [NO_FAILOVER] }, false),
+  ).toMatchObject({
+    tone: "warn",
+    headline: "It is unknown whether writes continue.",
+  });
+});
+
+test("a prediction is read again when the obstacle to a failover changes, but not when its lag grows", () => {
+  const fingerprintWith = (text: string) =>
+    clusterFingerprintOf({ ...HEALTHY, warnings: [{ ...NO_FAILOVER, text }] });
+  expect(fingerprintWith("Too few standbys.")).not.toBe(fingerprintWith("Too few voters."));
+  expect(fingerprintWith("It lags by 9 MB.")).toBe(fingerprintWith("It lags by 10 MB."));
 });
