@@ -45,6 +45,8 @@ async function restart(life: ClusterLife, member: LocalMember): Promise<void> {
     const pid = life.cluster.postmasterPid(member);
     return pid !== null && pid !== before;
   });
+  // The cluster's status may still describe the former server.
+  await life.until(`${member.name} answers`, async () => (await life.sql(member, "SELECT 1")) === "1");
   await life.untilWhole();
 }
 
