@@ -20,7 +20,7 @@ try {
   await life.seen("no warning is left", ({ warnings }) => warnings.length === 0);
   await withBrowser(async (browser) => {
     const page = await newTab(browser, {
-      viewport: { width: 1280, height: 985 },
+      viewport: { width: 1280, height: 1070 },
       deviceScaleFactor: 1.5,
       reducedMotion: "reduce",
     });
