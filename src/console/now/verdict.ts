@@ -35,7 +35,8 @@ export function statusBannerOf(cluster: ClusterDocument, isStale: boolean): Stat
       ? writes
       : { ...writes, tone, headline: worst.text, reason: `${writes.headline}. ${writes.reason}` };
   const clauses = [...outages, writes.headline === WRITES_ACCEPTED ? "Writes continue" : writes.headline];
-  const reason = worst === null ? writes.reason : `${writes.reason} ${worst.text}`;
+  const isRepetition = cluster.warnings[0]?.code === "member-unreachable";
+  const reason = worst === null || isRepetition ? writes.reason : `${writes.reason} ${worst.text}`;
   return { ...writes, tone, headline: `${clauses.join(". ")}.`, reason };
 }
 
@@ -68,10 +69,7 @@ function outageOf({ state, stopped, hasOpenStream }: MemberDocument) {
 export function writeAvailabilityOf(cluster: ClusterDocument, isStale: boolean): StatusBanner {
   const { isWritable, members, freshness, raft, reign } = cluster;
   const member = freshness.answeredBy;
-  const reason = clauseToSentence(
-    cluster.writableReason,
-    members.map(({ name }) => name),
-  );
+  const reason = clauseToSentence(cluster.writableReason, ["guacamole", ...members.map(({ name }) => name)]);
   const since = null;
   if (isStale) {
     const lastKnown = `Writes were ${isWritable ? "" : "not "}accepted when ${member} last answered.`;

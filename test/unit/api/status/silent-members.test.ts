@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import { describeExplanation } from "../../../../src/api/failover/describe-explanation.ts";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
+import { renderMetrics } from "../../../../src/api/monitoring/metrics.ts";
 import { describeCluster } from "../../../../src/api/status/describe-cluster.ts";
 import type { MemberId } from "../../../../src/base/ids.ts";
 import { renderStatus, worstProblemOf } from "../../../../src/cli/status/render-status.ts";
@@ -11,6 +12,7 @@ import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "..
 const LOST = { statusAtMs: -60_000, heardAtMs: -60_000, isConnected: false };
 const CONNECTED_WITHOUT_NEWS = { statusAtMs: -60_000 };
 const NOT_STREAMING = { ...STANDBY, walReceiver: null };
+const HOST = (await createFake().ports.measureHost()) ?? expect.unreachable();
 
 interface Situation {
   readonly leaderId: MemberId | null;
@@ -34,7 +36,8 @@ function seenByM2({ leaderId, m1 = {}, m3 = {}, primary = PRIMARY, standby = STA
   const snapshot = { ...read, raft: { ...read.raft, leaderId } };
   const cluster = describeCluster(snapshot, fake.ports, "local");
   const hints = cluster.warnings.filter(({ code }) => code === "member-unreachable").map(({ hint }) => hint);
-  return { cluster, hints, explanation: describeExplanation(snapshot, []) };
+  const metrics = renderMetrics(fake.ports, { ...snapshot, host: HOST });
+  return { cluster, hints, metrics, explanation: describeExplanation(snapshot, []) };
 }
 
 test("the commits of a silent primary are unknown, and raise no critical alarm while its standbys stream", () => {
@@ -85,6 +88,14 @@ test("without a leader, a standby that does not stream cannot tell whether the o
     text: expect.stringMatching(/^unknown whether/),
   });
   expect(explanation.sentence).toStartWith("It is unknown whether writes continue");
+});
+
+test("the metrics mark the doubt, and give no alert a reason to fire", () => {
+  const { metrics } = seenByM2({ leaderId: null, m1: CONNECTED_WITHOUT_NEWS });
+  expect(metrics).toContain("\nguacamole_cluster_writable 1\n");
+  expect(metrics).toContain("\nguacamole_cluster_writable_unknown 1\n");
+  expect(metrics).toContain('guacamole_member_state{member="m2"');
+  expect(metrics).not.toContain('guacamole_member_state{member="m1"');
 });
 
 test("status marks a failover as earlier if writes have stopped again since", () => {
