@@ -5,6 +5,7 @@ import postgres from "postgres";
 import { SMALL_ANSWERS_MS_MAX } from "../../src/agent/replication/stream-watch.ts";
 import { defined } from "../../src/base/assert.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { stall } from "./disk-faults.ts";
 import type { Fault, Injected, Scene, Setup } from "./fault.ts";
@@ -211,7 +212,7 @@ async function takeAll(primary: LocalMember, connection: Record<string, string>)
 
 /** The primary's member ends. Before it returns, a session that has been idle all the time must still commit. */
 function stopMember(isFull: boolean): Fault["inject"] {
-  return async ({ cluster, primary }) => {
+  return async ({ cluster, primary, standbys }) => {
     const idle = connect(
       defined(
         cluster.servers.find(({ name }) => name === primary.name),
@@ -226,6 +227,10 @@ function stopMember(isFull: boolean): Fault["inject"] {
       ? [...(await takeAll(primary, {})), ...(await takeAll(primary, { replication: "database" }))]
       : [];
     const mend = async () => {
+      await cluster.until("the streams have been quiet for long, or have ended", WAIT_MS_MAX, async () => {
+        const answers = await Promise.all(standbys.map((standby) => cluster.sql(standby, RECENT_RECEIVERS)));
+        return answers.every((count) => count === "0");
+      });
       const commit = idle`select pg_logical_emit_message(true, 'late', '')`.then(() => null, String);
       const problem = await Promise.race([commit, realClock.sleep(COMMIT_MS_MAX).then(() => "it hangs")]);
       await Promise.all([idle, ...taken].map((session) => session.end({ timeout: 1 })));
@@ -236,8 +241,9 @@ function stopMember(isFull: boolean): Fault["inject"] {
   };
 }
 
-/** Small answers alone would have stopped counting long before, even after the last WAL of an idle server. */
-const STOPPED_MS = 2 * SMALL_ANSWERS_MS_MAX + 10_000;
+/** With small answers alone, a stream that is quiet for this long causes a failover. Autovacuum may write WAL for a while first. */
+const QUIET_MS = SMALL_ANSWERS_MS_MAX + 15_000;
+const RECENT_RECEIVERS = `select count(*) from pg_stat_wal_receiver where last_msg_receipt_time > now() - interval '${QUIET_MS} ms'`;
 const COMMIT_MS_MAX = 30_000;
 const TOO_MANY_CONNECTIONS = "53300";
 
@@ -250,7 +256,7 @@ export const QUIET_STREAM_FAULTS: readonly Fault[] = [
       setup: "three, patient",
       expects: "nothing",
       isQuiet: true,
-      inject: briefly(stopMember(isFull), STOPPED_MS),
+      inject: briefly(stopMember(isFull)),
     }),
   ),
 ];
