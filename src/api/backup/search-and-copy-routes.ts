@@ -7,7 +7,11 @@ import { t } from "elysia";
 import { isBackupOfCluster } from "../../cluster/backup/backup.ts";
 import { SEARCH_OR_COPY } from "../../cluster/backup/calls.ts";
 import { historyOf } from "../../cluster/backup/histories.ts";
-import type { SearchOrCopyQuestion, SearchOrCopyWork } from "../../cluster/backup/search-or-copy.ts";
+import {
+  DEFAULT_MIN_ROWS,
+  type SearchOrCopyQuestion,
+  type SearchOrCopyWork,
+} from "../../cluster/backup/search-or-copy.ts";
 import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
@@ -53,7 +57,7 @@ export const searchAndCopyRoutes = [
       const copies = backupsInListings(await listBackups(ports, stayingDataMembers(state)));
       const oldestWal =
         copies.find(({ backup }) => isBackupOfCluster(state, backup))?.backup.startWal ?? null;
-      const { minRows = 1_000, table, kind } = body;
+      const { minRows = DEFAULT_MIN_ROWS, table, kind } = body;
       const search = {
         restoreCommand,
         history,

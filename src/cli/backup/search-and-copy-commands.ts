@@ -6,7 +6,7 @@ import { type Command, Option } from "@commander-js/extra-typings";
 import { toInstant, toLocalTime } from "../../api/http/instant.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
 import { parseDuration } from "../../base/duration.ts";
-import { CHANGE_KINDS } from "../../cluster/backup/search-or-copy.ts";
+import { CHANGE_KINDS, DEFAULT_MIN_ROWS } from "../../cluster/backup/search-or-copy.ts";
 import { quoteShellArgument } from "../../cluster/replication/slot-advice.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -63,7 +63,7 @@ function findCommand(ports: CliPorts) {
         throw new CliError(EXIT.failed, "The search is cancelled.");
       });
       const searchResult = await client.get("/v1/restore/searches/:id", { params });
-      printResult(ports, options.output, searchResult, renderSearch);
+      printResult(ports, options.output, searchResult, (found) => renderSearch(found, minRows));
     });
 }
 
@@ -73,10 +73,18 @@ function resolveRelativeTime({ clock }: CliPorts, text: string): string {
   return ago.ok ? toInstant(Math.max(0, clock.wallMs() - ago.value)) : text;
 }
 
-function renderSearch({ changes, notes }: Contracts["GET /v1/restore/searches/:id"]["answer"]): string {
+function renderSearch(
+  { changes, notes }: Contracts["GET /v1/restore/searches/:id"]["answer"],
+  minRows = DEFAULT_MIN_ROWS,
+): string {
+  const smaller = `Deletes and updates of fewer than ${minRows} rows are not listed: --min-rows 1 lists them too.`;
+  const limits = [
+    ...(minRows > 1 ? [smaller] : []),
+    "A search cannot see dropped columns, or the rows of unlogged tables. For a dropped column, use 'guacamole restore open --to TIME --database DATABASE --table TABLE' with a time before the drop.",
+  ];
   const warnings = notes.map((note) => `Warning: ${note}`);
-  const nothingFound = "No such change was found. Try an earlier --since, or a lower --min-rows.";
-  if (changes.length === 0) return renderLines([nothingFound, ...warnings]);
+  const nothingFound = "No such change was found. Try an earlier --since.";
+  if (changes.length === 0) return renderLines([nothingFound, ...limits, ...warnings]);
   const rows = changes.map(({ at, kind, isUncertain, database, tables, rows }) => {
     return [
       toLocalTime(Date.parse(at)),
@@ -96,7 +104,7 @@ function renderSearch({ changes, notes }: Contracts["GET /v1/restore/searches/:i
   ]);
   const legend =
     "Each command opens a copy from just before the change above it. A change with ? may be harmless, such as VACUUM FULL.";
-  return renderLines([header, ...changeLines, legend, ...warnings]);
+  return renderLines([header, ...changeLines, legend, ...limits, ...warnings]);
 }
 
 function openCommand(ports: CliPorts) {

@@ -8,6 +8,8 @@ import type { TimelineLineage } from "../safety/epoch-state.ts";
 import type { RestoreRequest } from "./restore.ts";
 import type { RestoreTestReport } from "./restore-test.ts";
 
+export const DEFAULT_MIN_ROWS = 1_000;
+
 export interface WalSearchRequest {
   readonly restoreCommand: string;
   readonly history: TimelineLineage;

@@ -88,6 +88,7 @@ test("a search runs on the primary's host, and prints a command that a shell rea
     "drop",
   ]);
   expect([code, out]).toEqual([0, expect.stringContaining("a file is lost")]);
+  expect(out).toMatch(/fewer than 5 rows are not listed.*cannot see dropped columns/s);
   expect(asked).toMatchObject([
     { memberId: M1, search: { sinceMs: NOW_MS - 3_600_000, minRows: 5, table: "items", kind: "drop" } },
   ]);
