@@ -26,6 +26,7 @@ import {
   removedSinceTarget,
   removedWithDatabase,
   type Survey,
+  wholeTables,
 } from "./find-removed.ts";
 import {
   databaseScript,
@@ -38,6 +39,7 @@ import {
 import { shellCommand } from "./pgbackrest.ts";
 import type { Commit } from "./read-commits.ts";
 import { namedRelationsQuery, SET_UP_SCRIPT, usersCodeQuery } from "./removed-queries.ts";
+import { republishedTables, subscriberSlots } from "./stopped-subscribers.ts";
 
 export interface OpenCopy {
   readonly copy: QueriedServer;
@@ -112,7 +114,11 @@ async function offersFor(open: OpenCopy, { table, addresses }: Request, database
       return `  ${shellCommand([...SUDO, "sh", file])} | ${isPrimary ? psql : shellCommand(["ssh", host, psql])}`;
     },
   };
-  return liveName === undefined ? offerDatabase(offering) : offerTables(offering, open, oid);
+  if (liveName !== undefined) return offerTables(offering, open, oid);
+  return offerDatabase(offering).catch((error: Error) => [
+    `The database cannot be brought back exactly: ${error.message.replace(/\s+/g, " ")}.`,
+    ...offerDump(copy),
+  ]);
 }
 
 async function offerTables(offering: Offering, open: OpenCopy, databaseOid: string): Promise<string[]> {
@@ -120,12 +126,15 @@ async function offerTables(offering: Offering, open: OpenCopy, databaseOid: stri
   const rowsFile = join(open.directory, "changed-rows");
   const read = await open.readTransaction(rowsFile).catch((error: Error) => err(error.message));
   const commit = read.ok && read.value.databaseOid === databaseOid ? read.value : null;
-  const exact = commit && (await removedByTransaction(offering, commit, rowsFile));
-  const { load, oldRows, doubt, omissions } = exact ?? (await removedSinceTarget(offering));
+  const inexact = (error: Error) => wholeTables(offering, error.message);
+  const exact = commit && (await removedByTransaction(offering, commit, rowsFile).catch(inexact));
+  const { load, oldRows, doubt, omissions } = exact ?? (await removedSinceTarget(offering).catch(inexact));
   const whyUnknown = read.ok ? "the commit after the target has changed none of these tables" : read.error;
   const lines = [
     ...(exact === null ? [`The transaction is not known: ${whyUnknown}.`] : []),
-    ...(doubt === undefined ? [] : [`The transaction cannot be undone exactly: ${doubt}.`]),
+    ...(doubt === undefined
+      ? []
+      : [`The transaction cannot be undone exactly: ${doubt.replace(/\s+/g, " ")}.`]),
   ];
   if (load !== null) {
     const transaction = commit && { xid: commit.xid, removedFiles: commit.of("remove") };
@@ -133,6 +142,9 @@ async function offerTables(offering: Offering, open: OpenCopy, databaseOid: stri
     const what =
       exact === null ? "the dropped table as it was at the target" : "what the transaction removed";
     lines.push(
+      ...(await subscriberWarning(live, load).catch((error: Error) => [
+        `Warning: whether the load would stop a subscriber is not known: ${error.message}.`,
+      ])),
       `To bring back ${what} (after an error, nothing has changed):`,
       ...(await unlessUnsafe(copy, load, line)),
       ...listOf("Rows that the transaction inserted stay. This comes back:", load.contents),
@@ -140,14 +152,26 @@ async function offerTables(offering: Offering, open: OpenCopy, databaseOid: stri
   }
   lines.push(...listOf("Not brought back:", omissions));
   const schema = `guacamole_old_${context.token}`;
-  const dumpWords = clientWords(copy.server, "pg_dump", copy.name, "-t", "TABLE");
-  if (oldRows.length === 0)
-    return [...lines, "To dump a table:", `  ${shellCommand([...SUDO, ...dumpWords])}`];
+  if (oldRows.length === 0) return [...lines, ...offerDump(copy)];
   return [
     ...lines,
     `To copy the old rows into side tables in the schema ${schema}, which only a superuser can read:`,
     lineFor("side-tables.sh", sideTablesScript(context, schema, oldRows), live.name),
   ];
+}
+
+function offerDump({ server, name }: QueriedDatabase): string[] {
+  const words = clientWords(server, "pg_dump", name, "-t", "TABLE");
+  return ["To dump a table:", `  ${shellCommand([...SUDO, ...words])}`];
+}
+
+async function subscriberWarning(live: QueriedDatabase, { tables }: Load): Promise<readonly string[]> {
+  const republished = await republishedTables(live, tables);
+  if (republished.length === 0) return [];
+  const heading =
+    "Warning: subscribers still have the old rows of these tables. The load would stop them on a duplicate key, or double the rows. First delete those rows on each subscriber:";
+  const slots = await subscriberSlots(live);
+  return [...listOf(heading, republished), ...listOf("This database has subscribers on these slots:", slots)];
 }
 
 async function offerDatabase(offering: Offering): Promise<string[]> {

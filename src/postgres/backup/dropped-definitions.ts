@@ -5,7 +5,7 @@ import { runProgram } from "../../system/program.ts";
 import { superuserEnvironment } from "../psql.ts";
 import type { QueriedDatabase } from "./ask-catalog.ts";
 import { LOAD_SCHEMA, ROWS_SCHEMA } from "./load-procedures.ts";
-import type { DroppedObject, DroppedSchema } from "./removed-queries.ts";
+import type { Address, DroppedObject, DroppedSchema } from "./removed-queries.ts";
 
 /** An entry of the dump's table of contents. */
 export interface Entry {
@@ -20,11 +20,17 @@ export interface Entry {
 }
 
 /** Statements that are run together. */
-export interface Definitions {
+export interface Definitions extends Pick<DroppedObject, "schema" | "closed"> {
   /** The role as which they run. Null for statements that evaluate no expression, and may need a superuser. */
   readonly owner: string | null;
   /** The privileges that the owner may lack, because a superuser created the objects, as `GRANT` takes them. */
   readonly grants: readonly string[];
+  /** The objects whose code the statements may run. */
+  readonly uses: readonly Address[];
+  /** Foreign keys and the attaching of partitions have no expressions. */
+  readonly kind: "foreign-keys" | "partitions" | "other";
+  /** The statements that the superuser runs afterwards, because no owner gets a privilege on a tablespace. */
+  readonly moves: readonly string[];
   readonly isBeforeRows: boolean;
   readonly sql: string;
 }
@@ -38,6 +44,7 @@ const CATALOGS_WITH_EXPRESSIONS = new Set([PG_CLASS, 1247, 1255, 2604, 2606, 261
 /** The most entries that run together. Each takes locks, of which a transaction can hold only so many. */
 const ENTRIES_MAX = 200;
 
+const isIndex = ({ text }: Entry) => /^(?:INDEX|CONSTRAINT) /.test(text);
 const isProperty = (entry: Entry, kinds: RegExp) => entry.catalog === 0 && kinds.test(entry.text);
 
 /** A dump of one database's schema, in a directory that is removed with the copy. */
@@ -79,23 +86,42 @@ export class SchemaDump {
   async definitionsOf(entries: readonly Entry[], objectOf: (entry: Entry) => DroppedObject | undefined) {
     const roles = await this.#copy.rows<{ rolname: string }>("SELECT rolname FROM pg_roles");
     const listedRoles = new Map(roles.map(({ rolname }) => [rolname.replace(/[\r\n]/g, " "), rolname]));
-    const groups: { key: string; owner: string | null; isBeforeRows: boolean; entries: Entry[] }[] = [];
+    type Shared = Omit<Definitions, "grants" | "moves" | "sql">;
+    const groups: { key: string; shared: Shared; entries: Entry[] }[] = [];
+    const byId = new Map(entries.map((entry) => [entry.id, entry]));
+    // A function with a search path is not inlined. Attaching compares indexes after inlining, and would build
+    // them twice unless their functions have that path again.
+    const indexes = entries.filter(isIndex).flatMap((entry) => objectOf(entry)?.uses ?? []);
+    const ofIndexes = {
+      uses: [...new Map(indexes.map((each) => [JSON.stringify(each), each])).values()],
+      closed: [],
+    };
     for (const [entry, rank] of inLoadOrder(entries)) {
-      const mayEvaluate = CATALOGS_WITH_EXPRESSIONS.has(entry.catalog) && !objectOf(entry)?.isPlainTrigger;
-      const owner = mayEvaluate || isProperty(entry, /^TABLE ATTACH /) ? ownerOf(entry, listedRoles) : null;
+      const [object, isAttaching] = [objectOf(entry), isProperty(entry, /^TABLE ATTACH /)];
+      const mayEvaluate = CATALOGS_WITH_EXPRESSIONS.has(entry.catalog) && !object?.isPlainTrigger;
+      const owner = mayEvaluate || isAttaching ? ownerOf(entry, listedRoles) : null;
       // Foreign keys run apart, because they get privileges on the tables of others.
-      const [key, last] = [JSON.stringify([owner, rank === 0, entry.text.startsWith("FK ")]), groups.at(-1)];
+      const isKey = entry.text.startsWith("FK ");
+      const kind = isKey ? "foreign-keys" : isAttaching ? "partitions" : "other";
+      const { uses = [], closed = [] } = isAttaching ? ofIndexes : (owner !== null && object) || {};
+      const [table = entry] = isAttaching ? entry.needs.flatMap((need) => byId.get(need) ?? []) : [];
+      const schema = kind === "other" && uses.length === 0 ? null : (objectOf(table)?.schema ?? "public");
+      const shared = { owner, isBeforeRows: rank === 0, kind, schema, uses, closed } as const;
+      // An entry with closed schemas runs alone, so that all that it uses exists when that is examined.
+      const [key, last] = [JSON.stringify([shared, closed.length > 0 && entry.id]), groups.at(-1)];
       if (last?.key === key && last.entries.length < ENTRIES_MAX) last.entries.push(entry);
-      else groups.push({ key, owner, isBeforeRows: rank === 0, entries: [entry] });
+      else groups.push({ key, shared, entries: [entry] });
     }
     const definitions: Definitions[] = [];
-    for (const { entries: group, owner, isBeforeRows } of groups) {
-      const script = await this.#restore(group, ...(owner === null ? [] : ["--no-owner"]));
+    for (const { entries: group, shared } of groups) {
+      const asOwner = shared.owner === null ? [] : ["--no-owner", "--no-tablespaces"];
+      const script = await this.#restore(group, ...asOwner);
       // The script's own settings are left out, because they would turn `lock_timeout` off.
       const [, sql] = /\nSET row_security = off;\n(.*)\n--\n-- PostgreSQL database dump/s.exec(script) ?? [];
       if (sql === undefined) throw new Error("the output of pg_restore has an unknown form");
       const grants = [...new Set(group.flatMap((entry) => objectOf(entry)?.grants ?? []))];
-      definitions.push({ owner, grants, isBeforeRows, sql });
+      const moves = group.flatMap((entry) => objectOf(entry)?.move ?? []);
+      definitions.push({ ...shared, grants, moves, sql });
     }
     return definitions;
   }
@@ -157,7 +183,7 @@ export function withDependencies(
  * them too. That attaches the indexes as well. Schemas are created separately.
  */
 function inLoadOrder(entries: readonly Entry[]): readonly (readonly [Entry, number])[] {
-  const lastIndexAt = entries.findLastIndex(({ text }) => /^(?:INDEX|CONSTRAINT) /.test(text));
+  const lastIndexAt = entries.findLastIndex(isIndex);
   const rankOf = (entry: Entry, at: number): number => {
     if (entry.catalog !== 0) return !entry.isPostData ? 0 : at <= lastIndexAt ? 1 : 3;
     return isProperty(entry, /^TABLE ATTACH /) ? 2 : 4;

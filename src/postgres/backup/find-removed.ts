@@ -14,6 +14,7 @@ import { isRewrite } from "./judge-commit.ts";
 import { LOAD_SCHEMA, ROWS_SCHEMA } from "./load-procedures.ts";
 import type { Commit } from "./read-commits.ts";
 import {
+  type Address,
   ALTERED_COLUMNS_QUERY,
   CHANGED,
   DROP_ALL_SCRIPT,
@@ -51,6 +52,10 @@ export interface Load {
   /** The statements that create the dropped schemas. */
   readonly schemas: readonly string[];
   readonly definitions: readonly Definitions[];
+  /** The names that must be free. */
+  readonly addresses: readonly Address[];
+  /** The statements that list the rows which the dropped foreign keys would refuse. */
+  readonly listings: readonly string[];
   /** The OIDs of the tables at both ends of the dropped foreign keys. */
   readonly linked: readonly number[];
   /** The OIDs of the dropped relations that do not come back. */
@@ -67,6 +72,8 @@ export interface Removed {
   /** What the load does not bring back. */
   readonly omissions: readonly string[];
 }
+
+type SetAside = ReadonlyMap<OldTable, { readonly source: string; readonly count: number }>;
 
 const keyOf = ({ catalog, oid }: Pick<Entry, "catalog" | "oid">) => `${catalog} ${oid}`;
 const allRowsOf = (table: OldTable): TableRows => ({ ...table, sources: [table.name] });
@@ -95,8 +102,14 @@ export async function removedByTransaction(
   ];
   const rowsWith = (condition: string) => (table: OldTable) =>
     `WHERE ctid IN (SELECT tid FROM ${CHANGED} WHERE file = ${table.file} AND ${condition})`;
-  const deletedRows = await setAside(copy, "deleted", thinned, rowsWith("is_deleted"));
-  const updatedRows = await setAside(copy, "updated", updated, rowsWith("NOT is_deleted"));
+  let deletedRows: SetAside, updatedRows: SetAside;
+  try {
+    deletedRows = await setAside(copy, "deleted", thinned, rowsWith("is_deleted"));
+    updatedRows = await setAside(copy, "updated", updated, rowsWith("NOT is_deleted"));
+  } catch (error) {
+    const doubt = `its rows cannot be selected, so the side tables get all rows: ${(error as Error).message}`;
+    return { load: null, oldRows: tables.map(allRowsOf), doubt, omissions: [] };
+  }
   const oldRows = tables.map((table) => {
     const sources = [deletedRows, updatedRows].flatMap((each) => each.get(table)?.source ?? []);
     return removedFiles.has(table.file) || narrowed.has(table.oid) ? allRowsOf(table) : { ...table, sources };
@@ -112,7 +125,9 @@ export async function removedByTransaction(
     ...tables.filter(isTruncated).map((table) => ({ ...allRowsOf(table), isTruncated: true })),
     ...[...deletedRows].map(([table, { source }]) => ({ ...table, sources: [source] })),
   ];
-  const { load, omissions } = await withDroppedObjects(survey, existing, touched);
+  const dropped = await withDroppedObjects(survey, existing, touched).catch((error: Error) => error);
+  if (dropped instanceof Error) return { load: null, oldRows, doubt: dropped.message, omissions: [] };
+  const { load, omissions } = dropped;
   const unlogged = await copy.rows<{ name: string }>(unloggedChildrenQuery(thinned.map(({ oid }) => oid)));
   const covered = new Set([...tables, ...(load?.tables ?? [])].map(({ oid }) => oid));
   const otherOmissions = [
@@ -139,6 +154,13 @@ export async function removedSinceTarget(survey: Survey): Promise<Removed> {
   const tables = await copy.rows<OldTable>(tablesQuery(oids, []));
   const oldRows = tables.filter((each) => isNamedIn(survey, each)).map(allRowsOf);
   return { ...(await withDroppedObjects(survey, [], tables, entries)), oldRows };
+}
+
+/** Returns the named tables, or else those that the transaction is known to have changed, for side tables. */
+export async function wholeTables(survey: Survey, doubt: string): Promise<Removed> {
+  const tables = await survey.copy.rows<OldTable>(tablesQuery([...(survey.named ?? [])], []));
+  const oldRows = tables.filter((each) => isNamedIn(survey, each)).map(allRowsOf);
+  return { load: null, oldRows, doubt, omissions: [] };
 }
 
 /** Returns all that a dropped database had. */
@@ -207,6 +229,8 @@ async function withDroppedObjects(
     ],
     schemas: schemas.map(({ sql }) => sql),
     definitions: await dump.definitionsOf(chosen, (entry) => objects.get(keyOf(entry))),
+    addresses: chosen.flatMap((entry) => objects.get(keyOf(entry))?.addresses ?? []),
+    listings: chosen.flatMap((entry) => objects.get(keyOf(entry))?.listing ?? []),
     linked: back.flatMap(({ linked }) => linked ?? []),
     leftOut: leftOut.filter(({ catalog }) => catalog === PG_CLASS).map(({ oid }) => oid),
   };
@@ -244,14 +268,16 @@ async function setAside(
   prefix: string,
   tables: readonly OldTable[],
   filterOf: (table: OldTable) => string,
-): Promise<ReadonlyMap<OldTable, { readonly source: string; readonly count: number }>> {
+): Promise<SetAside> {
   const sourceOf = ({ oid }: OldTable) => `${ROWS_SCHEMA}.${prefix}_${oid}`;
   const steps = tables.map((table) => {
     const selection = `CREATE UNLOGGED TABLE ${sourceOf(table)} AS SELECT * FROM ONLY ${table.name} ${filterOf(table)}`;
     return `
+      BEGIN;
       SELECT ${LOAD_SCHEMA}.prepare_tables('{${table.oid}}') AS undo \\gset
-      CALL ${LOAD_SCHEMA}.run_as(${quoteSqlLiteral(table.owner)}, ${quoteSqlLiteral(selection)});
+      CALL ${LOAD_SCHEMA}.run_as(${quoteSqlLiteral(table.owner)}, ${quoteSqlLiteral(selection)}, '{}', ${quoteSqlLiteral(table.schema)});
       SELECT ${LOAD_SCHEMA}.execute(:'undo') \\gset
+      COMMIT;
       COPY ${sourceOf(table)} TO '/dev/null';
       \\echo :ROW_COUNT`;
   });

@@ -8,6 +8,11 @@ export const LOAD_SCHEMA = "guacamole_load";
 /** The schema for the tables that hold rows on their way. */
 export const ROWS_SCHEMA = "guacamole_rows";
 
+/** The setting with which a load only lists its conflicts, and the argument of the script that turns it on. */
+export const [LISTING_SETTING, LISTING_OPTION] = ["guacamole.lists_conflicts", "--conflicts"];
+/** The hint for a row that breaks a constraint, because PostgreSQL names only the first such row. */
+export const CONFLICT_HINT = `To list all conflicts, run the line again with ${LISTING_OPTION} after load.sh. Then change the later rows that are in the way, or repair by hand from side-tables.sh.`;
+
 /** An SQL expression for the columns of a row of `pg_class`, whose value changes whenever they do. */
 export const COLUMNS_FINGERPRINT = `md5(ARRAY(SELECT (attnum, attname, atttypid, atttypmod, attgenerated) FROM pg_attribute
     WHERE attrelid = pg_class.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)::text)`;
@@ -23,18 +28,44 @@ export function createPrivateSchema(name: string): string {
   return `CREATE SCHEMA ${name};\n${revocationsOn(`'${name}'`)} \\gexec`;
 }
 
+/** Returns the statements that raise the caught error again with a hint. They need a variable `detail`. */
+export function raiseWithHint(hintExpression: string): string {
+  const raise = `RAISE USING ERRCODE = SQLSTATE, MESSAGE = SQLERRM, HINT = ${hintExpression}`;
+  return `GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
+  IF detail <> '' THEN ${raise}, DETAIL = detail; END IF;
+  ${raise};`;
+}
+
 /** The procedures that both the copy and the cluster need. */
 export const OWNER_PROCEDURES = `${createPrivateSchema(LOAD_SCHEMA)}
 ${createPrivateSchema(ROWS_SCHEMA)}
 CREATE FUNCTION ${LOAD_SCHEMA}.execute(statements text) RETURNS boolean LANGUAGE plpgsql
   SET search_path = pg_catalog, pg_temp AS 'BEGIN EXECUTE statements; RETURN true; END';
 
+-- Returns the search path for the functions of an owner's tables, which often rely on one: the tables' schema, public,
+-- and what is set for the owner's sessions. A superuser gets only the schemas that no ordinary role has a hand in.
+CREATE FUNCTION ${LOAD_SCHEMA}.path_for(owner name, home regnamespace) RETURNS text LANGUAGE sql AS $$
+  WITH configured AS (
+    SELECT substr(setting, length('search_path=') + 1) AS path FROM pg_db_role_setting, unnest(setconfig) AS setting, pg_database JOIN pg_roles ON pg_roles.oid = datdba
+    WHERE datname = current_database() AND setdatabase IN (0, pg_database.oid) AND starts_with(setting, 'search_path=')
+      AND (pg_get_userbyid(setrole) = owner OR setrole = 0 AND (rolsuper OR rolname = owner)) ORDER BY setrole DESC, setdatabase DESC LIMIT 1),
+  ordinary AS (SELECT oid FROM pg_roles WHERE NOT rolsuper AND rolname !~ '^pg_')
+  SELECT concat(string_agg(quote_ident(nspname) || ', ', '' ORDER BY place), 'pg_temp')
+  FROM unnest(ARRAY[home::text, 'public'] || ARRAY(SELECT word[1] FROM configured, regexp_matches(path, '(?:"[^"]*")+|[^, ]+', 'g') AS word)) WITH ORDINALITY AS listed (word, place)
+    JOIN pg_namespace ON quote_ident(nspname) = word AND nspname !~ '^pg_'
+  WHERE NOT EXISTS (SELECT FROM pg_roles, ordinary WHERE rolname = owner AND rolsuper AND (
+    has_schema_privilege(ordinary.oid, pg_namespace.oid, 'CREATE') OR pg_has_role(ordinary.oid, nspowner, 'MEMBER') OR EXISTS (
+      SELECT FROM pg_depend AS content JOIN pg_shdepend AS owned USING (classid, objid) JOIN pg_database ON pg_database.oid = dbid AND datname = current_database()
+      WHERE (content.refclassid, content.refobjid, owned.refobjid, owned.deptype) = (pg_namespace.tableoid, pg_namespace.oid, ordinary.oid, 'o')))) $$;
+
 -- Runs statements with the privileges of an owner. They run within a REFRESH, because PostgreSQL then forbids
 -- all that would outlast a SECURITY DEFINER function, such as a cursor WITH HOLD. A new role stands in for
 -- the owner, so that no default privileges apply to what the statements create, and the grants end with it.
-CREATE PROCEDURE ${LOAD_SCHEMA}.run_as(owner name, statements text, grants text[] = '{}') LANGUAGE plpgsql AS $$
+-- With a home, they get the search path of path_for, so they must not call a function or an operator by its bare name.
+CREATE PROCEDURE ${LOAD_SCHEMA}.run_as(owner name, statements text, grants text[] = '{}', home regnamespace = NULL) LANGUAGE plpgsql AS $$
 DECLARE stand_in name := 'guacamole_owner_' || pg_backend_pid(); privilege text;
 BEGIN
+  IF home IS NOT NULL THEN statements := format('SET search_path = %s; %s', ${LOAD_SCHEMA}.path_for(owner, home), statements); END IF;
   EXECUTE format('CREATE ROLE %I %s IN ROLE %I', stand_in, (SELECT 'SUPERUSER' FROM pg_roles WHERE rolname = owner AND rolsuper), owner);
   FOREACH privilege IN ARRAY grants || ARRAY['USAGE ON SCHEMA ${LOAD_SCHEMA}', 'EXECUTE ON FUNCTION ${LOAD_SCHEMA}.execute', 'USAGE, CREATE ON SCHEMA ${ROWS_SCHEMA}'] LOOP
     EXECUTE format('GRANT %s TO %I', privilege, stand_in);
@@ -129,32 +160,42 @@ BEGIN
   PERFORM setval(target, old_value::bigint) WHERE lag >= 0;
 END $$;
 
--- Inserts rows that were staged as text, because reading a value of a domain runs the domain's checks.
+-- Inserts rows that were staged as text, because reading a value of a domain runs the domain's checks. The superuser
+-- names the types in a view, which evaluates nothing, so the owner needs no privilege on their schemas.
 CREATE PROCEDURE ${LOAD_SCHEMA}.insert_rows(target regclass, staged regclass, destination text = NULL) LANGUAGE plpgsql AS $$
-DECLARE owner name; path text; names text; casts text;
+DECLARE owner name; home oid; names text; casts text; insertion text; detail text;
+  is_listing boolean := current_setting('${LISTING_SETTING}');
 BEGIN
-  -- The functions that checks call often rely on the search path. A superuser must not depend on it.
-  SELECT rolname, CASE WHEN NOT rolsuper THEN format('SET search_path = %s, public, pg_temp;', relnamespace::regnamespace) END
-  INTO owner, path FROM pg_class JOIN pg_roles ON pg_roles.oid = relowner WHERE pg_class.oid = target;
-  SELECT '(' || string_agg(quote_ident(attname), ', ') || ')', string_agg(format('%I::%s', attname, format_type(typed.atttypid, typed.atttypmod)), ', ')
+  SELECT pg_get_userbyid(relowner), relnamespace INTO owner, home FROM pg_class WHERE oid = target;
+  SELECT string_agg(quote_ident(attname), ', '), string_agg(format('%I::%s', attname, format_type(typed.atttypid, typed.atttypmod)), ', ')
   INTO names, casts FROM pg_attribute AS typed JOIN pg_attribute AS raw USING (attname)
   WHERE typed.attrelid = target AND raw.attrelid = staged AND raw.attnum > 0;
-  EXECUTE format('ALTER TABLE %s OWNER TO %I', staged, owner);
-  CALL ${LOAD_SCHEMA}.run_as(owner, format('%s INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM %s', path, coalesce(destination, target::text), names, casts, staged));
+  EXECUTE format('CREATE VIEW ${LOAD_SCHEMA}.typed AS SELECT %s FROM %s', concat_ws(', ', casts, CASE WHEN is_listing THEN 'ctid AS guacamole_place' END), staged);
+  insertion := format('INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM ${LOAD_SCHEMA}.typed', coalesce(destination, target::text), '(' || names || ')', names);
+  IF is_listing THEN CALL ${LOAD_SCHEMA}.list_refused(target::text, owner, home, insertion, '${LOAD_SCHEMA}.typed');
+  ELSE CALL ${LOAD_SCHEMA}.run_as(owner, insertion, '{SELECT ON ${LOAD_SCHEMA}.typed}', home);
+  END IF;
+  DROP VIEW ${LOAD_SCHEMA}.typed;
+EXCEPTION WHEN integrity_constraint_violation THEN
+  ${raiseWithHint(`'${CONFLICT_HINT}'`)}
 END $$;
 
 -- Has PostgreSQL verify the table's foreign keys on a twin with only the staged rows, and discards the twin.
 CREATE PROCEDURE ${LOAD_SCHEMA}.verify_foreign_keys(target regclass, staged regclass) LANGUAGE plpgsql AS $$
-DECLARE owner name; twin text; keys text; oids oid[];
+DECLARE owner name; home oid; twin text; keys text; oids oid[]; detail text;
 BEGIN
-  SELECT pg_get_userbyid(relowner), format('${ROWS_SCHEMA}.%I', relname) INTO owner, twin FROM pg_class WHERE oid = target;
+  SELECT pg_get_userbyid(relowner), relnamespace, format('${ROWS_SCHEMA}.%I', relname) INTO owner, home, twin FROM pg_class WHERE oid = target;
   SELECT string_agg(format('ADD CONSTRAINT %I %s', conname, regexp_replace(pg_get_constraintdef(oid), ' NOT VALID$', '')), ', '), array_agg(oid) INTO keys, oids
   FROM pg_constraint AS key WHERE conrelid = target AND contype = 'f'
     AND NOT EXISTS (SELECT FROM pg_constraint WHERE oid = key.conparentid AND conrelid = target);
   IF keys IS NULL THEN RETURN; END IF;
-  CALL ${LOAD_SCHEMA}.run_as(owner, format('CREATE UNLOGGED TABLE %s (LIKE %s INCLUDING GENERATED)', twin, target));
+  CALL ${LOAD_SCHEMA}.run_as(owner, format('CREATE UNLOGGED TABLE %s (LIKE %s INCLUDING GENERATED)', twin, target), '{}', home);
   CALL ${LOAD_SCHEMA}.insert_rows(target, staged, twin);
-  CALL ${LOAD_SCHEMA}.run_as(owner, format('ALTER TABLE %s %s', twin, keys), ${LOAD_SCHEMA}.reference_grants(oids));
+  IF current_setting('${LISTING_SETTING}')::boolean THEN CALL ${LOAD_SCHEMA}.list_orphans(target, keys, ${LOAD_SCHEMA}.reference_grants(oids), twin);
+  ELSE CALL ${LOAD_SCHEMA}.run_as(owner, format('ALTER TABLE %s %s', twin, keys), ${LOAD_SCHEMA}.reference_grants(oids), home);
+  END IF;
   RAISE SQLSTATE 'GU000';
 EXCEPTION WHEN SQLSTATE 'GU000' THEN RETURN;
+WHEN foreign_key_violation THEN
+  ${raiseWithHint(`'${CONFLICT_HINT}'`)}
 END $$;`;

@@ -5,11 +5,15 @@
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
 import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
 import { programSessionSettings } from "../session-settings.ts";
+import { CONFLICT_PROCEDURES } from "./conflict-procedures.ts";
+import { DEFINE_PROCEDURES } from "./define-procedures.ts";
 import type { Definitions } from "./dropped-definitions.ts";
 import type { Load, TableRows } from "./find-removed.ts";
 import {
   createPrivateSchema,
   INSERT_PROCEDURES,
+  LISTING_OPTION,
+  LISTING_SETTING,
   LOAD_SCHEMA,
   OWNER_PROCEDURES,
   ROWS_SCHEMA,
@@ -47,7 +51,15 @@ const TRANSFER_SETTINGS = {
   default_tablespace: "",
   lock_timeout: "5s",
   session_replication_role: "replica",
+  [LISTING_SETTING]: "off",
 };
+
+/** The shell command that passes the script's argument on to `psql`. A mistyped one must not start the load. */
+const READ_LISTING_OPTION = `case "$*" in
+  '') printf '%s\\n' '\\set lists_conflicts off' ;;
+  ${LISTING_OPTION}) printf '%s\\n' '\\set lists_conflicts on' ;;
+  *) echo 'The only argument of this script is ${LISTING_OPTION}.' >&2; exit 2 ;;
+esac`;
 
 /** Returns the statements that begin each session, on the copy and on the cluster. */
 export function sessionPreamble(major: number): string {
@@ -65,11 +77,26 @@ export function loadScript(
 ): string {
   const existing = load.tables.filter(({ isDropped }) => !isDropped);
   const sequences = new Map(load.tables.flatMap((table) => table.sequences).map((each) => [each.oid, each]));
+  const verifications = existing.map(
+    (table) => `CALL ${LOAD_SCHEMA}.verify_foreign_keys(${table.oid}::oid, '${stagedName(table)}');`,
+  );
+  const listing = [
+    "\\if :lists_conflicts",
+    ...load.listings,
+    ...verifications,
+    "DO $$ BEGIN RAISE 'this run has only listed the conflicts, if there are any, and has changed nothing'; END $$;",
+    "\\endif",
+  ];
   return render(context, "brings back what was removed, in one transaction", [
     sessionPreamble(context.major),
+    { command: READ_LISTING_OPTION },
+    `SET ${LISTING_SETTING} = :lists_conflicts;`,
     "BEGIN;\nSET CONSTRAINTS ALL IMMEDIATE;",
     OWNER_PROCEDURES,
     INSERT_PROCEDURES,
+    DEFINE_PROCEDURES,
+    CONFLICT_PROCEDURES,
+    `CALL ${LOAD_SCHEMA}.require_free_names(${quoteSqlLiteral(JSON.stringify(load.addresses))}, 'guacamole_new_${context.token}');`,
     "\n-- The rows are transferred before anything is locked.",
     ...load.tables.flatMap((table) => stage(context, table)),
     "\n-- A conflict with a later write ends the transaction.",
@@ -84,10 +111,8 @@ export function loadScript(
         ({ oid, file, value }) =>
           `CALL ${LOAD_SCHEMA}.advance_sequence(${oid}::oid, ${value}, ${file}, ${transaction?.removedFiles.has(file) ?? false});`,
       ),
-    ...withDefinitions(context, load, load.tables.map(insert)),
-    ...existing.map(
-      (table) => `CALL ${LOAD_SCHEMA}.verify_foreign_keys(${table.oid}::oid, '${stagedName(table)}');`,
-    ),
+    ...withDefinitions(context, load, load.tables.map(insert), listing),
+    ...verifications,
     `SELECT ${LOAD_SCHEMA}.execute(:'undo');`,
     `DROP SCHEMA ${LOAD_SCHEMA}, ${ROWS_SCHEMA} CASCADE;\nCOMMIT;`,
     result(`:rows || ' rows are back. Tables: ${load.tables.length}.'`),
@@ -147,6 +172,7 @@ export function databaseScript(context: ScriptContext, load: Load, database: Dat
     `ALTER DATABASE ${interimName} CONNECTION LIMIT 0;`,
     OWNER_PROCEDURES,
     INSERT_PROCEDURES,
+    DEFINE_PROCEDURES,
     ...withDefinitions(context, load, rows),
     `DROP SCHEMA ${LOAD_SCHEMA}, ${ROWS_SCHEMA} CASCADE;`,
     { command: database.largeObjectsDump },
@@ -203,18 +229,38 @@ function insert(table: TableRows): string {
   return `CALL ${LOAD_SCHEMA}.insert_rows(${target}, '${stagedName(table)}');`;
 }
 
-/** Puts the definitions of the dropped objects around the parts that load the rows. */
-function withDefinitions({ token }: ScriptContext, load: Load, rows: readonly Part[]): readonly Part[] {
-  const run = ({ owner, grants, sql }: Definitions) =>
-    owner === null
-      ? sql
-      : `CALL ${LOAD_SCHEMA}.run_as(${quoteSqlLiteral(owner)}, $_${token}$${sql}$_${token}$, ARRAY[${grants.map(quoteSqlLiteral)}]::text[]);`;
+/**
+ * Puts the definitions of the dropped objects around the parts that load the rows.
+ * @param listing the parts that list conflicts. They precede the foreign keys, which would stop at the first one.
+ */
+function withDefinitions(
+  { token }: ScriptContext,
+  load: Load,
+  rows: readonly Part[],
+  listing: readonly Part[] = [],
+): readonly Part[] {
+  const arrayOf = (items: readonly string[]) => `ARRAY[${items.map(quoteSqlLiteral)}]::text[]`;
+  const run = ({ owner, grants, sql, schema, kind, uses, closed, moves }: Definitions) => {
+    if (owner === null) return sql;
+    const home = schema === null ? "NULL" : `to_regnamespace(${quoteSqlLiteral(schema)})`;
+    const needs = [
+      arrayOf(grants),
+      home,
+      kind === "other",
+      quoteSqlLiteral(JSON.stringify(uses)),
+      arrayOf(closed),
+    ];
+    const call = `CALL ${LOAD_SCHEMA}.define(${quoteSqlLiteral(owner)}, $_${token}$${sql}$_${token}$, ${needs.join(", ")});`;
+    return [call, ...moves].join("\n");
+  };
+  const afterRows = load.definitions.filter(({ isBeforeRows }) => !isBeforeRows);
+  const keysAt = afterRows.findIndex(({ kind }) => kind === "foreign-keys");
   return [
     ...load.schemas,
     ...load.definitions.filter(({ isBeforeRows }) => isBeforeRows).map(run),
     ...rows,
     { fromCopy: sequenceValuesScript(load.leftOut) },
-    ...load.definitions.filter(({ isBeforeRows }) => !isBeforeRows).map(run),
+    ...afterRows.map<Part>(run).toSpliced(keysAt < 0 ? afterRows.length : keysAt, 0, ...listing),
   ];
 }
 

@@ -3,7 +3,7 @@ import { quoteSqlLiteral } from "../quote-sql.ts";
 import { COLUMNS_FINGERPRINT, LOAD_SCHEMA, OWNER_PROCEDURES } from "./load-procedures.ts";
 
 /** A table of the copy. Names are quoted as in SQL, except for `shortName` and `owner`. */
-export interface OldTable extends Record<"name" | "shortName" | "owner" | "fingerprint", string> {
+export interface OldTable extends Record<"name" | "shortName" | "schema" | "owner" | "fingerprint", string> {
   readonly oid: number;
   readonly file: number;
   readonly tablespace: number;
@@ -19,6 +19,9 @@ export interface OldTable extends Record<"name" | "shortName" | "owner" | "finge
   readonly updated: number;
 }
 
+/** The name of an object, as `pg_identify_object_as_address` gives it. */
+export type Address = Readonly<Record<string, unknown>>;
+
 /** An object in the table `dropped`. */
 export interface DroppedObject {
   readonly catalog: number;
@@ -26,9 +29,21 @@ export interface DroppedObject {
   readonly name: string;
   /** The privileges with which its owner creates the object, as `GRANT` takes them. */
   readonly grants: readonly string[];
+  /** The quoted name of its schema, if it has one. */
+  readonly schema: string | null;
+  /** The names that must be free for the object. */
+  readonly addresses: readonly Address[];
+  /** The quoted names of the schemas that its definition names, and that its owner may not use. */
+  readonly closed: readonly string[];
+  /** The functions and operators that creating it evaluates, and with `closed` also its types and tables. */
+  readonly uses: readonly Address[];
+  /** The statement that moves the object or its index to its tablespace, unless that is the database's. */
+  readonly move: string | null;
+  /** For a foreign key, the statement that lists the rows which it would refuse. */
+  readonly listing: string | null;
   /** For a foreign key, the OIDs of its two tables. */
   readonly linked: readonly number[] | null;
-  /** Whether the object is a trigger without a condition, which has no expression. */
+  /** Whether the object is a trigger without a condition, on a table without an expression in its partition key. */
   readonly isPlainTrigger: boolean;
   /** Whether the object is a part of another dropped one, as a row type is of its table. */
   readonly isPart: boolean;
@@ -121,7 +136,7 @@ export function namedRelationsQuery(nameOrNumbers: string): string {
 /** Returns each `OldTable` that was dropped or changed, or that has one of these OIDs or files. */
 export function tablesQuery(oids: readonly number[], files: readonly number[]): string {
   return `
-    SELECT oid::int8, oid::regclass::text AS name, relname AS "shortName", pg_get_userbyid(relowner) AS owner, ${COLUMNS_FINGERPRINT} AS fingerprint,
+    SELECT oid::int8, oid::regclass::text AS name, relname AS "shortName", relnamespace::regnamespace::text AS schema, pg_get_userbyid(relowner) AS owner, ${COLUMNS_FINGERPRINT} AS fingerprint,
       relfilenode::int8 AS file, reltablespace::int8 AS tablespace, relpersistence = 'u' AS "isUnlogged", object IS NOT NULL AS "isDropped",
       ARRAY(SELECT json_build_object('name', quote_ident(attname), 'plainType',
           CASE WHEN atttypid < ${FIRST_NORMAL_OID} AND format_type(atttypid, NULL) !~ '^reg' THEN format_type(atttypid, atttypmod) ELSE 'text' END)
@@ -140,16 +155,49 @@ export function tablesQuery(oids: readonly number[], files: readonly number[]): 
       AND (object IS NOT NULL OR file IS NOT NULL OR oid = ANY ('{${oids}}') OR relfilenode = ANY ('{${files}}')) ORDER BY name`;
 }
 
-/** Returns each `DroppedObject` that was not temporary. */
+/** The tables whose partition key has an expression, parts of which most statements on the table evaluate. */
+const KEYED_BY_EXPRESSION = "SELECT partrelid FROM pg_partitioned_table WHERE partexprs IS NOT NULL";
+
+/**
+ * Returns each `DroppedObject` that was not temporary. The `pieces` of an object are created by its own
+ * statement. A valid check that is added by itself runs on the rows, and may call anything, so it has no `closed`.
+ */
 export const DROPPED_OBJECTS_QUERY = `
-  SELECT catalog::int8, object::int8 AS oid, type || ' ' || identity AS name,
-    array_remove(ARRAY['USAGE, CREATE ON SCHEMA ' || schema], NULL) || CASE catalog WHEN 'pg_constraint'::regclass THEN ${LOAD_SCHEMA}.reference_grants(ARRAY[object]) END
-      || ARRAY(SELECT format('USAGE ON FOREIGN SERVER %I', srvname) FROM pg_foreign_table JOIN pg_foreign_server ON oid = ftserver WHERE ftrelid = object) AS grants,
-    (SELECT ARRAY[conrelid, confrelid]::int8[] FROM pg_constraint WHERE (tableoid, oid, contype) = (catalog, object, 'f')) AS linked,
-    catalog = 'pg_trigger'::regclass AND EXISTS (SELECT FROM pg_trigger WHERE oid = object AND tgqual IS NULL) AS "isPlainTrigger", EXISTS (
+  SELECT catalog::int8, object::int8 AS oid, type || ' ' || identity AS name, schema, grants, closed,
+    ARRAY(SELECT pg_identify_object_as_address(catalog, object, 0) WHERE key.contype = 'f' OR catalog IN ('pg_class'::regclass, 'pg_type'::regclass, 'pg_proc'::regclass)
+      UNION ALL SELECT pg_identify_object_as_address(stored.tableoid, stored.oid, 0) WHERE stored.oid <> object) AS addresses,
+    ARRAY(SELECT pg_identify_object_as_address(class, id, 0) FROM unnest(classes, ids) AS used (class, id)
+      WHERE class IN ('pg_proc'::regclass, 'pg_operator'::regclass) OR closed <> '{}' OR id IN (${KEYED_BY_EXPRESSION})) AS uses,
+    (SELECT format('ALTER TABLE ONLY %s SET TABLESPACE %I;', stored.oid::regclass, spcname) FROM pg_tablespace WHERE oid = stored.reltablespace) AS move,
+    CASE WHEN key.contype = 'f' AND key.convalidated THEN format('CALL ${LOAD_SCHEMA}.list_orphans(%L, %L, %L);',
+      key.conrelid::regclass, format('ADD CONSTRAINT %I %s', key.conname, pg_get_constraintdef(key.oid)), grants) END AS listing,
+    CASE key.contype WHEN 'f' THEN ARRAY[key.conrelid, key.confrelid]::int8[] END AS linked,
+    catalog = 'pg_trigger'::regclass AND EXISTS (SELECT FROM pg_trigger WHERE oid = object AND tgqual IS NULL AND tgrelid NOT IN (${KEYED_BY_EXPRESSION})) AS "isPlainTrigger", EXISTS (
     SELECT FROM pg_depend JOIN ${DROPPED} AS whole ON (whole.catalog, whole.object) = (refclassid, refobjid)
-    WHERE (classid, objid) = (part.catalog, part.object) AND deptype <> 'n') AS "isPart"
-  FROM ${DROPPED} AS part, pg_identify_object(catalog, object, 0) WHERE coalesce(schema, '') !~ '^pg_temp' ORDER BY 3`;
+    WHERE (classid, objid) = (part.catalog, part.object) AND deptype <> 'n' AND whole <> part) AS "isPart"
+  FROM ${DROPPED} AS part CROSS JOIN pg_identify_object(catalog, object, 0)
+    LEFT JOIN pg_constraint AS key ON (key.tableoid, key.oid) = (catalog, object)
+    LEFT JOIN pg_class AS stored ON stored.oid = CASE WHEN catalog = 'pg_class'::regclass THEN object WHEN key.contype IN ('p', 'u', 'x') THEN key.conindid END,
+    LATERAL (SELECT array_remove(ARRAY['USAGE, CREATE ON SCHEMA ' || schema], NULL) || CASE catalog WHEN 'pg_constraint'::regclass THEN ${LOAD_SCHEMA}.reference_grants(ARRAY[object]) END
+      || ARRAY(SELECT format('USAGE ON FOREIGN SERVER %I', srvname) FROM pg_foreign_table JOIN pg_foreign_server ON oid = ftserver WHERE ftrelid = object) AS grants) AS granted,
+    LATERAL (
+      WITH pieces (classid, objid, is_evaluated) AS (
+        SELECT catalog, object, catalog IN ('pg_class'::regclass, 'pg_statistic_ext'::regclass)
+        UNION SELECT classid, objid, deptype = 'i' AND classid <> 'pg_rewrite'::regclass FROM pg_depend WHERE (refclassid, refobjid) = (catalog, object)
+          AND (deptype = 'i' OR deptype = 'a' AND (classid = 'pg_attrdef'::regclass OR EXISTS (SELECT FROM pg_constraint WHERE (tableoid, oid, contype) = (classid, objid, 'c'))))),
+      named AS (SELECT refclassid, refobjid, is_evaluated FROM pieces JOIN pg_depend USING (classid, objid)),
+      used (class, id) AS (
+        SELECT DISTINCT refclassid, refobjid FROM named
+        WHERE refclassid IN ('pg_type'::regclass, 'pg_class'::regclass) OR is_evaluated AND refclassid IN ('pg_proc'::regclass, 'pg_operator'::regclass)),
+      owners AS (
+        SELECT owned.refobjid AS owner FROM (SELECT catalog, object UNION SELECT refclassid, refobjid FROM pg_depend WHERE (classid, objid, deptype) = (catalog, object, 'a')) AS whole (classid, objid)
+          JOIN pg_shdepend AS owned USING (classid, objid) WHERE deptype = 'o' AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database()))
+      SELECT array_agg(class) AS classes, array_agg(id) AS ids, ARRAY(
+        SELECT DISTINCT other.schema FROM named, pg_identify_object(refclassid, refobjid, 0) AS other, owners
+        WHERE other.schema IS DISTINCT FROM pg_identify_object.schema AND other.schema !~ '^pg_' AND (key.contype = 'f' OR key.contype = 'c' AND key.convalidated) IS NOT TRUE
+          AND NOT has_schema_privilege(owner, other.schema::regnamespace, 'USAGE')) AS closed
+      FROM used) AS needs
+  WHERE coalesce(schema, '') !~ '^pg_temp' ORDER BY 3`;
 
 /**
  * Returns each `DroppedSchema`. The statements that create it with its privileges are not taken from

@@ -58,6 +58,7 @@ describe.each([...postgresMajors()])("drawn mistakes on PostgreSQL $major", (ins
 
   async function stateOf(sql: postgres.Sql, { schema, tables }: DrawnMistake) {
     const rows: [string, string][] = [];
+    await sql.unsafe(`SET search_path = ${schema}`);
     for (const table of tables) {
       const [{ found } = {}] = await sql`SELECT to_regclass(${`${schema}.${table}`}) AS found`;
       const query = `SELECT tag, whole::text FROM ${schema}.${table} AS whole`;
@@ -98,7 +99,7 @@ describe.each([...postgresMajors()])("drawn mistakes on PostgreSQL $major", (ins
       },
     };
     chmodSync(directory, 0o755);
-    const draws = seeds.map(drawMistake);
+    const draws = seeds.map((seed) => drawMistake(seed, installation.major));
     for (const { setUp } of draws) m1.sql(setUp);
     m1.sql(`ALTER DEFAULT PRIVILEGES FOR ROLE postgres, ${OWNERS} GRANT ALL ON TABLES TO stranger`);
     await m1.backUp();
@@ -171,10 +172,15 @@ describe.each([...postgresMajors()])("drawn mistakes on PostgreSQL $major", (ins
         readTransactionAfter(wal, lsn, file).finally(() => chmodSync(file, 0o644));
       const lines = await copyInstructionsFor({ copy, live, directory, readTransaction }, request);
       const pipe = lines.find((line) => line.includes("/load.sh | "));
-      const run = Bun.spawnSync(["sh", "-c", `sudo() { shift 2; "$@"; }; ${pipe ?? "false"}`]);
+      const runLine = (line = "false") => Bun.spawnSync(["sh", "-c", `sudo() { shift 2; "$@"; }; ${line}`]);
+      const listed = `${runLine(pipe?.replace("/load.sh ", "/load.sh --conflicts ")).stderr}`;
+      const run = runLine(pipe);
       const after = await stateOf(sql, draw);
       const said = pipe === undefined ? lines.join("\n") : `${run.stderr}`;
       const story = `${draw.schema}: ${draw.mistake}\n${draw.laterWrites.at(-1)}\n${lines.slice(2).join("\n")}\n${run.stderr}`;
+      const isListable = said.includes("--conflicts");
+      expect(listed.includes("INFO: "), `${story}${listed}`).toBe(isListable);
+      if (isListable || run.exitCode === 0) expect(listed, story).toContain("has only listed the conflicts");
       if (run.exitCode === 0) {
         expect(after.rows, story).toEqual([...later.rows, ...removed].sort() as typeof after.rows);
         expect(`${run.stdout}`, story).toStartWith(`${removed.length} rows are back.`);
@@ -182,10 +188,13 @@ describe.each([...postgresMajors()])("drawn mistakes on PostgreSQL $major", (ins
         for (const query of draw.orphanQueries) expect(await sql.unsafe(query), story).toHaveLength(0);
         expect(draw.reusesSequence && succeeded.at(-1), story).toBe(false);
         for (const table of draw.hasConflict ? [] : draw.tables)
-          m1.sql(`INSERT INTO ${draw.schema}.${table} (tag) VALUES ('the sequence goes on')`);
+          m1.sql(
+            `SET search_path = ${draw.schema}; INSERT INTO ${table} (tag) VALUES ('the sequence goes on')`,
+          );
       } else {
         expect(after, story).toEqual(later);
         expect(said, story).toMatch(/ERROR: {2}\w|cannot be undone exactly: \w/);
+        expect(said, story).not.toMatch(/permission denied|function .* does not exist/);
         if (!draw.hasConflict || process.env["SEEDS"] !== undefined)
           console.log(draw.schema, draw.hasConflict, said);
       }

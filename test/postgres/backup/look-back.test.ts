@@ -432,7 +432,9 @@ describe.each([...postgresMajors()])("looking back on PostgreSQL $major", (insta
       "CREATE POLICY strict ON papers AS RESTRICTIVE USING (NOT EXISTS (TABLE banned))",
     );
     const [found] = await changesBy("DROP TABLE papers, banned; DROP FUNCTION outer_check CASCADE");
-    expect((await open(found, { table: "papers" })).at(-1)).toContain("policy strict on public.papers needs");
+    const lines = await open(found, { table: "papers" });
+    expect(lines.join("\n")).toMatch(/policy strict on public.papers needs.*side-tables.sh/s);
+    expect(lines.join("\n")).not.toContain("load.sh");
     await close();
     expect(await bringBack(found)).toMatch(
       /This comes back:.*function public.outer_check.*table public.papers/s,

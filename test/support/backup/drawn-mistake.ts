@@ -31,7 +31,7 @@ const ROWS = 12;
 const VALUES = `ARRAY[E'tab\\t line\\n \\\\. back\\\\', 'it''s :rows $$ é', '', NULL,
   (SELECT string_agg(md5(i::text), '') FROM generate_series(1, 300) AS i)]`;
 
-export function drawMistake(seed: number): DrawnMistake {
+export function drawMistake(seed: number, major: number): DrawnMistake {
   const random = new SeededRandom(seed);
   const pick = <Item>(...items: readonly Item[]) => random.pick(items) as Item;
   const schema = `s${seed}`;
@@ -41,6 +41,10 @@ export function drawMistake(seed: number): DrawnMistake {
     "CREATE DOMAIN amount AS numeric CHECK (VALUE > 0); CREATE TABLE audit (tag text)",
     `CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS
       $$BEGIN INSERT INTO ${schema}.audit VALUES (gen_random_uuid()); NEW.note = 'stamped'; RETURN NEW; END$$`,
+    `CREATE SCHEMA closed${seed}; CREATE TYPE closed${seed}.mood AS ENUM ('calm', 'wild')`,
+    // Since PostgreSQL 17, an index is built without a search path.
+    `CREATE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)';
+      CREATE FUNCTION wrapper(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT ${major < 17 ? "" : `${schema}.`}plain($1)'`,
   ];
   for (let at = 0, count = random.integer(2, 4); at < count; at += 1) {
     const key = at === 0 ? pick("serial", "identity") : pick("serial", "identity", "none");
@@ -62,6 +66,7 @@ export function drawMistake(seed: number): DrawnMistake {
       `boss int ${refersToItself ? `REFERENCES ${name} ON DELETE ${pick("CASCADE", "SET NULL")}` : ""}`,
       ...(random.chance(30) ? ["loud text GENERATED ALWAYS AS (upper(tag)) STORED"] : []),
       ...(key !== "none" && !isPartitioned && random.chance(30) ? ["UNIQUE (tag) DEFERRABLE"] : []),
+      ...(random.chance(30) ? [`mood closed${seed}.mood DEFAULT 'calm'`] : []),
     ];
     setUp.push(
       `CREATE TABLE ${name} (${columns.join(", ")}) ${isPartitioned ? "PARTITION BY HASH (id)" : ""}`,
@@ -80,6 +85,9 @@ export function drawMistake(seed: number): DrawnMistake {
     if (random.chance(30))
       setUp.push(`ALTER TABLE ${name} ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
         CREATE POLICY few ON ${name} USING (tag = 'old 2')`);
+    if (random.chance(40))
+      setUp.push(`CREATE INDEX ON ${name} (wrapper(tag)) ${pick("", "TABLESPACE fast")}`);
+    if (random.chance(30)) setUp.push(`ALTER TABLE ${name} SET TABLESPACE fast`);
     if (random.chance(20)) setUp.push(`CREATE VIEW v${at} AS SELECT tag FROM ${name}`);
     const orphans = (column: string, of: string) =>
       `SELECT FROM ${schema}.${name} AS child WHERE ${column} NOT IN (SELECT id FROM ${schema}.${of})`;

@@ -18,11 +18,11 @@ export class RehearsedServer {
   #tool!: BackupTool;
 
   /** Within a `describe`: the server lives as long as that. */
-  constructor(installation: Installation, kind: BackupTool["kind"]) {
+  constructor(installation: Installation, kind: BackupTool["kind"], more: Record<string, string> = {}) {
     let farm: PostgresFarm;
     beforeAll(async () => {
       farm = await PostgresFarm.create(installation);
-      const parameters = { archive_mode: "on", max_prepared_transactions: "2", autovacuum: "off" };
+      const parameters = { archive_mode: "on", max_prepared_transactions: "2", autovacuum: "off", ...more };
       this.server = await farm.addPrimary("m1", { parameters });
       this.server.runAsOwner(["mkdir", ...["archive", "backups", "fast"].map((name) => this.place(name))]);
       const archiveCommand = kind === "pgbackrest" ? this.#usePgBackRest() : this.#usePgBasebackup();

@@ -1,0 +1,239 @@
+/** An undo gives no code more privileges, and each refusal has a hint that works when it is followed as printed. */
+import { beforeAll, describe, expect, test } from "bun:test";
+import { join } from "node:path";
+import { defined } from "../../../src/base/assert.ts";
+import { RehearsedServer } from "../../support/backup/rehearsed-server.ts";
+import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
+import { until, untilTrue } from "../../support/until.ts";
+
+/** The function `probe` fails if it runs in a load with a privilege that the role `tenant` lacks. */
+const SET_UP = `CREATE ROLE tenant; CREATE ROLE neighbour; GRANT CREATE ON SCHEMA public TO tenant, neighbour;
+  CREATE SCHEMA closed; CREATE EXTENSION citext SCHEMA closed; CREATE EXTENSION pg_trgm SCHEMA closed; SET ROLE tenant;
+  CREATE FUNCTION probe(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN
+    IF current_setting('session_replication_role') = 'replica' AND (has_schema_privilege('closed', 'USAGE') OR has_tablespace_privilege('fast', 'CREATE'))
+      THEN RAISE 'ran with more privileges'; END IF;
+    RETURN n; END $$;
+  CREATE FUNCTION fired() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM public.probe(1); RETURN NEW; END $$;
+  CREATE TYPE mood AS ENUM ('calm'); CREATE DOMAIN probed AS int CHECK (probe(VALUE + probe(0)) > 0);
+  CREATE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)'`;
+
+describe.each([...postgresMajors()])("obstacles to an undo on PostgreSQL $major", (installation) => {
+  const m1 = new RehearsedServer(installation, "pg_basebackup", { wal_level: "logical" });
+  let base: Awaited<ReturnType<RehearsedServer["request"]>>;
+
+  beforeAll(async () => {
+    m1.sql(SET_UP);
+    base = await m1.request();
+  });
+
+  const untilDone = () =>
+    until("the search or the copy is ready", async () => {
+      const answer = await m1.server.respond({ kind: "describe-look-back" });
+      const report = answer.ok && "report" in answer ? answer.report : null;
+      return report !== null && ["open", "succeeded", "failed"].includes(report.phase) ? report : null;
+    });
+
+  function shell(line: string) {
+    const script = `sudo() { shift 2; "$@"; }; { ${line}; } 2>&1; echo "exit $?"`;
+    return `${Bun.spawnSync(["bash", "-c", script]).stdout}`.trim();
+  }
+
+  /** Runs the mistake and the later statements, and opens a copy from just before the mistake. */
+  async function openAfter(...statements: readonly string[]) {
+    const sinceMs = Math.ceil(Number(m1.sql("SELECT extract(epoch FROM clock_timestamp()) * 1000")));
+    m1.sql(...statements);
+    const { source, restoreCommand, backup } = base;
+    const shared = { restoreCommand, history: defined(base.history, "the request has a history") };
+    const search = { ...shared, oldestWal: backup.startWal, sinceMs, untilMs: 2 ** 50, minRows: 1 };
+    await m1.server.ask({ kind: "begin-look-back", operationId: crypto.randomUUID(), search });
+    const { toLsn, database } = defined((await untilDone()).found?.changes[0], "the mistake was found");
+    const copy = {
+      ...{ ...shared, source, database, table: null, addresses: [], bytes: backup.bytes, forMs: WAIT_MS_MAX },
+      target: { kind: "lsn", value: toLsn } as const,
+    };
+    await m1.server.ask({ kind: "begin-look-back", operationId: crypto.randomUUID(), copy });
+    const { instructions, message } = await untilDone();
+    const text = defined(instructions, message).join("\n");
+    return {
+      text,
+      run(script = "load.sh", argument = "") {
+        const line = defined(
+          instructions?.find((each) => each.includes(`/${script} | `)),
+          text,
+        );
+        return shell(line.replace(`/${script} `, `/${script} ${argument} `));
+      },
+      async [Symbol.asyncDispose]() {
+        await m1.server.respond({ kind: "close-look-back" });
+      },
+    };
+  }
+
+  const client = (program: string) =>
+    `${join(installation.binDirectory, program)} -h ${m1.server.socketDirectory} -p ${m1.server.port} -U postgres`;
+  const dump = () => shell(`${client("pg_dump")} postgres`).replace(/^\\\w.*$/gm, "");
+
+  /** Expects that each mistake is undone, so that a dump is the same as before. */
+  async function expectUndone(...mistakes: readonly string[]): Promise<string> {
+    const [before, texts] = [dump(), [] as string[]];
+    for (const mistake of mistakes) {
+      await using copy = await openAfter(mistake);
+      expect(copy.run()).toEndWith("exit 0");
+      expect(dump()).toBe(before);
+      texts.push(copy.text);
+    }
+    return texts.join("\n");
+  }
+
+  test("tablespaces and closed types come back, and the owner's code gets no privilege on them", async () => {
+    m1.sql(`CREATE TABLE cold (id int PRIMARY KEY USING INDEX TABLESPACE fast DEFAULT probe(1) CHECK (probe(id) > 0),
+        name closed.citext DEFAULT 'x' UNIQUE, note text, feeling mood DEFAULT 'calm', parent int REFERENCES cold) TABLESPACE fast;
+      CREATE INDEX ON cold ((id + probe(2))) TABLESPACE fast; CREATE INDEX ON cold USING gin (note closed.gin_trgm_ops);
+      CREATE TRIGGER fired BEFORE INSERT ON cold FOR EACH ROW EXECUTE FUNCTION fired(); ALTER TABLE cold ENABLE ALWAYS TRIGGER fired;
+      CREATE TABLE split (id int, kind probed, more int GENERATED ALWAYS AS (id + probe(3)) STORED) PARTITION BY LIST ((id + probe(4))) TABLESPACE fast;
+      CREATE TABLE piece PARTITION OF split DEFAULT; CREATE INDEX ON split (id) TABLESPACE fast;
+      CREATE TRIGGER fired BEFORE INSERT ON split FOR EACH ROW EXECUTE FUNCTION fired();
+      INSERT INTO cold (id, name) VALUES (1, 'a'), (2, 'b'); INSERT INTO split VALUES (1, 1);
+      ${["cold", "split", "piece"].map((name) => `ALTER TABLE ${name} OWNER TO tenant`).join(";")}`);
+    const text = await expectUndone("DELETE FROM cold; DELETE FROM split", "DROP TABLE cold, split");
+    expect(text).toContain("  - table public.split\n");
+  });
+
+  test.each([
+    ["a generated column", "more int GENERATED ALWAYS AS (id + probe(1)) STORED", "SELECT"],
+    ["a default's domain", "more probed[] DEFAULT '{1}'", "SELECT"],
+    [
+      "a type that was replaced later",
+      "more swapped[] DEFAULT '{1}'",
+      "SET ROLE tenant; DROP TYPE swapped; CREATE DOMAIN swapped AS int CHECK (query_to_xml('SELECT public.probe(1)', true, true, '') IS NOT NULL)",
+    ],
+  ])(
+    "a closed schema stays closed to the code of %s, until the hint is followed",
+    async (_, column, later) => {
+      m1.sql(`DROP TYPE IF EXISTS swapped; CREATE TYPE swapped AS ENUM ('1'); ALTER TYPE swapped OWNER TO tenant;
+      CREATE TABLE risky (id int, name closed.citext, ${column}); INSERT INTO risky VALUES (1, 'a'); ALTER TABLE risky OWNER TO tenant`);
+      await using copy = await openAfter("DROP TABLE risky", later);
+      const refusal = copy.run();
+      expect(refusal).toContain("permission denied for schema closed");
+      const [, grant = "", revoke = ""] = /(GRANT .*;) (REVOKE .*;)/.exec(refusal) ?? [];
+      m1.sql(grant);
+      // The probe shows that the refusal was needed.
+      expect(copy.run()).toContain("ran with more privileges");
+      const probe = m1.sql("SELECT pg_get_functiondef('probe'::regproc)");
+      m1.sql(probe.replace("'replica'", "'never'"));
+      expect(copy.run()).toEndWith("exit 0");
+      m1.sql(revoke, probe, "DROP TABLE risky");
+    },
+  );
+
+  test("an index that names a closed schema does not open it to the table's partition key", async () => {
+    m1.sql(`CREATE TABLE keyed (id int, note text) PARTITION BY LIST ((id + probe(1))); CREATE TABLE part PARTITION OF keyed DEFAULT;
+      CREATE INDEX ON keyed USING gin (note closed.gin_trgm_ops); ALTER TABLE keyed OWNER TO tenant; ALTER TABLE part OWNER TO tenant`);
+    await using copy = await openAfter("DROP TABLE keyed");
+    expect(copy.run()).toMatch(/permission denied for schema closed.*HINT: .*public.probe/s);
+  });
+
+  test("a wrapper finds its function, and another role's function takes the place of none", async () => {
+    m1.sql(`CREATE SCHEMA tools AUTHORIZATION tenant; ALTER FUNCTION plain SET SCHEMA tools; ALTER ROLE tenant SET search_path = "$user", tools;
+      SET ROLE tenant; CREATE FUNCTION wrapper(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT tools.plain($1)';
+      CREATE TABLE words (id int PRIMARY KEY, word text, tags text[], parent int REFERENCES words, low text GENERATED ALWAYS AS (wrapper(word)) STORED);
+      CREATE INDEX ON words (wrapper(word), cardinality(tags)); INSERT INTO words VALUES (1, 'A', '{a}', 1);
+      SET check_function_bodies = off; CREATE OR REPLACE FUNCTION wrapper(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT plain($1)';
+      SET ROLE neighbour; CREATE FUNCTION cardinality(text[]) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RAISE 'captured'; END $$`);
+    await expectUndone("SET search_path = public, tools; DELETE FROM words", "DROP TABLE words");
+  });
+
+  test("a superuser's wrapper gets no schema of others, and side tables are offered in place of the load", async () => {
+    m1.sql(`CREATE SCHEMA admin; CREATE FUNCTION admin.inner_one(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1';
+      CREATE FUNCTION admin.outer_one(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT admin.inner_one($1)';
+      CREATE TABLE admin.notes AS SELECT generate_series(1, 3) AS id; CREATE INDEX ON admin.notes (admin.outer_one(id)); SET search_path = admin;
+      CREATE OR REPLACE FUNCTION outer_one(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT inner_one($1)'`);
+    const mistake = "SET search_path = admin; DELETE FROM notes WHERE id = 3";
+    await expectUndone(mistake);
+    m1.sql("GRANT CREATE ON SCHEMA admin TO neighbour");
+    await using copy = await openAfter(mistake);
+    expect(copy.text).toMatch(/cannot be undone exactly: .* all rows: .*inner_one/);
+    expect(copy.text).not.toContain("load.sh");
+    expect(copy.run("side-tables.sh")).toStartWith("3 old rows");
+  });
+
+  test("one run lists all conflicts, and changes nothing", async () => {
+    m1.sql(`SET ROLE tenant; CREATE TABLE author (id int PRIMARY KEY); INSERT INTO author SELECT generate_series(1, 50);
+      CREATE TABLE page (id int PRIMARY KEY, title text, author int REFERENCES author); CREATE UNIQUE INDEX ON page (lower(title));
+      INSERT INTO page SELECT id, 'P' || id, id FROM author; CREATE TABLE topic (id int PRIMARY KEY); CREATE TABLE post (topic int REFERENCES topic)`);
+    await using copy = await openAfter(
+      "DELETE FROM page; DROP TABLE topic CASCADE",
+      "INSERT INTO page VALUES (101, 'p7'), (102, 'p31'), (50, 'new'); DELETE FROM author WHERE id IN (2, 9); INSERT INTO post VALUES (5), (6)",
+    );
+    const before = dump();
+    const [, option = ""] = /HINT: .* with (\S+) after load.sh/.exec(copy.run()) ?? [];
+    expect(
+      copy
+        .run("load.sh", option)
+        .match(/\)=\(\w+/g)
+        ?.map((key) => key.slice(3)),
+    ).toEqual(["p7", "p31", "50", "5", "6", "2", "9"]);
+    expect(copy.run("load.sh", "--conflict")).toContain("The only argument");
+    expect(dump()).toBe(before);
+    m1.sql("DELETE FROM page");
+    expect(copy.run()).toMatch(/post_topic_fkey.*HINT: .*--conflicts/s);
+    m1.sql("DELETE FROM post");
+    expect(copy.run()).toMatch(/page_author_fkey.*HINT: .*--conflicts/s);
+    m1.sql("INSERT INTO author VALUES (2), (9)");
+    expect(copy.run("load.sh", option)).not.toContain("INFO");
+    expect(m1.sql("SELECT count(*) FROM page")).toBe("0");
+    expect(copy.run()).toStartWith("50 rows are back");
+  });
+
+  test.each([
+    ["as they are", "SELECT"],
+    ["under a new name", `ALTER TABLE "Jobs" RENAME TO renamed`],
+  ])("the printed statements set aside what was created again, %s", async (_, later) => {
+    const creation = `CREATE TYPE state AS ENUM ('new'); CREATE TABLE "Jobs" (id serial PRIMARY KEY, now state, n int GENERATED ALWAYS AS IDENTITY);
+      CREATE INDEX by_state ON "Jobs" (now); CREATE VIEW open_jobs AS TABLE "Jobs"; CREATE FUNCTION next_state(state) RETURNS int LANGUAGE sql AS 'SELECT 1';
+      ALTER TABLE runs ADD FOREIGN KEY (job) REFERENCES "Jobs"; INSERT INTO "Jobs" DEFAULT VALUES`;
+    m1.sql(`CREATE TABLE runs (job int); ${creation}; INSERT INTO "Jobs" DEFAULT VALUES`);
+    const mistake = `DROP TABLE "Jobs" CASCADE; DROP TYPE state CASCADE`;
+    await using copy = await openAfter(mistake, creation, later);
+    const refusal = copy.run();
+    m1.sql(defined(/HINT: .* run this again: (.*)/.exec(refusal)?.[1], refusal));
+    expect(copy.run()).toStartWith("2 rows are back");
+    expect(m1.sql(`SELECT confrelid::regclass FROM pg_constraint WHERE conrelid = 'runs'::regclass`)).toBe(
+      '"Jobs"',
+    );
+    m1.sql(`DROP TABLE runs; ${mistake}`);
+  });
+
+  test("a subscriber that the load would stop is named, and goes on if the advice is followed", async () => {
+    const creation =
+      "CREATE SCHEMA sent; CREATE TABLE sent.gone (id int PRIMARY KEY); CREATE TABLE kept (id int PRIMARY KEY); CREATE TABLE mirrored (id int PRIMARY KEY)";
+    const inMirror = (text: string) =>
+      shell(`${client("psql")} -XAtq mirror -c "${text}"`).replace(/\n?exit 0$/, "");
+    const untilMirrored = (counts: string) =>
+      untilTrue(
+        `the subscriber has ${counts}`,
+        () =>
+          inMirror(
+            "SELECT (SELECT count(*) FROM sent.gone), (SELECT count(*) FROM kept), (SELECT count(*) FROM mirrored)",
+          ) === counts,
+      );
+    m1.sql(
+      "CREATE DATABASE mirror",
+      `${creation}; CREATE PUBLICATION whole FOR TABLES IN SCHEMA sent, TABLE mirrored; CREATE PUBLICATION inserts FOR TABLE kept WITH (publish = 'insert')`,
+      "SELECT pg_create_logical_replication_slot('mirror', 'pgoutput')",
+    );
+    inMirror(creation);
+    inMirror(`CREATE SUBSCRIPTION mirror CONNECTION 'host=${m1.server.socketDirectory} port=${m1.server.port} user=postgres dbname=postgres'
+      PUBLICATION whole, inserts WITH (create_slot = false, copy_data = false)`);
+    m1.sql(["sent.gone", "kept", "mirrored"].map((name) => `INSERT INTO ${name} VALUES (1)`).join(";"));
+    await using copy = await openAfter("DROP TABLE sent.gone; DELETE FROM kept; DELETE FROM mirrored");
+    expect(copy.text).toContain(
+      "each subscriber:\n  - public.kept, in the publication inserts\n  - sent.gone, in the publication whole\nThis database has subscribers on these slots:\n  - mirror\n",
+    );
+    await untilMirrored("1|1|0");
+    inMirror("DELETE FROM sent.gone; DELETE FROM kept");
+    expect(copy.run()).toEndWith("exit 0");
+    await untilMirrored("1|1|1");
+  });
+});
