@@ -56,7 +56,7 @@ import { completeCommand } from "./completion-values.ts";
 import { demoCommand, runCommand, superviseCommand } from "./process-commands.ts";
 import { configureExitAndOutput, runCommandLine } from "./run-command-line.ts";
 
-const GETTING_STARTED_HELP = `
+const GETTING_STARTED_HELP = `\
 The first five minutes, on three hosts:
   guacamole doctor --config guacamole.toml    on each: check the host, change nothing
   guacamole run --config guacamole.toml       on each: start the member; PostgreSQL is not touched
@@ -69,7 +69,9 @@ The first five minutes, on three hosts:
 To try it on this machine: 'guacamole demo'. It removes everything at the end.
 
 Every member serves the REST API, and its Swagger UI at https://HOST:8008/swagger.
+`;
 
+const CLOSING_HELP = `
 Messages cite the manual as docs/…: the packages install it in /usr/share/doc/guacamole/docs.
 
 On a member's own host no token is needed. From elsewhere:
@@ -103,7 +105,8 @@ export function createProgram(
     )
     .version(ports.version, "-V, --version", "print the version")
     .helpOption("-h, --help", "show this help, or the help of a command")
-    .addHelpText("after", GETTING_STARTED_HELP)
+    .addHelpText("before", GETTING_STARTED_HELP)
+    .addHelpText("after", CLOSING_HELP)
     .showSuggestionAfterError()
     .hook("preAction", (_, command) => requireNamedCluster(ports, command))
     .commandsGroup("Commands:\n\nStatus and monitoring")

@@ -64,15 +64,16 @@ describe("usage", () => {
     expect(err).toContain(words);
   });
 
-  test("help shows the first steps and the exit codes", async () => {
+  test("help begins with the first steps, and shows the exit codes", async () => {
     const { code, out } = await member.guacamole(["--help"]);
     expect(code).toBe(0);
+    expect(out).toStartWith("The first five minutes");
     for (const words of [
       "guacamole run",
       "guacamole form",
       "guacamole join",
       "guacamole init",
-      wording("first-five-minutes-on-three"),
+      "6  unknown",
     ]) {
       expect(out).toContain(words);
     }
