@@ -1,9 +1,9 @@
-/** The README's demo, and a cluster on three bare hosts, with the program alone and the units that docs/reference/systemd-and-containers.md prints. */
+/** The demo, the README's samples, and a cluster on three bare hosts, with the program alone and the units that docs/reference/systemd-and-containers.md prints. */
 import { expect } from "bun:test";
 import { copyFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { testedBinary } from "../support/tested-binary.ts";
-import { describeManual } from "./runner/manual-hosts.ts";
+import { describeManual, tokenIn } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
 const readme = new Page("README.md");
@@ -24,7 +24,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
 
   part("the demo ends as it is shown", async (story) => {
     const output = await succeed(story.host("m3"), "guacamole demo --seconds 1");
-    readme.compare("demo", output, [/\bm[123]\b/, /(?<=^ *|gap_ms=|acknowledged=)[\d,]+/]);
+    quickStart.compare("demo", output, [/\bm[123]\b/, /(?<=^ *|gap_ms=|acknowledged=)[\d,]+/]);
   });
 
   part("guacamole starts on each host", async (story) => {
@@ -48,6 +48,22 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     for (const host of story.hosts.slice(1)) await story.join(host, m1);
     await succeed(m1, "guacamole init");
     await story.sql(await story.primary(), "CREATE TABLE seen AS SELECT 1");
+  });
+
+  part("status and the API answer as the README shows", async (story) => {
+    const m1 = story.host("m1");
+    await story.untilWhole();
+    await readme.session("status", [m1]);
+    await m1.install("jq");
+    await succeed(m1, "guacamole role set app --login && guacamole certificates ca > ca.crt");
+    const token = tokenIn(await succeed(m1, "guacamole token create portal --scope dba"));
+    // On a fast machine, the primary has created the database before the member answers.
+    await readme.session("api", [m1], {
+      fill: { $TOKEN: token },
+      varying: [/"state":"(?:pending|in-force)"/],
+    });
+    const owner = "SELECT datdba::regrole FROM pg_database WHERE datname = 'shop'";
+    await story.until("the database exists", async () => (await story.sql(m1, owner)) === "app");
   });
 
   part("the first unit leaves PostgreSQL alone when guacamole is restarted", async (story) => {

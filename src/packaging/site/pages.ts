@@ -5,10 +5,6 @@ import { extname, join, posix } from "node:path";
 /** The site has these pages, and everything that their links lead to. */
 const FIRST_PAGES = ["README.md", "docs/README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"];
 const INDEX = "docs/README.md";
-const GROUP_BY_FOLDER: Readonly<Record<string, string>> = {
-  "docs/guide": "Guide",
-  "docs/reference": "Reference",
-};
 const IMAGE = /\.(?:png|jpg|svg)$/;
 
 export interface SidebarGroup {
@@ -26,7 +22,8 @@ export function sitePathOf(path: string): string {
 export function siteSources(root: string): ReadonlyMap<string, string | Uint8Array> {
   const paths = new Set(FIRST_PAGES);
   for (const path of paths)
-    if (path.endsWith(".md")) for (const link of linksIn(root, path)) paths.add(link.path);
+    if (path.endsWith(".md"))
+      for (const link of linksIn(root, path, readFileSync(join(root, path), "utf8"))) paths.add(link.path);
   return new Map(
     [...paths].map((path) => {
       const content = readFileSync(join(root, path));
@@ -35,26 +32,26 @@ export function siteSources(root: string): ReadonlyMap<string, string | Uint8Arr
   );
 }
 
-/** Lists the pages of the manual's index, in its order and with its labels. */
+/** Lists the pages of the manual's index, under its headings, in its order and with its labels. */
 export function sidebarOf(root: string): readonly SidebarGroup[] {
-  const links = linksIn(root, INDEX).filter(
-    (link, at, all) => all.findIndex(({ path }) => path === link.path) === at,
-  );
-  return ["Guide", "Reference", "More"].map((group) => ({
-    text: group,
-    items: links
-      .filter(({ path }) => (GROUP_BY_FOLDER[posix.dirname(path)] ?? "More") === group)
-      // The sidebar takes HTML.
-      .map(({ label, path }) => ({
-        text: label.replaceAll("`", "").replaceAll("<", "&lt;"),
-        link: `/${sitePathOf(path)}`,
-      })),
+  const [, ...sections] = readFileSync(join(root, INDEX), "utf8").split(/^## /m);
+  return sections.map((section) => ({
+    text: asSidebarText(section.slice(0, section.indexOf("\n"))),
+    items: linksIn(root, INDEX, section).map(({ label, path }) => ({
+      text: asSidebarText(label),
+      link: `/${sitePathOf(path)}`,
+    })),
   }));
 }
 
-/** Returns the links to files of the repository. VitePress reports those that lead nowhere. */
-function linksIn(root: string, page: string): readonly { label: string; path: string }[] {
-  return [...readFileSync(join(root, page), "utf8").matchAll(/([^[\]]*)\]\(([^)#\s:]+)[)#]/g)]
+/** The sidebar takes HTML. */
+function asSidebarText(markdown: string): string {
+  return markdown.replaceAll("`", "").replaceAll("<", "&lt;");
+}
+
+/** Returns the links to files of the repository in a text of the page. VitePress reports those that lead nowhere. */
+function linksIn(root: string, page: string, text: string): readonly { label: string; path: string }[] {
+  return [...text.matchAll(/([^[\]]*)\]\(([^)#\s:]+)[)#]/g)]
     .map(([, label = "", target = ""]) => ({ label, path: posix.join(posix.dirname(page), target) }))
     .filter(({ path }) => statSync(join(root, path), { throwIfNoEntry: false })?.isFile())
     .filter(({ path }) => !path.startsWith("../"));

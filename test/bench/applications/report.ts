@@ -98,11 +98,10 @@ function factsOf({ place, setUps, trials }: ApplicationsReport): string {
 
 const SUMMARY_ROUTES: readonly (readonly [Route, title: string])[] = [
   ["haproxy", "guacamole"],
-  ["haproxy-pooled", "guacamole, with its poolers"],
   ["patroni", "Patroni, shortest timeouts"],
 ];
 
-/** For the README: the paths through HAProxy, each with the times of its fastest and its slowest application, and the errors of all. */
+/** For the README: the time of the slowest application through HAProxy, for guacamole and for Patroni. */
 export function summary(report: ApplicationsReport): string {
   const trials = newestTrials(report);
   const rows = Object.entries(FAILURE_TITLES).map(([failure, title]) => [
@@ -112,17 +111,12 @@ export function summary(report: ApplicationsReport): string {
     ),
   ]);
   const titles = SUMMARY_ROUTES.map(([, title]) => title);
-  return table([`time until they commit again, ${runsText(trials)}`, ...titles], rows);
+  return table([`event (${runsText(trials)})`, ...titles], rows);
 }
 
 function summaryCell(trials: readonly Trial[]): string {
-  if (!Number.isFinite(slowestMs(trials))) return "not all recover";
-  const times = mediansMs(trials);
-  const span = new Set([Math.min(...times), Math.max(...times)].map(seconds));
-  const errors = Math.ceil(
-    median(trials.map(({ recoveries }) => sum(recoveries.map((each) => each.errors)))),
-  );
-  return `${[...span].join(" to ")} s, ${errors} ${errors === 1 ? "error" : "errors"}`;
+  const slowest = slowestMs(trials);
+  return Number.isFinite(slowest) ? `${seconds(slowest)} s` : "not all recover";
 }
 
 function runsText(trials: ApplicationsReport["trials"]): string {

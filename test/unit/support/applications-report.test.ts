@@ -38,11 +38,11 @@ const REPORT: ApplicationsReport = {
 };
 
 describe("the tables of applications", () => {
-  test("give the README the range of the applications' medians, and hide no run that hangs", () => {
+  test("give the README the median of the slowest application, and hide no run that hangs", () => {
     expect(summary(REPORT)).toContain("medians of 3 runs");
-    expect(summary(REPORT)).toContain(
-      "| PostgreSQL killed | 0.6 to 1.0 s, 3 errors | not all recover | 2.0 s, 3 errors |",
-    );
+    expect(summary(REPORT)).toContain("| PostgreSQL killed | 1.0 s | 2.0 s |");
+    const trials = [...REPORT.trials, crash("haproxy", 500, null)];
+    expect(summary({ ...REPORT, trials })).toContain("| PostgreSQL killed | not all recover | 2.0 s |");
   });
 
   test("compare the slowest application with Patroni's", () => {
@@ -59,6 +59,6 @@ describe("the tables of applications", () => {
       "| PostgreSQL killed: HAProxy | 0.3 | 0.4; 1 | 0.5; 2 | 0.5 s, ×0.25 | 0.20 s |",
     );
     expect(tables).toContain('The rows "PostgreSQL killed: HAProxy" are from a later run: a later build;');
-    expect(summary({ ...REPORT, repeated })).toContain("| 0.4 to 0.5 s, 3 errors | not all recover |");
+    expect(summary({ ...REPORT, repeated })).toContain("| PostgreSQL killed | 0.5 s | 2.0 s |");
   });
 });
