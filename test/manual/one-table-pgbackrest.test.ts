@@ -1,5 +1,5 @@
 /** "Restore one table or database" in docs/guide/backups.md, with pgBackRest. */
-import { page } from "./runner/backup-steps.ts";
+import { configurePgBackRest, page } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { tellOneTable } from "./runner/one-table-steps.ts";
 
@@ -7,7 +7,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) =>
   tellOneTable(part, async (story) => {
     const answers = { "[Y/n]": "y" };
     await Promise.all(story.hosts.map((host) => page.inline("apt-get install", host, { answers })));
-    await page.write("pgbackrest-conf", story.hosts);
+    await configurePgBackRest(story);
     await page.run("pgbackrest-archive", await story.primary());
     await page.run("pgbackrest-backup", await story.primary());
   }),

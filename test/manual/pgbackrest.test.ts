@@ -1,6 +1,6 @@
 /** pgBackRest in docs/guide/backups.md and docs/reference/archive-and-restore.md, from the quick start's cluster. */
 import { expect } from "bun:test";
-import { MOMENT, page, restoreByHand } from "./runner/backup-steps.ts";
+import { configurePgBackRest, MOMENT, page, restoreByHand } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, makeM1Primary, writersOf } from "./runner/example-data.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 
@@ -32,7 +32,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
 
     const answers = { "[Y/n]": "y" };
     await Promise.all(story.hosts.map((host) => page.inline("apt-get install", host, { answers })));
-    await page.write("pgbackrest-conf", story.hosts);
+    await configurePgBackRest(story);
     await page.run("pgbackrest-archive", await story.primary());
     await page.run("pgbackrest-backup", await story.primary());
     expect(await page.inline("sudo -u postgres pgbackrest info", story.host("m1"))).toMatch(

@@ -23,7 +23,7 @@ test("the manual's files and the role archive with the same settings", () => {
     const section = /^ *\[global:archive-push\]\n((?: *[\w-]+=.*\n)+)/m.exec(text)?.[1];
     return path.startsWith("docs/") && section !== undefined ? section.replaceAll(" ", "") : [];
   });
-  expect(settings).toHaveLength(3);
+  expect(settings).toHaveLength(2);
   const defaults =
     SHIPPED.find(({ path }) => path.endsWith("ansible/guacamole/defaults/main.yml"))?.text ?? "";
   const role = /^guacamole_pgbackrest_push:\n((?: .*\n)+)/m.exec(defaults)?.[1] ?? "";

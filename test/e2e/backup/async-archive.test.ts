@@ -26,10 +26,11 @@ const spoolOf = ({ dataDirectory }: LocalMember) => statePaths(dataDirectory).sp
 /** The variables stand for what each real host has in its own `/etc` and `/tmp`. */
 function make() {
   const cluster = makeCluster(3, DEBIANS);
-  const [guide = ""] = blocksIn(documentAt("docs/guide/backups.md"), "ini");
+  const [guide = ""] = blocksIn(documentAt("docs/guide/production.md"), "ini");
   const file = join(cluster.root, "pgbackrest.conf");
   const repository = makeOwned(repositoryOf({ cluster }));
-  writeFileSync(file, guide.replaceAll(/^ +/gm, "").replace("/backup/pgbackrest", repository));
+  const settings = guide.replaceAll(/^ +/gm, "").replace("cipher-pass=", "cipher-pass=example");
+  writeFileSync(file, settings.replace("/backup/pgbackrest", repository));
   for (const member of cluster.members) {
     const lock = `PGBACKREST_LOCK_PATH=${makeOwned(join(member.directory, "pgbackrest-lock"))}`;
     const enter = [

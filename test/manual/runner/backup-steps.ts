@@ -9,6 +9,12 @@ export const page = new Page("docs/guide/backups.md", "docs/reference/archive-an
 export const MOMENT = "2027-01-31 14:03";
 export const BACKUP = "2027-01-31T020000Z-m2";
 
+/** Step 1 of "With pgBackRest" takes its file from Production setup. */
+export function configurePgBackRest({ hosts }: ManualHosts): Promise<void> {
+  const fill = { "cipher-pass=": "cipher-pass=example" };
+  return new Page("docs/guide/production.md").write("repository", hosts, { fill });
+}
+
 /** All of "With pg_basebackup". */
 export async function setUpBackups(story: ManualHosts): Promise<void> {
   await page.run("directories", story.host("m1"));
