@@ -1,4 +1,4 @@
-/** The tables of docs/reference/drivers.md, from the results of the drivers' clients. */
+/** The results and the strings of docs/reference/drivers.md, from the results of the drivers' clients. */
 import { expectGenerated, markdownTable } from "../generated.ts";
 import { DRIVERS, type Driver, type Printed } from "../status/drivers.ts";
 import type { DriverClient, Way } from "./driver-client.ts";
@@ -23,39 +23,55 @@ function grouped(
   ]);
 }
 
-/** A row for each driver, and a column for each step. Only results that differ name their ways. */
+/** The drivers' versions, and a row for each result other than "works", with the drivers that have it. */
 export function expectResultsOnPage(clients: readonly DriverClient[]): void {
-  const steps = [...new Set(clients.flatMap(({ results }) => [...results.keys()]))];
-  const cell = (driver: Driver, step: string) => {
-    const groups = grouped(
+  const resultsOf = (driver: Driver, step: string) =>
+    grouped(
       clients.flatMap((client) => {
         const result = client.results.get(step);
         return client.driver === driver && result !== undefined ? [[client.way, result] as const] : [];
       }),
     );
-    return groups.map(([ways, text]) => (groups.length === 1 ? text : `*${ways}:* ${text}`)).join("; ");
-  };
-  const rows = DRIVERS.map((driver) => [driver.name, ...steps.map((step) => cell(driver, step))]);
-  expectGenerated(PAGE, "results", markdownTable(["driver", ...steps], rows), RECORDING);
+  const steps = new Set(clients.flatMap(({ results }) => [...results.keys()]));
+  steps.delete("version");
+  const rows = [...steps].flatMap((step) => {
+    const found = DRIVERS.flatMap((driver) => {
+      const groups = resultsOf(driver, step);
+      return groups
+        .filter(([, result]) => result !== "works")
+        .map(([ways, result]) => ({ name: driver.name, ways: groups.length === 1 ? "any" : ways, result }));
+    });
+    return [...Map.groupBy(found, ({ ways, result }) => `${ways}\n${result}`)].map(([cells, all]) => [
+      step,
+      all.length === DRIVERS.length ? "all" : all.map(({ name }) => name).join(", "),
+      ...cells.split("\n"),
+    ]);
+  });
+  const versions = DRIVERS.flatMap((driver) =>
+    resultsOf(driver, "version").map(([, version]) => `${driver.name} ${version}`),
+  );
+  const table = markdownTable(["test", "drivers", "connection", "result"], rows);
+  expectGenerated(PAGE, "results", `${table}\n\nThe tested versions are ${versions.join(", ")}.`, RECORDING);
 }
 
-/** @param stringOf with the manual's names and addresses. */
+/**
+ * A section for each driver, because the strings are too long for a table.
+ *
+ * @param stringOf with the manual's names and addresses.
+ */
 export function expectStringsOnPage(
   clients: readonly DriverClient[],
   stringOf: (client: DriverClient) => Printed,
 ): void {
-  const rows = DRIVERS.flatMap((driver) => {
+  const sections = DRIVERS.map((driver) => {
     const texts = clients
       .filter((client) => client.driver === driver)
       .map((client) => {
         const { dsn, options } = stringOf(client);
         return [client.way, `\`${dsn}\`${options === undefined ? "" : ` with \`${options}\``}`] as const;
       });
-    return grouped(texts).map((group, at) => [
-      ...(at === 0 ? [driver.name, `\`${driver.format}\``] : ["", ""]),
-      ...group,
-    ]);
+    const items = grouped(texts).map(([ways, text]) => `- **${ways}:** ${text}`);
+    return `### ${driver.name}\n\nUse \`--format ${driver.format}\`.\n\n${items.join("\n")}`;
   });
-  const header = ["driver", "`--format`", "way", "string and options"];
-  expectGenerated(PAGE, "strings", markdownTable(header, rows), RECORDING);
+  expectGenerated(PAGE, "strings", sections.join("\n\n"), RECORDING);
 }
