@@ -4,7 +4,7 @@ import { ExampleTable, NEW_PASSWORD, PASSWORD } from "./runner/example-data.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
-const page = new Page("docs/guide/logical-replication.md");
+const page = new Page("docs/guide/logical-replication.md", "docs/reference/logical-replication.md");
 const salesOf = (story: ManualHosts) => new ExampleTable(story, "sales", "orders");
 const reportsOf = (story: ManualHosts) => new ExampleTable(story, "reports", "orders");
 const COPIES = "SELECT count(*) FROM pg_replication_slots WHERE synced AND NOT temporary";

@@ -11,7 +11,8 @@ import { ChartCluster, IMAGE, NAMESPACE } from "../support/kubernetes/chart-clus
 import type { PlayedService } from "../support/kubernetes/played-service.ts";
 import { regex, wording } from "../support/wording/wording.ts";
 
-const BLOCKS = DOCUMENTS.filter(({ path }) => path === "docs/guide/kubernetes.md").flatMap(blocksOf);
+const PAGES = ["docs/guide/kubernetes.md", "docs/reference/kubernetes.md"];
+const BLOCKS = DOCUMENTS.filter(({ path }) => PAGES.includes(path)).flatMap(blocksOf);
 const block = (name: string) =>
   BLOCKS.find(({ mark }) => mark.kind === "run" && mark.name === name)?.text ?? "false";
 

@@ -10,6 +10,7 @@ import { parseMemberConfig } from "../../../src/config/config.ts";
 import { readChartSpec } from "../../../src/host/members/read-plan.ts";
 import { buildChart } from "../../../src/packaging/make-archives.ts";
 import { run } from "../../../src/packaging/package-tree.ts";
+import { Page } from "../../manual/runner/page.ts";
 import { CHART, programPath, whyNoKubernetes } from "../../support/kubernetes/programs.ts";
 import { ROOT } from "../../support/source-tree.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -70,6 +71,56 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
     } finally {
       rmSync(output, { recursive: true });
     }
+  });
+
+  test("takes the guide's values with backups, and finds each file in a Secret that the guide creates", async () => {
+    const page = new Page("docs/guide/kubernetes.md");
+    const block = (name: string) => parse(page.text(name));
+    const values = block("backup-values");
+    expect(values).toMatchObject(block("values"));
+    const { find, error } = render(values);
+    expect(error).toBe("");
+    const { initContainers, containers, volumes } = find("StatefulSet").spec.template.spec;
+    const [member, server] = [initContainers[0], containers[0]];
+
+    const fileIn = (container: typeof member, directory: string): string => {
+      const mount = container.volumeMounts.find(
+        (each: { mountPath: string }) => each.mountPath === directory,
+      );
+      const { secret } = volumes.find(({ name }: { name: string }) => name === mount.name);
+      const create = `kubectl create secret generic ${secret.secretName} --from-file `;
+      return join(directory, page.code(create).slice(create.length));
+    };
+    expect(fileIn(server, "/etc/pgbackrest")).toBe("/etc/pgbackrest/pgbackrest.conf");
+
+    const publicKey = `gcm_backup_public.${"a".repeat(64)}`;
+    const asked: string[] = [];
+    const spec = await readChartSpec(atob(find("Secret").data["spec.yaml"]), "orders", (key) => {
+      asked.push(join(CHART_SECRETS_DIRECTORY, key));
+      return Buffer.from(`${publicKey}\n`);
+    });
+    expect(JSON.stringify(spec)).toContain(`"publicKeys":["${publicKey}"]`);
+    expect(asked).toEqual([fileIn(member, CHART_SECRETS_DIRECTORY)]);
+
+    const environment = {
+      ...Object.fromEntries(
+        member.env.map(({ name, value = "" }: Record<string, string>) => [
+          name,
+          value.replace("$(GUACAMOLE_NAME)", "orders-0"),
+        ]),
+      ),
+      GUACAMOLE_NAME: "orders-0",
+      GUACAMOLE_CLUSTER_SECRET: "s".repeat(64),
+      GUACAMOLE_KUBERNETES_POD_IP: "10.1.2.3",
+      GUACAMOLE_POSTGRES_DATA_DIR: "/var/lib/postgresql/guacamole/data",
+      KUBERNETES_SERVICE_HOST: "10.96.0.1",
+    };
+    expect(parseMemberConfig("", environment, { hostName: "pod", firstAddress: null })).toMatchObject({
+      value: {
+        warnings: [],
+        postgres: { backupTool: { kind: "pgbackrest", stanza: values.spec.backups.archive.stanza } },
+      },
+    });
   });
 
   test("tunes a container that has a memory limit", () => {
