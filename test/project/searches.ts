@@ -3,7 +3,7 @@ export const SEARCHES: Readonly<Record<string, readonly string[]>> = {
   "split brain": ["guide/architecture#fencing-and-split-brain"],
   "point in time recovery": ["guide/backups#restore-the-cluster-to-a-point-in-time"],
   witness: ["guide/small-clusters#two-servers-and-a-witness"],
-  "add replica": ["guide/operations#add-replace-or-remove-a-member"],
+  "add replica": ["guide/operations#add-replace-or-remove-a-member", "guide/operations#add-a-member"],
   "rebuild standby": ["reference/commands#member-reinit"],
   "replication lag": ["guide/monitoring#replication-lag"],
   "change max_connections": ["guide/operations#change-postgresqlconf-settings"],
@@ -12,6 +12,7 @@ export const SEARCHES: Readonly<Record<string, readonly string[]>> = {
   "single node": ["guide/small-clusters#one-host"],
   "how do I remove a node": [
     "guide/operations#add-replace-or-remove-a-member",
+    "guide/operations#remove-a-member",
     "reference/commands#member-remove",
   ],
   "which node is the master": [
@@ -125,5 +126,7 @@ export const SEARCHES: Readonly<Record<string, readonly string[]>> = {
   "ldap authentication": ["guide/security#pg_hbaconf-rules"],
   "restore from backup": ["guide/backups#restore-the-cluster-to-a-point-in-time"],
   "change postgresql.conf": ["guide/operations#change-postgresqlconf-settings"],
+  terraform: ["guide/faq#is-there-a-terraform-provider"],
+  "is it production ready": ["guide/faq#is-it-production-ready", "guide/maturity#maturity"],
   swichover: ["guide/operations#switchover"],
 };
