@@ -10,7 +10,13 @@ import { STACKS } from "../support/applications/stacks.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
 import { whyNoHaproxy } from "../support/status/haproxy.ts";
-import { type ApplicationsReport, markdown, type Route, summary } from "./applications/report.ts";
+import {
+  type ApplicationsReport,
+  eachApplication,
+  markdown,
+  type Route,
+  summary,
+} from "./applications/report.ts";
 import { PROMPT_ENDS, type SetUp, setUpGuacamole, setUpPatroni } from "./applications/set-ups.ts";
 import { FAILURES, runTrial, type Trial } from "./applications/trial.ts";
 import { CleanUps } from "./clean-ups.ts";
@@ -121,7 +127,7 @@ async function main(): Promise<void> {
     `${cpus().length} cores, Linux ${release()}`,
   ].join(", ");
   const report: ApplicationsReport = { place, setUps: [...setUps], trials };
-  process.stdout.write(`\n${markdown(report)}\n`);
+  process.stdout.write(`\n${eachApplication(report)}\n\n${markdown(report)}\n`);
   if (!flags.publish) return;
   const isWhole = routes.length === ROUTES.length && failures.length === FAILURES.length;
   const published: ApplicationsReport = isWhole
@@ -129,6 +135,7 @@ async function main(): Promise<void> {
     : { ...JSON.parse(readFileSync(MEASURED, "utf8")), repeated: report };
   writeFileSync(MEASURED, `${JSON.stringify(published)}\n`);
   publishTables("applications", markdown(published));
+  publishTables("each application", eachApplication(published));
   publishTables("applications", summary(published), ["README.md"]);
 }
 

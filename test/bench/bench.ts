@@ -353,7 +353,7 @@ function publish(report: ConsensusReport): void {
   writeFileSync(MEASURED, `${JSON.stringify(report, null, 2)}\n`);
   const loads = report.loadAverages.map((load) => load.toFixed(1)).join(" before and ");
   const rounds = report.cells[0]?.rounds.length ?? 1;
-  const how = `${rounds === 1 ? "one round" : `the first table has medians of ${rounds} rounds`}, load average ${loads} after`;
+  const how = `${rounds === 1 ? "one round" : `the first two tables have medians of ${rounds} rounds`}, load average ${loads} after`;
   const facts = `${versionOf(BINARY)}; ${report.place}; measured ${minuteOf(report.atWallMs)} UTC; ${how}.`;
   publishTables("consensus", `${markdown(report)}\n\n${facts}`);
 }

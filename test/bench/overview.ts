@@ -5,6 +5,8 @@ interface Figure {
   readonly title: string;
   /** The name in the marks around the tables. */
   readonly part: string;
+  /** How the table's header begins, where several tables have the row. The default is the first of them. */
+  readonly heading?: string;
   readonly row: string;
   /** guacamole's figure is in the first column that fits. The default is `guacamole`. */
   readonly ours?: string;
@@ -19,15 +21,16 @@ interface Figure {
 
 const PATRONI = ["Patroni"];
 
-const application = (failure: string): Figure => ({
-  title: `slowest application: ${failure}`,
+const application = (title: string, failure: string): Figure => ({
+  title: `slowest application's downtime ${title}`,
   ...{ part: "applications", row: `${failure}: HAProxy`, ours: "slowest", peers: ["slowest"] },
   ...{ peerRow: `${failure}: Patroni`, peerTitle: "Patroni, shortest timeouts" },
 });
-const incident = (title: string, row: string): Figure => ({
-  title: `downtime; sessions ended: ${title}`,
-  ...{ part: "mishaps", row, peers: ["Patroni", "no manager"] },
-});
+const incident = (title: string, row: string): readonly Figure[] =>
+  ["write downtime", "sessions ended"].map((heading) => ({
+    title: `${heading} ${title}`,
+    ...{ part: "mishaps", heading, row, peers: ["Patroni", "no manager"] },
+  }));
 const againstPatroni = (title: string, part: string, row: string): Figure => ({
   title,
   part,
@@ -40,29 +43,51 @@ const atRest = (title: string, row: string): Figure => ({
 });
 
 const FIGURES: readonly Figure[] = [
-  ...["PostgreSQL killed", "host failure", "switchover"].map(application),
-  againstPatroni("errors at a pooled switchover", "pooled switchovers", "errors"),
-  againstPatroni("downtime: crash under 100 sessions", "failovers", "postmaster killed under load, sync"),
-  incident("5 s without network", "the primary's network is down for 5 s"),
-  incident("10 s disk stall", "the primary's disk stalls for 10 s"),
-  incident("power cut", "all hosts lose power"),
-  againstPatroni("90 % throughput after a crash with rewind", "recovery", "crash with rewind: time to 90 %"),
-  againstPatroni("full redundancy after it", "recovery", "crash with rewind: time to full"),
+  application("when PostgreSQL crashes", "PostgreSQL killed"),
+  application("when the primary's host dies", "host failure"),
+  application("in a switchover", "switchover"),
+  againstPatroni("errors in a switchover behind PgBouncer", "pooled switchovers", "errors"),
+  againstPatroni(
+    "write downtime after a crash under 100 sessions",
+    "failovers",
+    "postmaster killed under load, sync",
+  ),
+  ...incident("when the network is down for 5 s", "the primary's network is down for 5 s"),
+  ...incident("when the disk stalls for 10 s", "the primary's disk stalls for 10 s"),
+  ...incident("when all hosts lose power", "all hosts lose power"),
+  againstPatroni(
+    "time to 90 % of throughput after a crash with a rewind",
+    "recovery",
+    "crash with rewind: time to 90 %",
+  ),
+  againstPatroni(
+    "time to full redundancy after a crash with a rewind",
+    "recovery",
+    "crash with rewind: time to full",
+  ),
   {
-    ...{ title: "downtime: major upgrade", part: "major upgrade", row: "2,000,000 rows" },
+    ...{ title: "write downtime of a major upgrade", part: "major upgrade", row: "2,000,000 rows" },
     ...{ peers: ["one server"], peerTitle: "one server" },
   },
   {
-    ...{ title: "`tpcb-like` per second", part: "throughput", row: "`tpcb-like`: transactions" },
+    ...{
+      title: "write transactions per second (`tpcb-like`)",
+      part: "throughput",
+      row: "`tpcb-like`: transactions",
+    },
     ...{ peers: ["no manager"], isMoreBetter: true },
   },
   {
-    ...{ title: "pooled `select-only` per second", part: "pooler", row: "`select-only`: transactions" },
+    ...{
+      title: "reads per second through the pooler (`select-only`)",
+      part: "pooler",
+      row: "`select-only`: transactions",
+    },
     ...{ peers: ["plain PgBouncer"], peerTitle: "plain PgBouncer", isMoreBetter: true },
   },
-  atRest("idle CPU, of one core", "CPU of both"),
-  atRest("idle memory", "memory of the manager"),
-  atRest("idle disk writes per day", "disk writes of both"),
+  atRest("CPU of an idle host, as a share of one core", "CPU of both"),
+  atRest("memory of the manager on an idle host", "memory of the manager"),
+  atRest("disk writes of an idle host, per day", "disk writes of both"),
 ];
 
 export interface Overview {
@@ -87,14 +112,24 @@ export function overviewOf(pages: string): Overview {
     ),
   );
   const rows = FIGURES.map(
-    ({ title, part, row, ours = "guacamole", peers, peerRow = row, peerTitle, isMoreBetter }) => {
+    ({
+      title,
+      part,
+      heading = "",
+      row,
+      ours = "guacamole",
+      peers,
+      peerRow = row,
+      peerTitle,
+      isMoreBetter,
+    }) => {
       const tables = parts.get(part) ?? "";
-      const [own] = findCells(tables, row, [ours]);
+      const [own] = findCells(tables, heading, row, [ours]);
       const rankOf = ({ figure }: Cell): number => {
         const amount = amountOf(figure);
         return amount === null ? Number.MAX_VALUE : isMoreBetter ? -amount : amount;
       };
-      const [best] = findCells(tables, peerRow, peers).toSorted((a, b) => rankOf(a) - rankOf(b));
+      const [best] = findCells(tables, heading, peerRow, peers).toSorted((a, b) => rankOf(a) - rankOf(b));
       return [
         title,
         own?.figure ?? NOT_MEASURED,
@@ -114,11 +149,16 @@ export function overviewOf(pages: string): Overview {
 }
 
 /** Returns the cells of the first row that fits, in all columns that fit. */
-function findCells(tables: string, row: string, columns: readonly string[]): readonly Cell[] {
+function findCells(
+  tables: string,
+  heading: string,
+  row: string,
+  columns: readonly string[],
+): readonly Cell[] {
   for (const table of tables.match(/(?:^\|.*\|\n)+/gm) ?? []) {
     const [header = [], ...rows] = table.split("\n").map((line) => line.slice(2, -2).split(" | "));
     const cells = rows.find(([first]) => first?.startsWith(row));
-    if (cells === undefined) continue;
+    if (cells === undefined || !header[0]?.startsWith(heading)) continue;
     return header
       .map((column, at) => ({ column, figure: cells[at]?.replace(/(?: \(|, ).*/, "") ?? "" }))
       .filter(({ column }, at) => at > 0 && columns.some((each) => column.startsWith(each)));

@@ -25,7 +25,7 @@ export function publishTables(
 
 export function withOverview(page: string, appendix: string): string {
   const { rows, builds } = overviewOf(page + appendix);
-  const overview = table(["figure", "guacamole", "the peer's best set-up", "its figure"], rows);
+  const overview = table(["figure", "guacamole", "best other set-up", "its figure"], rows);
   return withTables(page, "overview", `${overview}\n\nMeasured on ${builds.join(" and ")}.`);
 }
 

@@ -1,4 +1,4 @@
-/** The tables of `make bench-applications`: one for docs/benchmarks.md and the terminal, and a short one for the README. */
+/** The tables of `make bench-applications`: those for docs/benchmarks.md, its appendix and the terminal, and a short one for the README. */
 import type { Path } from "../../support/applications/printed.ts";
 import { STACKS } from "../../support/applications/stacks.ts";
 import { median, sum } from "../measured.ts";
@@ -40,36 +40,56 @@ function newestTrials({ trials, repeated }: ApplicationsReport): ApplicationsRep
   return [...trials.filter((each) => !later.map(rowTitle).includes(rowTitle(each))), ...later];
 }
 
+/** The trials of each failure on each path, in the order of the tables. `peer` has Patroni's trials of that failure. */
+function rowsOf(report: ApplicationsReport) {
+  const trials = newestTrials(report);
+  return Object.entries(FAILURE_TITLES).flatMap(([failure, failureTitle]) => {
+    const of = (route: string) => trials.filter((each) => each.failure === failure && each.route === route);
+    return Object.entries(ROUTE_TITLES)
+      .map(([route, title]) => ({ title: `${failureTitle}: ${title}`, own: of(route), peer: of("patroni") }))
+      .filter(({ own }) => own.length > 0);
+  });
+}
+
+/** For the appendix: the time and the errors of each application. */
+export function eachApplication(report: ApplicationsReport): string {
+  const all = newestTrials(report).flatMap(({ recoveries }) => recoveries);
+  const stacks = STACKS.map(({ name }) => name).filter((name) => all.some(({ stack }) => stack === name));
+  const tableOf = (heading: string, cell: (runs: readonly Recovery[]) => string): string =>
+    table(
+      [heading, ...stacks],
+      rowsOf(report).map(({ title, own }) => [
+        title,
+        ...stacks.map((stack) => {
+          const runs = own.flatMap(({ recoveries }) => recoveries.filter((each) => each.stack === stack));
+          return runs.length === 0 ? "–" : cell(runs);
+        }),
+      ]),
+    );
+  return `${tableOf("time until it commits again", timeCell)}\n\n${tableOf("errors", errorsCell)}`;
+}
+
 export function markdown(report: ApplicationsReport): string {
   const trials = newestTrials(report);
-  const all = trials.flatMap(({ recoveries }) => recoveries);
-  const stacks = STACKS.map(({ name }) => name).filter((name) => all.some(({ stack }) => stack === name));
-  const rows = Object.entries(FAILURE_TITLES).flatMap(([failure, failureTitle]) => {
-    const of = (route: string) => trials.filter((each) => each.failure === failure && each.route === route);
-    return Object.entries(ROUTE_TITLES).flatMap(([route, routeTitle]) => {
-      const own = of(route);
-      if (own.length === 0) return [];
-      const slowest = slowestMs(own);
-      const serverMs = median(own.map((each) => each.serverMs));
-      const ratio = slowest / slowestMs(of("patroni"));
-      const times = Number.isFinite(ratio) ? `, ×${ratio.toFixed(2)}` : "";
-      return [
-        [
-          `${failureTitle}: ${routeTitle}`,
-          seconds(serverMs),
-          ...stacks.map((stack) => cellOf(stack, own)),
-          Number.isFinite(slowest) ? `${seconds(slowest)} s${times}` : "–",
-          Number.isFinite(slowest) ? `${((slowest - serverMs) / 1_000).toFixed(2)} s` : "–",
-        ],
-      ];
-    });
+  const rows = rowsOf(report).map(({ title, own, peer }) => {
+    const slowest = slowestMs(own);
+    const serverMs = median(own.map((each) => each.serverMs));
+    const ratio = slowest / slowestMs(peer);
+    const recovers = Number.isFinite(slowest);
+    return [
+      title,
+      `${seconds(serverMs)} s`,
+      recovers ? `${seconds(slowest)} s` : "not all recover",
+      recovers ? `${((slowest - serverMs) / 1_000).toFixed(2)} s` : "–",
+      Number.isFinite(ratio) ? ratio.toFixed(2) : "–",
+    ];
   });
   const header = [
-    "seconds; errors",
-    "server",
-    ...stacks,
-    "slowest, × Patroni's",
-    "the slowest minus the server",
+    "failure and path",
+    "server's downtime",
+    "slowest application",
+    "its delay after the server",
+    "its time ÷ that with Patroni",
   ];
   const tally = (isOfPeer: boolean): string => {
     const own = trials
@@ -126,18 +146,19 @@ function runsText(trials: ApplicationsReport["trials"]): string {
 }
 
 /** One run that does not recover marks the cell. */
-function cellOf(stack: string, trials: readonly Trial[]): string {
-  const own = trials.flatMap(({ recoveries }) => recoveries.filter((each) => each.stack === stack));
-  if (own.length === 0) return "–";
-  const stuck = own.filter(({ outcome }) => outcome !== "recovers");
+function timeCell(runs: readonly Recovery[]): string {
+  const stuck = runs.filter(({ outcome }) => outcome !== "recovers");
   if (stuck[0] !== undefined)
-    return `${stuckText(stuck[0])}${stuck.length < own.length ? ` in ${stuck.length} of ${own.length}` : ""}`;
-  const middle = (of: (each: (typeof own)[number]) => number) => median(own.map(of));
-  const requestMs = middle(({ lastRequestMs }) => lastRequestMs);
-  const slow = requestMs > SLOW_REQUEST_MS ? `; then ${seconds(requestMs)} a request` : "";
-  const restart = own.some(({ restarts }) => restarts > 0) ? "; restarted" : "";
-  const errors = Math.ceil(middle((each) => each.errors));
-  return `${seconds(middle(({ backMs }) => backMs ?? 0))}; ${errors}${slow}${restart}`;
+    return `${stuckText(stuck[0])}${stuck.length < runs.length ? ` in ${stuck.length} of ${runs.length}` : ""}`;
+  const requestMs = median(runs.map(({ lastRequestMs }) => lastRequestMs));
+  const slow = requestMs > SLOW_REQUEST_MS ? `, then ${seconds(requestMs)} s for each request` : "";
+  return `${seconds(median(runs.map(({ backMs }) => backMs ?? 0)))} s${slow}`;
+}
+
+function errorsCell(runs: readonly Recovery[]): string {
+  if (runs.some(({ outcome }) => outcome !== "recovers")) return "–";
+  const restart = runs.some(({ restarts }) => restarts > 0) ? ", and its process restarted" : "";
+  return `${Math.ceil(median(runs.map(({ errors }) => errors)))}${restart}`;
 }
 
 function stuckText({ outcome, isWarned }: Recovery): string {

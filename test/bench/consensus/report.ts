@@ -95,9 +95,19 @@ export function markdown(report: ConsensusReport): string {
   const lines: string[] = [];
   if (report.cells.length > 0) {
     lines.push(
-      "| operations per second, latency p50 (p99) | etcd | guacamole, inside a member | throughput ÷ etcd | guacamole, HTTPS API with token | throughput ÷ etcd |",
+      "| operations per second | etcd | guacamole, inside a member | ÷ etcd | guacamole, HTTPS API | ÷ etcd |",
       "| --- | --- | --- | --- | --- | --- |",
-      ...(["write", "read"] as const).flatMap((kind) => loadRows(report, kind)),
+      ...loadRows(report, (etcd, inside, api) => [
+        rate(etcd),
+        rate(inside),
+        ratio(inside, etcd),
+        rate(api),
+        ratio(api, etcd),
+      ]),
+      "",
+      "| median latency | etcd | guacamole, inside a member | guacamole, HTTPS API |",
+      "| --- | --- | --- | --- |",
+      ...loadRows(report, (...seen) => seen.map(latency)),
       "",
     );
     lines.push(floorLine(report), "");
@@ -118,23 +128,28 @@ function floorLine(report: ConsensusReport): string {
   return `Baseline in the same run: appending 256 bytes to a file and syncing it takes ${milliseconds(floor.p50Ms)} (p99 ${milliseconds(floor.p99Ms)}). One client's write takes ${multiple("etcd")} times as long with etcd, ${multiple("inside")} times inside a member, ${multiple("api")} times through the API.`;
 }
 
-function loadRows(report: ConsensusReport, kind: "write" | "read"): readonly string[] {
-  const etcd = series(report, "etcd", kind);
-  const inside = series(report, "inside", kind);
-  const api = series(report, "api", kind);
-  const what = kind === "write" ? "writes" : "linearizable reads";
-  return inside.map((ours) => {
-    const { clients } = ours;
-    const theirs = etcd.find((each) => each.clients === clients);
-    const outside = api.find((each) => each.clients === clients);
-    const who = clients === 1 ? "1 client" : `${clients} clients`;
-    return `| ${what}, ${who} | ${cells([theirs])} | ${cells([ours])} | ${ratio(ours, theirs)} | ${cells([outside])} | ${ratio(outside, theirs)} |`;
-  });
+/** A row for writes and for reads with each number of clients. */
+function loadRows(
+  report: ConsensusReport,
+  cells: (etcd: Seen | undefined, inside: Seen, api: Seen | undefined) => readonly string[],
+): readonly string[] {
+  return (["write", "read"] as const).flatMap((kind) =>
+    series(report, "inside", kind).map((inside) => {
+      const { clients } = inside;
+      const of = (subject: Subject) => series(report, subject, kind).find((each) => each.clients === clients);
+      const what = kind === "write" ? "writes" : "linearizable reads";
+      const who = clients === 1 ? "1 client" : `${clients} clients`;
+      return `| ${what}, ${who} | ${cells(of("etcd"), inside, of("api")).join(" | ")} |`;
+    }),
+  );
 }
 
-function cells([seen]: readonly [Seen | undefined]): string {
-  if (seen === undefined) return NONE;
-  return `${thousands(seen.perSecond)}/s, ${milliseconds(seen.p50Ms)} (p99 ${milliseconds(seen.p99Ms)})`;
+function rate(seen: Seen | undefined): string {
+  return seen === undefined ? NONE : thousands(seen.perSecond);
+}
+
+function latency(seen: Seen | undefined): string {
+  return seen === undefined ? NONE : `${milliseconds(seen.p50Ms)} (p99 ${milliseconds(seen.p99Ms)})`;
 }
 
 /** Of the throughputs: above 1, ours is faster. */
@@ -172,16 +187,16 @@ function restartLines({ entries, etcd, whole: kept, compacted }: Restart): reado
 
 function steadyLine({ lastedMs, busyProcesses, elections, commits }: Steady): string {
   const lasted = lastedMs >= 3_600_000 ? "an hour" : `${Math.round(lastedMs / 1000)} s`;
-  return `Elections during ${lasted} with ${busyProcesses} processes keeping every core busy: ${elections} (writes of one client during that time: ${cells([commits])}).`;
+  return `Elections during ${lasted} with ${busyProcesses} processes keeping every core busy: ${elections}. Meanwhile, one client made ${rate(commits)} writes a second, with a median latency of ${latency(commits)}.`;
 }
 
 function growthLines(growth: readonly Growth[]): readonly string[] {
   return [
-    "| writes, by size of the Raft group | 1 client | 64 clients |",
-    "| --- | --- | --- |",
+    "| size of the Raft group | writes a second, 1 client | their median latency | writes a second, 64 clients | their median latency |",
+    "| --- | --- | --- | --- | --- |",
     ...growth.map(({ voters, learners, oneClient, manyClients }) => {
       const group = learners === 0 ? `${voters} voters` : `${voters} voters, ${learners} learners`;
-      return `| ${group} | ${cells([oneClient])} | ${cells([manyClients])} |`;
+      return `| ${group} | ${[oneClient, manyClients].flatMap((seen) => [rate(seen), latency(seen)]).join(" | ")} |`;
     }),
   ];
 }

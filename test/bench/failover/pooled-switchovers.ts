@@ -227,7 +227,7 @@ export function pooledMarkdown(measured: readonly Measured[]): string {
   const [oursMs = Number.NaN] = measured.map((each) => median(waitOf(each)));
   const row = (title: string, cell: (each: Measured) => string) => [title, ...measured.map(cell)];
   const count = (of: (sample: PooledSample) => number) => (each: Measured) =>
-    `${median(each.samples.map(of))} (${Math.max(...each.samples.map(of))})`;
+    `${median(each.samples.map(of))} (at most ${Math.max(...each.samples.map(of))})`;
   const rows = [
     row(
       "errors",
@@ -237,18 +237,18 @@ export function pooledMarkdown(measured: readonly Measured[]): string {
       `clients with an error, of ${CLIENTS}`,
       count(({ failedClients }) => failedClients),
     ),
-    row("longest wait", (each) => `${short(median(waitOf(each)))} (${short(Math.max(...waitOf(each)))})`),
-    row("longest wait, × guacamole's", (each) => ratioText(median(waitOf(each)) / oursMs)),
+    row(
+      "longest wait",
+      (each) => `${short(median(waitOf(each)))} (at most ${short(Math.max(...waitOf(each)))})`,
+    ),
+    row("longest wait ÷ guacamole's", (each) => ratioText(median(waitOf(each)) / oursMs)),
     row(
       "acknowledged rows lost",
       count(({ lost }) => lost),
     ),
     row("switchovers measured", ({ samples }) => `${samples.length}`),
   ];
-  const header = [
-    "errors and longest wait at a switchover: median (max)",
-    ...measured.map(({ title }) => title),
-  ];
+  const header = ["median of the switchovers", ...measured.map(({ title }) => title)];
   const settings = new Set(measured.map((each) => `- ${each.settings}`));
   return `${table(header, rows)}\n\n${[...settings].join("\n")}`;
 }

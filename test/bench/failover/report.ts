@@ -80,14 +80,14 @@ export function lostRows(samples: readonly Sample[]): number {
 
 /** For docs/benchmarks.md, which has the time to full redundancy elsewhere, with and without a rewind apart. */
 export function publishedMarkdown(report: FailoverReport): string {
-  return [gapTable(report, columnsOf(report)), lossLine(report), settingsLines(report)].join("\n\n");
+  return [gapTables(report, columnsOf(report)), lossLine(report), settingsLines(report)].join("\n\n");
 }
 
 /** For the terminal. */
 export function markdown(report: FailoverReport): string {
   const columns = columnsOf(report);
   const parts = [
-    gapTable(report, columns),
+    gapTables(report, columns),
     wholeTable(report, columns),
     independenceTable(report),
     bringUpLine(report, columns),
@@ -103,41 +103,48 @@ function columnsOf({ samples }: FailoverReport): Columns {
   return COLUMNS.filter((column) => samples.some((each) => nameOf(each) === nameOf(column)));
 }
 
-function gapTable(report: FailoverReport, columns: Columns): string {
+/** The medians, the longest runs, and the medians as multiples of the baseline's. */
+function gapTables(report: FailoverReport, columns: Columns): string {
   const managers = columns.filter(({ system }) => system !== "bare");
-  const rows = eachRow(report, columns, (scenario, mode) => {
-    const floor = report.samples.filter(
-      (each) => each.system === "bare" && each.scenario === scenario && each.mode === mode,
+  const gapsOf = (samples: readonly Sample[]) => samples.map(({ gapMs }) => gapMs);
+  const runs: number[] = [];
+  const tableOf = (
+    heading: string,
+    shown: Columns,
+    cell: (samples: readonly Sample[], floorMs: number) => string,
+  ): string =>
+    table(
+      [heading, ...shown.map(({ title }) => title)],
+      eachRow(report, shown, (scenario, mode) => {
+        const floor = report.samples.filter(
+          (each) => each.system === "bare" && each.scenario === scenario && each.mode === mode,
+        );
+        return shown.map((column) => {
+          const samples = column.system === "bare" ? floor : samplesOf(report, column, mode, scenario);
+          if (samples.length === 0) return NONE;
+          runs.push(samples.length);
+          return cell(samples, median(gapsOf(floor)));
+        });
+      }),
     );
-    const floorMs = median(floor.map(({ gapMs }) => gapMs));
-    return [
-      floor.length === 0 ? NONE : `${short(floorMs)}, n=${floor.length}`,
-      ...managers.map((column) => gapCell(samplesOf(report, column, mode, scenario), floorMs)),
-    ];
-  });
-  return table(
-    [
-      "write downtime: median (max), × baseline",
-      "bare PostgreSQL (baseline)",
-      ...managers.map(({ title }) => title),
-    ],
-    rows,
-  );
+  return [
+    tableOf("median write downtime", columns, medianCell),
+    tableOf("longest write downtime", managers, (samples) => short(Math.max(...gapsOf(samples)))),
+    tableOf("median ÷ that of bare PostgreSQL", managers, (samples, floorMs) =>
+      Number.isFinite(floorMs) ? ratioText(median(gapsOf(samples)) / floorMs) : NONE,
+    ),
+    `Runs in each cell: ${[...new Set([Math.min(...runs), Math.max(...runs)])].join(" to ")}.`,
+  ].join("\n\n");
 }
 
-function gapCell(samples: readonly Sample[], floorMs: number): string {
-  if (samples.length === 0) return NONE;
-  const gaps = samples.map(({ gapMs }) => gapMs);
-  const middleMs = median(gaps);
-  const ratio = Number.isFinite(floorMs) ? `, ×${ratioText(middleMs / floorMs)}` : "";
-  const spread = samples.length === 1 ? "" : ` (${short(Math.max(...gaps))})`;
+function medianCell(samples: readonly Sample[]): string {
   const lost = lostRows(samples);
   const failed = samples.filter(({ problem }) => problem !== null).length;
-  const remarks = [
+  return [
+    short(median(samples.map(({ gapMs }) => gapMs))),
     ...(lost > 0 ? [`**${lost.toLocaleString("en-US")} rows lost**`] : []),
     ...(failed > 0 ? [`**${failed} did not recover**`] : []),
-  ];
-  return [`${short(middleMs)}${spread}${ratio}, n=${samples.length}`, ...remarks].join(", ");
+  ].join(", ");
 }
 
 function wholeTable(report: FailoverReport, columns: Columns): string {

@@ -57,7 +57,13 @@ async function measureSize(
   const measure = async (job: string, work: (signal: AbortSignal) => Promise<unknown>, limits = 1) => {
     const cost = await measureCost(member, work, limits * limitMs);
     costs.set(job, cost);
-    const cells = [secondsOf(cost), `${cost.rows} rows`, memoryOf(cost), stallOf(cost), cost.failure ?? ""];
+    const cells = [
+      secondsOf(cost),
+      `${cost.rows} rows`,
+      ...memoryOf(cost),
+      stallOf(cost),
+      cost.failure ?? "",
+    ];
     say(`bench: ${size} ${name}, ${job}: ${cells.join("; ")}`);
     if (cost.isCutShort) throw cutShort;
   };
@@ -72,15 +78,15 @@ async function measureSize(
 
 function secondsOf({ seconds, postgresSeconds, isCutShort, failure }: Cost): string {
   const prefix = isCutShort ? "more than " : failure === null ? "" : "fails after ";
-  return `${prefix}${seconds.toFixed(2)} (${postgresSeconds.toFixed(2)})`;
+  return `${prefix}${seconds.toFixed(2)} s (${postgresSeconds.toFixed(2)} s in PostgreSQL)`;
 }
 
-function memoryOf({ memberMb, supervisorMb }: Cost): string {
-  return `${memberMb.toFixed(0)}, ${supervisorMb.toFixed(0)}`;
+function memoryOf({ memberMb, supervisorMb }: Cost): readonly string[] {
+  return [memberMb, supervisorMb].map((mb) => `${mb.toFixed(0)} MB`);
 }
 
 function stallOf({ stallMs, busyMs }: Cost): string {
-  return `${stallMs.toFixed(0)} (${busyMs.toFixed(0)})`;
+  return `${stallMs.toFixed(0)} ms (${busyMs.toFixed(0)} ms of CPU)`;
 }
 
 /** Of the commands that only read, each dimension shows the one that costs most at the large size. */
@@ -93,28 +99,27 @@ export function growthTable(growths: readonly Growth[]): string {
       !reading.includes(each) || each === reading.find(({ dimension }) => dimension === each.dimension),
   );
   const thousands = ({ rows }: Cost) => Math.round(rows / 1_000).toLocaleString("en");
-  return table(
-    [
-      "usual size: job",
-      "CPU seconds (PostgreSQL and its tools)",
-      "at ten times the size",
-      "ratio",
-      "thousands of rows read",
-      "peak MB: member, supervisor",
-      "slowest health check, ms (CPU)",
-    ],
-    shown.map(({ dimension, size, job, usual, large }) => [
-      `${size.toLocaleString("en")} ${dimension.replace("-", " ")}: ${job.replace(READING, "")}`,
+  const tableOf = (header: readonly string[], cells: (growth: Growth) => readonly string[]): string =>
+    table(
+      ["usual size and job", ...header],
+      shown.map((each) => [
+        `${each.size.toLocaleString("en")} ${each.dimension.replace("-", " ")}: ${each.job.replace(READING, "")}`,
+        ...cells(each),
+      ]),
+    );
+  return [
+    tableOf(["CPU time at the usual size", "at ten times the size", "ratio"], ({ usual, large }) => [
       secondsOf(usual),
       ...(large === null
-        ? ["not reached", "–", "–", "–", "–"]
-        : [
-            secondsOf(large),
-            (large.seconds / usual.seconds).toFixed(1),
-            `${thousands(usual)} to ${thousands(large)}`,
-            memoryOf(large),
-            stallOf(large),
-          ]),
+        ? ["not reached", "–"]
+        : [secondsOf(large), (large.seconds / usual.seconds).toFixed(1)]),
     ]),
-  );
+    tableOf(
+      ["thousands of rows read", "member's peak memory", "supervisor's peak memory", "slowest health check"],
+      ({ usual, large }) =>
+        large === null
+          ? ["–", "–", "–", "–"]
+          : [`from ${thousands(usual)} to ${thousands(large)}`, ...memoryOf(large), stallOf(large)],
+    ),
+  ].join("\n\n");
 }

@@ -66,16 +66,13 @@ async function memoryAtRest(member: LoneMember): Promise<MemoryAtRest> {
 }
 
 export function leakTable(readings: readonly MemoryAtRest[]): string {
-  const row = (title: string, key: keyof MemoryAtRest) => [
-    title,
-    ...readings.map((each) => each[key].toFixed(0)),
-  ];
   return table(
-    ["after tenth", ...readings.map((_, tenth) => String(tenth))],
-    [
-      row("member, MB", "memberMb"),
-      row("supervisor, MB", "supervisorMb"),
-      row("member's open files", "descriptors"),
-    ],
+    ["share of the requests sent", "member's memory", "supervisor's memory", "member's open files"],
+    readings.map(({ memberMb, supervisorMb, descriptors }, tenth) => [
+      `${10 * tenth} %`,
+      `${memberMb.toFixed(0)} MB`,
+      `${supervisorMb.toFixed(0)} MB`,
+      String(descriptors),
+    ]),
   );
 }

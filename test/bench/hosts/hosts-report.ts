@@ -98,15 +98,15 @@ export function hostsTable({ ours, peer }: HostsReport): string {
     ["figure", "guacamole", peer.version, "ratio"],
     [
       row("CPU that 100 hosts add to the busiest member, of one core", 1, " %", added(100, "percent")),
-      row("connections a second that they add", 0, "", added(100, "connectionsPerSecond")),
+      row("connections a second that 100 hosts add", 0, "", added(100, "connectionsPerSecond")),
       row("CPU of one HAProxy, of one core", 2, " %", ({ costs }) => ({
         amount: costs.find(({ hosts }) => hosts === 1)?.hostsPercent ?? Number.NaN,
       })),
-      row("from the server's first write to a new session's, after a crash", 2, " s", session("crash")),
-      row("the same after a switchover", 2, " s", session("switchover")),
+      row("delay until a new session writes, after a crash", 2, " s", session("crash")),
+      row("delay until a new session writes, after a switchover", 2, " s", session("switchover")),
       row("the server's downtime after a crash", 2, " s", quiet),
-      row(`the same with ${MOST_HOSTS} more hosts`, 2, " s", crowdedDowntime),
-      row(`with ${MOST_HOSTS} more hosts ÷ without them`, 2, "", (build) => {
+      row(`the server's downtime after a crash, with ${MOST_HOSTS} more hosts`, 2, " s", crowdedDowntime),
+      row(`downtime with ${MOST_HOSTS} more hosts ÷ downtime without them`, 2, "", (build) => {
         const figure = crowdedDowntime(build);
         return { ...figure, amount: figure.amount / quiet(build).amount };
       }),

@@ -120,23 +120,28 @@ export function throughputTable({
     ["CPU time per transaction", "microseconds", (value) => `${count(value)} µs`],
     ["CPU of all managers, of one core", "managersPercent", (value) => `${value.toFixed(1)} %`],
   ];
-  const rows = (Object.keys(peer?.rounds[0] ?? {}) as Workload[]).flatMap((workload) =>
+  const figures = (Object.keys(peer?.rounds[0] ?? {}) as Workload[]).flatMap((workload) =>
     measures.map(([title, key, text]) => {
       const of = (column: typeof peer) =>
         column?.rounds.map((round) => round[workload]?.[key] ?? Number.NaN) ?? [];
       const ratio = (column: typeof peer) =>
         withError(of(column).map((value, index) => value / (of(peer)[index] ?? Number.NaN)));
-      return [
-        `\`${workload}\`: ${title}`,
-        ...columns.map((column) => spread(of(column), text)),
-        ...ours.map((column) => (key === "managersPercent" ? "–" : ratio(column))),
-      ];
+      return {
+        title: `\`${workload}\`: ${title}`,
+        spreads: columns.map((column) => spread(of(column), text)),
+        ratios: key === "managersPercent" ? null : ours.map(ratio),
+      };
     }),
   );
-  const ratioTitles = ours.map(({ title }) => (ours.length === 1 ? "ratio" : `ratio, ${title}`));
-  const header = ["median (min to max)", ...columns.map(({ title }) => title), ...ratioTitles];
   return [
-    table(header, rows),
+    table(
+      ["median (min to max)", ...columns.map(({ title }) => title)],
+      figures.map(({ title, spreads }) => [title, ...spreads]),
+    ),
+    table(
+      [`ratio to the set-up "${peer?.title}"`, ...ours.map(({ title }) => title)],
+      figures.flatMap(({ title, ratios }) => (ratios === null ? [] : [[title, ...ratios]])),
+    ),
     `${clients} clients, scale ${scale}, ${rounds} rounds of ${seconds} s.`,
     ...(differing.length === 0
       ? []

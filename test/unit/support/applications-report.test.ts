@@ -1,5 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import { type ApplicationsReport, markdown, type Route, summary } from "../../bench/applications/report.ts";
+import {
+  type ApplicationsReport,
+  eachApplication,
+  markdown,
+  type Route,
+  summary,
+} from "../../bench/applications/report.ts";
 
 /** One crash, with the time after which Django and Rails are back. Null: it hangs. */
 function crash(route: Route, ...backsMs: readonly (number | null)[]): ApplicationsReport["trials"][number] {
@@ -46,18 +52,21 @@ describe("the tables of applications", () => {
   });
 
   test("compare the slowest application with Patroni's", () => {
-    expect(markdown(REPORT)).toContain(
-      "| PostgreSQL killed: HAProxy | 0.3 | 0.6; 1 | 1.0; 2 | 1.0 s, ×0.50 |",
-    );
-    expect(markdown(REPORT)).toContain("| 0.5; 1 | **hangs** in 1 of 3 | – |");
+    expect(markdown(REPORT)).toContain("| PostgreSQL killed: HAProxy | 0.3 s | 1.0 s | 0.70 s | 0.50 |");
+    expect(markdown(REPORT)).toContain("| 0.3 s | not all recover | – | – |");
+  });
+
+  test("give each application's time and its errors apart", () => {
+    const [times, errors] = eachApplication(REPORT).split("\n\n");
+    expect(times).toContain("| PostgreSQL killed: HAProxy | 0.6 s | 1.0 s |");
+    expect(times).toContain("| 0.5 s | **hangs** in 1 of 3 |");
+    expect(errors).toContain("| PostgreSQL killed: HAProxy | 1 | 2 |");
   });
 
   test("take the rows of a later run, and name its build", () => {
     const repeated = { place: "there", setUps: ["a later build"], trials: [crash("haproxy", 400, 500)] };
     const tables = markdown({ ...REPORT, repeated });
-    expect(tables).toContain(
-      "| PostgreSQL killed: HAProxy | 0.3 | 0.4; 1 | 0.5; 2 | 0.5 s, ×0.25 | 0.20 s |",
-    );
+    expect(tables).toContain("| PostgreSQL killed: HAProxy | 0.3 s | 0.5 s | 0.20 s | 0.25 |");
     expect(tables).toContain('The rows "PostgreSQL killed: HAProxy" are from a later run: a later build;');
     expect(summary({ ...REPORT, repeated })).toContain("| PostgreSQL killed | 0.5 s | 2.0 s |");
   });

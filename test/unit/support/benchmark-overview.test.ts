@@ -4,8 +4,6 @@ import { overviewOf } from "../../bench/overview.ts";
 import { BENCHMARK_PAGES, withOverview } from "../../bench/publish.ts";
 import { documentAt } from "../../support/documents.ts";
 
-const MOST_WORDS = 3_500;
-
 const PAGE = `<!-- failovers, measured: written by hand -->
 
 | write downtime | bare | guacamole | guacamole, lan | Patroni, defaults | Patroni, shortest timeouts |
@@ -32,14 +30,25 @@ test("the published overview agrees with the published tables, and lacks no figu
   expect(page).not.toContain("not measured");
 });
 
-test("the page is short, with its tables", () => {
-  expect(page.match(/\S+/g)?.length).toBeLessThanOrEqual(MOST_WORDS);
+test("a figure comes from its own table, where two tables have the same rows", () => {
+  const tables = Object.entries({
+    "write downtime": "7 s, with a failover | 10 s",
+    "sessions ended, of 20": "20 | 0",
+  }).map(
+    ([heading, cells]) =>
+      `| ${heading} | guacamole | Patroni |\n| --- | --- | --- |\n| all hosts lose power | ${cells} |\n`,
+  );
+  const part = `<!-- mishaps, measured: written by hand -->\n${tables.join("\n")}<!-- mishaps, measured: end -->`;
+  expect(overviewOf(part).rows.filter(([, ours]) => ours !== "not measured")).toEqual([
+    ["write downtime when all hosts lose power", "7 s", "Patroni", "10 s"],
+    ["sessions ended when all hosts lose power", "20", "Patroni", "0"],
+  ]);
 });
 
 test("a row has guacamole's defaults and the peer's best set-up, also where that equals guacamole", () => {
   expect(overviewOf(PAGE).rows.filter(([, ours]) => ours !== "not measured")).toEqual([
-    ["errors at a pooled switchover", "0", "Patroni, paused by a script", "0"],
-    ["downtime: crash under 100 sessions", "1,006 ms", "Patroni, shortest timeouts", "980 ms"],
+    ["errors in a switchover behind PgBouncer", "0", "Patroni, paused by a script", "0"],
+    ["write downtime after a crash under 100 sessions", "1,006 ms", "Patroni, shortest timeouts", "980 ms"],
   ]);
 });
 

@@ -84,8 +84,10 @@ describe("the tables under load", () => {
       columns: [column("ours", 900, 2_000), column("plain", 1_000, 2_000)],
       differing: [],
     });
-    expect(text).toContain("per second | 1,450 (900 to 2,000) | 1,500 (1,000 to 2,000) | 0.95 ± 0.05 |");
-    expect(text).toContain("| 1,350 µs (900 µs to 1,800 µs) | 1.06 ± 0.06 |");
+    expect(text).toContain("per second | 1,450 (900 to 2,000) | 1,500 (1,000 to 2,000) |");
+    expect(text).toContain("transactions per second | 0.95 ± 0.05 |");
+    expect(text).toContain("| 1,350 µs (900 µs to 1,800 µs) |");
+    expect(text).toContain("CPU time per transaction | 1.06 ± 0.06 |");
   });
 
   test("settings differ, names and places do not", () => {

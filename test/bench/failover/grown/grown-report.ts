@@ -57,21 +57,25 @@ export function trialLines(sample: GrownSample, size: Size): readonly string[] {
 
 export function grownMarkdown({ size, samples }: GrownReport): string {
   const contenders = [...Map.groupBy(samples, titleOf)];
-  const rows = SCENARIOS.flatMap((scenario) =>
-    contenders.flatMap(([title, own]) => {
-      const done = own.filter((each) => each.scenario === scenario);
-      return done.length === 0 ? [] : [[`${SCENARIO_TEXTS[scenario].title}: ${title}`, ...cells(done, size)]];
-    }),
-  );
-  const header = [
-    "write downtime: median (max)",
-    "empty",
-    "grown",
-    "grown ÷ empty",
-    `including other stalls of ${STALL_MS} ms or more: empty, grown`,
-    "time to full redundancy: empty, grown",
-    "runs with a rewind: empty, grown",
-  ];
+  const tables = SCENARIOS.flatMap((scenario) => {
+    const columns = [
+      ...Map.groupBy(
+        samples.filter((each) => each.scenario === scenario),
+        titleOf,
+      ),
+    ];
+    if (columns.length === 0) return [];
+    const header = [SCENARIO_TEXTS[scenario].title, ...columns.map(([title]) => title)];
+    return [
+      table(
+        header,
+        rowsOf(
+          columns.map(([, own]) => own),
+          size,
+        ),
+      ),
+    ];
+  });
   const lines = contenders.map(([title, own]) => {
     const found = own.filter(({ isGrown }) => isGrown).flatMap((each) => each.found);
     const least = (part: keyof Size): number => Math.min(...found.map((each) => each[part]));
@@ -87,25 +91,41 @@ export function grownMarkdown({ size, samples }: GrownReport): string {
   });
   return [
     `Each grown server has ${sizeText(size)}. The recycled WAL segments are ${size.isWritten ? "written in full" : "allocated, but not written"}.${size.diverges === true ? " Each crash leaves diverged WAL." : ""}`,
-    table(header, rows),
+    ...tables,
     lines.join("\n"),
   ].join("\n\n");
 }
 
-function cells(samples: readonly GrownSample[], size: Size): readonly string[] {
-  const empty = samples.filter(({ isGrown }) => !isGrown);
-  const grown = samples.filter(({ isGrown }) => isGrown);
-  const ratio = median(grown.map(({ gapMs }) => gapMs)) / median(empty.map(({ gapMs }) => gapMs));
-  const both = (times: (sample: GrownSample) => number | readonly number[]): string =>
-    [empty, grown].map((each) => short(median(each.flatMap(times)))).join(", ");
+/** Each figure has a row for the empty cluster and one for the grown cluster. */
+function rowsOf(columns: readonly (readonly GrownSample[])[], size: Size): readonly (readonly string[])[] {
+  const only = (samples: readonly GrownSample[], isGrown: boolean) =>
+    samples.filter((each) => each.isGrown === isGrown);
+  const both = (title: string, cell: (samples: readonly GrownSample[]) => string) =>
+    [false, true].map((isGrown) => [
+      `${title}, ${isGrown ? "grown" : "empty"}`,
+      ...columns.map((samples) => cell(only(samples, isGrown))),
+    ]);
+  const middle =
+    (times: (sample: GrownSample) => number | readonly number[]) => (samples: readonly GrownSample[]) =>
+      short(median(samples.flatMap(times)));
+  const ratios = columns.map((samples) => {
+    const gapMs = (isGrown: boolean) => median(only(samples, isGrown).map((each) => each.gapMs));
+    const ratio = gapMs(true) / gapMs(false);
+    return Number.isFinite(ratio) ? ratio.toFixed(2) : "–";
+  });
   return [
-    gapCell(empty, size),
-    gapCell(grown, size),
-    Number.isFinite(ratio) ? ratio.toFixed(2) : "–",
-    both(({ stalls = [] }) => stalls.reduce((sum, { forMs }) => sum + forMs, 0)),
+    ...both("write downtime", (samples) => gapCell(samples, size)),
+    ["write downtime, grown ÷ empty", ...ratios],
+    ...both(
+      `downtime with all stalls of ${STALL_MS} ms or more`,
+      middle(({ stalls = [] }) => stalls.reduce((sum, { forMs }) => sum + forMs, 0)),
+    ),
     // The floor's third server is built by the benchmark.
-    both(({ system, wholeMs }) => (system === "bare" ? [] : (wholeMs ?? []))),
-    [empty, grown].map(rewindsCell).join(", "),
+    ...both(
+      "time to full redundancy",
+      middle(({ system, wholeMs }) => (system === "bare" ? [] : (wholeMs ?? []))),
+    ),
+    ...both("runs with a rewind", rewindsCell),
   ];
 }
 
@@ -126,7 +146,7 @@ function gapCell(samples: readonly GrownSample[], size: Size): string {
     [samples.filter((each) => isShort(each, size)).length, "not fully grown"],
   ] as const;
   return [
-    `${short(median(gaps))}${gaps.length === 1 ? "" : ` (${short(Math.max(...gaps))})`}, n=${samples.length}`,
+    `${short(median(gaps))}${gaps.length === 1 ? "" : ` (longest of ${gaps.length} runs: ${short(Math.max(...gaps))})`}`,
     ...remarks.flatMap(([times, text]) => (times === 0 ? [] : [`**${count(times)} ${text}**`])),
   ].join(", ");
 }

@@ -5,7 +5,7 @@ import type { System } from "../rival.ts";
 import type { Stall } from "../writers.ts";
 import { CONTENDERS, type Contender, OURS } from "./contenders.ts";
 import { MISHAPS } from "./mishap.ts";
-import { type Defeat, TRADE_OFFS, type TradeOff, tradeOffFor } from "./trade-offs.ts";
+import { type Defeat, type TradeOff, tradeOffFor } from "./trade-offs.ts";
 
 export interface MishapSample {
   readonly system: System;
@@ -105,7 +105,7 @@ export function sampleLine({ title }: Contender, sample: MishapSample): string {
     .filter(({ forMs }) => forMs >= NOISE_MS)
     .map(({ afterMs, forMs }) => `; none for ${seconds(forMs)} s after ${seconds(afterMs)} s`);
   const timeOfDay = new Date(sample.atWallMs).toISOString().slice(11, 23);
-  return `bench: ${title}: ${sample.mishap} at ${timeOfDay} UTC: ${cell([sample])}${silences.join("")}`;
+  return `bench: ${title}: ${sample.mishap} at ${timeOfDay} UTC: ${downtimeCell([sample])}; ${sample.ended} sessions ended${silences.join("")}`;
 }
 
 export function mishapsMarkdown({ samples }: MishapsReport): string {
@@ -116,28 +116,30 @@ export function mishapsMarkdown({ samples }: MishapsReport): string {
     return own.length === 0 ? [] : [{ title, cells, worse: defeats(own) }];
   });
   const rounds = span(rows.flatMap(({ cells }) => cells.map(({ length }) => length)));
-  const header = [
-    `write downtime; sessions ended, of ${span(samples.map(({ sessions }) => sessions))}`,
-    ...contenders.map(({ title }) => title),
-    "guacamole is worse",
-  ];
-  const parts = [
+  const tableOf = (heading: string, cell: (runs: readonly MishapSample[]) => string): string =>
     table(
-      header,
-      rows.map(({ title, cells, worse }) => [title, ...cells.map(cell), worse.map(verdict).join("; ")]),
-    ),
-    TRADE_OFFS.map(({ name, reason }) => `- *${name}*: ${reason}`).join("\n"),
+      [heading, ...contenders.map(({ title }) => title)],
+      rows.map(({ title, cells }) => [title, ...cells.map((runs) => (runs.length === 0 ? "–" : cell(runs)))]),
+    );
+  const verdicts = rows.flatMap(({ title, worse }) => worse.map((defeat) => verdict(title, defeat)));
+  const parts = [
+    tableOf("write downtime", downtimeCell),
+    tableOf(`sessions ended, of ${span(samples.map(({ sessions }) => sessions))}`, sessionsCell),
+    ...(verdicts.length === 0 ? [] : ["guacamole does worse in these cases:", verdicts.join("\n")]),
     `Each range is that of ${rounds} runs. Acknowledged rows lost: ${sum(samples.map(({ lost }) => lost))}. Measured on ${[...new Set(samples.map(({ version }) => version))].join("; ")}.`,
   ];
   return parts.join("\n\n");
 }
 
-function verdict({ text, tradeOff }: JudgedDefeat): string {
-  return `${text} (${tradeOff === null ? "**unexplained**" : `*${tradeOff.name}*`})`;
+function verdict(incident: string, { text, tradeOff }: JudgedDefeat): string {
+  return `- **When ${incident}:** ${text}. ${tradeOff?.reason ?? "This is **unexplained**."}`;
 }
 
-function cell(samples: readonly MishapSample[]): string {
-  if (samples.length === 0) return "–";
+function sessionsCell(samples: readonly MishapSample[]): string {
+  return span(samples.map(({ ended }) => ended));
+}
+
+function downtimeCell(samples: readonly MishapSample[]): string {
   const remark = (text: string, isSo: (sample: MishapSample) => boolean): readonly string[] => {
     const times = samples.filter(isSo).length;
     if (times === 0) return [];
@@ -146,11 +148,10 @@ function cell(samples: readonly MishapSample[]): string {
   const lost = samples.map((each) => each.lost);
   return [
     `${span(samples.map(silentMs), seconds)} s`,
-    span(samples.map(({ ended }) => ended)),
-    ...remark("failover", ({ isReplaced }) => isReplaced),
+    ...remark("with a failover", ({ isReplaced }) => isReplaced),
     ...remark("**did not recover**", ({ isWhole }) => !isWhole),
     ...(Math.max(...lost) > 0 ? [`**acknowledged rows lost: ${span(lost)}**`] : []),
-  ].join("; ");
+  ].join(", ");
 }
 
 function samplesOf({ system }: Contender, samples: readonly MishapSample[]): readonly MishapSample[] {

@@ -29,10 +29,10 @@ const START_MS_MAX = 3_000;
 /** After a power cut, an election and a promotion follow that start. */
 const COLD_START_MS_MAX = 5_000;
 
-export const TRADE_OFFS: readonly TradeOff[] = [
+const TRADE_OFFS: readonly TradeOff[] = [
   {
     name: "early failover",
-    reason: `No manager can know when an outage will end. guacamole fails over after ${PATIENCE_MS / 1000} s so that writes resume, and that ends the old primary's sessions. This explains sessions that a failover ended in a longer outage, and no downtime.`,
+    reason: `No manager can know when an outage will end. guacamole fails over after its heartbeat timeout of ${PATIENCE_MS / 1000} s so that writes resume, and a failover ends the old primary's sessions.`,
     explains: ({ measure }, { mishap, ours }) =>
       measure === "sessions" &&
       MISHAPS.some(({ name, outageMs = 0 }) => name === mishap && outageMs > PATIENCE_MS) &&
@@ -40,13 +40,13 @@ export const TRADE_OFFS: readonly TradeOff[] = [
   },
   {
     name: "checked start",
-    reason: `After a boot, a member starts before its PostgreSQL, and waits up to 2 s for a Raft leader, which would tell it that its host is a copy of another. This explains up to ${START_MS_MAX / 1000} s of downtime while commits wait for standbys that boot.`,
+    reason: `After a boot, a member waits up to 2 s for a Raft leader before it starts PostgreSQL, because the leader would tell it if its host were a copy of another. This start can add up to ${START_MS_MAX / 1000} s while commits wait for the standbys.`,
     explains: ({ measure, more }, { mishap }) =>
       measure === "downtime" && mishap === "standbys-away" && more <= START_MS_MAX,
   },
   {
     name: "promotion after a power cut",
-    reason: `All servers make the checked start and recover as standbys, and then one is promoted, so that a volume that was set back cannot become the primary's. This explains up to ${COLD_START_MS_MAX / 1000} s of downtime after all hosts have lost power.`,
+    reason: `After a power cut, all members wait briefly for a Raft leader, and all servers recover as standbys. Only then is one promoted, so that a server whose volume was set back to an older state cannot become the primary. This can add up to ${COLD_START_MS_MAX / 1000} s.`,
     explains: ({ measure, more }, { mishap }) =>
       measure === "downtime" && mishap === "power-cut" && more <= COLD_START_MS_MAX,
   },
