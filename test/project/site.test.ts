@@ -92,6 +92,14 @@ describe.skipIf(lack !== null)(`the manual's site (${lack ?? "in Chromium"})`, (
       );
       const manual = pages.filter((path) => path.startsWith("docs/") && path !== "docs/index.html");
       expect(manual.filter((path) => !listed.includes(`${BASE}${path}`))).toEqual([]);
+      expect(await page.locator(".VPSidebar h2").allTextContents()).toEqual([
+        "Start",
+        "Deploy",
+        "Operate",
+        "Automate",
+        "Look up",
+        "The project",
+      ]);
     }));
 
   test("finds a command, a key, a warning and an environment variable", () =>
@@ -123,6 +131,19 @@ describe.skipIf(lack !== null)(`the manual's site (${lack ?? "in Chromium"})`, (
         await page.addStyleTag({ content: "* { transition: none !important }" });
         expect({ path, findings: await judgePage(page) }).toEqual({ path, findings: [] });
       }
+    }));
+
+  test("has no table that is cut off on a desktop", () =>
+    visit(site, async (page, open) => {
+      const cutOff: string[] = [];
+      for (const path of pages) {
+        await open(path);
+        const headers = await page.evaluate<string[]>(
+          "[...document.querySelectorAll('main table')].filter((table) => table.scrollWidth > table.clientWidth + 1).map((table) => table.rows[0].innerText)",
+        );
+        cutOff.push(...headers.map((header) => `${path}: ${header}`));
+      }
+      expect(cutOff).toEqual([]);
     }));
 
   test("has no page that is wider than a phone, or that logs an error", () =>
