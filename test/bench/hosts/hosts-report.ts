@@ -140,7 +140,11 @@ export function costsTable({ ours, peer }: HostsReport): string {
     ...["application hosts", "member's CPU", "connections a second", "open connections", "anonymous memory"],
     ...["hosts' CPU", "all cores busy"],
   ];
-  return `${table(header, rows)}\n\n${likeness(ours, "guacamole")} ${likeness(peer, peer.version)}`;
+  // The figures of the members and those of the machine would be too wide for one table.
+  const ofMembers = (cells: readonly string[]) => cells.slice(0, -2);
+  const ofMachine = (cells: readonly string[]) => [...cells.slice(0, 1), ...cells.slice(-2)];
+  const tables = [ofMembers, ofMachine].map((part) => table(part(header), rows.map(part)));
+  return `${tables.join("\n\n")}\n\n${likeness(ours, "guacamole")} ${likeness(peer, peer.version)}`;
 }
 
 export function hostsFacts({ ours, haproxy, rounds, seconds }: HostsReport): readonly string[] {
