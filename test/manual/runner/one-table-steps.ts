@@ -20,7 +20,7 @@ async function find(
   host: DebianHost,
 ): Promise<{ readonly output: string; readonly commands: readonly string[] }> {
   const output = await page.run("find", host);
-  return { output, commands: output.match(/guacamole restore open .*/g) ?? [] };
+  return { output, commands: output.match(/guacamole restore open --to-lsn .*/g) ?? [] };
 }
 
 /** @returns the host of the copy, and the line that brings the data back. */
