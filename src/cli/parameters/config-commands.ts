@@ -426,11 +426,16 @@ async function restartIfPending(
     .catch(async (error: unknown) => {
       if (!isProblem(error, "not-pending")) throw error;
       // The refusal is based on the members' statuses, which may lag, so the servers are asked directly.
-      const { pendingRestart } = await readParameters(client);
+      const { pendingRestart, unseen } = await readParameters(client);
       if (pendingRestart.length > 0) throw error;
+      ports.terminal.err(
+        unseen.length === 0
+          ? "No restart is needed.\n"
+          : `Nothing was restarted. PostgreSQL on ${unseen.map(({ member }) => member).join(", ")} could not be queried: 'guacamole status' shows whether it runs.\n`,
+      );
       return null;
     });
-  if (operation === null) return ports.terminal.err("No restart is needed.\n");
+  if (operation === null) return;
   await followAndPrintOperation(ports, client, operation, { ...options, wait: true });
 }
 

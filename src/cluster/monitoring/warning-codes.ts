@@ -213,7 +213,7 @@ export const WARNINGS = {
   ),
   "server-full": critical(
     "PostgreSQL on a member has run out of connections, processes or memory. A failover would not help.",
-    "Terminate unneeded sessions (`pg_stat_activity`), or raise the limit with `guacamole config set`. `guacamole status` says whether poolers hold the connections; if not, a connection pooler may help.",
+    "Terminate unneeded sessions (`pg_stat_activity`), or raise the limit with `guacamole config set NAME=VALUE --restart`. That may leave out the full server, and then names the `guacamole member restart` that is left to run. `guacamole status` says whether poolers hold the connections; if not, a connection pooler may help.",
   ),
   "connections-low": warning(
     "The primary has fewer connections left than its members may need.",

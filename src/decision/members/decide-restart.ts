@@ -827,6 +827,18 @@ function isHeldByPrimary(view: ClusterView, reign: EpochState, id: MemberId, nam
  * pending, apart from limits that a standby keeps for the primary, unless those were the aim of the restart.
  */
 function concludeRestart(view: ClusterView, reign: EpochState, restart: PlannedRestart): ClusterDecision {
+  // A server that refuses sessions may be unable to report that its restart is pending.
+  const skipped = restart.targets.flatMap(({ memberId, instance }) => {
+    const status = view.observations.get(memberId)?.status;
+    const isSkipped = status?.instance === instance && status.checks?.refusal !== undefined;
+    return isSkipped ? [memberName(view.state, memberId)] : [];
+  });
+  if (restart.isPendingOnly && skipped.length > 0)
+    return finishRestart(
+      restart,
+      "failed",
+      `${describeRestartedMembers(view, restart)}, but not on ${skipped.join(", ")}, where it refuses new sessions and cannot say whether a restart is pending. To restart it there, run ${skipped.map((name) => `'guacamole member restart ${name}'`).join(" and ")}`,
+    );
   const stillPending = restart.targets.flatMap(({ memberId }) => {
     const names = view.observations.get(memberId)?.status.pendingRestart ?? [];
     return names.length === 0 ? [] : [`${memberName(view.state, memberId)} (${names.join(", ")})`];

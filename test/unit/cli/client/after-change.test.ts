@@ -7,7 +7,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { isChangingRequest } from "../../../../src/cli/client/after-change.ts";
 import { ApiClient } from "../../../../src/cli/client/client.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, CONNECTIONS, observed, WORK_MEM } from "../../api/fixture.ts";
+import { applyCommands, CONNECTIONS, M3, observed, STOPPED, statusOf, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -54,6 +54,20 @@ describe("config set --restart", () => {
       expect(out).not.toContain("pending");
       expect(out).not.toContain(wording("pending-until-postgresql-restarts"));
     }
+  });
+
+  test("does not say that no restart is needed while a server does not answer", async () => {
+    reportApplied([]);
+    member.fake.observations.set(M3, observed(statusOf(M3, STOPPED)));
+    const answer = ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
+    member.fake.hosts["read-settings"] = (id) => (id === M3 ? err("it does not run") : answer);
+    const said = await member.guacamole([
+      "config",
+      "set",
+      `max_connections=${CONNECTIONS.setting}`,
+      "--restart",
+    ]);
+    expect(said.err).toStartWith("Nothing was restarted. PostgreSQL on m3 could not be queried");
   });
 
   test("5: the value is set, and the restart that it needs is refused", async () => {

@@ -172,6 +172,16 @@ describe("a planned restart", () => {
     expect(say({ restart: { isPendingOnly: true }, servers: { m3: waits } })).toBe("m3 standby");
   });
 
+  test("with pending-only, fails at its end if it has left out a server that refuses sessions", () => {
+    const refusal = { cause: "full", why: "too many clients", forMs: 5_000 } as const;
+    const calm = { connectionFailingMs: null, writeFailingMs: null, postmasterStoppedMs: null, detail: null };
+    const m1: Server = { seen: { more: { checks: { ...calm, refusal } } } };
+    const restart = { isPendingOnly: true };
+    expect(say({ restart, servers: { m1, m3: { pending: ["shared_buffers"] } } })).toBe("m3 standby");
+    expect(say({ restart, servers: { m1, m3: NEW } })).toMatch(/^failed: .*'guacamole member restart m1'/);
+    expect(say({ restart, servers: { m1: { ...m1, ...NEW }, m3: NEW } })).toStartWith("succeeded");
+  });
+
   test("of a raised limit: standbys first, and the primary only once none has less than it would have", () => {
     const grows: Server = { running: 100, wanted: 200 };
     const done: Server = { instance: "new", running: 200, wanted: 200 };
