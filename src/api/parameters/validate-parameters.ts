@@ -8,13 +8,14 @@
  * that do not answer only cause a notice.
  *
  * A parameter may be the very reason why a server does not start, or refuses sessions. So the binaries on a
- * member's host answer in place of a server that cannot be queried.
+ * member's host answer in place of such a server (`canBinariesAnswer`).
  */
 
 import type { MemberId } from "../../base/ids.ts";
 import { didYouMean } from "../../base/nearest.ts";
 import { err } from "../../base/result.ts";
 import { formerArchiveRiskOf } from "../../cluster/major-upgrade/former-archives.ts";
+import { blocksPromotion } from "../../cluster/major-upgrade/major-upgrade.ts";
 import type { Member } from "../../cluster/member.ts";
 import { READ_SETTINGS, TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import {
@@ -30,6 +31,7 @@ import {
 } from "../../cluster/parameters/check-parameters.ts";
 import { describeKeysInCommands } from "../../cluster/parameters/judge-commands.ts";
 import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
+import { isStandbyLimit, LOWERED_LIMIT_ADVICE } from "../../cluster/parameters/parameter-rules.ts";
 import {
   changedLayers,
   namesOf,
@@ -42,7 +44,8 @@ import { PREPARED_LIMIT_PARAMETER, whyPreparedLimitTooLow } from "../../cluster/
 import { describeRemovedLibraries } from "../../cluster/parameters/removed-libraries.ts";
 import { testResultOf } from "../../cluster/parameters/server-settings.ts";
 import { defaultHidingRule, hasMask, MASK } from "../../cluster/spec/secrets.ts";
-import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterState, memberById } from "../../cluster/state.ts";
+import { OLD_PARAMETERS_SUFFIX } from "../../cluster/status/start-failure.ts";
 import {
   adviceWithoutPrimary,
   type ClusterSnapshot,
@@ -106,12 +109,22 @@ export async function validateParameters(
     checkAgainstServers(change, after, servers, mayBeCustomSetting, (name) => !isCustomParameter(name)),
   );
   refuseLowPreparedLimit(change, after, servers);
+  const unqueriedMembers = requiredMembers.filter(({ id }) => reported.get(id)?.ok !== true);
+  refuseUncheckedPreparedLimit(state, change, unqueriedMembers);
   // Every affected server tests the configuration, which shows whether it has the libraries. Only the required
-  // servers also query the libraries for their parameters.
-  const { tried, untried } = await testOnAllServers(ports, after, setsValues ? servers : [], (server) =>
-    requiredIds.includes(server.memberId)
+  // servers also query the libraries for their parameters. Without a running server, only that query shows
+  // whether a name is a custom setting or belongs to a library.
+  const namesForLibraries = (server: ServerAnswer) => {
+    if (!requiredIds.includes(server.memberId)) return [];
+    return reported.get(server.memberId)?.ok === true
       ? namesOnlyLibrariesCanCheck(change, after, server, mayBeCustomSetting)
-      : [],
+      : namesSetBy(change).filter(isCustomParameter);
+  };
+  const { tried, untried } = await testOnAllServers(
+    ports,
+    after,
+    setsValues ? servers : [],
+    namesForLibraries,
   );
   // The primary's test is required, and so is the test on a host whose server has checked nothing. Before the
   // first start every member's test is, because any member may become the primary, and there are no parameters
@@ -123,6 +136,16 @@ export async function validateParameters(
     ),
   );
   const requiredServers = tried.filter(({ memberId }) => requiredIds.includes(memberId));
+  requireTests(
+    requiredServers
+      .filter((each) => !reported.get(each.memberId)?.ok && namesForLibraries(each).length > 0)
+      .filter(({ libraries }) => libraries === undefined)
+      .map(({ memberId, memberName }) => ({
+        memberId,
+        member: memberName,
+        why: "its libraries did not list their parameters; its supervisor's log says why",
+      })),
+  );
   await refuseIssues(
     ports,
     snapshot,
@@ -139,6 +162,9 @@ export async function validateParameters(
       state.spec.postgres?.drift === "report",
       isBeforeFirstStart || runningServers.length === 0,
     ),
+    ...(namesOf(change).some(isStandbyLimit) && unqueriedMembers.some(({ id }) => failsToStart(snapshot, id))
+      ? [LOWERED_LIMIT_ADVICE]
+      : []),
     ...describeKeysInCommands(valuesIn(change)),
     ...describeSiteLimitNotices(snapshot, change),
     ...(await noticesOfUnansweringMembers(ports, snapshot, { reported, answers, change, after })),
@@ -172,14 +198,29 @@ function isOutOfReach(snapshot: ClusterSnapshot, id: MemberId): boolean {
   return isUnreachable(snapshot, id) || statusOf(snapshot, id) === null;
 }
 
-function hasStartProblem(snapshot: ClusterSnapshot, id: MemberId): boolean {
-  return !isUnreachable(snapshot, id) && statusOf(snapshot, id)?.startProblem !== undefined;
+function failsToStart(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  const why = isUnreachable(snapshot, id) ? undefined : statusOf(snapshot, id)?.startProblem;
+  return why !== undefined && !why.endsWith(OLD_PARAMETERS_SUFFIX);
+}
+
+/**
+ * Checks whether the binaries on a member's host may answer in place of its server. They may if the server runs,
+ * fails to start, or was stopped by an operator. A server that guacamole itself keeps down, as for an upgrade,
+ * a rollback or a restore, may come back with other binaries or other data, so a check now would prove nothing.
+ */
+function canBinariesAnswer(snapshot: ClusterSnapshot, id: MemberId): boolean {
+  const { state } = snapshot;
+  if (isOutOfReach(snapshot, id) || blocksPromotion(state.upgrade) || state.wayBack?.memberId === id)
+    return false;
+  const kind = statusOf(snapshot, id)?.postgres.kind;
+  if (kind === "primary" || kind === "standby" || kind === "unresponsive" || kind === "starting") return true;
+  return kind === "stopped" && (failsToStart(snapshot, id) || memberById(state, id)?.stopped !== undefined);
 }
 
 /** Checks whether a server has not answered because it does not run, as opposed to being too busy. */
 function isDown(snapshot: ClusterSnapshot, reported: SettingsAnswers, id: MemberId): boolean {
   const isStopped = statusOf(snapshot, id)?.postgres.kind === "stopped";
-  return reported.get(id)?.ok !== true && (isStopped || hasStartProblem(snapshot, id));
+  return reported.get(id)?.ok !== true && (isStopped || failsToStart(snapshot, id));
 }
 
 /** Returns the parameters that a member starts with. Every server starts as a standby. */
@@ -297,6 +338,29 @@ function refuseLowPreparedLimit(
 }
 
 /**
+ * Refuses a `max_prepared_transactions` that may be lower than the present one, unless the required servers
+ * could count their prepared transactions. This blocks no remedy: every start raises the limit to the value that
+ * the data was written with.
+ * @throws {ApiProblem} 503
+ */
+function refuseUncheckedPreparedLimit(
+  { spec }: ClusterState,
+  change: ParameterLayersChange,
+  [unqueried]: readonly Member[],
+): void {
+  const wanted = change.cluster?.[PREPARED_LIMIT_PARAMETER];
+  const present = spec.postgres?.parameters?.cluster?.[PREPARED_LIMIT_PARAMETER];
+  if (unqueried === undefined || wanted == null || Number(wanted) >= Number(present)) return;
+  throw new ApiProblem({
+    status: 503,
+    code: "member-unreachable",
+    detail: `PostgreSQL on ${unqueried.name} cannot be queried, so it is not known whether ${PREPARED_LIMIT_PARAMETER} would be enough for its prepared transactions. Nothing was changed.`,
+    hint: "Change the other parameters now, and this one when the server accepts sessions.",
+    headers: { "retry-after": "1" },
+  });
+}
+
+/**
  * Refuses a change while the first server is being initialized, because the starting server would miss the
  * change and need a restart. A change is allowed if that server is stopped, since a failing start may need
  * the change.
@@ -374,10 +438,11 @@ function membersThatMustValidate(
     state.reign?.primaryId ??
     state.following?.headId ??
     (members.find(({ id }) => reported.get(id)?.ok) ?? members[0])?.id;
-  // A lost primary cannot be replaced while the standbys do not start, so one of those checks in its place.
+  // A primary that has lost its host or its data cannot be replaced while the standbys do not start, so one of
+  // those checks in its place.
   const substitute =
-    leadingId !== undefined && isOutOfReach(snapshot, leadingId)
-      ? members.find(({ id }) => hasStartProblem(snapshot, id))
+    leadingId !== undefined && reported.get(leadingId)?.ok !== true && !canBinariesAnswer(snapshot, leadingId)
+      ? members.find(({ id }) => failsToStart(snapshot, id) && canBinariesAnswer(snapshot, id))
       : undefined;
   const decidingId = changesSharedLayer(change) ? (substitute?.id ?? leadingId) : undefined;
   return members.filter(({ id }) => id === decidingId || change.members?.[id] !== undefined);
@@ -388,7 +453,7 @@ interface ChangeToCheck {
   readonly after: ParameterLayers;
 }
 
-/** Lets the binaries answer on each required member that can be reached, and whose server has not answered. */
+/** Lets the binaries answer on each required member whose server has not answered, if they may. */
 async function withAnswersOfBinaries(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
@@ -397,7 +462,7 @@ async function withAnswersOfBinaries(
 ): Promise<SettingsAnswers> {
   const answers = await Promise.all(
     requiredMembers
-      .filter(({ id }) => reported.get(id)?.ok !== true && !isOutOfReach(snapshot, id))
+      .filter(({ id }) => reported.get(id)?.ok !== true && canBinariesAnswer(snapshot, id))
       .map(async (member) => {
         const wanted = startParametersOf(after, member.id);
         return [member.id, await readDefinitionsOnHost(ports, member, namesSetBy(change), wanted)] as const;
@@ -414,7 +479,7 @@ function requireAnswers(members: readonly Member[], answers: SettingsAnswers): v
     status: 503,
     code: "member-unreachable",
     detail: `PostgreSQL on ${missing.name} cannot check the parameters now (${whyNoAnswer(answers, missing)}). Nothing was changed.`,
-    hint: "The check needs guacamole on that host, but no running PostgreSQL. 'guacamole status' shows the member's state. 'guacamole config reset NAME' needs no check.",
+    hint: "The check needs guacamole and the data on that host. It works while PostgreSQL fails to start, but not while it is down for an upgrade, a restore or a change of the primary. 'guacamole status' shows the member's state. 'guacamole config reset NAME' needs no check.",
     headers: { "retry-after": "1" },
   });
 }
@@ -436,11 +501,12 @@ function noticesOfUnansweringMembers(
 ): Promise<readonly string[]> {
   const describe = async (member: Member) => {
     const { id, name } = member;
-    const passedNotice = `${name}: a test start on its host has passed with these parameters.`;
+    const passedNotice = `${name}: PostgreSQL's binaries on its host accept these parameters. That check allocates no shared memory, so see 'guacamole status' for the server itself.`;
     if (answers.get(id)?.ok === true) return passedNotice;
-    const result = hasStartProblem(snapshot, id)
-      ? testResultOf(await ports.ask(id, TRY_PARAMETERS, { parameters: startParametersOf(after, id) }))
-      : null;
+    const result =
+      failsToStart(snapshot, id) && canBinariesAnswer(snapshot, id)
+        ? testResultOf(await ports.ask(id, TRY_PARAMETERS, { parameters: startParametersOf(after, id) }))
+        : null;
     if (result?.kind === "fits") return passedNotice;
     return result?.kind === "refused"
       ? `${name}: PostgreSQL would not start with these parameters either: ${result.why}. 'guacamole config set NAME=VALUE --member ${name}' gives it a value of its own.`

@@ -1,6 +1,7 @@
 /** Collects the warnings that `guacamole status` shows. Each has a code, a text and a hint. */
 
 import { SEVERITIES, WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
+import { LOWERED_LIMIT_ADVICE } from "../../cluster/parameters/parameter-rules.ts";
 import { copyRemedyOf } from "../../cluster/replication/copy-status.ts";
 import { isMemberSlot } from "../../cluster/replication/logical-slots.ts";
 import { dropSlotsSql, type NamedSlot, slotAddCommand } from "../../cluster/replication/slot-advice.ts";
@@ -357,6 +358,8 @@ function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {
     else if (why.endsWith(OLD_PARAMETERS_SUFFIX))
       hint =
         "Correct the parameter with 'guacamole config set NAME=VALUE', then run 'guacamole restart --pending-only'.";
+    // This message, if it is in English, suggests a lower `max_connections`, which does not help here.
+    else if (why.includes("anonymous shared memory")) hint = `${hint} ${LOWERED_LIMIT_ADVICE}`;
     return [{ code: "start-refused", member: name, text: `${name}: ${why}.`, hint }];
   });
 }

@@ -228,6 +228,13 @@ export const STANDBY_LIMITS = [
 
 export type StandbyLimit = (typeof STANDBY_LIMITS)[number];
 
+/**
+ * The advice for a host with too little memory. Every server starts as a standby, so it starts with the standby
+ * limits that its control file records, and only a primary can record lower ones.
+ */
+export const LOWERED_LIMIT_ADVICE =
+  "Lowering max_connections, max_locks_per_transaction or a similar limit frees no memory at this start, because recovery needs the old value. If a lower shared_buffers is not enough, lower the limit, give the hosts more memory until PostgreSQL runs, and then run 'guacamole restart --pending-only'. After that, the memory can go.";
+
 /** Checks whether this is a parameter whose value must not be lower on a standby than on its primary. */
 export function isStandbyLimit(name: string): name is StandbyLimit {
   return (STANDBY_LIMITS as readonly string[]).includes(name);

@@ -5,7 +5,7 @@
 import type { ClusterState } from "../state.ts";
 import { type ServerAnswer, SHARED_PRELOAD_LIBRARIES, settingNamed } from "./check-parameters.ts";
 import { type ParameterLayers, parametersOf } from "./parameters.ts";
-import { namesInSetting } from "./setting-list.ts";
+import { librariesInSetting } from "./setting-list.ts";
 
 const NOTICE_PREFIX = `${SHARED_PRELOAD_LIBRARIES}: this removes `;
 
@@ -46,6 +46,5 @@ export function describeRemovedLibraries(
 
 /** Returns the libraries of a value. `$libdir/pgaudit.so` and `pgaudit` are the same library. */
 function librariesIn(value = ""): ReadonlySet<string> {
-  const names = namesInSetting(SHARED_PRELOAD_LIBRARIES, value) ?? [];
-  return new Set(names.map((name) => name.replace(/^\$libdir\/|\.so$/g, "")));
+  return new Set(librariesInSetting(value).map((name) => name.replace(/^\$libdir\/|\.so$/g, "")));
 }

@@ -18,10 +18,22 @@ const LIST_PARAMETERS: ReadonlySet<string> = new Set([
  * @see PostgreSQL's `variable_is_guc_list_quote` and `SplitGUCList`.
  */
 export function namesInSetting(name: string, value: string): readonly string[] | null {
-  if (!LIST_PARAMETERS.has(name)) return null;
+  return LIST_PARAMETERS.has(name) ? splitList(value, (word) => word.toLowerCase()) : null;
+}
+
+/**
+ * Splits a list of libraries from a configuration file. They are file names, so their case is kept.
+ *
+ * @see PostgreSQL's `SplitDirectoriesString`.
+ */
+export function librariesInSetting(value: string): readonly string[] {
+  return splitList(value, (word) => word);
+}
+
+function splitList(value: string, foldUnquoted: (word: string) => string): readonly string[] {
   const matches = value.matchAll(/"((?:[^"]|"")*)"|[^\s,][^,]*/g);
   const names = [...matches].map(([word, quoted]) =>
-    quoted === undefined ? word.trim().toLowerCase() : quoted.replaceAll('""', '"'),
+    quoted === undefined ? foldUnquoted(word.trim()) : quoted.replaceAll('""', '"'),
   );
   // PostgreSQL stores an empty list as one empty name.
   return names.filter((each) => each !== "");

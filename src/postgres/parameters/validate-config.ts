@@ -18,7 +18,7 @@ import { dirname, isAbsolute, join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
-import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
+import { librariesInSetting } from "../../cluster/parameters/setting-list.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { isWritable } from "../../disk/may-access.ts";
 import { type ProgramFailure, runProgram } from "../../system/program.ts";
@@ -282,7 +282,7 @@ async function runDryStart(test: RunningConfigTest): Promise<Result<null, string
 
 /** Returns the libraries that sessions preload, as a value for `shared_preload_libraries`. */
 function sessionLibraries(parameters: Parameters): string {
-  const namesIn = (name: string) => namesInSetting(name, parameters[name] ?? "") ?? [];
+  const namesIn = (name: string) => librariesInSetting(parameters[name] ?? "");
   const plugins = namesIn("local_preload_libraries").map((name) =>
     name.includes("/") ? name : `$libdir/plugins/${name}`,
   );

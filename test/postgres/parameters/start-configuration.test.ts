@@ -41,6 +41,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       [NO_GROUP, 'group "no_such_group" does not exist'],
       [{ logging_collector: "on", log_directory: "/nonexistent/logs" }, "log_directory = /nonexistent/logs"],
       [{ session_preload_libraries: "no_such_library" }, "could not access file"],
+      [{ session_preload_libraries: "Auto_Explain" }, "could not access file"],
       [{ local_preload_libraries: "no_such_library" }, "could not access file"],
       [{ huge_pages: "on" }, wording("huge-pages-and-host-has", "0")],
     ])("%j is refused", async (parameters, why) => {

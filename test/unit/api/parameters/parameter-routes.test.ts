@@ -351,17 +351,22 @@ describe("while PostgreSQL does not start", () => {
     expect(await refusalOf({ work_mem: "1MB", wrok_mem: "1MB" })).toEqual([422, "parameter-unknown"]);
     expect(await refusalOf({ work_mem: "1MB", max_connections: "many" })).toEqual([422, "parameter-invalid"]);
     expect(of.fake.commands).toEqual([]);
-    const notices = await noticesOf(await change(of, { cluster: { work_mem: "1MB", max_connections: 50 } }));
-    expect(notices).toEqual(
-      ["m1", "m2", "m3"].map((name) => expect.stringMatching(new RegExp(`^${name}: .*test start`))),
+    const [limitAdvice, ...notices] = await noticesOf(
+      await change(of, { cluster: { work_mem: "1MB", max_connections: 50 } }),
     );
+    expect(notices).toEqual(
+      ["m1", "m2", "m3"].map((name) =>
+        expect.stringMatching(new RegExp(`^${name}: .*allocates no shared memory`)),
+      ),
+    );
+    expect(limitAdvice).toMatch(/frees no memory.*restart --pending-only/);
   });
 
   test("one broken host blocks neither the correction of another, nor a change for all", async () => {
     const of = outage([M2, M3]);
     expect((await change(of, { members: { m2: { work_mem: "1MB" } } })).status).toBe(200);
     expect(await noticesOf(await change(of, { cluster: { work_mem: "2MB" } }))).toEqual([
-      expect.stringMatching(/^m2: .*test start/),
+      expect.stringMatching(/^m2: .*binaries on its host accept/),
       expect.stringMatching(/^m3: .*would not start.*no memory.*--member m3/),
     ]);
   });
@@ -382,6 +387,63 @@ describe("while PostgreSQL does not start", () => {
     expect(await codeOf(await change(sound, body))).toEqual([503, "member-unreachable"]);
   });
 
+  test("a standby that fails to start checks in place of a primary without its data", async () => {
+    const of = outage([M2, M3], [M1]);
+    of.fake.local = statusOf(M1, { kind: "absent" });
+    expect((await change(of, { cluster: { work_mem: "1MB" } })).status).toBe(200);
+  });
+
+  test("binaries do not answer for a server that guacamole keeps down, but for one that an operator stopped", async () => {
+    const of = outage([M1]);
+    const body = { cluster: { work_mem: "1MB" } };
+    of.fake.local = statusOf(M1, STOPPED);
+    expect(await codeOf(await change(of, body))).toEqual([503, "member-unreachable"]);
+    const stopped = { by: "ann", atMs: 0 };
+    const members = stateOf().members.map((each) => (each.id === M1 ? { ...each, stopped } : each));
+    of.fake.state = stateOf({ featureLevel: 4, members });
+    expect((await change(of, body)).status).toBe(200);
+  });
+
+  test.each([
+    ["stopping", 503],
+    ["upgrading", 503],
+    ["relinking", 503],
+    ["ending", 503],
+    ["undoing", 200],
+    ["starting", 200],
+  ] as const)("while an upgrade is %s, the correction of a failing start gets %d", async (phase, status) => {
+    const of = outage([M1, M2, M3]);
+    const { epoch } = defined(stateOf().reign, "a reign");
+    const plan = { goal: "upgrade", from: 15, to: 18, primaryId: M1, standbyIds: [], keeps: null } as const;
+    of.fake.state = stateOf({ featureLevel: 4, upgrade: { ...plan, operationId: "op", epoch, phase } });
+    expect((await change(of, { cluster: { work_mem: "1MB" } })).status).toBe(status);
+  });
+
+  test("the libraries judge an extension's value for a full server, also if the name is configured", async () => {
+    const of = world();
+    const name = "pgaudit.log";
+    expect((await change(of, { cluster: { [name]: "ddl" }, declare: true })).status).toBe(200);
+    of.silent = [M1];
+    const body = { cluster: { [name]: "dll" } };
+    expect(await codeOf(await change(of, body))).toEqual([503, "member-unreachable"]);
+    of.trial = {
+      kind: "fits",
+      libraries: { ...libraries, settings: [{ ...ARCHIVE, name }], rejected: [name] },
+    };
+    expect(await codeOf(await change(of, body))).toEqual([422, "parameter-invalid"]);
+  });
+
+  test("max_prepared_transactions is not lowered while the primary cannot count its transactions", async () => {
+    const of = world();
+    const name = "max_prepared_transactions";
+    of.settings = [{ ...CONNECTIONS, name, min: "0" }];
+    of.trial = { kind: "fits", libraries: { ...libraries, settings: of.settings } };
+    expect((await change(of, { cluster: { [name]: 5 } })).status).toBe(200);
+    of.silent = [M1];
+    expect(await codeOf(await change(of, { cluster: { [name]: 0 } }))).toEqual([503, "member-unreachable"]);
+    expect((await change(of, { cluster: { [name]: 6 } })).status).toBe(200);
+  });
+
   test("a change that no test start has checked is refused", async () => {
     const of = outage([M2]);
     of.fake.hosts["try-parameters"] = () => ok({ kind: "unknown", why: "the disk is full" });
@@ -396,6 +458,14 @@ describe("a new value of shared_preload_libraries", () => {
     const answer = await ask(of, "PATCH", `/v1/parameters${query}`, { cluster: { [name]: value } });
     return (await read<ParametersDocument>(answer)).notices.filter((each) => each.includes("this removes"));
   };
+
+  test("names a library that goes as its file is spelled", async () => {
+    const of = world();
+    of.settings = [{ ...ARCHIVE, name, context: "postmaster", setting: "/opt/Vendor/Audit" }];
+    expect(await removals(of, "/opt/vendor/audit")).toEqual([
+      expect.stringContaining("removes /opt/Vendor/Audit at"),
+    ]);
+  });
 
   test("names the libraries that go, whether the spec or postgresql.conf has listed them", async () => {
     const of = world();

@@ -148,6 +148,7 @@ test("a full disk chooses the hint of a start that fails, and the way out where 
   const ofBackups = { lowDisks: [{ ...full, places: ["backups"] }] } as const;
   const ofSharedMemory = "could not resize shared memory segment: No space left on device";
   expect(hintOf({ startProblem: ofSharedMemory })).toContain(wording("if-that-is-parameter"));
+  expect(hintOf({ startProblem: "could not map anonymous shared memory" })).toContain("frees no memory");
   expect(hintOf({ ...ofWal, startProblem: "in another language" })).toContain(wording("free-space"));
   expect(hintOf({ ...ofBackups, startProblem: `no huge pages; ${OLD_PARAMETERS_SUFFIX}` })).toStartWith(
     wording("correct-parameter"),
