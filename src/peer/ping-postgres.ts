@@ -1,5 +1,5 @@
 /** Checks whether a remote PostgreSQL is responsive, without logging in. */
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import { type Address, parseAddress } from "./address.ts";
@@ -53,7 +53,7 @@ function pingAddress(target: Address, deadlineMs: number): Promise<boolean> {
     socket.destroy();
     resolve(false);
   };
-  const timer = setTimeout(giveUp, deadlineMs).unref();
+  const timer = resetAfter(socket, deadlineMs, giveUp);
   socket.on("error", giveUp).on("close", giveUp);
   socket.once("data", (answer: Buffer) => {
     const letter = answer.toString("latin1", 0, 1);
@@ -78,7 +78,7 @@ function pingAddressAtFullSize(target: Address, deadlineMs: number): Promise<boo
     // that is starting or stopping says so without waiting.
     resolve(received.length >= SEND_BUFFER_BYTES && !received.includes(CANNOT_CONNECT_NOW));
   };
-  const timer = setTimeout(finish, deadlineMs).unref();
+  const timer = resetAfter(socket, deadlineMs, finish);
   socket.on("error", finish).on("close", finish);
   socket.on("data", (chunk: Buffer) => {
     received = Buffer.concat([received, chunk]);
@@ -87,6 +87,17 @@ function pingAddressAtFullSize(target: Address, deadlineMs: number): Promise<boo
     if (hasReply || received.length > 2 * PADDING_BYTES) finish();
   });
   return promise;
+}
+
+/**
+ * Resets a connection that is still open at its deadline. An ordinary close would wait behind a large packet that
+ * the network loses. The server would then keep a process for each ping for a minute, and refuse its clients.
+ */
+function resetAfter(socket: Socket, deadlineMs: number, onReset: () => void): NodeJS.Timeout {
+  return setTimeout(() => {
+    if (!socket.connecting) socket.resetAndDestroy();
+    onReset();
+  }, deadlineMs).unref();
 }
 
 /** Returns where the message at `offset` ends, or infinity if its header has not arrived. */
