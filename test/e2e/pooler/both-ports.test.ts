@@ -285,6 +285,8 @@ describeLife(
 
     part("each commits through a switchover", async (life) => {
       await connectAnew(life, advised());
+      // A pooled session has no server until its first statement, and without one it outlives the switchover.
+      expect(await Promise.all(advised().map((client) => client.commit()))).not.toContain(null);
       let isOver = false;
       const writing = record("switchover", advised(), async (client) => {
         for (let isLast = false; !isLast; await Bun.sleep(200)) {
