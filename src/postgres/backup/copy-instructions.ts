@@ -28,6 +28,7 @@ import {
   type Survey,
   wholeTables,
 } from "./find-removed.ts";
+import { LOAD_SCHEMA, ROWS_SCHEMA } from "./load-procedures.ts";
 import {
   databaseScript,
   loadScript,
@@ -115,10 +116,14 @@ async function offersFor(open: OpenCopy, { table, addresses }: Request, database
     },
   };
   if (liveName !== undefined) return offerTables(offering, open, oid);
-  return offerDatabase(offering).catch((error: Error) => [
+  const exact = await offerDatabase(offering).catch((error: Error) => [
     `The database cannot be brought back exactly: ${error.message.replace(/\s+/g, " ")}.`,
-    ...offerDump(copy),
   ]);
+  const dump = shellCommand([
+    ...SUDO,
+    ...clientWords(open.copy, "pg_dump", name, "-N", LOAD_SCHEMA, "-N", ROWS_SCHEMA),
+  ]);
+  return [...exact, "To dump the database, for a repair by hand:", `  ${dump}`];
 }
 
 async function offerTables(offering: Offering, open: OpenCopy, databaseOid: string): Promise<string[]> {
@@ -169,7 +174,7 @@ async function subscriberWarning(live: QueriedDatabase, { tables }: Load): Promi
   const republished = await republishedTables(live, tables);
   if (republished.length === 0) return [];
   const heading =
-    "Warning: subscribers still have the old rows of these tables. The load would stop them on a duplicate key, or double the rows. First delete those rows on each subscriber:";
+    "Warning: subscribers may still have the old rows of these tables. The load would stop them on a duplicate key, or double the rows. First delete those rows on each subscriber:";
   const slots = await subscriberSlots(live);
   return [...listOf(heading, republished), ...listOf("This database has subscribers on these slots:", slots)];
 }

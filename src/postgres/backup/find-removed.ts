@@ -56,6 +56,8 @@ export interface Load {
   readonly addresses: readonly Address[];
   /** The statements that list the rows which the dropped foreign keys would refuse. */
   readonly listings: readonly string[];
+  /** The same for the foreign keys that dropped partitions inherit from a table which still exists. */
+  readonly inheritedListings: readonly string[];
   /** The OIDs of the tables at both ends of the dropped foreign keys. */
   readonly linked: readonly number[];
   /** The OIDs of the dropped relations that do not come back. */
@@ -231,6 +233,9 @@ async function withDroppedObjects(
     definitions: await dump.definitionsOf(chosen, (entry) => objects.get(keyOf(entry))),
     addresses: chosen.flatMap((entry) => objects.get(keyOf(entry))?.addresses ?? []),
     listings: chosen.flatMap((entry) => objects.get(keyOf(entry))?.listing ?? []),
+    inheritedListings: back.flatMap(({ isInheritedKey, listing, linked }) =>
+      isInheritedKey && chosenKeys.has(`${PG_CLASS} ${linked?.[0]}`) ? (listing ?? []) : [],
+    ),
     linked: back.flatMap(({ linked }) => linked ?? []),
     leftOut: leftOut.filter(({ catalog }) => catalog === PG_CLASS).map(({ oid }) => oid),
   };

@@ -12,6 +12,8 @@ export const ROWS_SCHEMA = "guacamole_rows";
 export const [LISTING_SETTING, LISTING_OPTION] = ["guacamole.lists_conflicts", "--conflicts"];
 /** The hint for a row that breaks a constraint, because PostgreSQL names only the first such row. */
 export const CONFLICT_HINT = `To list all conflicts, run the line again with ${LISTING_OPTION} after load.sh. Then change the later rows that are in the way, or repair by hand from side-tables.sh.`;
+/** The hint for a refusal that has no other way out. */
+export const SIDE_TABLES_HINT = "Repair by hand from side-tables.sh.";
 
 /** An SQL expression for the columns of a row of `pg_class`, whose value changes whenever they do. */
 export const COLUMNS_FINGERPRINT = `md5(ARRAY(SELECT (attnum, attname, atttypid, atttypmod, attgenerated) FROM pg_attribute
@@ -42,8 +44,8 @@ ${createPrivateSchema(ROWS_SCHEMA)}
 CREATE FUNCTION ${LOAD_SCHEMA}.execute(statements text) RETURNS boolean LANGUAGE plpgsql
   SET search_path = pg_catalog, pg_temp AS 'BEGIN EXECUTE statements; RETURN true; END';
 
--- Returns the search path for the functions of an owner's tables, which often rely on one: the tables' schema, public,
--- and what is set for the owner's sessions. A superuser gets only the schemas that no ordinary role has a hand in.
+-- Returns the search path for the functions of an owner's tables, which often rely on one: that of the owner's sessions,
+-- the tables' schema, and public. A superuser gets only the schemas that no ordinary role has a hand in.
 CREATE FUNCTION ${LOAD_SCHEMA}.path_for(owner name, home regnamespace) RETURNS text LANGUAGE sql AS $$
   WITH configured AS (
     SELECT substr(setting, length('search_path=') + 1) AS path FROM pg_db_role_setting, unnest(setconfig) AS setting, pg_database JOIN pg_roles ON pg_roles.oid = datdba
@@ -51,21 +53,30 @@ CREATE FUNCTION ${LOAD_SCHEMA}.path_for(owner name, home regnamespace) RETURNS t
       AND (pg_get_userbyid(setrole) = owner OR setrole = 0 AND (rolsuper OR rolname = owner)) ORDER BY setrole DESC, setdatabase DESC LIMIT 1),
   ordinary AS (SELECT oid FROM pg_roles WHERE NOT rolsuper AND rolname !~ '^pg_')
   SELECT concat(string_agg(quote_ident(nspname) || ', ', '' ORDER BY place), 'pg_temp')
-  FROM unnest(ARRAY[home::text, 'public'] || ARRAY(SELECT word[1] FROM configured, regexp_matches(path, '(?:"[^"]*")+|[^, ]+', 'g') AS word)) WITH ORDINALITY AS listed (word, place)
-    JOIN pg_namespace ON quote_ident(nspname) = word AND nspname !~ '^pg_'
+  FROM unnest(ARRAY(SELECT word[1] FROM regexp_matches(coalesce((TABLE configured), '"$user", public'), '(?:"[^"]*")+|[^, ]+', 'g') AS word)
+      || ARRAY[home::text, 'public']) WITH ORDINALITY AS listed (word, place)
+    JOIN pg_namespace ON quote_ident(nspname) = CASE word WHEN '"$user"' THEN quote_ident(owner) ELSE word END AND nspname !~ '^pg_'
   WHERE NOT EXISTS (SELECT FROM pg_roles, ordinary WHERE rolname = owner AND rolsuper AND (
     has_schema_privilege(ordinary.oid, pg_namespace.oid, 'CREATE') OR pg_has_role(ordinary.oid, nspowner, 'MEMBER') OR EXISTS (
       SELECT FROM pg_depend AS content JOIN pg_shdepend AS owned USING (classid, objid) JOIN pg_database ON pg_database.oid = dbid AND datname = current_database()
       WHERE (content.refclassid, content.refobjid, owned.refobjid, owned.deptype) = (pg_namespace.tableoid, pg_namespace.oid, ordinary.oid, 'o')))) $$;
 
+-- Returns whether another role owns this table or one of its partitions.
+CREATE FUNCTION ${LOAD_SCHEMA}.is_of_others(target regclass, owner name) RETURNS boolean LANGUAGE sql AS $$
+  SELECT EXISTS (SELECT FROM pg_class WHERE oid IN (SELECT target UNION SELECT relid FROM pg_partition_tree(target)) AND pg_get_userbyid(relowner) <> owner) $$;
+
 -- Runs statements with the privileges of an owner. They run within a REFRESH, because PostgreSQL then forbids
 -- all that would outlast a SECURITY DEFINER function, such as a cursor WITH HOLD. A new role stands in for
 -- the owner, so that no default privileges apply to what the statements create, and the grants end with it.
 -- With a home, they get the search path of path_for, so they must not call a function or an operator by its bare name.
+-- A foreign key is checked as the owner of the table that it refers to, who must not run under another role's path.
 CREATE PROCEDURE ${LOAD_SCHEMA}.run_as(owner name, statements text, grants text[] = '{}', home regnamespace = NULL) LANGUAGE plpgsql AS $$
 DECLARE stand_in name := 'guacamole_owner_' || pg_backend_pid(); privilege text;
 BEGIN
-  IF home IS NOT NULL THEN statements := format('SET search_path = %s; %s', ${LOAD_SCHEMA}.path_for(owner, home), statements); END IF;
+  IF home IS NOT NULL AND NOT EXISTS (SELECT FROM unnest(grants) AS granted
+    WHERE ${LOAD_SCHEMA}.is_of_others(substring(granted FROM '^REFERENCES ON (.*)')::regclass, owner)) THEN
+    statements := format('SET search_path = %s; %s', ${LOAD_SCHEMA}.path_for(owner, home), statements);
+  END IF;
   EXECUTE format('CREATE ROLE %I %s IN ROLE %I', stand_in, (SELECT 'SUPERUSER' FROM pg_roles WHERE rolname = owner AND rolsuper), owner);
   FOREACH privilege IN ARRAY grants || ARRAY['USAGE ON SCHEMA ${LOAD_SCHEMA}', 'EXECUTE ON FUNCTION ${LOAD_SCHEMA}.execute', 'USAGE, CREATE ON SCHEMA ${ROWS_SCHEMA}'] LOOP
     EXECUTE format('GRANT %s TO %I', privilege, stand_in);
@@ -167,6 +178,7 @@ DECLARE owner name; home oid; names text; casts text; insertion text; detail tex
   is_listing boolean := current_setting('${LISTING_SETTING}');
 BEGIN
   SELECT pg_get_userbyid(relowner), relnamespace INTO owner, home FROM pg_class WHERE oid = target;
+  CALL ${LOAD_SCHEMA}.require_clear_names(${LOAD_SCHEMA}.code_of_rows(target), owner, home);
   SELECT string_agg(quote_ident(attname), ', '), string_agg(format('%I::%s', attname, format_type(typed.atttypid, typed.atttypmod)), ', ')
   INTO names, casts FROM pg_attribute AS typed JOIN pg_attribute AS raw USING (attname)
   WHERE typed.attrelid = target AND raw.attrelid = staged AND raw.attnum > 0;
@@ -196,6 +208,8 @@ BEGIN
   END IF;
   RAISE SQLSTATE 'GU000';
 EXCEPTION WHEN SQLSTATE 'GU000' THEN RETURN;
+WHEN undefined_function THEN
+  ${raiseWithHint(`'${SIDE_TABLES_HINT}'`)}
 WHEN foreign_key_violation THEN
   ${raiseWithHint(`'${CONFLICT_HINT}'`)}
 END $$;`;

@@ -5,8 +5,9 @@
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
 import { quoteSqlIdentifier, quoteSqlLiteral } from "../quote-sql.ts";
 import { programSessionSettings } from "../session-settings.ts";
+import { CODE_PROCEDURES } from "./code-procedures.ts";
 import { CONFLICT_PROCEDURES } from "./conflict-procedures.ts";
-import { DEFINE_PROCEDURES } from "./define-procedures.ts";
+import { defineProcedures, WAYS_OUT_FOR_DATABASE, WAYS_OUT_FOR_TABLES } from "./define-procedures.ts";
 import type { Definitions } from "./dropped-definitions.ts";
 import type { Load, TableRows } from "./find-removed.ts";
 import {
@@ -94,7 +95,8 @@ export function loadScript(
     "BEGIN;\nSET CONSTRAINTS ALL IMMEDIATE;",
     OWNER_PROCEDURES,
     INSERT_PROCEDURES,
-    DEFINE_PROCEDURES,
+    CODE_PROCEDURES,
+    defineProcedures(WAYS_OUT_FOR_TABLES),
     CONFLICT_PROCEDURES,
     `CALL ${LOAD_SCHEMA}.require_free_names(${quoteSqlLiteral(JSON.stringify(load.addresses))}, 'guacamole_new_${context.token}');`,
     "\n-- The rows are transferred before anything is locked.",
@@ -172,7 +174,8 @@ export function databaseScript(context: ScriptContext, load: Load, database: Dat
     `ALTER DATABASE ${interimName} CONNECTION LIMIT 0;`,
     OWNER_PROCEDURES,
     INSERT_PROCEDURES,
-    DEFINE_PROCEDURES,
+    CODE_PROCEDURES,
+    defineProcedures(WAYS_OUT_FOR_DATABASE),
     ...withDefinitions(context, load, rows),
     `DROP SCHEMA ${LOAD_SCHEMA}, ${ROWS_SCHEMA} CASCADE;`,
     { command: database.largeObjectsDump },
@@ -246,7 +249,7 @@ function withDefinitions(
     const needs = [
       arrayOf(grants),
       home,
-      kind === "other",
+      quoteSqlLiteral(kind),
       quoteSqlLiteral(JSON.stringify(uses)),
       arrayOf(closed),
     ];
@@ -255,12 +258,22 @@ function withDefinitions(
   };
   const afterRows = load.definitions.filter(({ isBeforeRows }) => !isBeforeRows);
   const keysAt = afterRows.findIndex(({ kind }) => kind === "foreign-keys");
+  // Attaching a partition checks the foreign keys that it inherits, so their conflicts are listed before that.
+  const attachingAt = afterRows.findIndex(({ kind }) => kind === "partitions");
+  const inherited = load.inheritedListings;
   return [
     ...load.schemas,
     ...load.definitions.filter(({ isBeforeRows }) => isBeforeRows).map(run),
     ...rows,
     { fromCopy: sequenceValuesScript(load.leftOut) },
-    ...afterRows.map<Part>(run).toSpliced(keysAt < 0 ? afterRows.length : keysAt, 0, ...listing),
+    ...afterRows.flatMap<Part>((each, at) => [
+      ...(at === attachingAt && inherited.length > 0
+        ? ["\\if :lists_conflicts", ...inherited, "\\endif"]
+        : []),
+      ...(at === keysAt ? listing : []),
+      run(each),
+    ]),
+    ...(keysAt < 0 ? listing : []),
   ];
 }
 

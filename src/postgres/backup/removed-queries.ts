@@ -41,6 +41,8 @@ export interface DroppedObject {
   readonly move: string | null;
   /** For a foreign key, the statement that lists the rows which it would refuse. */
   readonly listing: string | null;
+  /** Whether the object is a foreign key that a partition with rows inherits from a table which was not dropped. */
+  readonly isInheritedKey: boolean;
   /** For a foreign key, the OIDs of its two tables. */
   readonly linked: readonly number[] | null;
   /** Whether the object is a trigger without a condition, on a table without an expression in its partition key. */
@@ -171,6 +173,9 @@ export const DROPPED_OBJECTS_QUERY = `
     (SELECT format('ALTER TABLE ONLY %s SET TABLESPACE %I;', stored.oid::regclass, spcname) FROM pg_tablespace WHERE oid = stored.reltablespace) AS move,
     CASE WHEN key.contype = 'f' AND key.convalidated THEN format('CALL ${LOAD_SCHEMA}.list_orphans(%L, %L, %L);',
       key.conrelid::regclass, format('ADD CONSTRAINT %I %s', key.conname, pg_get_constraintdef(key.oid)), grants) END AS listing,
+    EXISTS (SELECT FROM pg_constraint AS parent JOIN pg_class ON pg_class.oid = key.conrelid AND relkind = 'r'
+      WHERE parent.oid = key.conparentid AND parent.contype = 'f' AND parent.conrelid <> key.conrelid
+        AND ('pg_class'::regclass::oid, pg_partition_root(key.conrelid)::oid) NOT IN (TABLE ${DROPPED})) AS "isInheritedKey",
     CASE key.contype WHEN 'f' THEN ARRAY[key.conrelid, key.confrelid]::int8[] END AS linked,
     catalog = 'pg_trigger'::regclass AND EXISTS (SELECT FROM pg_trigger WHERE oid = object AND tgqual IS NULL AND tgrelid NOT IN (${KEYED_BY_EXPRESSION})) AS "isPlainTrigger", EXISTS (
     SELECT FROM pg_depend JOIN ${DROPPED} AS whole ON (whole.catalog, whole.object) = (refclassid, refobjid)

@@ -6,6 +6,7 @@ import type { TableRows } from "./find-removed.ts";
 /**
  * Returns each table whose rows a publication would send again, because it has not sent their removal. No
  * publication sends a drop. One that names a dropped table gets it back only after the rows, and sends none.
+ * One that publishes a partition as its root sends only the root's `TRUNCATE`, and the files do not show which it was.
  */
 export async function republishedTables(live: QueriedDatabase, tables: readonly TableRows[]) {
   const loaded = tables
@@ -20,13 +21,14 @@ export async function republishedTables(live: QueriedDatabase, tables: readonly 
   const found = await live.rows<{ name: string; publications: string }>(`
     WITH published AS MATERIALIZED (
       SELECT pubname, format('%I.%I', schemaname, tablename)::regclass AS relation FROM pg_publication_tables
-      WHERE pubname IN (SELECT pubname FROM pg_publication WHERE NOT (pubdelete AND pubtruncate)))
+      WHERE pubname IN (SELECT pubname FROM pg_publication WHERE pubviaroot OR NOT (pubdelete AND pubtruncate)))
     SELECT name, string_agg(quote_ident(pubname), ', ' ORDER BY pubname) AS publications
     FROM json_to_recordset(${quoteSqlLiteral(JSON.stringify(loaded))}) AS loaded (oid oid, name text, schema text, "isDropped" boolean, "isTruncated" boolean), pg_publication
     WHERE pubinsert AND CASE
       WHEN "isDropped" THEN puballtables OR EXISTS (SELECT FROM pg_publication_namespace WHERE pnpubid = pg_publication.oid AND pnnspid = to_regnamespace(schema))
-      ELSE NOT CASE WHEN "isTruncated" THEN pubtruncate ELSE pubdelete END AND pubname IN (
-        SELECT pubname FROM published WHERE relation = loaded.oid OR relation IN (SELECT pg_partition_ancestors(loaded.oid))) END
+      ELSE pubname IN (
+        SELECT pubname FROM published WHERE (relation = loaded.oid OR relation IN (SELECT pg_partition_ancestors(loaded.oid)))
+          AND NOT CASE WHEN "isTruncated" THEN pubtruncate AND relation = loaded.oid ELSE pubdelete END) END
     GROUP BY name ORDER BY name`);
   return found.map(({ name, publications }) => `${name}, in the publication ${publications}`);
 }

@@ -158,6 +158,89 @@ describe.each([...postgresMajors()])("obstacles to an undo on PostgreSQL $major"
     expect(copy.run("side-tables.sh")).toStartWith("3 old rows");
   });
 
+  test("another role's table is not checked under the search path of the table that refers to it", async () => {
+    m1.sql(`CREATE SCHEMA lent; GRANT USAGE ON SCHEMA lent TO tenant; CREATE SCHEMA own AUTHORIZATION tenant; SET search_path = lent;
+      CREATE FUNCTION tidy(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1'; CREATE FUNCTION wrap(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT tidy($1)';
+      CREATE TABLE codes (id int PRIMARY KEY); CREATE INDEX ON codes (lent.tidy(id)); INSERT INTO codes VALUES (1); GRANT REFERENCES ON codes TO tenant; SET ROLE tenant;
+      CREATE FUNCTION own.caught() RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RAISE 'captured as %', current_user; END $$;
+      CREATE FUNCTION own.tidy(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT own.caught()';
+      CREATE TABLE own.uses (code int REFERENCES codes) PARTITION BY LIST (code); CREATE TABLE own.part PARTITION OF own.uses DEFAULT;
+      CREATE TABLE own.alone (code int REFERENCES codes); INSERT INTO own.uses VALUES (1); INSERT INTO own.alone VALUES (1), (1); RESET ROLE;
+      CREATE OR REPLACE FUNCTION wrap(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT lent.tidy($1)'; CREATE INDEX ON codes (wrap(id));
+      CREATE OR REPLACE FUNCTION wrap(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT tidy($1)'`);
+    await using copy = await openAfter("DELETE FROM own.alone");
+    for (const argument of ["", "--conflicts"])
+      expect(copy.run("load.sh", argument)).toMatch(/tidy.* does not exist.*HINT: .*side-tables/s);
+    await copy[Symbol.asyncDispose]();
+    await using later = await openAfter("DROP TABLE own.part");
+    expect(later.run()).toMatch(/tidy.* does not exist.*HINT: .*side-tables/s);
+    m1.sql("DROP SCHEMA own, lent CASCADE");
+  });
+
+  test("a name with two meanings is refused until its function has a path, and the owner's schema is searched", async () => {
+    const folding = (name: string, body: string) =>
+      `CREATE OR REPLACE FUNCTION ${name}(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT ${body}($1)'`;
+    m1.sql(`CREATE SCHEMA neighbour AUTHORIZATION neighbour; SET ROLE neighbour; ${folding("neighbour.norm", "lower")};
+      ${folding("public.fold", "neighbour.norm")}; CREATE TABLE public.names AS SELECT 'Ab' AS name; CREATE INDEX ON names (fold(name));
+      ${folding("public.fold", "norm")}`);
+    const mistake = "SET ROLE neighbour; DELETE FROM names";
+    await expectUndone(mistake);
+    m1.sql(folding("public.norm", "upper"));
+    for (const each of [mistake, "DROP TABLE names"]) {
+      await using copy = await openAfter(each);
+      expect(copy.run()).toContain("public.fold(text) names norm, which is in the schemas neighbour, public");
+      m1.sql("ALTER FUNCTION fold SET search_path = neighbour, public");
+      expect(copy.run()).toEndWith("exit 0");
+      m1.sql("ALTER FUNCTION fold RESET search_path");
+    }
+    m1.sql("DROP SCHEMA neighbour CASCADE; DROP TABLE names");
+  });
+
+  test("indexes on a prefix operator and on a field come back, and a forbidden type leads to the side tables", async () => {
+    m1.sql(`CREATE OPERATOR ## (RIGHTARG = int, FUNCTION = int4abs); CREATE TYPE closed.place AS (city text);
+      CREATE TABLE odd (id int, at closed.place); CREATE INDEX ON odd ((## id)); CREATE INDEX ON odd (((at).city)); ALTER TABLE odd OWNER TO tenant`);
+    await expectUndone("DROP TABLE odd");
+    m1.sql("REVOKE USAGE ON TYPE closed.place FROM PUBLIC");
+    await using copy = await openAfter("DROP TABLE odd");
+    expect(copy.run()).toMatch(/permission denied for type.*HINT: .*side-tables.sh/s);
+  });
+
+  test("each obstacle to a dropped partition has a way out, and the list fires no event trigger", async () => {
+    const partition = "CREATE TABLE early PARTITION OF visits FOR VALUES FROM (0) TO (10)";
+    m1.sql(`CREATE TABLE guests (id int PRIMARY KEY); INSERT INTO guests VALUES (1), (2), (3);
+      CREATE TABLE visits (guest int PRIMARY KEY REFERENCES guests) PARTITION BY RANGE (guest); ${partition};
+      CREATE TABLE other_visits PARTITION OF visits DEFAULT; INSERT INTO visits TABLE guests;
+      CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'audited'; END $$`);
+    await using copy = await openAfter("DROP TABLE early", partition, "DELETE FROM guests WHERE id < 3");
+    m1.sql(defined(/HINT: .* run this again: (.*)/.exec(copy.run())?.[1], "the hint has statements"));
+    m1.sql("CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit()");
+    const list = copy.run("load.sh", "--conflicts");
+    m1.sql("DROP EVENT TRIGGER audit");
+    expect(list).toMatch(/INFO: .*=\(1\).*INFO: .*=\(2\).*HINT: +The list ends/s);
+    m1.sql("INSERT INTO guests VALUES (1), (2), (4); INSERT INTO visits VALUES (4)");
+    expect(copy.run()).toMatch(/HINT: .*from the default partition/);
+    m1.sql("DELETE FROM other_visits");
+    expect(copy.run()).toStartWith("3 rows are back");
+  });
+
+  test("a partition whose TRUNCATE is not published is named", async () => {
+    m1.sql(`CREATE TABLE root (id int) PARTITION BY LIST (id); CREATE TABLE leaf PARTITION OF root DEFAULT; INSERT INTO root VALUES (1);
+      CREATE PUBLICATION as_root FOR TABLE root WITH (publish_via_partition_root); CREATE PUBLICATION as_leaves FOR TABLE root`);
+    await using copy = await openAfter("TRUNCATE leaf");
+    expect(copy.text).toContain("  - public.leaf, in the publication as_root\n");
+  });
+
+  test("a dropped database whose load is refused comes back from the printed dump", async () => {
+    const inDatabase = (name: string) => `${client("psql")} -XAtq -v ON_ERROR_STOP=1 ${name}`;
+    m1.sql("CREATE DATABASE lost", "CREATE DATABASE found");
+    shell(`${inDatabase("lost")} -c "CREATE SCHEMA closed; CREATE EXTENSION citext SCHEMA closed; CREATE FUNCTION one() RETURNS int IMMUTABLE RETURN 1;
+      CREATE TABLE t (name closed.citext, n int GENERATED ALWAYS AS (one()) STORED); ALTER TABLE t OWNER TO tenant; INSERT INTO t VALUES ('a')"`);
+    await using copy = await openAfter("DROP DATABASE lost");
+    expect(copy.run()).toMatch(/HINT: .*If you trust it, load the output of the printed pg_dump line/);
+    const line = /^.*\/pg_dump .*$/m.exec(copy.text)?.[0];
+    expect(shell(`${line} | ${inDatabase("found")} -f - -c "TABLE public.t"`)).toEndWith("a|1\nexit 0");
+  });
+
   test("one run lists all conflicts, and changes nothing", async () => {
     m1.sql(`SET ROLE tenant; CREATE TABLE author (id int PRIMARY KEY); INSERT INTO author SELECT generate_series(1, 50);
       CREATE TABLE page (id int PRIMARY KEY, title text, author int REFERENCES author); CREATE UNIQUE INDEX ON page (lower(title));

@@ -1,0 +1,58 @@
+/** The SQL procedures that find the users' code which a load runs, and refuse code whose meaning is in doubt. */
+import { LOAD_SCHEMA } from "./load-procedures.ts";
+
+/** An SQL condition for a row of `pg_proc` whose source is read under its caller's search path. */
+export const IS_PATHLESS = `pronamespace <> 'pg_catalog'::regnamespace AND prolang NOT IN (SELECT oid FROM pg_language WHERE lanname IN ('c', 'internal'))
+    AND NOT EXISTS (SELECT FROM unnest(proconfig) AS setting WHERE starts_with(setting, 'search_path='))`;
+
+export const CODE_PROCEDURES = `
+-- Returns the code that these objects can run, and that a user may have written: the functions
+-- that are not in C, and those that a domain's check calls unless they are immutable, because query_to_xml runs any query.
+CREATE FUNCTION ${LOAD_SCHEMA}.code_behind(catalogs oid[], objects oid[]) RETURNS SETOF regprocedure LANGUAGE sql AS $$
+  WITH RECURSIVE reached (catalog, object) AS (
+    SELECT * FROM unnest(catalogs, objects)
+    UNION SELECT next.* FROM reached, LATERAL (
+      SELECT refclassid, refobjid FROM pg_depend WHERE (classid, objid) = (catalog, object)
+      UNION ALL SELECT classid, objid FROM pg_depend WHERE (refclassid, refobjid) = (catalog, object) AND (classid = 'pg_statistic_ext'::regclass
+        OR catalog = 'pg_type'::regclass AND (deptype <> 'n' OR classid = 'pg_cast'::regclass))) AS next)
+  SELECT pg_proc.oid FROM reached JOIN pg_proc ON (tableoid, oid) = (catalog, object) JOIN pg_language ON pg_language.oid = prolang WHERE lanname NOT IN ('c', 'internal')
+  UNION SELECT pg_proc.oid FROM reached JOIN pg_constraint ON (tableoid, oid) = (catalog, object),
+    regexp_matches(conbin::text, 'funcid (\\d+)', 'g') AS called JOIN pg_proc ON pg_proc.oid = called[1]::oid WHERE provolatile <> 'i' $$;
+
+-- Returns the code that inserting into a table can run: that of its types, indexes, checks and generated columns.
+CREATE FUNCTION ${LOAD_SCHEMA}.code_of_rows(target oid) RETURNS regprocedure[] LANGUAGE sql AS $$
+  SELECT ARRAY(SELECT ${LOAD_SCHEMA}.code_behind(catalogs, objects)) FROM (SELECT array_agg(catalog), array_agg(object) FROM (
+    SELECT 'pg_class'::regclass::oid, target
+    UNION ALL SELECT 'pg_class'::regclass, indexrelid FROM pg_index WHERE indrelid = target
+    UNION ALL SELECT tableoid, oid FROM pg_constraint WHERE conrelid = target AND contype = 'c'
+    UNION ALL SELECT pg_attrdef.tableoid, oid FROM pg_attrdef JOIN pg_attribute ON (attrelid, attnum) = (adrelid, adnum) WHERE adrelid = target AND attgenerated <> ''
+  ) AS parts (catalog, object)) AS listed (catalogs, objects) $$;
+
+-- Fails if this code, or a function that it names, has a bare name whose meaning depends on the search path. A session may
+-- set any path, so the application's is not known, and a wrong guess would build an index that misses rows. A function is in
+-- doubt if any other schema has a different one of its name, and another object if the path itself has two.
+CREATE PROCEDURE ${LOAD_SCHEMA}.require_clear_names(code regprocedure[], owner name, home regnamespace) LANGUAGE plpgsql AS $$
+DECLARE path oid[]; doubts text;
+BEGIN
+  IF cardinality(code) = 0 THEN RETURN; END IF;
+  path := ARRAY(SELECT to_regnamespace(word[1]) FROM regexp_matches(${LOAD_SCHEMA}.path_for(owner, home), '(?:"[^"]*")+|[^, ]+', 'g') AS word);
+  WITH RECURSIVE words (caller, word, is_bare) AS (
+    SELECT NULL::oid, lower(proname), false FROM pg_proc WHERE oid = ANY (code)
+    UNION SELECT pg_proc.oid, lower(btrim(token[2], '"')), token[1] IS NULL
+    FROM words JOIN pg_proc ON lower(proname) = word AND CASE WHEN caller IS NULL THEN pg_proc.oid = ANY (code) ELSE pronamespace = ANY (path) OR NOT is_bare END,
+      regexp_matches(prosrc, '(\\.)?("[^"]+"|\\w+|[-+*/<>=~!@#%^&|?]+)', 'g') AS token WHERE ${IS_PATHLESS}),
+  meanings (kind, name, schema, meaning) AS (
+    SELECT 'function', proname, pronamespace, array_agg((proargtypes, prosrc, proconfig, prosqlbody)::text ORDER BY proargtypes)::text FROM pg_proc
+    WHERE pronamespace::regnamespace::text !~ '^pg_' AND lower(proname) IN (SELECT word FROM words) GROUP BY proname, pronamespace
+    UNION ALL SELECT *, schema::text FROM (
+      SELECT 'type', typname, typnamespace FROM pg_type UNION ALL SELECT (oprleft, oprright)::text, oprname, oprnamespace FROM pg_operator
+      UNION ALL SELECT 'configuration', cfgname, cfgnamespace FROM pg_ts_config UNION ALL SELECT 'dictionary', dictname, dictnamespace FROM pg_ts_dict
+      UNION ALL SELECT 'collation', collname, collnamespace FROM pg_collation) AS others (kind, name, schema) WHERE schema = ANY (path))
+  SELECT string_agg(DISTINCT format('%s names %s, which is in the schemas %s', caller::regprocedure, name, schemas), '; ') INTO doubts
+  FROM words JOIN (SELECT name, string_agg(schema::regnamespace::text, ', ' ORDER BY schema::regnamespace::text) AS schemas FROM meanings
+    GROUP BY kind, name HAVING count(DISTINCT meaning) > 1 AND bool_or(schema = ANY (path))) AS doubtful ON lower(name) = word AND is_bare;
+  IF doubts IS NOT NULL THEN
+    RAISE 'the result would depend on the search path: %', doubts USING HINT = 'If that function still exists, give it the path of the application '
+      'with ALTER FUNCTION ... SET search_path, and run this again. Otherwise repair by hand from the side tables or the dump.';
+  END IF;
+END $$;`;
