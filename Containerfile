@@ -33,6 +33,8 @@ LABEL org.opencontainers.image.title="guacamole" \
 RUN install -d -m 0750 -o ${USER_ID} -g ${USER_ID} \
     /var/lib/guacamole /run/guacamole /run/postgresql /var/lib/postgresql/guacamole
 COPY guacamole /usr/local/bin/guacamole
+COPY LICENCES.txt /usr/share/doc/guacamole/copyright
+COPY sbom.cdx.json /usr/share/guacamole/sbom.cdx.json
 # With vm.overcommit_memory = 2, the runtime would otherwise be charged up to 5 GB while it starts.
 ENV BUN_JSC_structureHeapSizeInKB=131072 BUN_JSC_jitMemoryReservationSize=16777216
 ENV GUACAMOLE_DATA_DIR=/var/lib/guacamole \
@@ -82,6 +84,8 @@ LABEL org.opencontainers.image.title="guacamole-postgres" \
 # That is inside a volume of the stock image, where some builders discard all changes of RUN.
 COPY --from=empty --chown=postgres:postgres /empty /var/lib/postgresql/guacamole
 COPY guacamole /usr/local/bin/guacamole
+COPY LICENCES.txt /usr/share/doc/guacamole/copyright
+COPY sbom.cdx.json /usr/share/guacamole/sbom.cdx.json
 # With vm.overcommit_memory = 2, the runtime would otherwise be charged up to 5 GB while it starts.
 ENV BUN_JSC_structureHeapSizeInKB=65536 BUN_JSC_jitMemoryReservationSize=16777216
 ENV PGDATA=/var/lib/postgresql/guacamole/data

@@ -72,7 +72,7 @@ BUILDER ?= $(firstword $(shell for tool in buildah podman docker; do command -v 
 BASE_IMAGE ?= debian:bookworm-slim
 POSTGRES_IMAGE ?= postgres:18
 IMAGE ?= guacamole:$(VERSION)
-# The directory with the executable.
+# The directory with the executable, which also gets its licences and its SBOM.
 IMAGE_CONTEXT := dist
 # A release's images begin with the newest bases of one Debian release, because another may sort text differently.
 release: export BASE_IMAGE := docker.io/library/debian:trixie-slim
@@ -254,7 +254,7 @@ release: setup ## Make everything that is published, in dist/release: ADDRESS=ht
 	@$(BUN) src/packaging/release/make-release.ts check $(RELEASE_VERSION)
 	@$(if $(IS_TRIAL),,$(BUN) test/support/runner/release-gate.ts)
 	@$(MAKE) --no-print-directory package PACKAGE_VERSION=$(RELEASE_VERSION) REGISTRY="$$RELEASE_REGISTRY"
-	@$(MAKE) --no-print-directory --old-file=build image IMAGE="$$RELEASE_REGISTRY:$(RELEASE_TAG)"
+	@$(MAKE) --no-print-directory --old-file=build image PACKAGE_VERSION=$(RELEASE_VERSION) IMAGE="$$RELEASE_REGISTRY:$(RELEASE_TAG)"
 	@rm -rf dist/images && mkdir dist/images
 	@for kind in sidecar postgres; do \
 	  $(BUILDER) save --quiet --format=oci-archive --output=dist/images/guacamole-$(RELEASE_TAG)-$$kind-amd64.oci.tar \
@@ -264,6 +264,7 @@ release: setup ## Make everything that is published, in dist/release: ADDRESS=ht
 
 image: build ## Build container images: the sidecar, and PostgreSQL with the supervisor (BASE_IMAGE, POSTGRES_IMAGE, SECOND_MAJOR, PACKAGES, MINIMAL, BUILDER)
 	@test -n "$(BUILDER)" || { echo "make image: none of buildah, podman, docker is here; install one" >&2; exit 1; }
+	@$(BUN) src/packaging/notices/make-notices.ts $(PACKAGE_VERSION) $(IMAGE_CONTEXT)
 	@echo "image: $(IMAGE)-sidecar on $(BASE_IMAGE), by $(BUILDER)"
 	@$(BUILDER) build $(BUILDER_ARGS) -f Containerfile --target sidecar --build-arg BASE_IMAGE=$(BASE_IMAGE) \
 	  --build-arg MINIMAL="$(MINIMAL)" --build-arg VERSION=$(VERSION) -t $(IMAGE)-sidecar $(IMAGE_CONTEXT)

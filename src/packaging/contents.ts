@@ -5,8 +5,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { licences } from "./licences.ts";
 import { commandsPage, configurationPage } from "./man-pages.ts";
+import type { Notices } from "./notices/make-notices.ts";
 import { type Files, filesIn, type PackageContents } from "./package-tree.ts";
 
 const ROOT = join(import.meta.dir, "../..");
@@ -28,6 +28,7 @@ function templateOf(unit: string): string {
  */
 export function generatePackageContents(
   runGuacamole: (...args: readonly string[]) => string,
+  notices: Notices,
 ): PackageContents {
   const readSystemdFile = (name: string) => readFileSync(join(import.meta.dir, "systemd", name), "utf8");
   const gzip = (text: string) => gzipSync(text, { level: 9 });
@@ -45,6 +46,8 @@ export function generatePackageContents(
     ["usr/share/guacamole/prepare-directory.sh", readSystemdFile("prepare-directory.sh")],
     ["usr/share/guacamole/prometheus-rules.yml", runGuacamole("monitoring", "rules")],
     ["usr/share/guacamole/grafana-dashboard.json", runGuacamole("monitoring", "dashboard")],
+    // Minimal systems leave out most of `/usr/share/doc`, and scanners must find the SBOM there too.
+    ["usr/share/guacamole/sbom.cdx.json", notices.sbom],
     ["usr/share/man/man1/guacamole.1.gz", gzip(commandsPage(runGuacamole))],
     [
       "usr/share/man/man5/guacamole.toml.5.gz",
@@ -58,5 +61,5 @@ export function generatePackageContents(
         (path) => [`usr/share/doc/guacamole/docs/${path}`, readFileSync(join(ROOT, "docs", path))] as const,
       ),
   ];
-  return { files, zshCompletion: runGuacamole("completion", "zsh"), licences: licences(ROOT) };
+  return { files, zshCompletion: runGuacamole("completion", "zsh"), licences: notices.licences };
 }

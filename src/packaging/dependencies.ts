@@ -8,6 +8,9 @@ export interface Manifest {
   readonly version: string;
   readonly description?: string;
   readonly license?: string;
+  /** Old packages have this in place of `license`. */
+  readonly licenses?: readonly { readonly type: string }[];
+  readonly author?: string | { readonly name?: string };
   readonly dependencies?: Readonly<Record<string, string>>;
   readonly optionalDependencies?: Readonly<Record<string, string>>;
   readonly peerDependencies?: Readonly<Record<string, string>>;
@@ -17,24 +20,22 @@ export interface Manifest {
 export interface Dependency {
   readonly name: string;
   readonly version: string;
-  readonly license: string;
   readonly directory: string;
 }
 
 /**
  * Returns the runtime dependencies of guacamole and theirs, each version once, sorted by name.
  * @param root the root of the repository, in which the npm packages are installed.
- * @throws {Error} if a package is not installed, or declares no licence.
+ * @throws {Error} if a package is not installed.
  */
 export function runtimeDependencies(root: string): readonly Dependency[] {
   const found = new Map<string, Dependency>();
   const visitDependenciesOf = (parent: string): void => {
     for (const name of importedNames(manifestAt(parent))) {
       const directory = installedDirectory(name, parent);
-      const { version, license } = manifestAt(directory);
-      if (license === undefined) throw new Error(`${name} does not say which licence it has`);
+      const { version } = manifestAt(directory);
       if (found.has(`${name} ${version}`)) continue;
-      found.set(`${name} ${version}`, { name, version, license, directory });
+      found.set(`${name} ${version}`, { name, version, directory });
       visitDependenciesOf(directory);
     }
   };

@@ -2,7 +2,7 @@
 import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { manifestAt } from "./dependencies.ts";
-import { licences } from "./licences.ts";
+import type { Notices } from "./notices/make-notices.ts";
 import { normalizeTree, run, write } from "./package-tree.ts";
 import { nameImages, semanticVersion } from "./released-names.ts";
 
@@ -13,7 +13,7 @@ const REPRODUCIBLE_TAR = [
 ];
 
 /** Builds the npm package. The package has no dependencies, because the executable contains everything. */
-export function buildNpmPackage(version: string, executable: string, output: string): void {
+export function buildNpmPackage(version: string, executable: string, notices: Notices, output: string): void {
   const tree = join(output, "tree");
   const { name, description, license } = manifestAt(ROOT);
   const manifest = {
@@ -22,7 +22,8 @@ export function buildNpmPackage(version: string, executable: string, output: str
   };
   write(join(tree, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
   for (const each of ["README.md", "LICENSE"]) write(join(tree, each), readFileSync(join(ROOT, each)));
-  write(join(tree, "LICENCES"), licences(ROOT));
+  write(join(tree, "LICENCES"), notices.licences);
+  write(join(tree, "sbom.cdx.json"), notices.sbom);
   write(join(tree, "guacamole"), readFileSync(executable), 0o755);
   run(["npm", "pack", tree, "--pack-destination", output]);
   rmSync(tree, { recursive: true });

@@ -297,6 +297,31 @@ describeStory(
       expect(wanted.filter((each) => !listed.includes(each))).toEqual([]);
     });
 
+    part("has its licences and its SBOM inside each package and each image", async (story) => {
+      const [debian, redHat] = ["usr/share/doc/guacamole/copyright", "usr/share/licenses/guacamole/LICENSE"];
+      const sbom = "usr/share/guacamole/sbom.cdx.json";
+      const layers = `for layer in $(tar -xOf "$0" manifest.json | grep -o 'blobs/[a-z0-9/]*' | tail -n +2)`;
+      const kinds = [
+        [".deb", 2, 'dpkg-deb --extract "$0" .', debian, sbom],
+        [".rpm", 2, 'rpm2archive - <"$0" | tar -xz', redHat, sbom],
+        [".oci.tar", 2, `${layers}; do tar -xOf "$0" $layer | gzip -dcf | tar -x; done`, debian, sbom],
+        [".tgz", 1, 'tar -xzf "$0"', "package/LICENCES", "package/sbom.cdx.json"],
+      ] as const;
+      for (const [ending, count, unpack, licencesPath, sbomPath] of kinds) {
+        const files = readdirSync(published()).filter(
+          (name) => name.startsWith("guacamole") && name.endsWith(ending),
+        );
+        expect(files).toHaveLength(count);
+        for (const file of files) {
+          const tree = mkdtempSync(join(story.directory, "unpacked-"));
+          run(["sh", "-ec", unpack, published(file)], tree);
+          run(["cmp", join(tree, licencesPath), published("LICENCES.txt")]);
+          run(["cmp", join(tree, sbomPath), published("sbom.cdx.json")]);
+          rmSync(tree, { recursive: true });
+        }
+      }
+    });
+
     part("is refused by apt if a byte of an index or of the package has changed", async (story) => {
       await story.boot();
       const host = story.host("m1");
@@ -429,8 +454,8 @@ describeStory(
           page.text("rebuild", { fill: { COMMIT, "=VERSION": `=${version}` } }),
           environment,
         );
-        expect(output.match(/: OK$/gm)).toHaveLength(10);
-        expect(readdirSync(join(rebuilder.directory, "dist/packages"))).toHaveLength(11);
+        expect(output.match(/: OK$/gm)).toHaveLength(12);
+        expect(readdirSync(join(rebuilder.directory, "dist/packages"))).toHaveLength(13);
         const rpm = published(`guacamole-${version}-1.x86_64.rpm`);
         expect(
           run(["rpm", "--dbpath", "/tmp/rpm", "--query", "--queryformat=%{BUILDTIME}", "--package", rpm]),

@@ -39,7 +39,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
       version,
       architecture,
       executable,
-      contents: generatePackageContents(() => ""),
+      contents: generatePackageContents(() => "", { licences: "", sbom: "" }),
       output: directory,
     });
   }
@@ -79,6 +79,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
       "-rw-r--r-- root:root /usr/share/guacamole/grafana-dashboard.json",
       "-rw-r--r-- root:root /usr/share/guacamole/prepare-directory.sh",
       "-rw-r--r-- root:root /usr/share/guacamole/prometheus-rules.yml",
+      "-rw-r--r-- root:root /usr/share/guacamole/sbom.cdx.json",
       "drwxr-xr-x root:root /usr/share/licenses/guacamole",
       "-rw-r--r-- root:root /usr/share/licenses/guacamole/LICENSE",
       "-rw-r--r-- root:root /usr/share/man/man1/guacamole.1.gz",

@@ -17,8 +17,9 @@ const ALLOWED: readonly string[] = [
   "src/logging/text-line.ts",
   // Patroni's YAML. The parser refuses what is too deep for it, and only named keys are read.
   "src/supervisor/adopt/patroni-files.ts",
-  // Reads package.json at build time, and is no part of the program.
+  // These read files of npm packages at build time, and are no part of the program.
   "src/packaging/dependencies.ts",
+  "src/packaging/notices/licences.ts",
 ];
 
 test("JSON is parsed by parseJson", () => {

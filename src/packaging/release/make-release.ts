@@ -9,7 +9,6 @@ import { join } from "node:path";
 import { endpointsOf, type Services } from "../../api/server/endpoints.ts";
 import { describeApi } from "../../api/server/openapi.ts";
 import { manifestAt } from "../dependencies.ts";
-import { licences } from "../licences.ts";
 import { type Files, normalizeTree, run, write, writeChecksums } from "../package-tree.ts";
 import { fillManualPage, parseRegistry } from "../released-names.ts";
 import { makeSite } from "../site/make-site.ts";
@@ -28,7 +27,6 @@ import {
   requirePrograms,
   runTarget,
 } from "./release-inputs.ts";
-import { sbomOf } from "./sbom.ts";
 import { checkKey, type PublicKeys, signWithMinisign } from "./signing-key.ts";
 import { specFileSchema } from "./spec-schema.ts";
 
@@ -57,7 +55,7 @@ function main([step, version = ""]: readonly string[]): void {
   assemble(release, key, earlier, [
     ["RELEASE-NOTES.md", notes],
     ...installationFiles(release, publicKeys),
-    ...descriptions(version),
+    ...descriptions(),
   ]);
   process.stdout.write(`release: dist/release has guacamole ${version}. Serve it at ${address}\n`);
   process.stdout.write(`release: Push its images to ${registry}\n`);
@@ -109,16 +107,14 @@ function installationFiles({ address, isTrial }: Release, { minisign, openPgp }:
   ];
 }
 
-/** Returns the files that describe the executables: their API, their spec and their parts. */
-function descriptions(version: string): Files {
+/** Returns the files that describe the executables: their API and their spec. */
+function descriptions(): Files {
   const json = (document: object) => `${JSON.stringify(document, null, 2)}\n`;
   // Only the endpoints' declarations are read, so no service has to run.
   const endpoints = endpointsOf({ auditor: {} } as Services);
   return [
     ["openapi.json", json(describeApi(endpoints, manifestAt(ROOT).version))],
     ["spec.schema.json", json(specFileSchema())],
-    ["sbom.cdx.json", json(sbomOf(ROOT, version))],
-    ["LICENCES.txt", licences(ROOT)],
   ];
 }
 

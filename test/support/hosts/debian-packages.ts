@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { generatePackageContents } from "../../../src/packaging/contents.ts";
 import { buildDebianPackage } from "../../../src/packaging/make-debian.ts";
+import { makeNotices } from "../../../src/packaging/notices/make-notices.ts";
 import type { PackageInputs } from "../../../src/packaging/package-tree.ts";
 import { testedRelease, writeAnotherBuild } from "../releases/installed-binary.ts";
 import { releasedBinary } from "../releases/released-binary.ts";
@@ -24,7 +25,8 @@ function make(pack: Pack, output: string, version: string, executable: string): 
   // The program takes a while to say all that manual pages and completion need.
   const say = (...args: readonly string[]) =>
     args[0] === "monitoring" ? Bun.spawnSync([executable, ...args]).stdout.toString() : "";
-  return pack({ version, architecture, executable, contents: generatePackageContents(say), output });
+  const contents = generatePackageContents(say, makeNotices(version));
+  return pack({ version, architecture, executable, contents, output });
 }
 
 /** @param output a directory for it. */

@@ -9,7 +9,7 @@ import { bareEnvironment, type Run } from "../tested-binary.ts";
 const ARM64_BUN = ".tools/arm64/package/bin/bun";
 const PROGRAMS = ["minisign", "gpg", "apt-ftparchive", "rpmbuild"];
 /** What a clone would download. Tests have no network. */
-const DOWNLOADS = ["node_modules", ".tools/node_modules", ".tools/arm64", ".tools/site"];
+const DOWNLOADS = ["node_modules", ".tools/node_modules", ".tools/arm64", ".tools/site", ".tools/notices"];
 export const GIT_IDENTITY = ["-c", "user.name=test", "-c", "user.email=test@localhost"];
 export const COMMIT_SECONDS = 1_700_000_000;
 

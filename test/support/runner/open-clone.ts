@@ -47,6 +47,7 @@ const LINKED: readonly string[] = [
   ".tools/micromamba",
   ".tools/arm64",
   ".tools/site",
+  ".tools/notices",
   SEAWEEDFS_DIRECTORY,
   EMULATOR_DIRECTORY,
   APPLICATIONS_DIRECTORY,

@@ -10,6 +10,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { installLicenceSources } from "../../../src/packaging/notices/component.ts";
 import { fetchProjectTools } from "../../project/tools.ts";
 import { fetchApplications } from "../applications/install.ts";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
@@ -212,6 +213,7 @@ async function main(args: string[]): Promise<number> {
   if (all.some(needsGuest)) prepare(makeGuestBase);
   if (all.some(needsPgvector)) prepare(fetchPgvector);
   if (all.some(needsSeaweedFs)) prepare(fetchSeaweedFs);
+  if (all.some(needsDebian)) prepare(installLicenceSources);
   if (all.some(needsImages)) prepare(makeStockImages);
   if (all.some(needsRelease)) prepare(prepareRelease);
   if (all.some(({ path }) => path.includes("test/project"))) prepare(fetchProjectTools);

@@ -2,7 +2,6 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { licences } from "../../../src/packaging/licences.ts";
 import { commandsPage, configurationPage } from "../../../src/packaging/man-pages.ts";
 import { blocksIn, documentAt } from "../../support/documents.ts";
 import { ROOT } from "../../support/source-tree.ts";
@@ -30,14 +29,6 @@ describe("the manual pages", () => {
     expect(page).toContain(".TP\n.B failover\\-priority\n");
     expect(page).not.toMatch(/`|\]\(|^\|/m);
   });
-});
-
-test("the licences are of all packages that are compiled in, with theirs", () => {
-  const text = licences(ROOT);
-  expect(text).toStartWith("guacamole: Apache-2.0\n");
-  // The last comes with another package.
-  for (const name of ["elysia", "postgres", "jose", "fast-decode-uri-component"])
-    expect(text).toMatch(new RegExp(`^${name} [0-9.]+: (MIT|Unlicense)`, "m"));
 });
 
 test.each(["guacamole.service", "guacamole-handover.service"])(

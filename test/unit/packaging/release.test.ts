@@ -24,8 +24,8 @@ afterAll(() => rmSync(directory, { recursive: true }));
 test("the packages install each page that the sources cite, as it is", () => {
   const cited = listFiles()
     .filter(({ path }) => path.startsWith("src/") && !path.startsWith("src/packaging/site/"))
-    .flatMap((file) => readSource(file).text.match(/(?<![\w/.])docs\/[\w/-]+\.md/g) ?? []);
-  const installed = new Map(generatePackageContents(() => "").files);
+    .flatMap((file) => readSource(file).text.match(/(?<![\w/.])docs\/[\w/-]+\.md\b/g) ?? []);
+  const installed = new Map(generatePackageContents(() => "", { licences: "", sbom: "" }).files);
   expect(cited.length).toBeGreaterThan(10);
   expect(cited.filter((page) => !installed.has(`usr/share/doc/guacamole/${page}`))).toEqual([]);
   for (const page of new Set(cited))
