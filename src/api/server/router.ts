@@ -89,6 +89,10 @@ function appOf(
     },
     {
       ...schemas,
+      ...(path.includes(":") && {
+        transform: ({ params, request }: { params: Record<string, unknown>; request: Request }) =>
+          decodeSlashes(params, path, request.url),
+      }),
       ...(endpoint.answers && { response: copyResponseSchemas(endpoint.answers) }),
       error({ error, params, query, body }: Pick<Call, "params" | "query" | "body"> & { error: unknown }) {
         if (!(error instanceof ValidationError)) return toProblem(ports.log, error).toResponse();
@@ -100,6 +104,20 @@ function appOf(
   );
   // This handler covers errors of a request that does not reach the endpoint.
   return app.onError(({ error }) => toProblem(ports.log, error).toResponse());
+}
+
+/**
+ * Decodes the path's parameters that contain a slash, as the name of a role or a database may. Elysia leaves
+ * `%2F` as it is, which would confuse the names `a/b` and `a%2Fb`. A malformed parameter is null, and stays so.
+ */
+function decodeSlashes(params: Record<string, unknown>, path: string, url: string): void {
+  if (!/%2f/i.test(url)) return;
+  const sent = new URL(url).pathname.split("/");
+  for (const [index, segment] of path.split("/").entries()) {
+    const name = segment.slice(1);
+    if (segment.startsWith(":") && typeof params[name] === "string")
+      params[name] = decodeURIComponent(sent[index] ?? "");
+  }
 }
 
 /**
