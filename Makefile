@@ -82,7 +82,7 @@ release: export BUILDER_ARGS := --pull=always --no-cache
 RELEASE_TAG = $(subst ~,-,$(RELEASE_VERSION))
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-full test-long test-table test-some simulate simulate-long mutants faults soak record record-release record-pages picture bench bench-failover bench-applications bench-api build build-arm64 majors prepare package site release release-key image clean distclean
+.PHONY: help setup demo check audit static format test test-full test-long test-table test-some simulate simulate-long mutants faults soak record record-release record-pages picture bench bench-failover bench-applications bench-api build build-arm64 majors prepare package site release release-key image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -120,6 +120,9 @@ check: setup ## Before each commit: the types, and the format, lint and unit tes
 	@$(RUN_TOOL)/tsc
 	@$(if $(filter . src/console/% src/api/%,$(CHANGED)),$(RUN_TOOL)/tsc --project src/console)
 	@$(RUN_TESTS) --for-changes $(CHANGED)
+
+audit: $(BUN_STAMP) ## Check bun.lock against the registry's security advisories (DIRECTORY=src/packaging/site: the site's)
+	@cd "$(or $(DIRECTORY),.)" && $(abspath $(BUN)) audit
 
 static: setup
 	@echo "check: format and lint"

@@ -136,10 +136,14 @@ jobs:
           path: release
       # GitHub Pages supports 1 GB, and the images' archives would leave no room for earlier packages.
       - run: rm release/*.oci.tar
+      # A failed attempt leaves its artifact behind, and deploy-pages refuses a name that two artifacts have.
       - uses: actions/upload-pages-artifact@v5
         with:
+          name: github-pages-${{ github.run_attempt }}
           path: release
       - uses: actions/deploy-pages@v5
+        with:
+          artifact_name: github-pages-${{ github.run_attempt }}
 
   # The release is announced last, because its install script downloads from the pages.
   announce:

@@ -1,7 +1,7 @@
 /** The workflows and templates for GitHub. Nothing here can run a workflow, so they are only read. */
 import { describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { parse } from "yaml";
 import { commandFlaw } from "../support/command-flaws.ts";
 import { ROOT } from "../support/source-tree.ts";
@@ -65,6 +65,18 @@ describe.each(WORKFLOWS)("%s", (name) => {
     const isPrivileged = /\bsecrets[.:]|: write\b|pull_request_target|workflow_run/.test(text);
     expect(isPrivileged).toBe(Bun.deepEquals(on, { push: { tags: ["v*"] } }));
   });
+});
+
+test("the advisories are checked for every lock file", () => {
+  const locks = Bun.spawnSync(["git", "ls-files", "*bun.lock"], { cwd: ROOT }).stdout.toString();
+  const { directory } = parse(read("workflows/advisories.yml")).jobs.audit.strategy.matrix;
+  expect(directory).toEqual(locks.trim().split("\n").map(dirname));
+});
+
+test("each attempt of the job for the pages deploys an artifact of its own", () => {
+  const [upload, deploy] = parse(read("workflows/release.yml")).jobs.pages.steps.slice(-2);
+  expect(upload.with.name).toContain("github.run_attempt");
+  expect(deploy.with.artifact_name).toBe(upload.with.name);
 });
 
 test("the form for bugs asks for the version and the support bundle, by commands that exist", () => {
