@@ -11,6 +11,12 @@ import {
 /** PostgreSQL's default iteration count. More iterations make each login slower, for the server too. */
 export const SCRAM_ITERATIONS = 4096;
 
+/**
+ * The most iterations that a member computes for a verifier or a login that somebody else has chosen. A role
+ * can set its own verifier, and could otherwise decide how long a computation takes that cannot be cancelled.
+ */
+export const SCRAM_ITERATIONS_MAX = 1_000_000;
+
 /** The length of PostgreSQL's own salts. */
 export const SCRAM_SALT_BYTES = 16;
 

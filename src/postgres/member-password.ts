@@ -3,7 +3,7 @@
  * user's own certificate or CAs asks members for the password (`roadmap/0012-certificates.md`).
  */
 import { createHmac } from "node:crypto";
-import { SCRAM_SALT_BYTES, saltOf, scramVerifier } from "../base/scram.ts";
+import { SCRAM_ITERATIONS_MAX, SCRAM_SALT_BYTES, saltOf, scramVerifier } from "../base/scram.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import { POOLER_ROLE } from "../cluster/pooler/pooler-access.ts";
 import { passwordOnSource, sharedSecretOf } from "../cluster/site/member-login.ts";
@@ -63,11 +63,15 @@ export function memberVerifierOf(password: string): Promise<string> {
   return scramVerifier(password, salt);
 }
 
-/** Checks whether a server that stores this SCRAM verifier accepts the password. */
+/**
+ * Checks whether a server that stores this SCRAM verifier accepts the password. The verifier may come from
+ * the source of a standby cluster, so one with too many iterations counts as a mismatch.
+ */
 export async function isVerifierOf(password: string, verifier: string | null): Promise<boolean> {
   const saltAndIterations = verifier === null ? null : saltOf(verifier);
   return (
     saltAndIterations !== null &&
+    saltAndIterations.iterations <= SCRAM_ITERATIONS_MAX &&
     (await scramVerifier(password, saltAndIterations.salt, saltAndIterations.iterations)) === verifier
   );
 }

@@ -1,9 +1,12 @@
 /** What people set for roles and databases changes nothing about what guacamole reads of a publisher, a primary or an existing server. */
 import { beforeAll, expect, test } from "bun:test";
 import { readExistingServer } from "../../src/postgres/adopt/existing-server.ts";
+import { psql } from "../../src/postgres/psql.ts";
 import { askPublisher } from "../../src/postgres/replication/ask-publisher.ts";
 import { readCloneSourceFacts } from "../../src/postgres/replication/ask-source.ts";
+import { PROBE_UPSTREAM_MS_MAX } from "../../src/postgres/replication/probe-upstream.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
+import { GREEDY_HOST, startGreedyServer } from "../support/postgres/greedy-server.ts";
 import { describePrimary } from "../support/postgres/one-primary.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 
@@ -66,6 +69,24 @@ describePrimary(
         "DO $$ BEGIN FOR i IN 1..50 LOOP EXECUTE format('CREATE TABLE t%s ()', i); END LOOP; END $$",
       );
       expect(await longestMs()).toBe(beforeMs + 50);
+    });
+
+    test("psql is ended when a source asks for endless SCRAM iterations", async () => {
+      using greedy = await startGreedyServer((socket, challenge) => socket.write(challenge("i=2147483647")));
+      const login = {
+        PGHOST: GREEDY_HOST,
+        PGPORT: String(greedy.port),
+        PGUSER: "reader",
+        PGPASSWORD: "pass",
+      };
+      const result = await psql({
+        binDirectory: primary.server.binDirectory,
+        session: { kind: "pooler", login },
+        script: ["SELECT 1"],
+        deadlineMs: PROBE_UPSTREAM_MS_MAX,
+      });
+      expect(result).toMatchObject({ ok: false, error: { hasTimedOut: true } });
+      expect(greedy.logins()).toBe(1);
     });
 
     test("the source of a clone is asked without any function of the database's owner", async () => {

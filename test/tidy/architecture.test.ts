@@ -263,9 +263,9 @@ function foreignPackages(all: readonly Import[]): readonly string[] {
     .filter(({ from, packageName }) => {
       if (packageName === null) return false;
       if (from === FIRST_IN_ENTRY.from && packageName === FIRST_IN_ENTRY.packageName) return false;
-      const owner = LAYERS.find(({ owns }) => owns.includes(packageName))?.folder;
-      if (owner === undefined) return !/^(node|bun)(:|$)/.test(packageName);
-      return owner !== folderOf(from);
+      const owners = LAYERS.filter(({ owns }) => owns.includes(packageName));
+      if (owners.length === 0) return !/^(node|bun)(:|$)/.test(packageName);
+      return !owners.some(({ folder }) => folder === folderOf(from));
     })
     .map(say);
 }

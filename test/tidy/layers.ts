@@ -11,7 +11,7 @@ export interface Layer {
   readonly except?: readonly string[];
   /** A folder at the top of the repository whose files (not code) are compiled in. */
   readonly embeds?: string;
-  /** npm packages and runtime modules that are imported from here and from nowhere else. */
+  /** npm packages and runtime modules that only their owners import. An npm package has a single owner. */
   readonly owns: readonly string[];
 }
 
@@ -42,7 +42,8 @@ export const LAYERS: readonly Layer[] = [
     folder: "postgres",
     mayImport: ["system", "disk", "cluster", "base"],
     except: INJECTED,
-    owns: ["postgres"],
+    // The sockets are for the connection to a publisher, whose login the driver does not limit.
+    owns: ["postgres", "node:tls", "node:net"],
   },
   {
     folder: "supervisor",

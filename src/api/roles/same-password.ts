@@ -4,7 +4,7 @@
  * password.
  */
 
-import { type ScramSalt, saltOf, scramVerifier } from "../../base/scram.ts";
+import { SCRAM_ITERATIONS_MAX, type ScramSalt, saltOf, scramVerifier } from "../../base/scram.ts";
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
 import { adminOnlyRoleParts } from "../../cluster/roles/check-role.ts";
 import { type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
@@ -14,12 +14,6 @@ import { type Caller, includesScope } from "../http/access.ts";
 import { askPoolerAdmission } from "../http/ask-primary.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { isSameText } from "../http/text-signature.ts";
-
-/**
- * Verifiers with more iterations are not compared. A role can set its own verifier, and could otherwise
- * decide how long a comparison takes.
- */
-const ITERATIONS_MAX = 1_000_000;
 
 export interface PresentVerifier extends ScramSalt {
   readonly verifier: string;
@@ -56,7 +50,7 @@ export async function presentVerifiers(
       if (isAdminOnly && !includesScope(caller.scopes, "admin")) return [];
       const verifier = declared?.logins?.selfVerifier ?? serverRole?.password ?? declared?.password ?? "";
       const salt = saltOf(verifier);
-      return salt === null || salt.iterations > ITERATIONS_MAX
+      return salt === null || salt.iterations > SCRAM_ITERATIONS_MAX
         ? []
         : [[name, { ...salt, verifier }] as const];
     }),
@@ -66,7 +60,7 @@ export async function presentVerifiers(
 /** Checks whether a verifier is that of one of these passwords. */
 export async function isVerifierOfAny(verifier: string, passwords: readonly string[]): Promise<boolean> {
   const salt = saltOf(verifier);
-  if (salt === null || salt.iterations > ITERATIONS_MAX) return false;
+  if (salt === null || salt.iterations > SCRAM_ITERATIONS_MAX) return false;
   const computed = await Promise.all(
     passwords.map((each) => scramVerifier(each, salt.salt, salt.iterations)),
   );

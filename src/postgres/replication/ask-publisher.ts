@@ -19,6 +19,7 @@ import { SUPERUSER } from "../login-fallbacks.ts";
 import { quoteSqlLiteral } from "../quote-sql.ts";
 import { FOREIGN_SERVER_PREAMBLE, superuserSessionSettings } from "../session-settings.ts";
 import { PUBLISHER_QUERY, type PublishedTablesRow, publishedTablesQuery } from "./logical-catalog-query.ts";
+import { type PublisherAddress, PublisherConnection } from "./publisher-connection.ts";
 
 /** What a publisher reports about its server and its replication slots. */
 export interface PublisherServer
@@ -63,11 +64,6 @@ const TABLE_COUNT_QUERY = "SELECT count(*)::int AS tables FROM pg_class WHERE re
  */
 const timeoutsSqlOf = (deadlineMs: number) =>
   `SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '${deadlineMs}', true);`;
-
-interface Address {
-  readonly host: string;
-  readonly port: number;
-}
 
 type Query = <Row>(text: string, deadlineMs?: number) => Promise<Row>;
 
@@ -163,7 +159,7 @@ async function queryPublisherHosts<Facts extends PublisherServer>(
 
 async function queryPublisherHost<Facts>(
   { source, password }: PublisherAccess,
-  address: Address,
+  address: PublisherAddress,
   settings: Readonly<Record<string, string>>,
   { clock, deadlineMs }: QueryDeadline,
   work: (query: Query) => Promise<Facts>,
@@ -174,17 +170,20 @@ async function queryPublisherHost<Facts>(
       ? null
       : await readFile(caFile, "utf8").then(ok, (error: unknown) => err(messageOf(error)));
   if (ca?.ok === false) return err(`its CA cannot be read on the primary's host: ${ca.error}`);
+  const connection = new PublisherConnection(
+    address,
+    hosts === undefined || tls === "disable"
+      ? null
+      : { rejectUnauthorized: tls !== "require", ...(ca === null ? {} : { ca: ca.value }) },
+  );
+  // The driver documents the option `socket`, but its types lack it.
+  const transport = { socket: () => connection.open(), ssl: false };
   const sql = postgres({
     ...address,
+    ...transport,
     user,
     database,
-    ...(password === undefined ? {} : { password }),
-    ssl:
-      hosts === undefined || tls === "disable"
-        ? false
-        : tls === "require"
-          ? tls
-          : { host: address.host, ...(ca === null ? {} : { ca: ca.value }) },
+    password: () => connection.password(password ?? ""),
     max: 1,
     connect_timeout: 3,
     backoff: () => 0,
@@ -207,6 +206,9 @@ async function queryPublisherHost<Facts>(
       error instanceof postgres.PostgresError && error.code === "55P03" ? PUBLISHER_LOCKED : messageOf(error),
     );
   } finally {
-    sql.end({ timeout: 0 }).catch(() => undefined);
+    sql
+      .end({ timeout: 0 })
+      .catch(() => undefined)
+      .then(() => connection.close());
   }
 }
