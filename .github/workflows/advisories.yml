@@ -16,7 +16,7 @@ jobs:
       # An advisory for a tool must not hide one for the executable.
       fail-fast: false
       matrix:
-        directory: [".", src/packaging/site, test/mutants/stryker]
+        directory: [".", src/packaging/notices, src/packaging/site, test/mutants/stryker]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
