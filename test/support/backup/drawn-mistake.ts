@@ -36,6 +36,7 @@ export function drawMistake(seed: number, major: number): DrawnMistake {
   const pick = <Item>(...items: readonly Item[]) => random.pick(items) as Item;
   const schema = `s${seed}`;
   const [tables, orphanQueries]: [Table[], string[]] = [[], []];
+  const owners = new Map<string, string>();
   const setUp = [
     `SET CONSTRAINTS ALL IMMEDIATE; CREATE SCHEMA ${schema} AUTHORIZATION ann; GRANT USAGE ON SCHEMA ${schema} TO bob; SET search_path = ${schema}`,
     "CREATE DOMAIN amount AS numeric CHECK (VALUE > 0); CREATE TABLE audit (tag text)",
@@ -87,6 +88,10 @@ export function drawMistake(seed: number, major: number): DrawnMistake {
         CREATE POLICY few ON ${name} USING (tag = 'old 2')`);
     if (random.chance(40))
       setUp.push(`CREATE INDEX ON ${name} (wrapper(tag)) ${pick("", "TABLESPACE fast")}`);
+    // A load checks a key to another role's table without a search path, so the wrapper then needs its own.
+    owners.set(name, owner);
+    if (parent !== null && owners.get(parent.name) !== owner)
+      setUp.push(`ALTER FUNCTION wrapper SET search_path = ${schema}`);
     if (random.chance(30)) setUp.push(`ALTER TABLE ${name} SET TABLESPACE fast`);
     if (random.chance(20)) setUp.push(`CREATE VIEW v${at} AS SELECT tag FROM ${name}`);
     const orphans = (column: string, of: string) =>
