@@ -19,18 +19,20 @@ CREATE FUNCTION ${LOAD_SCHEMA}.code_behind(catalogs oid[], objects oid[]) RETURN
   UNION SELECT pg_proc.oid FROM reached JOIN pg_constraint ON (tableoid, oid) = (catalog, object),
     regexp_matches(conbin::text, 'funcid (\\d+)', 'g') AS called JOIN pg_proc ON pg_proc.oid = called[1]::oid WHERE provolatile <> 'i' $$;
 
--- Returns the code that inserting into a table can run: that of its types, indexes, checks and generated columns.
+-- Returns the code that inserting into a table can run: that of its types, indexes and generated columns.
+-- The table's checks are left out, because nothing that they compute is stored.
 CREATE FUNCTION ${LOAD_SCHEMA}.code_of_rows(target oid) RETURNS regprocedure[] LANGUAGE sql AS $$
   SELECT ARRAY(SELECT ${LOAD_SCHEMA}.code_behind(catalogs, objects)) FROM (SELECT array_agg(catalog), array_agg(object) FROM (
     SELECT 'pg_class'::regclass::oid, target
     UNION ALL SELECT 'pg_class'::regclass, indexrelid FROM pg_index WHERE indrelid = target
-    UNION ALL SELECT tableoid, oid FROM pg_constraint WHERE conrelid = target AND contype = 'c'
     UNION ALL SELECT pg_attrdef.tableoid, oid FROM pg_attrdef JOIN pg_attribute ON (attrelid, attnum) = (adrelid, adnum) WHERE adrelid = target AND attgenerated <> ''
   ) AS parts (catalog, object)) AS listed (catalogs, objects) $$;
 
 -- Fails if this code, or a function that it names, has a bare name whose meaning depends on the search path. A session may
 -- set any path, so the application's is not known, and a wrong guess would build an index that misses rows. A function is in
 -- doubt if any other schema has a different one of its name, and another object if the path itself has two.
+-- A built-in is in doubt if a schema outside the path overloads it for a type that its caller takes or names, as citext
+-- does with =. Some keywords stand for an operator.
 CREATE PROCEDURE ${LOAD_SCHEMA}.require_clear_names(code regprocedure[], owner name, home regnamespace) LANGUAGE plpgsql AS $$
 DECLARE path oid[]; doubts text;
 BEGIN
@@ -47,10 +49,21 @@ BEGIN
     UNION ALL SELECT *, schema::text FROM (
       SELECT 'type', typname, typnamespace FROM pg_type UNION ALL SELECT (oprleft, oprright)::text, oprname, oprnamespace FROM pg_operator
       UNION ALL SELECT 'configuration', cfgname, cfgnamespace FROM pg_ts_config UNION ALL SELECT 'dictionary', dictname, dictnamespace FROM pg_ts_dict
-      UNION ALL SELECT 'collation', collname, collnamespace FROM pg_collation) AS others (kind, name, schema) WHERE schema = ANY (path))
+      UNION ALL SELECT 'collation', collname, collnamespace FROM pg_collation) AS others (kind, name, schema) WHERE schema = ANY (path)),
+  used_types (caller, type) AS (
+    SELECT caller, unnest(ARRAY[oid, typbasetype, typelem]) FROM pg_type JOIN (
+      SELECT caller, oid FROM words JOIN pg_type ON lower(typname) = word
+      UNION SELECT caller, unnest(proargtypes) FROM words JOIN pg_proc ON oid = caller) AS used USING (oid)),
+  routines (name, schema, types) AS (
+    SELECT proname, pronamespace, proargtypes::oid[] FROM pg_proc UNION ALL SELECT oprname, oprnamespace, ARRAY[oprleft, oprright] FROM pg_operator),
+  doubtful (name, schemas, only_in) AS (
+    SELECT name, string_agg(schema::regnamespace::text, ', ' ORDER BY schema::regnamespace::text), NULL::oid FROM meanings
+    GROUP BY kind, name HAVING count(DISTINCT meaning) > 1 AND bool_or(schema = ANY (path))
+    UNION SELECT name, schema::regnamespace || ', pg_catalog', caller FROM used_types JOIN pg_type ON oid = type JOIN routines ON schema = typnamespace AND type = ANY (types)
+    WHERE schema <> ALL (array_remove(path, NULL) || 'pg_catalog'::regnamespace::oid) AND name IN (SELECT name FROM routines WHERE schema = 'pg_catalog'::regnamespace))
   SELECT string_agg(DISTINCT format('%s names %s, which is in the schemas %s', caller::regprocedure, name, schemas), '; ') INTO doubts
-  FROM words JOIN (SELECT name, string_agg(schema::regnamespace::text, ', ' ORDER BY schema::regnamespace::text) AS schemas FROM meanings
-    GROUP BY kind, name HAVING count(DISTINCT meaning) > 1 AND bool_or(schema = ANY (path))) AS doubtful ON lower(name) = word AND is_bare;
+  FROM words JOIN doubtful ON is_bare AND caller = coalesce(only_in, caller) AND lower(name) = CASE
+    WHEN word IN ('in', 'case', 'nullif', 'distinct', '!=') THEN '=' WHEN word = 'like' THEN '~~' WHEN word = 'between' THEN '<=' ELSE word END;
   IF doubts IS NOT NULL THEN
     RAISE 'the result would depend on the search path: %', doubts USING HINT = 'If that function still exists, give it the path of the application '
       'with ALTER FUNCTION ... SET search_path, and run this again. Otherwise repair by hand from the side tables or the dump.';

@@ -196,6 +196,45 @@ describe.each([...postgresMajors()])("obstacles to an undo on PostgreSQL $major"
     m1.sql("DROP SCHEMA neighbour CASCADE; DROP TABLE names");
   });
 
+  test("a name with two meanings is no obstacle in code whose result is not stored", async () => {
+    m1.sql(`CREATE SCHEMA shop AUTHORIZATION tenant; SET ROLE tenant; CREATE TABLE public.members (id int); SET search_path = shop;
+      CREATE TABLE members (id int); CREATE FUNCTION newest() RETURNS int STABLE LANGUAGE sql AS 'SELECT max(id) FROM members';
+      CREATE TABLE carts (member int DEFAULT newest() CHECK (member <= newest())); CREATE POLICY own ON carts USING (member = newest());
+      CREATE VIEW latest AS SELECT newest(); INSERT INTO members VALUES (1); INSERT INTO carts DEFAULT VALUES`);
+    await expectUndone("DELETE FROM shop.carts", "DROP SCHEMA shop CASCADE");
+    m1.sql("DROP SCHEMA shop CASCADE; DROP TABLE members");
+  });
+
+  test.each(["$1 = 'ab'", "$1 LIKE 'a%'", "strpos($1, 'ab') > 0"])(
+    "a built-in does not take the place of an extension's overload in %s",
+    async (body) => {
+      m1.sql(`DROP TABLE IF EXISTS mails; SET search_path = public, closed;
+        CREATE OR REPLACE FUNCTION is_ab(citext) RETURNS boolean IMMUTABLE LANGUAGE sql AS $$ SELECT ${body} $$;
+        CREATE TABLE mails (name citext, found boolean GENERATED ALWAYS AS (is_ab(name)) STORED); INSERT INTO mails VALUES ('AB')`);
+      for (const mistake of ["DELETE FROM mails", "DROP TABLE mails"]) {
+        await using copy = await openAfter(mistake);
+        expect(copy.run()).toMatch(/is_ab.* names .*, which is in the schemas closed, pg_catalog/);
+        m1.sql("ALTER FUNCTION is_ab SET search_path = closed");
+        expect(copy.run()).toEndWith("exit 0");
+        expect(m1.sql("SELECT found FROM mails")).toBe("t");
+        m1.sql("ALTER FUNCTION is_ab RESET search_path");
+      }
+      m1.sql("DROP TABLE mails");
+    },
+  );
+
+  test("an overload is no obstacle if the function does not use it, or the path has it", async () => {
+    m1.sql(`CREATE FUNCTION small(closed.citext) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)';
+      CREATE FUNCTION is_a(text) RETURNS boolean IMMUTABLE LANGUAGE sql AS $$ SELECT $1 = 'a' $$;
+      CREATE SCHEMA kit; CREATE EXTENSION hstore SCHEMA kit; SET search_path = kit;
+      CREATE FUNCTION is_bare(hstore) RETURNS boolean IMMUTABLE LANGUAGE sql AS $$ SELECT $1 = '' $$;
+      CREATE TABLE tags (name closed.citext, more hstore, bare boolean GENERATED ALWAYS AS (is_bare(more)) STORED);
+      CREATE INDEX ON tags (public.small(name), public.is_a(name));
+      INSERT INTO tags VALUES ('A', '')`);
+    await expectUndone("SET search_path = kit; DELETE FROM tags", "DROP TABLE kit.tags");
+    m1.sql("DROP SCHEMA kit CASCADE");
+  });
+
   test("indexes on a prefix operator and on a field come back, and a forbidden type leads to the side tables", async () => {
     m1.sql(`CREATE OPERATOR ## (RIGHTARG = int, FUNCTION = int4abs); CREATE TYPE closed.place AS (city text);
       CREATE TABLE odd (id int, at closed.place); CREATE INDEX ON odd ((## id)); CREATE INDEX ON odd (((at).city)); ALTER TABLE odd OWNER TO tenant`);
