@@ -165,11 +165,13 @@ describeLife(
         await life.sql(primary, "CHECKPOINT");
         const checkpointer = await stopCheckpointer(life, primary);
         const changed = life.ask(standbys[0], "topology", "set", "--durability", "quorum", "--yes");
-        const requests = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'CheckpointStart'";
-        await untilTrue(life, primary, `SELECT (${requests}) = 1`);
+        const requests = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'CheckpointStart'";
+        await untilTrue(life, primary, `SELECT EXISTS (${requests})`);
+        // The first request's session ends by itself, a moment after its member has died.
+        const first = await life.sql(primary, requests);
         await life.cluster.killMemberProcess(primary);
         await life.cluster.start(primary);
-        await untilTrue(life, primary, `SELECT (${requests}) = 2`);
+        await untilTrue(life, primary, `SELECT EXISTS (${requests} AND pid <> ${first})`);
         expect((await life.now()).reign).toMatchObject({ cohort: { k: 0 }, pendingCohort: { k: 1 } });
         process.kill(checkpointer, "SIGCONT");
         await untilRule(life, ...standbys);
