@@ -235,6 +235,10 @@ describeLife(
       await untilArchived(life);
       const last = moments.slice(-1);
       expect(last.length).toBe(1);
+      // Earlier times are restorable while the former primary is still filling the gap.
+      await life.seen("the archive reaches that moment", ({ archive: state }) =>
+        last.every(({ time }) => Date.parse(state?.restorable?.until ?? "") > Date.parse(time)),
+      );
       expect(
         await restoredRows(
           life,
