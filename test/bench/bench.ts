@@ -73,8 +73,8 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
   idle                   CPU, memory and disk writes of an idle host, compared with Patroni with etcd (as root): 3.5 min
   hosts                  what up to 300 application hosts with HAProxy cost, and how soon they hear of a failover, compared with 0.7.0 (as root): 10 min
   load                   pgbench (as root)
-    throughput           compared with the same servers without a manager: 2 min; --full: 5 min
-    pooler               through the connection pooler, compared with a plain PgBouncer: 3 min; --full: 8 min
+    throughput           compared with the same servers without a manager: 4 min; --full: 10 min
+    pooler               through the connection pooler, compared with a plain PgBouncer: 6 min; --full: 16 min
     recovery             throughput after a crash and a switchover, compared with Patroni: 9 min; --full: 15 min
     cache                the same with skewed reads of more data than a host has memory: 10 min; --full: 16 min
   major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 6 min; --full: 10 min
@@ -82,11 +82,11 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
   tenfold                what each job costs at a usual size and at ten times that: 13 min; keeps ${KEPT_FIXTURES}
   leak                   memory at rest during a million health checks and 50,000 scrapes: 10 min; only if named
 
-Without a name: everything else, quickly (about 60 min; --full: about 90 min).
+Without a name: everything else, quickly (about 65 min; --full: about 105 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench; hosts: of each kind of failover (20)
-  --seconds N            idle (120), of each number of hosts (8), of each pgbench (2), or after a failure (9; cache: 10); warm-ups shrink with it
+  --seconds N            idle (120), of each number of hosts (8), of each pgbench (6), or after a failure (9; cache: 10); warm-ups shrink with it
                          tenfold: the longest that a job is waited for (60; long jobs three times that)
   --dimensions A,B       of tenfold: ${Object.keys(DIMENSIONS).join(", ")}
   --binary BINARY        measure another build of guacamole
@@ -238,7 +238,8 @@ async function runThroughput(
 ): Promise<Throughputs> {
   const effort = {
     rounds: chosen("rounds", flags.full ? 3 * rounds : rounds),
-    seconds: chosen("seconds", 2),
+    // Rounds of 2 s overstated the cost of guacamole by about a tenth of the throughput.
+    seconds: chosen("seconds", 6),
     scale: chosen("scale", 10),
   };
   const report = await measure(stage(), effort);

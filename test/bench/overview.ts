@@ -55,11 +55,7 @@ const FIGURES: readonly Figure[] = [
   ...incident("when the network is down for 5 s", "the primary's network is down for 5 s"),
   ...incident("when the disk stalls for 10 s", "the primary's disk stalls for 10 s"),
   ...incident("when all hosts lose power", "all hosts lose power"),
-  againstPatroni(
-    "time to 90 % of throughput after a crash with a rewind",
-    "recovery",
-    "crash with rewind: time to 90 %",
-  ),
+  againstPatroni("lost work after a crash with a rewind", "recovery", "crash with rewind: lost work"),
   againstPatroni(
     "time to full redundancy after a crash with a rewind",
     "recovery",
@@ -166,7 +162,7 @@ function findCells(
   return [];
 }
 
-/** Returns the first number of a figure, a time in seconds. Null for a cell without one, such as "not reached". */
+/** Returns the first number of a figure, a time in seconds. Null for a cell without one, such as "not all recover". */
 function amountOf(figure: string): number | null {
   const [, digits, unit] = /^([\d,.]+)( ms)?/.exec(figure) ?? [];
   return digits === undefined ? null : Number(digits.replaceAll(",", "")) / (unit === undefined ? 1 : 1_000);

@@ -74,10 +74,10 @@ const BEFORE: Measure<RecoveryTrial> = [
   ({ beforePerSecond }) => beforePerSecond,
   count,
 ];
-const BACK: Measure<RecoveryTrial> = [
-  "time to 90 % of throughput",
-  ({ backMs }) => backMs ?? Number.POSITIVE_INFINITY,
-  (ms) => (Number.isFinite(ms) ? short(ms) : "not reached"),
+const LOST: Measure<RecoveryTrial> = [
+  "lost work",
+  ({ lostMs }) => lostMs,
+  (ms) => `${(ms / 1_000).toFixed(1)} s`,
 ];
 const DOWNTIME: Measure<RecoveryTrial> = ["write downtime", ({ downtimeMs }) => downtimeMs, short];
 const WHOLE: Measure<RecoveryTrial> = ["time to full redundancy", ({ wholeMs }) => wholeMs, short];
@@ -151,7 +151,7 @@ export function throughputTable({
 
 export function recoveryTable({ columns, clients, scale, buffers }: Recoveries): string {
   return [
-    failuresTable(columns, [BEFORE], [DOWNTIME, BACK, WHOLE]),
+    failuresTable(columns, [BEFORE], [DOWNTIME, LOST, WHOLE]),
     `${clients} clients, about ${scale * MB_PER_SCALE} MB of tables, \`shared_buffers\` ${buffers}. ${runsLine(columns)}`,
   ].join("\n\n");
 }
@@ -167,8 +167,7 @@ export function cacheTable({ columns, clients, buffers, limits, seconds }: Cache
       columns,
       [BEFORE, ["disk reads per second before the failure", (trial) => trial.readsBeforePerSecond, count]],
       [
-        BACK,
-        ["transactions missed", ({ lostMs, beforePerSecond }) => (lostMs * beforePerSecond) / 1_000, count],
+        LOST,
         [`successor's disk reads in ${seconds} s`, ({ readsAfter }) => readsAfter, count],
         DOWNTIME,
         WHOLE,

@@ -1,4 +1,4 @@
-/** How soon pgbench has its throughput back after a crash and after a switchover: with guacamole, and with Patroni. */
+/** How much of pgbench's work a crash and a switchover cost: with guacamole, and with Patroni. */
 import { mkdtempSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
@@ -100,9 +100,8 @@ export async function repeatPlans<Trial extends RecoveryTrial>(
 }
 
 function sayTrial(title: string, trial: RecoveryTrial): void {
-  const back = trial.backMs === null ? "90 % not reached" : `90 % after ${short(trial.backMs)}`;
   say(
-    `bench: ${title}, ${kindOf(trial)}: ${Math.round(trial.beforePerSecond)}/s before, no writes for ${short(trial.downtimeMs)}, ${back}`,
+    `bench: ${title}, ${kindOf(trial)}: ${Math.round(trial.beforePerSecond)}/s before, no writes for ${short(trial.downtimeMs)}, ${short(trial.lostMs)} of work lost`,
   );
 }
 

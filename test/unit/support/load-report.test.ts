@@ -21,45 +21,24 @@ const judge = (...after: readonly number[][]) =>
 const EFFORT = { rounds: 2, seconds: 10, scale: 1, clients: 8, versions: [] };
 const CRASH = {
   ...{ failure: "crash" as const, wasRewound: false, downtimeMs: 400, wholeMs: 3_000 },
-  ...{ beforePerSecond: 1, silentMs: 1_300, backMs: 1, lostMs: 1 },
+  ...{ beforePerSecond: 1, lostMs: 1 },
 };
 
-describe("throughput is back", () => {
-  test("at the end of the silence, if it is whole at once", () => {
-    expect(judge(commits(1_000, 11_000, 100))).toEqual({
-      beforePerSecond: 100,
-      silentMs: 1_000,
-      backMs: 1_000,
-      lostMs: 1_000,
-    });
+describe("lost work", () => {
+  test("is the silence, if throughput is whole at once", () => {
+    expect(judge(commits(1_000, 11_000, 100))).toEqual({ beforePerSecond: 100, lostMs: 1_000 });
   });
 
-  test("not by what is served before a switchover stops the primary", () => {
-    expect(judge(commits(0, 3_000, 100), commits(3_500, 10_000, 100)).backMs).toBe(3_500);
+  test("leaves out what is served before a switchover stops the primary", () => {
+    expect(judge(commits(0, 3_000, 100), commits(3_500, 10_000, 100)).lostMs).toBe(500);
   });
 
-  test("once two seconds have 90 %, and not by a shorter burst", () => {
-    const { backMs } = judge(
-      commits(1_000, 1_500, 150),
-      commits(1_500, 6_000, 50),
-      commits(6_000, 10_000, 100),
-    );
-    expect(backMs).toBeWithin(5_600, 5_640);
+  test("includes a dip after a quick return", () => {
+    expect(judge(commits(1_000, 4_000, 100), commits(4_000, 10_000, 50)).lostMs).toBe(4_000);
   });
 
-  test("but a dip after that is lost work", () => {
-    const { backMs, lostMs } = judge(commits(1_000, 4_000, 100), commits(4_000, 10_000, 50));
-    expect({ backMs, lostMs }).toEqual({ backMs: 1_000, lostMs: 4_000 });
-  });
-
-  test("just above 90 %, and never below", () => {
-    expect(judge(commits(1_000, 10_000, 91)).backMs).toBe(1_000);
-    expect(judge(commits(1_000, 10_000, 89)).backMs).toBeNull();
-  });
-
-  test("not if the silence lasts to the end", () => {
-    expect(judge(commits(0, 3_000, 100))).toMatchObject({ backMs: null, silentMs: 7_010 });
-    expect(judge()).toMatchObject({ backMs: null, silentMs: 10_000, lostMs: 10_000 });
+  test("is all the time that was watched, if the silence lasts to the end", () => {
+    expect(judge().lostMs).toBe(10_000);
   });
 
   test("is not judged without commits before", () => {
@@ -101,10 +80,10 @@ describe("the tables under load", () => {
     expect(differences(settings("on"), settings("off"))).toEqual(["`wal_log_hints` on (off)"]);
   });
 
-  test("a throughput that did not come back counts as the longest time", () => {
-    const trials = [500, null, 700].map((backMs) => ({ ...CRASH, backMs }));
+  test("lost work is shown with its spread, also where throughput rose after the failure", () => {
+    const trials = [1_500, -200, 700].map((lostMs) => ({ ...CRASH, lostMs }));
     expect(recoveryTable({ ...EFFORT, buffers: "", columns: [{ title: "ours", trials }] })).toContain(
-      "| crash: time to 90 % of throughput | 700 ms (500 ms to not reached) |",
+      "| crash: lost work | 0.7 s (-0.2 s to 1.5 s) |",
     );
   });
 
@@ -118,15 +97,15 @@ describe("the tables under load", () => {
 });
 
 describe("the cold cache", () => {
-  test("has the missed transactions and the reads of each failure apart", () => {
+  test("has the lost work and the reads of each failure apart", () => {
     const rest = { ...CRASH, beforePerSecond: 600, readsBeforePerSecond: 1 };
     const trials = [
       { ...rest, failure: "crash" as const, lostMs: 2_500, readsAfter: 9_000 },
       { ...rest, failure: "switchover" as const, lostMs: 500, readsAfter: 40 },
     ];
     const text = cacheTable({ ...EFFORT, buffers: "", limits: null, columns: [{ title: "ours", trials }] });
-    expect(text).toContain("| crash: transactions missed | 1,500 |");
-    expect(text).toContain("| switchover: transactions missed | 300 |");
+    expect(text).toContain("| crash: lost work | 2.5 s |");
+    expect(text).toContain("| switchover: lost work | 0.5 s |");
     expect(text).toContain("| crash: successor's disk reads in 10 s | 9,000 |");
     expect(text).toContain("had no limits");
   });
