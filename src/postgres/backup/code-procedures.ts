@@ -31,8 +31,8 @@ CREATE FUNCTION ${LOAD_SCHEMA}.code_of_rows(target oid) RETURNS regprocedure[] L
 -- Fails if this code, or a function that it names, has a bare name whose meaning depends on the search path. A session may
 -- set any path, so the application's is not known, and a wrong guess would build an index that misses rows. A function is in
 -- doubt if any other schema has a different one of its name, and another object if the path itself has two.
--- A built-in is in doubt if a schema outside the path overloads it for a type that its caller takes or names, as citext
--- does with =. Some keywords stand for an operator.
+-- A built-in is in doubt if a schema outside the path overloads it for a type that its caller takes, names or gets from a
+-- function, or for a part of such a type, as citext does with =. Some keywords stand for an operator.
 CREATE PROCEDURE ${LOAD_SCHEMA}.require_clear_names(code regprocedure[], owner name, home regnamespace) LANGUAGE plpgsql AS $$
 DECLARE path oid[]; doubts text;
 BEGIN
@@ -51,9 +51,12 @@ BEGIN
       UNION ALL SELECT 'configuration', cfgname, cfgnamespace FROM pg_ts_config UNION ALL SELECT 'dictionary', dictname, dictnamespace FROM pg_ts_dict
       UNION ALL SELECT 'collation', collname, collnamespace FROM pg_collation) AS others (kind, name, schema) WHERE schema = ANY (path)),
   used_types (caller, type) AS (
-    SELECT caller, unnest(ARRAY[oid, typbasetype, typelem]) FROM pg_type JOIN (
-      SELECT caller, oid FROM words JOIN pg_type ON lower(typname) = word
-      UNION SELECT caller, unnest(proargtypes) FROM words JOIN pg_proc ON oid = caller) AS used USING (oid)),
+    SELECT caller, oid FROM words JOIN pg_type ON lower(typname) = word
+    UNION SELECT caller, unnest(proargtypes) FROM words JOIN pg_proc ON oid = caller
+    UNION SELECT caller, unnest(prorettype || proallargtypes) FROM words JOIN pg_proc ON lower(proname) = word WHERE pronamespace = ANY (path) OR NOT is_bare
+    UNION SELECT caller, unnest(ARRAY[typbasetype, typelem] || ARRAY(
+      SELECT atttypid FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0 UNION ALL SELECT rngsubtype FROM pg_range WHERE pg_type.oid IN (rngtypid, rngmultitypid)))
+    FROM used_types JOIN pg_type ON oid = type),
   routines (name, schema, types) AS (
     SELECT proname, pronamespace, proargtypes::oid[] FROM pg_proc UNION ALL SELECT oprname, oprnamespace, ARRAY[oprleft, oprright] FROM pg_operator),
   doubtful (name, schemas, only_in) AS (

@@ -223,6 +223,26 @@ describe.each([...postgresMajors()])("obstacles to an undo on PostgreSQL $major"
     },
   );
 
+  test.each([
+    ["a field", "closed.contact", "($1).mail", "ROW('AB')"],
+    ["a domain over a domain", "closed.work_mail", "$1", "'AB'"],
+    ["a function's result", "text", "public.as_mail($1)", "'AB'"],
+  ])("nor of one whose type is reached through %s", async (_, type, operand, value) => {
+    m1.sql(`SET search_path = public, closed; CREATE TYPE closed.contact AS (mail citext);
+      CREATE DOMAIN closed.mail_text AS citext; CREATE DOMAIN closed.work_mail AS mail_text;
+      CREATE FUNCTION as_mail(text) RETURNS citext IMMUTABLE LANGUAGE sql RETURN $1::citext;
+      CREATE FUNCTION has_ab(${type}) RETURNS boolean IMMUTABLE LANGUAGE sql AS $$ SELECT ${operand} = 'ab' $$;
+      CREATE TABLE mails (name ${type}, found boolean GENERATED ALWAYS AS (has_ab(name)) STORED); INSERT INTO mails VALUES (${value})`);
+    await using copy = await openAfter("DELETE FROM mails");
+    expect(copy.run()).toMatch(/has_ab.* names =, which is in the schemas closed, pg_catalog/);
+    m1.sql("ALTER FUNCTION has_ab SET search_path = closed");
+    expect(copy.run()).toEndWith("exit 0");
+    expect(m1.sql("SELECT found FROM mails")).toBe("t");
+    m1.sql(
+      `DROP TABLE mails; DROP FUNCTION has_ab, as_mail; DROP TYPE closed.contact, closed.mail_text CASCADE`,
+    );
+  });
+
   test("an overload is no obstacle if the function does not use it, or the path has it", async () => {
     m1.sql(`CREATE FUNCTION small(closed.citext) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)';
       CREATE FUNCTION is_a(text) RETURNS boolean IMMUTABLE LANGUAGE sql AS $$ SELECT $1 = 'a' $$;
