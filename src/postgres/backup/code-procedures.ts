@@ -52,7 +52,7 @@ BEGIN
       UNION ALL SELECT 'collation', collname, collnamespace FROM pg_collation) AS others (kind, name, schema) WHERE schema = ANY (path)),
   used_types (caller, type) AS (
     SELECT caller, oid FROM words JOIN pg_type ON lower(typname) = word
-    UNION SELECT caller, unnest(proargtypes) FROM words JOIN pg_proc ON oid = caller
+    UNION SELECT caller, unnest(coalesce(proallargtypes, proargtypes::oid[])) FROM words JOIN pg_proc ON oid = caller
     UNION SELECT caller, unnest(prorettype || proallargtypes) FROM words JOIN pg_proc ON lower(proname) = word WHERE pronamespace = ANY (path) OR NOT is_bare
     UNION SELECT caller, unnest(ARRAY[typbasetype, typelem] || ARRAY(
       SELECT atttypid FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0 UNION ALL SELECT rngsubtype FROM pg_range WHERE pg_type.oid IN (rngtypid, rngmultitypid)))
@@ -63,7 +63,7 @@ BEGIN
     SELECT name, string_agg(schema::regnamespace::text, ', ' ORDER BY schema::regnamespace::text), NULL::oid FROM meanings
     GROUP BY kind, name HAVING count(DISTINCT meaning) > 1 AND bool_or(schema = ANY (path))
     UNION SELECT name, schema::regnamespace || ', pg_catalog', caller FROM used_types JOIN pg_type ON oid = type JOIN routines ON schema = typnamespace AND type = ANY (types)
-    WHERE schema <> ALL (array_remove(path, NULL) || 'pg_catalog'::regnamespace::oid) AND name IN (SELECT name FROM routines WHERE schema = 'pg_catalog'::regnamespace))
+    WHERE caller IS NOT NULL AND schema <> ALL (array_remove(path, NULL) || 'pg_catalog'::regnamespace::oid) AND name IN (SELECT name FROM routines WHERE schema = 'pg_catalog'::regnamespace))
   SELECT string_agg(DISTINCT format('%s names %s, which is in the schemas %s', caller::regprocedure, name, schemas), '; ') INTO doubts
   FROM words JOIN doubtful ON is_bare AND caller = coalesce(only_in, caller) AND lower(name) = CASE
     WHEN word IN ('in', 'case', 'nullif', 'distinct', '!=') THEN '=' WHEN word = 'like' THEN '~~' WHEN word = 'between' THEN '<=' ELSE word END;

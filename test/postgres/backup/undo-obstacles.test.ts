@@ -243,6 +243,23 @@ describe.each([...postgresMajors()])("obstacles to an undo on PostgreSQL $major"
     );
   });
 
+  test("an overload counts for a function's own OUT parameters, and not for unrelated functions", async () => {
+    m1.sql(`SET search_path = public, closed;
+      CREATE FUNCTION compared(text, OUT mail citext, OUT ok boolean) IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN mail := $1; ok := mail = 'ab'; END $$;
+      CREATE FUNCTION is_ok(text) RETURNS boolean IMMUTABLE LANGUAGE sql AS 'SELECT (public.compared($1)).ok';
+      CREATE FUNCTION to_mail(text) RETURNS citext IMMUTABLE LANGUAGE sql RETURN $1::citext;
+      CREATE FUNCTION is_one(int) RETURNS boolean IMMUTABLE LANGUAGE sql AS 'SELECT $1 = 1';
+      CREATE TABLE mails (name text, id int, found boolean GENERATED ALWAYS AS (is_ok(name)) STORED,
+        mail citext GENERATED ALWAYS AS (to_mail(name)) STORED, one boolean GENERATED ALWAYS AS (is_one(id)) STORED);
+      INSERT INTO mails VALUES ('AB', 1)`);
+    await using copy = await openAfter("DELETE FROM mails");
+    expect(copy.run()).toMatch(/compared.* names =, which is in the schemas closed, pg_catalog/);
+    m1.sql("ALTER FUNCTION compared SET search_path = closed");
+    expect(copy.run()).toEndWith("exit 0");
+    expect(m1.sql("SELECT found AND one FROM mails")).toBe("t");
+    m1.sql("DROP TABLE mails; DROP FUNCTION compared, is_ok, to_mail, is_one");
+  });
+
   test("an overload is no obstacle if the function does not use it, or the path has it", async () => {
     m1.sql(`CREATE FUNCTION small(closed.citext) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)';
       CREATE FUNCTION is_a(text) RETURNS boolean IMMUTABLE LANGUAGE sql AS $$ SELECT $1 = 'a' $$;
