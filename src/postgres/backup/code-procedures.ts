@@ -33,11 +33,11 @@ CREATE FUNCTION ${LOAD_SCHEMA}.code_of_rows(target oid) RETURNS regprocedure[] L
 -- doubt if any other schema has a different one of its name, and another object if the path itself has two.
 -- A built-in is in doubt if a schema outside the path overloads it for a type that its caller takes, names or gets from a
 -- function, or for a part of such a type, as citext does with =. Some keywords stand for an operator.
-CREATE PROCEDURE ${LOAD_SCHEMA}.require_clear_names(code regprocedure[], owner name, home regnamespace) LANGUAGE plpgsql AS $$
+CREATE PROCEDURE ${LOAD_SCHEMA}.require_clear_names(code regprocedure[], given_path text) LANGUAGE plpgsql AS $$
 DECLARE path oid[]; doubts text;
 BEGIN
   IF cardinality(code) = 0 THEN RETURN; END IF;
-  path := ARRAY(SELECT to_regnamespace(word[1]) FROM regexp_matches(${LOAD_SCHEMA}.path_for(owner, home), '(?:"[^"]*")+|[^, ]+', 'g') AS word);
+  path := ARRAY(SELECT to_regnamespace(word[1]) FROM regexp_matches(given_path, '(?:"[^"]*")+|[^, ]+', 'g') AS word);
   WITH RECURSIVE words (caller, word, is_bare) AS (
     SELECT NULL::oid, lower(proname), false FROM pg_proc WHERE oid = ANY (code)
     UNION SELECT pg_proc.oid, lower(btrim(token[2], '"')), token[1] IS NULL

@@ -178,7 +178,7 @@ DECLARE owner name; home oid; names text; casts text; insertion text; detail tex
   is_listing boolean := current_setting('${LISTING_SETTING}');
 BEGIN
   SELECT pg_get_userbyid(relowner), relnamespace INTO owner, home FROM pg_class WHERE oid = target;
-  CALL ${LOAD_SCHEMA}.require_clear_names(${LOAD_SCHEMA}.code_of_rows(target), owner, home);
+  CALL ${LOAD_SCHEMA}.require_clear_names(${LOAD_SCHEMA}.code_of_rows(target), ${LOAD_SCHEMA}.path_for(owner, home));
   SELECT string_agg(quote_ident(attname), ', '), string_agg(format('%I::%s', attname, format_type(typed.atttypid, typed.atttypmod)), ', ')
   INTO names, casts FROM pg_attribute AS typed JOIN pg_attribute AS raw USING (attname)
   WHERE typed.attrelid = target AND raw.attrelid = staged AND raw.attnum > 0;

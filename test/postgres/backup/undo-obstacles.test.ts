@@ -260,6 +260,22 @@ describe.each([...postgresMajors()])("obstacles to an undo on PostgreSQL $major"
     m1.sql("DROP TABLE mails; DROP FUNCTION compared, is_ok, to_mail, is_one");
   });
 
+  test("an index on a SECURITY DEFINER function, which gets no path, is not built with another operator", async () => {
+    m1.sql(`CREATE SCHEMA mail; ALTER EXTENSION citext SET SCHEMA mail; SET search_path = mail;
+      CREATE FUNCTION is_ab(citext) RETURNS boolean IMMUTABLE SECURITY DEFINER LANGUAGE sql AS $$ SELECT $1 = 'ab' $$;
+      CREATE FUNCTION reader() RETURNS boolean STABLE SECURITY DEFINER LANGUAGE sql AS $$ SELECT user::citext = 'ab' $$;
+      CREATE TABLE mails (name citext); CREATE INDEX ON mails (is_ab(name)); INSERT INTO mails VALUES ('AB');
+      CREATE POLICY readers ON mails USING (reader())`);
+    await using copy = await openAfter("DROP TABLE mail.mails");
+    expect(copy.run()).toMatch(/is_ab.* names =, which is in the schemas mail, pg_catalog/);
+    m1.sql("ALTER FUNCTION mail.is_ab SET search_path = mail");
+    expect(copy.run()).toEndWith("exit 0");
+    expect(m1.sql("SET enable_seqscan = off; SELECT count(*) FROM mail.mails WHERE mail.is_ab(name)")).toBe(
+      "1",
+    );
+    m1.sql("ALTER EXTENSION citext SET SCHEMA closed; DROP SCHEMA mail CASCADE");
+  });
+
   test("an overload is no obstacle if the function does not use it, or the path has it", async () => {
     m1.sql(`CREATE FUNCTION small(closed.citext) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)';
       CREATE FUNCTION is_a(text) RETURNS boolean IMMUTABLE LANGUAGE sql AS $$ SELECT $1 = 'a' $$;
