@@ -107,10 +107,11 @@ describeStory(
 
     part("data whose fork cannot be kept from its beginning waits for a person", async (life) => {
       const { plain, one, two } = life;
+      // The source has no slot for this site, so the copy's checkpoint could remove WAL that is not sent yet.
+      plain.sql(two, "ALTER SYSTEM SET wal_keep_size = '128MB'", "SELECT pg_reload_conf()");
       rmSync(one.dataDirectory, { recursive: true });
       plain.copy(two, one);
       const needed = plain.sql(two, "SELECT pg_walfile_name(pg_current_wal_insert_lsn())");
-      plain.sql(two, "ALTER SYSTEM SET wal_keep_size = '128MB'", "SELECT pg_reload_conf()");
       await life.succeed("topology", "set", "--member-slots", "no");
       await life.succeed("config", "set", "wal_keep_size=0");
       await life.until("the members have removed the WAL after the copy", async () => {
