@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { OUTDATED_HAPROXY_NOTICE } from "../../../src/cluster/status/haproxy-notice.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, socketOf, stateDirectoryOf } from "../cluster-life.ts";
 import { guacamole } from "../tested-binary.ts";
@@ -20,7 +21,7 @@ export async function replaceMachine(
     /GUACAMOLE_JOIN_TOKEN=(\S+) guacamole join (\S+)/.exec(made.stdout) ?? [];
   await life.cluster.start(lost);
   const joined = await guacamole("join", address, "--token", token, "--socket", socketOf(lost));
-  expect([joined.exitCode, joined.stderr]).toEqual([0, ""]);
+  expect([joined.exitCode, joined.stderr.replace(`${OUTDATED_HAPROXY_NOTICE}\n`, "")]).toEqual([0, ""]);
 }
 
 /** What is left is a host on which nothing of guacamole or PostgreSQL was ever stored. */
