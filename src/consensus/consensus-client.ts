@@ -115,6 +115,13 @@ const CLOCK_MEASUREMENTS = 5;
 const PENDING_REQUESTS_MAX = 4096;
 /** A worker that does not close within this time is terminated. */
 const CLOSE_DEADLINE_MS = 3000;
+const SHUTTING_DOWN = "this member is shutting down";
+
+interface PendingRequest {
+  readonly onAnswer: (message: FromWorker) => void;
+  /** Settles the request if the worker ends first. A loop that waited for it could otherwise never stop. */
+  readonly onTermination: () => void;
+}
 
 class ConsensusClient implements MemberConsensus {
   formerMembers: readonly RunningFormerMember[] = [];
@@ -126,7 +133,7 @@ class ConsensusClient implements MemberConsensus {
    * LSNs, has changed.
    */
   readonly #listeners = new Map<(isSignificant: boolean) => void, boolean>();
-  readonly #pendingRequests = new Map<RequestId, (message: FromWorker) => void>();
+  readonly #pendingRequests = new Map<RequestId, PendingRequest>();
   readonly #observations = new Map<MemberId, Observation>();
   readonly #started = Promise.withResolvers<void>();
   readonly #closed = Promise.withResolvers<void>();
@@ -181,6 +188,8 @@ class ConsensusClient implements MemberConsensus {
   terminate(): void {
     this.#isTerminated = true;
     this.#worker.terminate();
+    for (const { onTermination } of this.#pendingRequests.values()) onTermination();
+    this.#pendingRequests.clear();
   }
 
   get state(): ClusterState {
@@ -216,15 +225,17 @@ class ConsensusClient implements MemberConsensus {
   }
 
   propose(command: Command, deadlineMs: number): Promise<ProposeResult> {
-    if (this.#isTerminated)
-      return Promise.resolve({ kind: "not-proposed", reason: "this member is shutting down" });
+    if (this.#isTerminated) return Promise.resolve({ kind: "not-proposed", reason: SHUTTING_DOWN });
     if (this.#pendingRequests.size >= PENDING_REQUESTS_MAX) {
       return Promise.resolve({ kind: "overloaded", reason: "too many requests are waiting for Raft" });
     }
     return new Promise((resolve) => {
-      const requestId = this.#registerRequest((message) => {
-        if (message.type === "proposed") resolve(message.result);
-      });
+      const requestId = this.#registerRequest(
+        (message) => {
+          if (message.type === "proposed") resolve(message.result);
+        },
+        () => resolve({ kind: "unknown", reason: SHUTTING_DOWN }),
+      );
       this.#post({ type: "propose", requestId, command, deadlineMs });
     });
   }
@@ -244,11 +255,14 @@ class ConsensusClient implements MemberConsensus {
     const refusal = this.#whyRequestIsRefused();
     if (refusal !== null) return Promise.reject(new Error(refusal));
     return new Promise((resolve, reject) => {
-      const requestId = this.#registerRequest((message) => {
-        if (message.type !== "called") return;
-        if (message.answer.ok) resolve(message.answer.value);
-        else reject(new Error(message.answer.message));
-      });
+      const requestId = this.#registerRequest(
+        (message) => {
+          if (message.type !== "called") return;
+          if (message.answer.ok) resolve(message.answer.value);
+          else reject(new Error(message.answer.message));
+        },
+        () => reject(new Error(SHUTTING_DOWN)),
+      );
       this.#post({ type: "call", requestId, to, method, payload, deadlineMs });
     });
   }
@@ -274,9 +288,12 @@ class ConsensusClient implements MemberConsensus {
     const refusal = this.#whyRequestIsRefused();
     if (refusal !== null) return Promise.resolve({ kind: "unknown", reason: refusal });
     return new Promise((resolve) => {
-      const requestId = this.#registerRequest((message) => {
-        if (message.type === "barred") resolve(message.result);
-      });
+      const requestId = this.#registerRequest(
+        (message) => {
+          if (message.type === "barred") resolve(message.result);
+        },
+        () => resolve({ kind: "unknown", reason: SHUTTING_DOWN }),
+      );
       this.#post({ type: "barrier", requestId, deadlineMs });
     });
   }
@@ -285,11 +302,14 @@ class ConsensusClient implements MemberConsensus {
     const refusal = this.#whyRequestIsRefused();
     if (refusal !== null) return Promise.reject(new Error(refusal));
     return new Promise((resolve, reject) => {
-      const requestId = this.#registerRequest((message) => {
-        if (message.type !== "backed-up") return;
-        if (message.result.ok) resolve(message.result.backup);
-        else reject(new Error(message.result.message));
-      });
+      const requestId = this.#registerRequest(
+        (message) => {
+          if (message.type !== "backed-up") return;
+          if (message.result.ok) resolve(message.result.backup);
+          else reject(new Error(message.result.message));
+        },
+        () => reject(new Error(SHUTTING_DOWN)),
+      );
       this.#post({ type: "backup", requestId });
     });
   }
@@ -301,10 +321,13 @@ class ConsensusClient implements MemberConsensus {
   readEvents(afterId: number, countMax: number): Promise<readonly StoredEvent[]> {
     const refusal = this.#whyRequestIsRefused();
     if (refusal !== null) return Promise.reject(new Error(refusal));
-    return new Promise((resolve) => {
-      const requestId = this.#registerRequest((message) => {
-        if (message.type === "events") resolve(message.events);
-      });
+    return new Promise((resolve, reject) => {
+      const requestId = this.#registerRequest(
+        (message) => {
+          if (message.type === "events") resolve(message.events);
+        },
+        () => reject(new Error(SHUTTING_DOWN)),
+      );
       this.#post({ type: "read-events", requestId, afterId, countMax });
     });
   }
@@ -312,9 +335,12 @@ class ConsensusClient implements MemberConsensus {
   outcomeOf(commandId: string): Promise<Outcome | null> {
     if (this.#whyRequestIsRefused() !== null) return Promise.resolve(null);
     return new Promise((resolve) => {
-      const requestId = this.#registerRequest((message) => {
-        if (message.type === "outcome") resolve(message.outcome);
-      });
+      const requestId = this.#registerRequest(
+        (message) => {
+          if (message.type === "outcome") resolve(message.outcome);
+        },
+        () => resolve(null),
+      );
       this.#post({ type: "outcome-of", requestId, commandId });
     });
   }
@@ -337,10 +363,14 @@ class ConsensusClient implements MemberConsensus {
     let fastestRoundTripMs = Number.POSITIVE_INFINITY;
     for (let round = 0; round < CLOCK_MEASUREMENTS; round += 1) {
       const sentMs = clock.nowMs();
-      const workerMs = await new Promise<number>((resolve) => {
-        const requestId = this.#registerRequest((message) => {
-          if (message.type === "clock") resolve(message.nowMs);
-        });
+      const workerMs = await new Promise<number>((resolve, reject) => {
+        const requestId = this.#registerRequest(
+          (message) => {
+            if (message.type === "clock") resolve(message.nowMs);
+          },
+          // The rejection of the start has the reason for which the worker has ended.
+          () => this.#started.promise.catch(reject),
+        );
         this.#post({ type: "clock", requestId });
       });
       const receivedMs = clock.nowMs();
@@ -404,9 +434,9 @@ class ConsensusClient implements MemberConsensus {
         return;
       default: {
         const { requestId } = message;
-        const resolve = this.#pendingRequests.get(requestId);
+        const request = this.#pendingRequests.get(requestId);
         this.#pendingRequests.delete(requestId);
-        resolve?.(message);
+        request?.onAnswer(message);
         return;
       }
     }
@@ -476,16 +506,16 @@ class ConsensusClient implements MemberConsensus {
 
   /** Returns why no request can be sent to the worker at the moment, or null if one can. */
   #whyRequestIsRefused(): string | null {
-    if (this.#isTerminated) return "this member is shutting down";
+    if (this.#isTerminated) return SHUTTING_DOWN;
     return this.#pendingRequests.size < PENDING_REQUESTS_MAX
       ? null
       : "overloaded: too many requests are already waiting for Raft";
   }
 
-  #registerRequest(resolve: (message: FromWorker) => void): RequestId {
+  #registerRequest(onAnswer: PendingRequest["onAnswer"], onTermination: () => void): RequestId {
     const requestId = this.#nextRequestId;
     this.#nextRequestId += 1;
-    this.#pendingRequests.set(requestId, resolve);
+    this.#pendingRequests.set(requestId, { onAnswer, onTermination });
     return requestId;
   }
 

@@ -84,6 +84,26 @@ describe("a member that is removed", () => {
     expect(await group.at(M2).propose(tokenCommand("after"), WAIT_MS_MAX)).toEqual(APPLIED);
   });
 
+  test("answers the requests that were waiting, so that its loops can stop", async () => {
+    const group = await three();
+    const [one, third] = [group.at(M1), group.at(M3)];
+    await one.propose(leave("m3", M3), WAIT_MS_MAX);
+    one.changeConfig({ voters: [M1, M2], learners: [] });
+    await until(one, () => one.raft.voterIds.length === 2 && !one.raft.isConfigPending);
+    // A request of each kind is under way when the Raft thread ends.
+    const askUntilRemoved = async (ask: () => Promise<unknown>) => {
+      while (!members.fatal.has(M3)) await Promise.allSettled([ask()]);
+    };
+    await Promise.all([
+      askUntilRemoved(() => third.propose(tokenCommand("late"), WAIT_MS_MAX)),
+      askUntilRemoved(() => third.barrier(WAIT_MS_MAX)),
+      askUntilRemoved(() => third.readEvents(0, 1)),
+      askUntilRemoved(() => third.outcomeOf("late")),
+      one.propose(forget("m3", M3), WAIT_MS_MAX),
+    ]);
+    expect(members.fatal.get(M3)?.exitCode).toBe(EXIT_REMOVED);
+  });
+
   test("learns of its removal when it comes back", async () => {
     const group = await three();
     const one = group.at(M1);
