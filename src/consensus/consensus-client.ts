@@ -176,7 +176,8 @@ class ConsensusClient implements MemberConsensus {
     const abort = () => this.#started.reject(signal?.reason);
     signal?.addEventListener("abort", abort, { once: true });
     try {
-      await this.#measureClockOffset();
+      // The start can be aborted, or fail, while the worker still loads.
+      await Promise.race([this.#measureClockOffset(), this.#started.promise]);
       this.setAddresses(knownAddresses());
       this.#post({ type: "start", start: { databasePath, credentials, listen, seed, limits } });
       await this.#started.promise;
@@ -368,8 +369,7 @@ class ConsensusClient implements MemberConsensus {
           (message) => {
             if (message.type === "clock") resolve(message.nowMs);
           },
-          // The rejection of the start has the reason for which the worker has ended.
-          () => this.#started.promise.catch(reject),
+          () => reject(new Error(SHUTTING_DOWN)),
         );
         this.#post({ type: "clock", requestId });
       });

@@ -91,6 +91,12 @@ describe("one member", () => {
     expect(await one.propose(tokenCommand("b"), WAIT_MS_MAX)).toMatchObject({ kind: "applied" });
   });
 
+  test("gives up a start that is aborted while the Raft thread loads", async () => {
+    const starting = members.start(await members.form());
+    members.abort(M1);
+    expect(await failure(starting)).toContain("given up by the test");
+  });
+
   test("says why it cannot start", async () => {
     const setup = await members.form();
     await members.start(setup);
