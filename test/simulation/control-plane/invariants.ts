@@ -66,6 +66,8 @@ export class Invariants {
   readonly #shown = new Set<WalRecord>();
   /** Acknowledged records that a fault beyond F1 has taken from the primary, and that no operator has given up. */
   readonly #lost = new Set<WalRecord>();
+  /** These include the hosts that an operator has removed, because their data stays. */
+  readonly #everHosts = new Set<Host>();
   /** Where the acknowledged commits were looked for last, and which have been acknowledged since. */
   #checkedBy = "";
   #fresh: WalRecord[] = [];
@@ -178,10 +180,17 @@ export class Invariants {
 
   #isRevoked(reign: EpochState): boolean {
     if (reign.fence === null || commitRulesOf(reign).some(({ isLeased }) => isLeased === true)) return false;
-    const pledged = this.#world.hosts.filter(
-      ({ id, supervisor }) => id !== reign.primaryId && supervisor.promises.pledgedEpoch >= reign.epoch,
-    );
+    // A standby with lost commits may have confirmed others that it never received, so its pledge proves nothing (F24).
+    const pledged = this.#world.hosts
+      .filter(
+        ({ id, supervisor }) => id !== reign.primaryId && supervisor.promises.pledgedEpoch >= reign.epoch,
+      )
+      .filter(({ postgres }) => !this.#hasLostCommits(postgres));
     return areEnoughPledged(reign, new Set(pledged.map(({ id }) => id)));
+  }
+
+  #hasLostCommits({ wal }: ModelPostgres): boolean {
+    return this.#lost.values().some((record) => wal.includes(record));
   }
 
   #isOnPledged(reign: EpochState, record: WalRecord): boolean {
@@ -299,7 +308,7 @@ export class Invariants {
   #checkLastCopy(host: Host): void {
     const { name, postgres, supervisor } = host;
     const isBroken = supervisor.needsClone !== null || supervisor.failedStarts >= FAILED_STARTS;
-    const others = this.#world.hosts.filter((each) => each !== host);
+    const others = [...this.#everHosts].filter((each) => each !== host);
     for (const record of this.#lost) {
       if (!postgres.wal.includes(record)) continue;
       if (isBroken || this.#toBeRebuilt.has(name)) this.#lost.delete(record);
@@ -417,6 +426,7 @@ export class Invariants {
   agreed(change: Change, state: ClusterState): void {
     const { reign, members } = state;
     this.#checkOperations(state);
+    for (const host of this.#world.hosts) this.#everHosts.add(host);
     for (const { id, data } of members) {
       const host = data === "replace" ? this.#world.hosts.find((each) => each.id === id) : undefined;
       if (host !== undefined) this.#toBeRebuilt.add(host.name);
