@@ -15,7 +15,8 @@ test("the compiled binary contains the worker and the migrations", () => {
     const binary = join(directory, "member");
     const flags = ["--compile", "--minify-syntax", "--minify-whitespace", "--bytecode", "--format=esm"];
     const built = Bun.spawnSync([process.execPath, "build", ...flags, main, worker, "--outfile", binary], {
-      cwd: root,
+      // Bun writes a temporary file there, which the tests of the source tree would find.
+      cwd: directory,
     });
     expect(built.stderr.toString()).toBe("");
     const empty = join(directory, "empty");
