@@ -119,7 +119,7 @@ export class Invariants {
       // A rollback has given up its major, with all commits. `../major-upgrade/ledger.ts` sees to it that it ends in time.
       if (this.#world.latest.formerSystems?.includes(postgres.system) === true) continue;
       const end = postgres.acknowledgedUpTo();
-      this.#forgetUnseen(host, end);
+      this.#forgetUnseen(host, postgres.confirmedByConnected());
       for (let at = end - 1; at >= 0; at -= 1) {
         const record = postgres.wal[at];
         if (record === undefined || this.#acknowledged.has(record)) break;

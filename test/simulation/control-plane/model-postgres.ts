@@ -509,9 +509,16 @@ export class ModelPostgres {
   #countConfirmations(): void {
     const rule = this.effective?.synchronousStandbyNames ?? null;
     if (rule === null || this.kind !== "primary") return;
+    this.#confirmedUpTo = Math.max(this.#confirmedUpTo, this.confirmedByConnected());
+  }
+
+  /** What `pg_stat_replication` shows as confirmed. It is less than what was acknowledged once a standby has left. */
+  confirmedByConnected(): number {
+    const rule = this.effective?.synchronousStandbyNames ?? null;
+    if (rule === null) return this.wal.length;
     const named = [...this.#senders.values()].filter(({ name }) => rule.names.includes(name));
     const positions = named.map(({ flushed }) => flushed).sort((a, b) => b - a);
-    this.#confirmedUpTo = Math.max(this.#confirmedUpTo, positions[rule.k - 1] ?? 0);
+    return positions[rule.k - 1] ?? 0;
   }
 
   /** How far a consumer of logical replication gets (`synchronized_standby_slots`). */
