@@ -215,10 +215,10 @@ testOnPlainServers(
     await late.freeze(CHECKPOINTER);
     for (const standby of [late, checkpointed]) await standby.reload(rule(1, "c"));
     checkpointed.sql("CHECKPOINT");
-    await checkpointed.freeze(CHECKPOINTER);
 
-    for (const standby of [late, checkpointed]) await standby.promote();
-    expect(await (await late.commit(1)).isAcknowledged()).toBe(true);
+    for (const standby of [late, checkpointed]) await standby.promoteWithoutCheckpointer();
+    // From 19 on, no promotion ends before the checkpointer has run once more.
+    if (servers.installation.major < 19) expect(await (await late.commit(1)).isAcknowledged()).toBe(true);
     expect((await checkpointed.commit(1)).isWaiting()).toBe(true);
   },
 );
@@ -226,8 +226,7 @@ testOnPlainServers(
 testOnPlainServers("P7: a server that starts with a rule has it from its first commit", async (servers) => {
   const standby = await servers.copy("a");
   await standby.start("standby", rule(1, "c"));
-  await standby.freeze(CHECKPOINTER);
-  await standby.promote();
+  await standby.promoteWithoutCheckpointer();
   expect((await standby.commit(1)).isWaiting()).toBe(true);
 
   const primary = await servers.primary(rule(1, "c"));

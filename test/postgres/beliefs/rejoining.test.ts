@@ -105,8 +105,7 @@ testOnPlainServers(
   async (servers) => {
     const target = await servers.primary();
     const source = await servers.standby("a", target);
-    await source.freeze("backend_type = 'checkpointer'");
-    await source.promote();
+    await source.promoteWithoutCheckpointer();
     target.sql("INSERT INTO kept VALUES (1)");
     await target.stop("fast");
 

@@ -86,18 +86,17 @@ testOnPlainServers(
   async (servers) => {
     const primary = await servers.primary();
     const successor = await servers.standby("a", primary);
-    await successor.freeze("backend_type = 'checkpointer'");
-    await successor.promote();
+    await successor.promoteWithoutCheckpointer();
     for (const server of [primary, successor]) {
       server.sql("INSERT INTO kept VALUES (1)");
       await server.stop("immediate");
     }
 
-    expect(primary.control(RECOVERY_POINT)).toBe("0/0");
+    expect(lsnOf(primary.control(RECOVERY_POINT))).toBe(0);
     await primary.start("standby", HELD_REPLAY);
     expect(primary.rows()).toEqual([1]);
 
-    expect(successor.control(RECOVERY_POINT)).not.toBe("0/0");
+    expect(lsnOf(successor.control(RECOVERY_POINT))).toBeGreaterThan(0);
     await successor.start("standby", HELD_REPLAY);
     await untilReplayIsHeld(successor);
     expect(successor.rows()).toEqual([]);
@@ -125,7 +124,7 @@ testOnPlainServers(
 );
 
 testOnPlainServers(
-  "P5: only `pg_stat_activity` shows a receiver that still connects, and may confirm later",
+  "P5: `pg_stat_activity` shows a receiver that still connects, and may confirm later",
   async (servers) => {
     const primary = await servers.primary({ synchronous_standby_names: "ANY 1 (a)" });
     const commit = await primary.commit(1);
@@ -136,7 +135,9 @@ testOnPlainServers(
     await standby.pauseReplay();
 
     await standby.reload({ primary_conninfo: "" });
-    expect(standby.sql("SELECT count(*) FROM pg_stat_wal_receiver")).toBe("0");
+    expect(standby.sql("SELECT status, sender_host IS NULL FROM pg_stat_wal_receiver")).toBe(
+      servers.installation.major < 19 ? "" : "connecting|t",
+    );
     expect(standby.sql(RECEIVERS)).toBe("1");
     thaw();
     expect(await commit.isAcknowledged()).toBe(true);

@@ -272,6 +272,23 @@ export class PlainServer {
     await this.untilLogged("database system is ready to accept connections");
   }
 
+  /** Promotes the server, and leaves its checkpointer frozen, so that no checkpoint follows. */
+  async promoteWithoutCheckpointer(): Promise<void> {
+    const checkpointer = "backend_type = 'checkpointer'";
+    const thawCheckpointer = await this.freeze(checkpointer);
+    if (Number(this.sql("SHOW server_version_num")) < 190_000) return this.promote();
+
+    // From 19 on, a promotion waits until every process has accepted a barrier (P10). The checkpointer does that while the promotion is frozen.
+    this.signalPromotion();
+    await this.untilProcess("backend_type = 'startup' AND wait_event = 'ProcSignalBarrier'");
+    const thawPromotion = await this.#freeze(this.pidOf("backend_type = 'startup'"));
+    thawCheckpointer();
+    this.sql("CHECKPOINT");
+    await this.freeze(checkpointer);
+    thawPromotion();
+    await this.untilLogged("database system is ready to accept connections");
+  }
+
   /** Removes the upstream, and waits until the WAL receiver has exited. PostgreSQL may not end it by itself (P5). */
   async disconnect(): Promise<void> {
     const receiver = this.pidOf("backend_type = 'walreceiver'");
