@@ -40,7 +40,7 @@ test.each([
   ["a young snapshot of the primary", bestStandbyStartsLast],
 ])("after %s, one member is kept, the others rejoin, and the history admits the loss", (_, ambush) => {
   const losses = SEEDS.map((seed) => liveAmbush(seed, "none", "all", ambush)).filter(
-    ({ world }) => world.hadHiddenLoss,
+    ({ world }) => world.hiddenLossEpoch !== null,
   );
   expect(losses.length).toBeGreaterThan(0);
   for (const simulation of losses) {

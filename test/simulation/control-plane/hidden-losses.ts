@@ -27,6 +27,7 @@ export function losePartOfPromotion(scene: Scene): void {
   scene.run(500);
   const at = other.postgres.flushed;
   scene.run(500);
+  const { walEpoch } = primary.supervisor.promises;
   scene.leaveBehind(other);
   losePower(primary);
   simulation.world.network.mendAll();
@@ -34,7 +35,8 @@ export function losePartOfPromotion(scene: Scene): void {
   if (one.postgres.promotion !== "told" || other.postgres.flushed <= at) return;
   one.postgres.damage = { of: one.postgres.wal, at };
   one.postgres.replay.retreat(at);
-  simulation.world.hadHiddenLoss = true;
+  simulation.world.hiddenLossEpoch = walEpoch;
+  simulation.world.shortEpoch = one.supervisor.promises.walEpoch;
   scene.runUntil(() => one.postgres.kind === "primary");
 }
 
@@ -61,7 +63,7 @@ export function loseEndOfPrimary(scene: Scene): void {
   const ownVolume = primary.supervisor.volume();
   primary.supervisor.mount(snapshot);
   primary.supervisor.otherVolume = "unnoticed";
-  world.hadHiddenLoss = true;
+  world.hiddenLossEpoch = primary.supervisor.promises.walEpoch;
   for (const host of [primary, other]) simulation.faults.boot(host);
   // The primary's recovery may be slow. A standby that started before its end would expose the snapshot.
   const hasFailedOver = () =>
@@ -72,7 +74,7 @@ export function loseEndOfPrimary(scene: Scene): void {
   // The standby's last status may arrive late, and expose the snapshot. The failover then waits for the right volume.
   losePower(primary);
   primary.supervisor.mount(ownVolume);
-  world.hadHiddenLoss = false;
+  world.hiddenLossEpoch = null;
   simulation.faults.boot(primary);
 }
 

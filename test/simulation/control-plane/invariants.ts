@@ -66,8 +66,10 @@ export class Invariants {
   readonly #shown = new Set<WalRecord>();
   /** Acknowledged records that a fault beyond F1 has taken from the primary, and that no operator has given up. */
   readonly #lost = new Set<WalRecord>();
-  /** These include the hosts that an operator has removed, because their data stays. */
-  readonly #everHosts = new Set<Host>();
+  /** The leader has released a member because these hosts had its lost commits. Their data stays even if an operator removes them. */
+  readonly #keepers = new Set<Host>();
+  /** The Raft log has the timelines of these epochs. */
+  readonly #recordedEpochs = new Set<Epoch>();
   /** Where the acknowledged commits were looked for last, and which have been acknowledged since. */
   #checkedBy = "";
   #fresh: WalRecord[] = [];
@@ -171,6 +173,7 @@ export class Invariants {
     if (postgres.effective?.synchronousStandbyNames == null || reign === null) return;
     if (reign.epoch === walEpoch && !this.#isRevoked(reign)) return;
     if (reign.epoch > walEpoch && this.#wasLossSaid(walEpoch)) return;
+    if (this.#isUnseenShortTimeline(walEpoch)) return;
     const isHeld =
       reign.epoch > walEpoch ? this.#isOnSuccessor(walEpoch, record) : this.#isOnPledged(reign, record);
     const isAway = this.#world.hosts.some(({ supervisor }) => supervisor.otherVolume !== null);
@@ -190,7 +193,14 @@ export class Invariants {
   }
 
   #hasLostCommits({ wal }: ModelPostgres): boolean {
-    return this.#lost.values().some((record) => wal.includes(record));
+    const { hosts, latest } = this.#world;
+    const primaryWal = hosts.find(({ id }) => id === latest.reign?.primaryId)?.postgres.wal ?? [];
+    return this.#lost.values().some((record) => wal.includes(record) && !primaryWal.includes(record));
+  }
+
+  /** A standby that is ahead of a short timeline confirms commits that it lacks. No leader can know that until the timeline is recorded. */
+  #isUnseenShortTimeline(epoch: Epoch): boolean {
+    return epoch === this.#world.shortEpoch && !this.#recordedEpochs.has(epoch);
   }
 
   #isOnPledged(reign: EpochState, record: WalRecord): boolean {
@@ -227,9 +237,10 @@ export class Invariants {
       const epoch = this.#acknowledged.get(record);
       if (epoch === undefined || stored.has(record)) continue;
       // Under a lease a loss is possible, and said with the appointment that brings it: then, and only then.
-      if (this.#world.hadHiddenLoss) {
+      const { hiddenLossEpoch } = this.#world;
+      if (hiddenLossEpoch !== null && epoch <= hiddenLossEpoch) {
         if (!this.#wasLossSaid(epoch)) this.#lost.add(record);
-      } else if (!this.#wasLossSaid(epoch) && !this.#world.hadCopies) {
+      } else if (!this.#wasLossSaid(epoch) && !this.#world.hadCopies && !this.#isUnseenShortTimeline(epoch)) {
         const invariant = this.#shown.has(record) ? "F11" : "F1";
         this.#world.broken(invariant, `record ${record.id} by ${record.by} is not on ${host.name}`);
       }
@@ -308,7 +319,7 @@ export class Invariants {
   #checkLastCopy(host: Host): void {
     const { name, postgres, supervisor } = host;
     const isBroken = supervisor.needsClone !== null || supervisor.failedStarts >= FAILED_STARTS;
-    const others = [...this.#everHosts].filter((each) => each !== host);
+    const others = [...this.#world.hosts, ...this.#keepers].filter((each) => each !== host);
     for (const record of this.#lost) {
       if (!postgres.wal.includes(record)) continue;
       if (isBroken || this.#toBeRebuilt.has(name)) this.#lost.delete(record);
@@ -406,7 +417,7 @@ export class Invariants {
     const { theme, sabotage, latest: state } = this.#world;
     if (sabotage !== "none" || status.isRestored === true) return;
     const hasLost = lostWalIn(state, status) !== null;
-    if (hasLost && !this.#world.hadHiddenLoss)
+    if (hasLost && this.#world.hiddenLossEpoch === null)
       this.#world.broken("F24", `the data of ${name} is kept for nothing`);
     if (theme === "volumes" || hasLost) return;
     if (supervisor.otherVolume !== null) return;
@@ -426,7 +437,11 @@ export class Invariants {
   agreed(change: Change, state: ClusterState): void {
     const { reign, members } = state;
     this.#checkOperations(state);
-    for (const host of this.#world.hosts) this.#everHosts.add(host);
+    if (change.kind === "record-lineage") this.#recordedEpochs.add(change.epoch);
+    if (change.kind === "keep-data") {
+      const keeper = this.#world.hosts.find(({ id }) => id === change.kept.releasedBy);
+      if (keeper !== undefined) this.#keepers.add(keeper);
+    }
     for (const { id, data } of members) {
       const host = data === "replace" ? this.#world.hosts.find((each) => each.id === id) : undefined;
       if (host !== undefined) this.#toBeRebuilt.add(host.name);
@@ -553,12 +568,12 @@ export class Invariants {
 
   /** F28: a standby that has recorded the present epoch has no upstream while it has WAL beyond that epoch's fork. */
   #checkFollowers(): void {
-    const { hosts, latest, hadHiddenLoss, hadCopies } = this.#world;
+    const { hosts, latest, hiddenLossEpoch, hadCopies } = this.#world;
     const primary = hosts.find(({ id }) => id === latest.reign?.primaryId);
     const epoch = latest.reign?.epoch;
     if (primary?.postgres.kind !== "primary" || primary.supervisor.promises.walEpoch !== epoch) return;
     // These faults move the fork, or bring other data, after a standby was compared.
-    if (hadHiddenLoss || hadCopies) return;
+    if (hiddenLossEpoch !== null || hadCopies) return;
     for (const { name, postgres, supervisor } of hosts) {
       const hasUpstream = supervisor.promises.walEpoch === epoch && supervisor.settings?.upstream != null;
       if (hasUpstream && postgres.isBeyondForkOf(primary.postgres, postgres.readable))

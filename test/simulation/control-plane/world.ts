@@ -4,7 +4,7 @@
  * Raft is taken for granted here (it has its own simulation): there is one log, and every member knows a beginning of it.
  */
 
-import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
+import type { Epoch, LogIndex, MemberId } from "../../../src/base/ids.ts";
 import type { LogFields } from "../../../src/base/log.ts";
 import type { ApplyResult } from "../../../src/cluster/apply.ts";
 import type { Command } from "../../../src/cluster/command.ts";
@@ -218,8 +218,10 @@ export class World {
   isBeyondHelp = false;
   /** Before it is found, a copied host may acknowledge what nobody else has: from then on no commit is looked for. */
   hadCopies = false;
-  /** A fault that no failover can see has taken acknowledged commits, so F24 applies in place of F1. */
-  hadHiddenLoss = false;
+  /** A fault that no failover can see has taken commits of this epoch or an earlier one. To those, F24 applies in place of F1. */
+  hiddenLossEpoch: Epoch | null = null;
+  /** The promotion of this epoch has stopped short of its appointment, as only that of a release before 0.8.0 can. */
+  shortEpoch: Epoch | null = null;
   /** Some host has another address than it began with. */
   hasMoves = false;
   /** Pairs of which one does not let the other in. */

@@ -289,6 +289,11 @@ describe("of two members with lost WAL", () => {
       expect(keptNames(settled(KEPT, seen))).toEqual(["m1", "m3"]);
   });
 
+  test("one that an operator is removing releases nobody", () => {
+    const leaving = withMember(KEPT, "m3", { isLeaving: true });
+    expect(keptNames(settled(leaving, { m3, m1: copy("m1", 300) }))).toEqual(["m1", "m3"]);
+  });
+
   test("the released one proves nothing in the next failover until it is rewound, but an operator may promote it", () => {
     const released = settled(KEPT, { m3, m1: copy("m1", 600) });
     // The flush position of m3 has settled the new rule, so that its pledge alone would suffice.
