@@ -117,9 +117,12 @@ describeStory(
       expect(new Set(story.pods.map(({ pod }) => pod.spec.nodeName)).size).toBe(3);
       const set = `echo ${LOGIN.password} | guacamole role password ledger --stdin`;
       expect(await story.pod("orders-0").exec("postgres", "sh", "-c", set)).toMatchObject({ exitCode: 0 });
-      await story.writeTo([
-        { name: "orders-primary", host: "127.0.0.1", port: story.service("orders-primary").port },
-      ]);
+      const service = {
+        name: "orders-primary",
+        host: "127.0.0.1",
+        port: story.service("orders-primary").port,
+      };
+      await story.writeTo([service], { refusesStandbys: true });
       await settle(story);
       expect(await query(story.service("orders-primary"), "SHOW work_mem")).toBe("5MB");
       expect(await query(story.service("orders-standbys"), "SELECT pg_is_in_recovery()")).toBe(true);
@@ -278,6 +281,9 @@ describeStory(
       await story.untilWritesGoOn();
       await story.pod(primary).crash("postgres");
       await untilWarned(story, "service-astray", wording("no-answer-within"));
+      // The former primary returns as a standby while the Service still names it. The writer must not stay there.
+      await story.untilWhole();
+      expect(await query(story.service("orders-primary"), "SELECT pg_is_in_recovery()")).toBe(true);
       story.api.freezeApi(false);
       expect(await settle(story)).not.toBe(primary);
       // The leader has read the chart's spec again by now, and has left this later change alone.
