@@ -5,6 +5,7 @@ import {
   RELEASE_0_5_0,
   RELEASE_0_6_0,
   RELEASE_0_7_0,
+  RELEASE_0_8_0,
   type Release,
 } from "../support/releases/releases.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
@@ -30,6 +31,7 @@ export const LAYOUTS = {
     "from-0.5.0",
     "from-0.6.0",
     "from-0.7.0",
+    "from-0.8.0",
   ],
   /** `yes`: into a directory, with backups of `pg_basebackup`. */
   archive: ["yes", "yes", "yes", "pgbackrest", "pgbackrest", "no"],
@@ -76,6 +78,7 @@ export const FORMER_RELEASES: readonly Release[] = [
   RELEASE_0_5_0,
   RELEASE_0_6_0,
   RELEASE_0_7_0,
+  RELEASE_0_8_0,
 ];
 
 /** The release that forms such a cluster. Null: this build does. */

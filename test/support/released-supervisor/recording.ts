@@ -4,11 +4,18 @@ import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
 import { readFixture, writeFixture } from "../releases/fixtures.ts";
 import { InstalledBinary } from "../releases/installed-binary.ts";
-import { RELEASE_0_5_0, RELEASE_0_6_0, RELEASE_0_7_0, type Release } from "../releases/releases.ts";
+import {
+  RELEASE_0_5_0,
+  RELEASE_0_6_0,
+  RELEASE_0_7_0,
+  RELEASE_0_8_0,
+  type Release,
+} from "../releases/releases.ts";
 import { converse } from "./chapters.ts";
 import { converseAsOf050 } from "./chapters-0-5-0.ts";
 import { converseAsOf060 } from "./chapters-0-6-0.ts";
 import { converseAsOf070 } from "./chapters-0-7-0.ts";
+import { converseAsOf080 } from "./chapters-0-8-0.ts";
 import { Conversation } from "./conversation.ts";
 import type { Scene } from "./scenes.ts";
 import type { Exchange, Programs } from "./spoken-host.ts";
@@ -76,6 +83,7 @@ export function listenTo(binary: string, { featureLevel }: Release): Promise<Rec
       if (featureLevel >= RELEASE_0_5_0.featureLevel) await converseAsOf050(talk);
       if (featureLevel >= RELEASE_0_6_0.featureLevel) await converseAsOf060(talk);
       if (featureLevel >= RELEASE_0_7_0.featureLevel) await converseAsOf070(talk);
+      if (featureLevel >= RELEASE_0_8_0.featureLevel) await converseAsOf080(talk);
     } finally {
       await talk.end();
     }

@@ -5,6 +5,7 @@ import { livesOfLevel5, livesOfLevel6 } from "./later-lives.ts";
 import { livesOfLevel7 } from "./level-7-lives.ts";
 import { livesOfLevel8 } from "./level-8-lives.ts";
 import { livesOfLevel9 } from "./level-9-lives.ts";
+import { livesOfLevel10 } from "./level-10-lives.ts";
 
 /** The name of a life is also the path of its recorded log. */
 function inFolder(folder: string, lives: Readonly<Record<string, Life>>): Readonly<Record<string, Life>> {
@@ -20,5 +21,6 @@ export function livesUpTo(level: number): Readonly<Record<string, Life>> {
     ...(level >= 7 ? inFolder("level-7", livesOfLevel7()) : {}),
     ...(level >= 8 ? inFolder("level-8", livesOfLevel8()) : {}),
     ...(level >= 9 ? inFolder("level-9", livesOfLevel9()) : {}),
+    ...(level >= 10 ? inFolder("level-10", livesOfLevel10()) : {}),
   };
 }

@@ -14,6 +14,7 @@ export const RELEASE_0_4_0: Release = { version: "0.4.0", commit: "682cb6bd6f37"
 export const RELEASE_0_5_0: Release = { version: "0.5.0", commit: "eea61d36ce0c", featureLevel: 7 };
 export const RELEASE_0_6_0: Release = { version: "0.6.0", commit: "abdfb402e418", featureLevel: 8 };
 export const RELEASE_0_7_0: Release = { version: "0.7.0", commit: "6ccba9ea77b1", featureLevel: 9 };
+export const RELEASE_0_8_0: Release = { version: "0.8.0", commit: "adb50b9a951a", featureLevel: 10 };
 
 /** The oldest first. */
 export const RELEASES: readonly Release[] = [
@@ -23,6 +24,7 @@ export const RELEASES: readonly Release[] = [
   RELEASE_0_5_0,
   RELEASE_0_6_0,
   RELEASE_0_7_0,
+  RELEASE_0_8_0,
 ];
 
 export const LAST_RELEASE = defined(RELEASES.at(-1), "there are releases");

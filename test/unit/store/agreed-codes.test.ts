@@ -22,15 +22,11 @@ import { livesOfLevel5, livesOfLevel6, requestsAt } from "../../support/releases
 import { livesOfLevel7, stepToLevel7 } from "../../support/releases/level-7-lives.ts";
 import { livesOfLevel8 } from "../../support/releases/level-8-lives.ts";
 import { livesOfLevel9 } from "../../support/releases/level-9-lives.ts";
+import { livesOfLevel10 } from "../../support/releases/level-10-lives.ts";
 import { command, inMemory, joinIn, openStore } from "./sample.ts";
 
 const LEVEL = 5;
 const RAISE: Change = { kind: "raise-feature-level", level: LEVEL };
-const CORRECTION: Change = {
-  kind: "note-corrections",
-  returned: [],
-  corrected: { names: "role app (password)", unnamed: 0 },
-};
 
 /** What members of a cluster propose that was formed at this level. */
 function commandsOf(life: Life, level = LEVEL): readonly Command[] {
@@ -154,7 +150,7 @@ describe("from feature level 5 on", () => {
       ...[...Object.values(livesOfLevel7()), stepToLevel7()].map((life) => commandsOf(life, 6)),
       ...Object.values(livesOfLevel8()).map((life) => commandsOf(life, 7)),
       ...Object.values(livesOfLevel9()).map((life) => commandsOf(life, 8)),
-      [command("a", formed(10)), command("b", CORRECTION)],
+      ...Object.values(livesOfLevel10()).map((life) => commandsOf(life, 9)),
     ].map(agreedIn);
     const events = all.flatMap((agreed) => agreed.events).filter(({ audit }) => audit === undefined);
     const codes = new Set(all.flatMap(({ lines }) => lines.map(({ code }) => code)));
