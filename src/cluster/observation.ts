@@ -249,6 +249,11 @@ export interface MemberStatus
    */
   readonly awaitsClone?: true;
   /**
+   * Set while the supervisor makes a WAL file that this server needs to serve a standby
+   * (`postgres/wal/brief-timelines.ts`). Releases before 0.9.0 make none, and ignore the field.
+   */
+  readonly isCopyingWal?: true;
+  /**
    * The state of the old data directory while a clone is being made next to it. `postgres` is `starting`
    * meanwhile.
    */

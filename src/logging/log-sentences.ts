@@ -72,6 +72,8 @@ const SENTENCES = Object.entries({
   "rewind.started": "Running pg_rewind.",
   "wal.vanished": "Files were deleted from pg_wal while PostgreSQL was running.",
   "wal.completed": "WAL files were shorter than a segment, and were filled up.",
+  "wal.brief-copied": "{wal} was copied from a later timeline's file, because a standby may need it.",
+  "wal.brief-not-copied": "A WAL file could not be copied. A standby that needs it will be cloned.",
   "wal.short-repaired": "WAL files that were shorter than a segment were removed or extended.",
   "wal.unarchived-damaged":
     "{wal} is damaged and cannot be archived, so the archive keeps a gap. Take a new backup.",

@@ -1,6 +1,7 @@
 /** Finds the error in PostgreSQL's log that made a server, or its WAL receiver, exit. */
 import { FATAL_SEVERITIES, type Message, pidOf } from "../cluster/monitoring/server-messages.ts";
 import { maskedText } from "../cluster/spec/secrets.ts";
+import { isMissingSegmentError } from "../cluster/status/obstacles.ts";
 import { maskQuotedValue } from "./backup/mask-log-message.ts";
 
 /** Matches the fatal errors of client sessions and of the WAL receiver, which do not make the server exit. */
@@ -36,10 +37,22 @@ const RECEIVER_ERRORS = /libpqwalreceiver|WAL stream|primary server/;
 
 /** Returns the WAL receiver's last error, or null if the log shows none. */
 export function lastReceiverErrorIn(log: readonly Message[]): string | null {
-  const last = log.findLast(
-    ({ severity, text }) => FATAL_SEVERITIES.has(severity) && RECEIVER_ERRORS.test(text),
-  );
+  const last = log.findLast(isReceiverError);
   return last === undefined ? null : formatError(last);
+}
+
+/**
+ * Checks whether the WAL receiver's last error was logged between two readings of the log, and says that the
+ * upstream lacks a WAL file. A log whose lines have neither a time nor a process id never shows that.
+ */
+export function wasRefusedWalBetween(earlier: readonly Message[], later: readonly Message[]): boolean {
+  const [before, last] = [earlier.findLast(isReceiverError), later.findLast(isReceiverError)];
+  if (before === undefined || last === undefined) return false;
+  return last.origin !== before.origin && isMissingSegmentError(last.text);
+}
+
+function isReceiverError({ severity, text }: Message): boolean {
+  return FATAL_SEVERITIES.has(severity) && RECEIVER_ERRORS.test(text);
 }
 
 function formatError({ severity, text }: Message): string {

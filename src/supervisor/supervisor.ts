@@ -36,6 +36,7 @@ import { Postmaster, type PostmasterExit } from "./postmaster.ts";
 import type { StopLimit } from "./process/fast-stop.ts";
 import { LOG_BYTES_MAX, LogRotation } from "./process/log-rotation.ts";
 import type { SelectedInstallation } from "./programs.ts";
+import { BriefSegmentCopier } from "./replication/brief-segment-copier.ts";
 import { Cloning } from "./replication/cloning.ts";
 import { ReplayStopFinder } from "./replication/replay-stop.ts";
 import { Rewinding } from "./replication/rewinding.ts";
@@ -117,6 +118,7 @@ export class Supervisor {
   readonly #standbyFiles: StandbyFiles;
   readonly #spareWal: SpareWal;
   readonly #vanishedWal: VanishedWalWatch;
+  readonly #briefSegments: BriefSegmentCopier;
   #startGuardCheckedAtMs = Number.NEGATIVE_INFINITY;
   readonly #reportCache = new ReportCache();
   readonly #logRotation: LogRotation;
@@ -262,6 +264,7 @@ export class Supervisor {
     this.#walExtent = new WalExtent({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
     this.#standbyFiles = new StandbyFiles(parts);
     this.#vanishedWal = new VanishedWalWatch(parts);
+    this.#briefSegments = new BriefSegmentCopier(parts);
     // This recovers only the jobs that are registered by now, so every part that has a job must be
     // constructed above.
     this.#jobs.recover();
@@ -369,6 +372,7 @@ export class Supervisor {
       this.#jobs.close(this.#task.untilIdle()),
       this.pooler.close(),
       this.#spareWal.close(),
+      this.#briefSegments.close(),
     ]);
     await this.#logRotation.stop();
     this.#postmaster.release();
@@ -614,6 +618,7 @@ export class Supervisor {
     const roleReport = isRecovering
       ? await this.#standbyFiles.observe(request)
       : await this.#vanishedWal.check();
+    const copyReport = await this.#briefSegments.check(data);
     this.#configuration.reportToleratedOverrides();
     if (
       stampMs - this.#startGuardCheckedAtMs >=
@@ -632,6 +637,7 @@ export class Supervisor {
     return {
       ...data,
       ...roleReport,
+      ...copyReport,
       ...this.#restarter.report,
       ...(this.#replayStops.isWaiting ? { awaitsMoment: true } : {}),
       supervisor: { pid: process.pid, release, binDirectory, ...(startedWith && { startedWith }) },

@@ -16,11 +16,22 @@ const LASTING_STREAM_MS_MIN = 300;
 const WAL_CHECK_INTERVAL_MS = 1_000;
 
 /**
- * After this number of connections without any WAL, and `NO_STREAM_MS_MAX` without a lasting stream, further
- * waiting does not help.
+ * After this number of connections without any WAL, and `NO_STREAM_MS_MAX` since the first refusal, further
+ * waiting does not help. A check sees only few of these connections, so the count can take minutes. It is for
+ * servers whose log does not show the refusals.
  */
 const REFUSALS_MAX = 5;
 const NO_STREAM_MS_MAX = 15_000;
+
+/** What is known about a standby's upstream, besides the state of the WAL receiver. */
+export interface UpstreamFacts {
+  /** Changes whenever the standby gets another upstream. */
+  readonly key: string;
+  /** Whether the upstream is making a WAL file, which may be the one that it has refused. */
+  readonly isCopyingWal: boolean;
+  /** Whether PostgreSQL's log has just shown that the upstream lacks a WAL file. */
+  readonly isRefusalLogged: boolean;
+}
 
 interface Stream {
   readonly sinceMs: number;
@@ -44,6 +55,9 @@ export class StreamingMonitor {
   #currentStream: Stream | null = null;
   #walCheckedAtMs = 0;
   #refusals = 0;
+  /** The time of the present upstream's first refusal. Null if it has not refused, or may cease to. */
+  #refusedSinceMs: number | null = null;
+  #upstreamKey: string | null = null;
   #replay: ReplayMeter | null = null;
 
   /**
@@ -59,25 +73,45 @@ export class StreamingMonitor {
     const isReceivingWal = receiver?.status === "streaming";
     // The stream's duration ends at the last observation that saw it, because the current observation may
     // come much later.
-    if (!isReceivingWal && this.#currentStream !== null && !hasLasted(this.#currentStream))
+    if (!isReceivingWal && this.#currentStream !== null && !hasLasted(this.#currentStream)) {
       this.#refusals += 1;
+      this.#refusedSinceMs ??= nowMs;
+    }
     this.#currentStream = isReceivingWal
       ? { sinceMs: this.#currentStream?.sinceMs ?? nowMs, untilMs: nowMs }
       : null;
     const hasLastingStream = this.#currentStream !== null && hasLasted(this.#currentStream);
     this.#noWalSinceMs = !isStandby || hasLastingStream ? null : (this.#noWalSinceMs ?? nowMs);
-    if (this.#noWalSinceMs === null) this.#refusals = 0;
+    if (this.#noWalSinceMs === null) this.forgetRefusals();
     if (!isReceivingWal || this.#refusals === 0) return postgres;
     return { ...postgres, walReceiver: { ...receiver, status: "starting" } satisfies WalReceiver };
   }
 
   /**
+   * Records what is known about the upstream. Call it after `observe`. The time of refusals starts anew with
+   * another upstream, and after the upstream has made a WAL file, because neither has had its chance yet.
+   */
+  observeUpstream({ key, isCopyingWal, isRefusalLogged }: UpstreamFacts, nowMs: number): void {
+    const startsAnew = isCopyingWal || key !== this.#upstreamKey;
+    this.#upstreamKey = key;
+    if (startsAnew) this.#refusedSinceMs = null;
+    if (startsAnew || !isRefusalLogged || this.#noWalSinceMs === null) return;
+    this.#refusedSinceMs ??= nowMs;
+    // The proof is kept, because the log is no longer read once the member waits for its clone.
+    if (this.#hasRefusalLasted(nowMs)) this.#refusals = REFUSALS_MAX;
+  }
+
+  /**
    * Checks whether the primary repeatedly accepts the standby's connection and then sends nothing. The
-   * primary then reports WAL as missing that it should have. If several timelines started within one segment,
-   * a server may lack the file of a timeline that it was never on.
+   * primary then reports WAL as missing that it should have, as one does that cannot supply the file of a
+   * brief timeline (`postgres/wal/brief-timelines.ts`).
    */
   isRefused(nowMs: number): boolean {
-    return this.#refusals >= REFUSALS_MAX && this.isStarved(nowMs);
+    return this.#refusals >= REFUSALS_MAX && this.#hasRefusalLasted(nowMs);
+  }
+
+  #hasRefusalLasted(nowMs: number): boolean {
+    return this.#refusedSinceMs !== null && nowMs - this.#refusedSinceMs >= NO_STREAM_MS_MAX;
   }
 
   /**
@@ -86,6 +120,7 @@ export class StreamingMonitor {
    */
   forgetRefusals(): void {
     this.#refusals = 0;
+    this.#refusedSinceMs = null;
   }
 
   /** Checks whether the standby has had no lasting stream for longer than any connection attempt takes. */

@@ -9,7 +9,11 @@ import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName } from "../../cluster/state.ts";
 import { isAllDataMissing, NO_DATA_REMEDY } from "../../cluster/status/missing-data.ts";
-import type { Obstacles, UnresolvedName } from "../../cluster/status/obstacles.ts";
+import {
+  isMissingSegmentError,
+  type Obstacles,
+  type UnresolvedName,
+} from "../../cluster/status/obstacles.ts";
 import { EXITS_AT_START_PREFIX, OLD_PARAMETERS_SUFFIX } from "../../cluster/status/start-failure.ts";
 import {
   type ClusterSnapshot,
@@ -115,7 +119,9 @@ function describeFailingReceivers(snapshot: ClusterSnapshot): Warning[] {
       text: `${member} gets no WAL: its upstream accepts connections, but its WAL receiver does not stream${cause}`,
       hint: receiver.needsRestart
         ? `PostgreSQL was updated under the running server, so guacamole restarts it on ${member}.`
-        : `Read PostgreSQL's log on ${member}, and check its installation. 'guacamole member restart ${member}' restarts it.`,
+        : isMissingSegmentError(receiver.error)
+          ? `The upstream lacks that WAL file, so a restart does not help. guacamole supplies the WAL from another file or from the archive if it can. Otherwise ${member} needs a clone.`
+          : `Read PostgreSQL's log on ${member}, and check its installation. 'guacamole member restart ${member}' restarts it.`,
     };
   });
 }

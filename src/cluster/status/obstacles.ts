@@ -68,6 +68,16 @@ export interface ReceiverProblem {
    * Each new WAL receiver loads a library of that build, which may not work with the running one.
    */
   readonly needsRestart: boolean;
+  /**
+   * Set if the upstream has refused the receiver for lack of a WAL file since the test connection. `error`
+   * alone may be old, or from another upstream. Absent in releases before 0.9.0.
+   */
+  readonly isRefusedWal?: true;
+}
+
+/** Checks whether a WAL receiver's error says that its upstream lacks a WAL file. Only English is recognized. */
+export function isMissingSegmentError(error: string | null): boolean {
+  return error !== null && /requested WAL segment [0-9A-F]{24} has already been removed/.test(error);
 }
 
 /**

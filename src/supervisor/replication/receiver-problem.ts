@@ -2,7 +2,7 @@
 import { readlinkSync, statSync } from "node:fs";
 import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { ReceiverProblem } from "../../cluster/status/obstacles.ts";
-import { lastReceiverErrorIn } from "../../postgres/last-fatal.ts";
+import { lastReceiverErrorIn, wasRefusedWalBetween } from "../../postgres/last-fatal.ts";
 import { inspectInstallation } from "../../postgres/versions.ts";
 import { unlessGoneOrHidden } from "../../system/own-processes.ts";
 import type { SupervisorComponents } from "../components.ts";
@@ -23,10 +23,12 @@ export async function findReceiverProblem(
 ): Promise<ReceiverProblem | null> {
   const upstream = configuration.effective?.upstream;
   if (upstream?.host !== reached.host || upstream.port !== reached.port) return null;
+  const earlierLog = await postmaster.lastMessages();
   await clock.sleep(RETRY_WAIT_MS[reached.outside === undefined ? "near" : "far"]);
   const server = postmaster.running;
   if (server === null || postmaster.walReceiverStatus() === "streaming") return null;
-  const error = lastReceiverErrorIn(await postmaster.lastMessages());
+  const log = await postmaster.lastMessages();
+  const error = lastReceiverErrorIn(log);
   // A WAL receiver that quotes an error of its upstream has loaded its library, and a restart would not help.
   const mayBeCured = error?.includes("ERROR: ") !== true && isExecutableReplaced(server.pid);
   // A restart must not stop a server that the installed programs could not start again, as in the middle of
@@ -35,6 +37,7 @@ export async function findReceiverProblem(
   return {
     error,
     needsRestart: installed?.ok === true && installed.value.major === installation.major,
+    ...(wasRefusedWalBetween(earlierLog, log) ? { isRefusedWal: true } : {}),
   };
 }
 

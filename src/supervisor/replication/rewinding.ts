@@ -8,6 +8,7 @@
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { REWIND_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { NO_SPACE_FOR_REWIND } from "../../cluster/replication/copy-status.ts";
@@ -15,6 +16,7 @@ import { firstSpaceShortage, type SpaceNeed } from "../../disk/disk-space.ts";
 import { isPresent, unlessMissing } from "../../disk/missing.ts";
 import { syncArchiveStatusFiles } from "../../postgres/backup/archive-status.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
+import type { ControlData } from "../../postgres/control-data.ts";
 import {
   ensureStandbySignal,
   markDataDirectory,
@@ -34,6 +36,8 @@ import {
 } from "../../postgres/replication/rewind.ts";
 import { runScratch } from "../../postgres/scratch-server.ts";
 import { saveLocalConfigFiles } from "../../postgres/site/source-files.ts";
+import { markBriefSegmentsDone } from "../../postgres/wal/brief-segment-files.ts";
+import { newestTimelineWithHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import type { JobProgramOptions, ProgramFailure } from "../../system/program.ts";
 import { endAsyncArchiving } from "../backup/archive-spool.ts";
 import type { UnarchivedWal } from "../backup/unarchived-wal.ts";
@@ -124,7 +128,7 @@ export class Rewinding {
       await requireSpaceForRewind(needs);
       const usesSyncfs = await this.#usesSyncfs();
       data.requireStopped();
-      const keptDirectory = this.#preserveCommonWal(request, control.walSegmentBytes);
+      const keptDirectory = this.#preserveCommonWal(request, control);
       log.info("supervisor.rewind.started", { epoch: request.epoch, kept });
       const directory = await data.inspect();
       data.distrust("a rewind was interrupted, so the data directory is inconsistent", directory);
@@ -224,6 +228,9 @@ export class Rewinding {
     await data.repairShortSegments(true);
     if (keptDirectory !== null) this.#restoreCommonWal(keptDirectory, control.walSegmentBytes);
     removeAbandonedSegments(dataDirectory, control);
+    const timeline = newestTimelineWithHistory(dataDirectory) ?? control.timeline;
+    const history = { timeline, ancestors: readAncestors(dataDirectory, timeline) };
+    markBriefSegmentsDone(join(dataDirectory, "pg_wal"), history, control.walSegmentBytes);
     syncArchiveStatusFiles(join(dataDirectory, "pg_wal"));
   }
 
@@ -242,17 +249,22 @@ export class Rewinding {
    * Preserves the common WAL as hard links, and returns their directory. Returns null if that fails. A member
    * that lacks this WAL after the rewind is cloned again.
    */
-  #preserveCommonWal({ forkTimeline, forkLsn }: RewindRequest, segmentBytes: number): string | null {
+  #preserveCommonWal({ forkTimeline, forkLsn }: RewindRequest, control: ControlData): string | null {
     const { dataDirectory } = this.#paths;
     const [keptDirectory] = this.#commonWalDirectories();
     try {
       if (keptDirectory === undefined) throw new Error("the target of the link pg_wal cannot be found");
+      // This server may have left that timeline before its source did. Its last file of the timeline is then
+      // incomplete, and must not pass for the source's complete segment in a recovery or in the archive.
+      const ownEndLsns = [control.timeline, newestTimelineWithHistory(dataDirectory) ?? control.timeline]
+        .flatMap((timeline) => readAncestors(dataDirectory, timeline))
+        .flatMap(({ timeline, endLsn }) => (timeline === forkTimeline ? endLsn : []));
       preserveCommonWal({
         dataDirectory,
         hardLinkDirectory: keptDirectory,
-        segmentBytes,
+        segmentBytes: control.walSegmentBytes,
         forkTimeline,
-        forkLsn,
+        forkLsn: Math.min(forkLsn, ...ownEndLsns) as Lsn,
       });
       return keptDirectory;
     } catch (error) {

@@ -210,6 +210,8 @@ export interface SupervisorReport {
    * before 0.6.0.
    */
   readonly vanishedWal?: VanishedWal;
+  /** As in `MemberStatus`. */
+  readonly isCopyingWal?: true;
   /**
    * Set on a standby whose WAL disk has no free space for another segment. Absent if there is space, or if
    * that is not known.
