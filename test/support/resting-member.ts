@@ -1,9 +1,12 @@
 /** The ports of one member of a healthy cluster in which nothing happens. Each call is counted. */
+
 import type { Consensus } from "../../src/cluster/consensus.ts";
 import { REPLICATION_ROLE } from "../../src/cluster/hba/hba-own.ts";
 import type { MemberStatus } from "../../src/cluster/observation.ts";
 import type { ChangeIndicators } from "../../src/cluster/probed-server.ts";
+import type { ObservedCatalog } from "../../src/cluster/roles/catalog.ts";
 import { NEW_CLUSTER_SPEC } from "../../src/cluster/spec/spec.ts";
+import { powerfulRolesWithMemberships } from "../../src/decision/roles/powerful-roles.ts";
 import type { MemberPostgres } from "../../src/host/local-postgres.ts";
 import type { SupervisorLink } from "../../src/host/supervisor-link.ts";
 import type { SupervisorReport } from "../../src/supervisor/socket/protocol.ts";
@@ -21,8 +24,15 @@ import {
 } from "./situation.ts";
 
 /** m1 is primary, and m2 leads. */
+const CATALOG: ObservedCatalog = {
+  now: "2027-01-01T00:00:00.000Z",
+  major: 18,
+  roles: new Map(),
+  databases: new Map(),
+};
 export const STATE = clusterState({
   spec: NEW_CLUSTER_SPEC,
+  powerfulRoles: powerfulRolesWithMemberships(CATALOG),
   // Without names of hosts, which a program would be started for.
   members: [1, 2, 3].map((n) =>
     member(`m${n}`, { peerAddress: `127.0.0.${n}:8009`, postgresAddress: `127.0.0.${n}:5432` }),
@@ -157,7 +167,13 @@ export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
       slots: { slots: [], retention: [], redoLsn: lsn(60) },
       logicalSlots: { version: "18.0", slots: [], members: [] },
     }),
-    newCatalog: () => counted(clock, "SQL", { keepPaused: [], sampleSubscriptions: [] }),
+    newCatalog: () =>
+      counted(clock, "SQL", {
+        keepPaused: [],
+        sampleSubscriptions: [],
+        readFingerprint: { fingerprint: "unchanged" },
+        read: CATALOG,
+      }),
     breakGlassRoles: counted(clock, "SQL", { list: [] }),
     poolerRole: counted(clock, "SQL", { keep: false, close: undefined }),
     linkRole: counted(clock, "SQL", { drop: false }),

@@ -1,6 +1,8 @@
 /** Builders for decisions' tests: a whole small cluster in a line or two. No assertions here. */
+
 import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
+import { FEATURE_LEVEL } from "../../src/cluster/feature-level.ts";
 import type { Member } from "../../src/cluster/member.ts";
 import { DEFAULT_TAGS } from "../../src/cluster/member.ts";
 import type {
@@ -72,7 +74,7 @@ export function clusterState(extra: Partial<ClusterState> = {}): ClusterState {
   return {
     clusterId: "00000000-0000-4000-8000-00000000c1c1" as ClusterId,
     name: "test",
-    featureLevel: 4,
+    featureLevel: FEATURE_LEVEL,
     generation: 1 as Generation,
     spec: DEFAULT_SPEC,
     authority: { certificatePem: "", privateKeyPem: "" },
@@ -116,12 +118,18 @@ export function pledgedStandby(receivedLsn = 100, extra: Partial<StandbyStatus> 
   });
 }
 
-/** A primary with these standbys streaming and the rule of `k` of them in effect. */
+/** The name by which a primary knows this member's standby. */
+export function standbyName(memberName: string): string {
+  return `guacamole:${memberName}`;
+}
+
+/** A primary with these members' standbys streaming and the rule of `k` of them in effect. */
 export function primary(
   k: number,
   streaming: readonly string[],
   extra: Partial<PrimaryStatus> = {},
 ): PrimaryStatus {
+  const names = streaming.map(standbyName);
   return {
     kind: "primary",
     systemIdentifier: SYSTEM,
@@ -129,8 +137,8 @@ export function primary(
     writtenLsn: lsn(100),
     ancestors: [{ timeline: timeline(1), endLsn: lsn(50) }],
     checkpointTimeline: timeline(2),
-    synchronous: { names: renderSynchronousStandbyNames(k, streaming), sinceLsn: lsn(90) },
-    standbys: streaming.map((name) => ({
+    synchronous: { names: renderSynchronousStandbyNames(k, names), sinceLsn: lsn(90) },
+    standbys: names.map((name) => ({
       name,
       state: "streaming",
       flushedLsn: lsn(100),
@@ -176,6 +184,7 @@ export function status(name: string, seen: Seen): MemberStatus {
     detail: null,
     leading: null,
     version: "test",
+    featureLevel: FEATURE_LEVEL,
     ...seen.more,
   };
 }

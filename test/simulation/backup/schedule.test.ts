@@ -27,7 +27,7 @@ const QUIET = { error: () => {}, warn: () => {}, info: () => {}, debug: () => {}
 
 class Week {
   nowMs = MONDAY;
-  state: ClusterState = clusterState({ featureLevel: 6 });
+  state: ClusterState = clusterState();
   leaders: readonly string[] = ["m1"];
   /** The work that members have finished. */
   readonly done: { readonly what: string; readonly atMs: number }[] = [];

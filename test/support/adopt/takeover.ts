@@ -11,7 +11,7 @@ export function takeoverOf(
   standbys: readonly (Partial<ExistingServer> | null)[] = [null, null],
   facts: readonly Partial<HostFacts>[] = [],
 ): AdoptionInput {
-  const state = stateOf({ initialization: null, reign: null, systemIdentifier: null, featureLevel: 6 });
+  const state = stateOf({ initialization: null, reign: null, systemIdentifier: null });
   const [first, ...others] = state.members.map((member, at): AdoptionHost => {
     const own = [primary, ...standbys][at] ?? null;
     const server = { ...EXISTING, isStandby: at > 0, ...own };

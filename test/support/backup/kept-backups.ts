@@ -43,7 +43,6 @@ export function rehearsed(story: string): JobRecord {
 
 export function stateWith(retention: Retention, more: Partial<ClusterState> = {}): ClusterState {
   const state = clusterState({
-    featureLevel: 6,
     reign: reign({ lineage: { timeline: timeline(1), ancestors: [] } }),
     ...more,
   });

@@ -11,14 +11,14 @@ const QUIET = { error: () => {}, warn: () => {}, info: () => {}, debug: () => {}
 const STANDBY = standby({ walReceiver: { upstream: "m1:5432", status: "streaming" } });
 
 export class WatchedCluster {
-  state = clusterState({ featureLevel: 6 });
+  state = clusterState();
   leader: string | null = "m2";
   events: StoredEvent[] = [];
   /** Of the log. */
   entries = 0;
   /** A member that is not here has never been heard. */
   readonly seen: Record<string, Seen> = {
-    m1: { postgres: primary(1, ["guacamole:m2", "guacamole:m3"]) },
+    m1: { postgres: primary(1, ["m2", "m3"]) },
     m2: { postgres: STANDBY },
     m3: { postgres: STANDBY },
   };

@@ -3,9 +3,11 @@
 import { defined } from "../../../src/base/assert.ts";
 import type { ClusterId, TimelineId } from "../../../src/base/ids.ts";
 import type { Change } from "../../../src/cluster/command.ts";
+import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { SharedLimitValues } from "../../../src/cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../../src/cluster/parameters/parameter-rules.ts";
 import { describeOwnSite } from "../../../src/cluster/site/exchange.ts";
+import { mirrorOf, nextMirrorStep } from "../../../src/cluster/site/mirror.ts";
 import { siteReportOf } from "../../../src/cluster/site/source-epoch.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { M1, reignOf, stateOf } from "../../unit/api/fixture.ts";
@@ -20,11 +22,24 @@ export function after(state: ClusterState, ...changes: readonly Change[]): Clust
   return changes.reduce((at, change) => stateAfter(at, commandOf(change)), state);
 }
 
-/** The first writes, and the second follows it. */
-export function linkedStates(featureLevel = 6): {
+interface Sites {
   readonly first: ClusterState;
   readonly second: ClusterState;
-} {
+}
+
+/** The first writes, and the second follows it and has copied its rules. */
+export function linkedStates(featureLevel = FEATURE_LEVEL): Sites {
+  const { first, second } = newlyLinkedStates(featureLevel);
+  const step = nextMirrorStep(second, mirrorOf(first));
+  if (step === null) return { first, second };
+  return {
+    first,
+    second: after(second, { kind: "mirror-site", linkId: LINK_ID, generation: second.generation, step }),
+  };
+}
+
+/** The second has just begun to follow the first, and has copied nothing yet. */
+export function newlyLinkedStates(featureLevel = FEATURE_LEVEL): Sites {
   const formed = stateOf({
     clusterId: "00000000-0000-4000-8000-0000000000bb" as ClusterId,
     name: "west",

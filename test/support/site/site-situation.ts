@@ -48,7 +48,7 @@ export function followingState(
     ending: null,
     ...extra,
   };
-  return clusterState({ featureLevel: 6, reign: null, following, ...more });
+  return clusterState({ reign: null, following, ...more });
 }
 
 export function report(extra: Partial<SiteReport> = {}): SiteReport {
@@ -71,7 +71,7 @@ export function link(extra: Partial<Link> = {}): Link {
 }
 
 export function firstSite(): ClusterState {
-  return clusterState({ featureLevel: 6, link: link() });
+  return clusterState({ link: link() });
 }
 
 /** It follows the first site, which has made this offer. */

@@ -8,8 +8,8 @@ import { epoch, id, lsn } from "../situation.ts";
 import { changed, firstSite, secondSite } from "./site-situation.ts";
 
 export const NEW_SYSTEM = "7000000000000000018";
-export const FIRST: ClusterState = { ...firstSite(), name: "east", featureLevel: 7 };
-export const SECOND: ClusterState = { ...secondSite(), name: "west", featureLevel: 7 };
+export const FIRST: ClusterState = { ...firstSite(), name: "east" };
+export const SECOND: ClusterState = { ...secondSite(), name: "west" };
 
 /** A step of the upgrade, or of another operation. */
 export function advance(next: UpgradeAdvance, operationId = "op-up"): Change {

@@ -48,7 +48,7 @@ class Host {
   #wake: (() => void) | null = null;
 
   constructor() {
-    this.fake.state = stateOf({ featureLevel: 4, reign: reignOf(), breakGlass: [GRANT] });
+    this.fake.state = stateOf({ reign: reignOf(), breakGlass: [GRANT] });
     if (this.fake.local !== null) this.fake.local = { ...this.fake.local, postgres: PRIMARY };
     const clock: Clock = {
       nowMs: () => this.#nowMs,

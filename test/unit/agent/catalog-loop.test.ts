@@ -11,6 +11,7 @@ import { ok } from "../../../src/base/result.ts";
 import { accept } from "../../../src/cluster/applied.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { ClusterEvent } from "../../../src/cluster/command.ts";
+import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { PostgresStatus } from "../../../src/cluster/observation.ts";
 import { createRestorePause } from "../../../src/cluster/replication/paused-subscriptions.ts";
 import { withCorrectionsUpdated } from "../../../src/cluster/roles/apply-corrections.ts";
@@ -56,7 +57,7 @@ class Life {
   #wake: (() => void) | null = null;
   #version = 0;
 
-  constructor(featureLevel = 4) {
+  constructor(featureLevel = FEATURE_LEVEL) {
     this.fake.state = stateOf({ featureLevel });
     const clock: Clock = {
       nowMs: () => this.#nowMs,
@@ -311,10 +312,10 @@ test.each(["correct", "report"] as const)(
 );
 
 test.each([
-  ["a standby's member", () => ({ postgres: STANDBY, state: stateOf({ featureLevel: 4 }) })],
+  ["a standby's member", () => ({ postgres: STANDBY, state: stateOf() })],
   [
     "the member of a primary whose reign is over",
-    () => ({ postgres: PRIMARY, state: stateOf({ featureLevel: 4, reign: reignOf({ primaryId: M2 }) }) }),
+    () => ({ postgres: PRIMARY, state: stateOf({ reign: reignOf({ primaryId: M2 }) }) }),
   ],
 ])("nothing is changed by %s", async (_who, make) => {
   life = new Life();
@@ -397,7 +398,7 @@ describe("a drop that was carried out", () => {
   const FORGET = { databases: { shop: null } };
 
   beforeEach(async () => {
-    await begin(undefined, 7);
+    await begin();
     life.byHand(CREATE_SHOP);
     backup = life.observed;
     expect(await hasShop(DROP_SHOP)).toBe(false);
@@ -445,7 +446,7 @@ test("a rollback repeats no drop of a database or an extension", () => {
 });
 
 test("a role that is declared absent is dropped again if somebody creates it, but not after a restore", async () => {
-  await begin(undefined, 7);
+  await begin();
   const backup = life.observed;
   life.declare({ roles: { readers: { isAbsent: true } } });
   await life.pass();
@@ -480,7 +481,7 @@ describe.each(["correct", "report"] as const)(
     const declaredRoles = () => Object.keys(life.fake.state?.spec.declared?.roles ?? {});
 
     test.each(["readers", "never_there"])("leaves a later %s, and ends", async (role) => {
-      await begin({ roles: { [role]: ONCE }, drift }, 8);
+      await begin({ roles: { [role]: ONCE }, drift });
       expect(life.observed.roles.has(role)).toBe(false);
       life.postgres = STANDBY;
       await life.pass();
@@ -492,7 +493,7 @@ describe.each(["correct", "report"] as const)(
     });
 
     test("takes the logins of a rotated role, and leaves a later role with the name of one", async () => {
-      await begin({ drift }, 8);
+      await begin({ drift });
       for (const role of ["app", "app_a"]) create(role);
       life.byHand({ kind: "set-role", role: "app_a", database: null, name: "role", value: "app" });
       const logins = { newest: "a", previous: { login: "self", until: life.now } } as const;
@@ -508,7 +509,7 @@ describe.each(["correct", "report"] as const)(
     });
 
     test("is not forgotten if a failover loses it, and reports a restored role", async () => {
-      await begin({ drift }, 8);
+      await begin({ drift });
       const before = life.observed;
       life.declare({ roles: { readers: ONCE } });
       await life.pass();
@@ -558,7 +559,7 @@ describe("a correction", () => {
     [{ validUntil: SOON }, "--valid-until"],
     [{ connectionLimit: 0 }, "--connection-limit 0"],
   ])("of %j warns until the same is declared, and names %s", async (attributes, command) => {
-    await begin({ roles: { web: WEB } }, 10);
+    await begin({ roles: { web: WEB } });
     await alter(attributes);
     expect(announced()).toEqual([`role web (${Object.keys(attributes)})`]);
     life.declare({ roles: { web: { ...WEB, createdb: true } } });
@@ -570,7 +571,7 @@ describe("a correction", () => {
   });
 
   test("of a password warns on after a lock or 'forget', and again after a confirmation", async () => {
-    await begin({ roles: { web: WEB } }, 10);
+    await begin({ roles: { web: WEB } });
     await alter({ password: "new" });
     life.confirm();
     expect(warnings()).toEqual([]);
@@ -581,7 +582,7 @@ describe("a correction", () => {
   });
 
   test("of a drop warns, and one that takes access away does not", async () => {
-    await begin({ roles: { web: { ...WEB, superuser: false, isTrusted: true } } }, 10);
+    await begin({ roles: { web: { ...WEB, superuser: false, isTrusted: true } } });
     await alter({ superuser: true, connectionLimit: -1 });
     expect([announced().length, warnings()]).toEqual([1, []]);
     life.byHand({ kind: "drop-role", role: "web" });
@@ -590,7 +591,7 @@ describe("a correction", () => {
   });
 
   test("that is repeated is announced once an hour", async () => {
-    await begin({ roles: { web: WEB } }, 10);
+    await begin({ roles: { web: WEB } });
     for (let time = 0; time < 5; time += 1) await alter({ login: false });
     expect([life.loop.report.corrected.length, announced().length, warnings().length]).toEqual([5, 1, 1]);
     await life.pass(720);
@@ -599,7 +600,7 @@ describe("a correction", () => {
   });
 
   test("is announced if the change was made while no member watched, or beside a missing group", async () => {
-    await begin({ roles: { web: { ...WEB, memberOf: { nobody: "member" } } } }, 10);
+    await begin({ roles: { web: { ...WEB, memberOf: { nobody: "member" } } } });
     await alter({ password: "new" });
     await life.restart(() => life.byHand({ kind: "alter-role", role: "web", attributes: { login: false } }));
     expect(announced()).toEqual(["role web (password)", "role web (login)"]);
@@ -609,7 +610,7 @@ describe("a correction", () => {
   test.each(["correct", "report"] as const)(
     "is announced and warns if an unrelated change of the role makes it (%s)",
     async (drift) => {
-      await begin({ roles: { web: WEB }, drift }, 10);
+      await begin({ roles: { web: WEB }, drift });
       life.byHand({ kind: "alter-role", role: "web", attributes: { password: "new", login: false } });
       if (drift === "report") await life.pass();
       life.declare({ roles: { web: { ...WEB, connectionLimit: 50 } } });
@@ -621,7 +622,7 @@ describe("a correction", () => {
   );
 
   test("is not what a command replaces with another value", async () => {
-    await begin({ roles: { web: WEB }, drift: "report" }, 10);
+    await begin({ roles: { web: WEB }, drift: "report" });
     await alter({ password: "new" });
     life.declare({ roles: { web: { ...WEB, password: "newer" } } });
     await life.pass();
@@ -630,7 +631,7 @@ describe("a correction", () => {
 
   test("is announced beside a missing role, but what has waited for that role is not", async () => {
     const web = { ...WEB, memberOf: { nobody: "member", readers: "member" } } as const;
-    await begin({ roles: { web }, databases: { shop: {} } }, 10);
+    await begin({ roles: { web }, databases: { shop: {} } });
     life.declare({ databases: { shop: { privileges: { web: ["create"], nobody: ["connect"] } } } });
     await life.pass();
     life.byHand({ kind: "revoke-database", database: "shop", role: "web", privileges: ["create"] });
@@ -646,7 +647,7 @@ describe("a correction", () => {
 
   test("is not that a login follows an undeclared setting of its role", async () => {
     const logins = { newest: "a", aVerifier: "v", previous: { login: "self", until: SOON } } as const;
-    await begin({ roles: { web: { rotation: { overlapSeconds: 60 }, logins } } }, 10);
+    await begin({ roles: { web: { rotation: { overlapSeconds: 60 }, logins } } });
     life.byHand({ kind: "set-role", role: "web", database: null, name: "work_mem", value: "8MB" });
     await alter({ connectionLimit: 0 });
     expect(life.observed.roles.get("web_a")?.connectionLimit).toBe(0);
@@ -678,7 +679,7 @@ describe("a correction", () => {
   });
 
   test("raises no warning at a new primary's first check, which may find that a statement was lost", async () => {
-    await begin({ roles: { web: WEB } }, 10);
+    await begin({ roles: { web: WEB } });
     await life.restart(() => {
       const { state } = life.fake;
       if (state?.reign == null) throw new Error("the fixture has one");
@@ -691,7 +692,7 @@ describe("a correction", () => {
   });
 
   test("is not announced for restored data", async () => {
-    await begin({ roles: { web: WEB } }, 10);
+    await begin({ roles: { web: WEB } });
     const backup = life.observed;
     life.declare({ roles: { web: { ...WEB, password: "new" } } });
     await life.pass();
@@ -743,7 +744,7 @@ describe.each([{ isAbsent: true, isOnce: true }, { isAbsent: true }] as const)(
     test("is not locked by the upgrade, if an earlier release has restored it", async () => {
       await dropAndRestore("correct", 9);
       await life.restart(() => {
-        life.fake.state = life.fake.state && { ...life.fake.state, featureLevel: 10 };
+        life.fake.state = life.fake.state && { ...life.fake.state, featureLevel: FEATURE_LEVEL };
       });
       life.declare({ roles: { other: {} } });
       await life.pass();
@@ -751,7 +752,7 @@ describe.each([{ isAbsent: true, isOnce: true }, { isAbsent: true }] as const)(
     });
 
     test("and that is created by hand after a restore without it is locked only if the spec says absent", async () => {
-      await begin({ roles: { kim: drop } }, 10);
+      await begin({ roles: { kim: drop } });
       await restore(life.observed);
       create();
       await life.pass();
@@ -794,7 +795,7 @@ describe("beside slow work", () => {
   test.each(["contents", "create-database"])(
     "(%s) a password is changed and a role is dropped, and both are confirmed",
     async (what) => {
-      await begin({ roles: { app: { password: "first" }, gone: {} } }, 9);
+      await begin({ roles: { app: { password: "first" }, gone: {} } });
       const release = hold(what);
       life.declare({ ...SHOP, roles: { app: { password: "second" } } });
       await life.pass(1);
@@ -828,7 +829,7 @@ describe("beside slow work", () => {
   );
 
   test("a role that needs the new database is created, and completed afterwards", async () => {
-    await begin(undefined, 9);
+    await begin();
     const release = hold("contents");
     life.failures = { "set-role": { isPassing: false, message: "no such database" } };
     life.declare({ ...SHOP, roles: { app: { databaseSettings: { shop: { jit: "off" } } } } });
@@ -841,7 +842,7 @@ describe("beside slow work", () => {
   });
 
   test("a change by hand stays if the policy is to report it", async () => {
-    await begin({ ...APP, drift: "report" }, 9);
+    await begin({ ...APP, drift: "report" });
     life.byHand(NO_LOGIN);
     const release = hold("contents");
     life.declare({ ...SHOP, roles: { other: {} } });
@@ -851,7 +852,7 @@ describe("beside slow work", () => {
   });
 
   test("a new password overtakes thousands of new roles", async () => {
-    await begin(APP, 9);
+    await begin(APP);
     const release = hold("create-role");
     life.declare({ roles: Object.fromEntries(Array.from({ length: 1_000 }, (_, at) => [`r${at}`, {}])) });
     await life.pass(1);

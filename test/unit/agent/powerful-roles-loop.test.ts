@@ -68,7 +68,7 @@ test("privileged roles are recorded once, and again when they change", async () 
   await pass();
   // Members of release 0.2.0 would not know what to do with it.
   expect(recorded).toEqual([]);
-  fake.state = stateOf({ featureLevel: 5 });
+  fake.state = stateOf();
   await pass();
   await pass();
   expect(recorded).toHaveLength(1);

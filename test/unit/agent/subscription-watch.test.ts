@@ -75,7 +75,7 @@ test("members of 0.4.0 are sent none", async () => {
 
 test("the status names table, role and way out", async () => {
   const [subscriptionTroubles = []] = await troublesAfter(7, [FOUND]);
-  const fake = living({ featureLevel: 7 });
+  const fake = living();
   fake.local = statusOf(M1, PRIMARY, {
     declared: { revision: null, impossible: 0, drift: 0, pending: 0, subscriptionTroubles },
   });

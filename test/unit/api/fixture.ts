@@ -19,6 +19,7 @@ import { apply } from "../../../src/cluster/apply.ts";
 import type { Command, Outcome } from "../../../src/cluster/command.ts";
 import type { BarrierResult, Consensus, ProposeResult, StoredEvent } from "../../../src/cluster/consensus.ts";
 import type { DivergedWal } from "../../../src/cluster/failover/diverged-wal.ts";
+import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { AnswerOf, HostMethod, RequestOf } from "../../../src/cluster/host-calls.ts";
 import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
 import { PrimaryLsnHistory } from "../../../src/cluster/monitoring/wal-times.ts";
@@ -73,7 +74,7 @@ export function stateOf(over: Partial<ClusterState> = {}): ClusterState {
   return {
     clusterId: "00000000-0000-4000-8000-0000000000aa" as ClusterId,
     name: "orders",
-    featureLevel: 4,
+    featureLevel: FEATURE_LEVEL,
     generation: 1 as Generation,
     spec: DEFAULT_SPEC,
     authority: {
@@ -136,8 +137,8 @@ export const PRIMARY: PrimaryStatus = {
   writtenLsn: 5_000_000 as Lsn,
   ancestors: [],
   checkpointTimeline: 3 as TimelineId,
-  synchronous: { names: "ANY 1 (m2, m3)", sinceLsn: 1 as Lsn },
-  standbys: ["m2", "m3"].map((name) => ({
+  synchronous: { names: 'ANY 1 ("guacamole:m2","guacamole:m3")', sinceLsn: 1 as Lsn },
+  standbys: ["guacamole:m2", "guacamole:m3"].map((name) => ({
     name,
     state: "streaming",
     flushedLsn: 4_999_000 as Lsn,
@@ -181,6 +182,7 @@ export function statusOf(
     leading: null,
     isRebuilt: false,
     version: "0.1.0",
+    featureLevel: FEATURE_LEVEL,
     ...over,
   };
 }

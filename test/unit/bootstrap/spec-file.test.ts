@@ -102,7 +102,7 @@ const ASKED = { kind: "link", from: "west", fromId: "west-id", to: "east", toId:
 
 describe("a shared secret", () => {
   const reign = reignOf({ lineage: { timeline: 1 as TimelineId, ancestors: [] } });
-  const east = stateOf({ name: "east", featureLevel: 7, reign });
+  const east = stateOf({ name: "east", reign });
   const add = { kind: "add-link", linkId: "l", secret: "s", sharedHash: "one" } as const;
   const use = {
     kind: "update-link",

@@ -29,7 +29,7 @@ const form: Change = {
   authority: { certificatePem: "", privateKeyPem: "" },
   member: member("m1", { data: "none" }),
   token: { id: "t", secretHash: "h", scope: "admin", createdAtMs: 0 },
-  featureLevel: 4,
+  featureLevel: FEATURE_LEVEL,
 };
 const appoint = (previousEpoch: number, name = "m2"): Extract<Change, { kind: "appoint" }> => ({
   kind: "appoint",
@@ -46,7 +46,7 @@ describe("forming", () => {
   test("creates the first state", () =>
     expect(accepted(null, form).members.map(({ name }) => name)).toEqual(["m1"]));
   test("starts at the feature level of the release that forms the cluster", () => {
-    expect(accepted(null, form).featureLevel).toBe(4);
+    expect(accepted(null, form).featureLevel).toBe(FEATURE_LEVEL);
   });
   test("is possible once", () => expect(refused(clusterState(), form)).toBe("already-formed"));
   test("comes before every other command", () => expect(refused(null, appoint(1))).toBe("not-formed"));
@@ -165,7 +165,7 @@ describe("a cohort", () => {
     expect(settled.reign?.pendingCohort).toBeNull();
   });
   test("is not settled by a decision about an earlier, equal one", () => {
-    const before = accepted(clusterState({ featureLevel: 4 }), change);
+    const before = accepted(clusterState(), change);
     const settle: Change = { kind: "settle-cohort", epoch: epoch(1), cohort: cohort(1, "m2"), number: 1 };
     expect(accepted(before, settle).reign?.pendingCohort).toBeNull();
     const between = accepted(before, { ...change, cohort: cohort(1, "m3") });
@@ -229,7 +229,7 @@ describe("an exception in the rules", () => {
   const raised = (level: number): Change => ({ kind: "raise-feature-level", level });
 
   test("costs one command, and its text stays on this member", () => {
-    const state = clusterState({ featureLevel: 5 });
+    const state = clusterState();
     const { error, ...agreed } = apply(state, command(unheard));
     expect(agreed).toEqual({ state, outcome: { ok: false, code: "command-failed" }, events: [] });
     expect(agreed.state).toBe(state);

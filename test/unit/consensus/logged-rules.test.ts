@@ -11,7 +11,7 @@ test("the log has the exception of a failed command, and nothing about others", 
   const quiet = () => {};
   const log: Log = { error: (...said) => logged.push(said), warn: quiet, info: quiet, debug: quiet };
   const { apply } = rulesThatLogExceptions(log);
-  const state = clusterState({ featureLevel: 5 });
+  const state = clusterState();
   expect(apply(state, tokenCommand("a")).outcome).toEqual({ ok: true });
   expect(logged).toEqual([]);
   const unheard = command("b", { kind: "unheard-of" } as unknown as Change);

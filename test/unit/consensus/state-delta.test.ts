@@ -9,7 +9,7 @@ function told(before: ClusterState | null, known: ClusterState | null, after: Cl
 }
 
 test("a receiver of all changes has the complete state, and unchanged parts keep their identity", () => {
-  const first = stateOf({ featureLevel: 4, pauses: [] });
+  const first = stateOf({ pauses: [] });
   const { pauses: _, ...rest } = first;
   const second: ClusterState = { ...rest, failoverCount: 9, acceptedLoss: null };
   const knownFirst = told(null, null, first);

@@ -20,6 +20,7 @@ import {
   promises,
   reign,
   standby,
+  standbyName,
   timeline,
 } from "../../support/situation.ts";
 import { wording } from "../../support/wording/wording.ts";
@@ -59,7 +60,6 @@ const DEAD = {
 } as const;
 const lost = standby({ walReceiver: null });
 const ANNOUNCED_AGAIN = clusterState({
-  featureLevel: 4,
   reign: reign({ cohort: cohort(1, "m2"), pendingCohort: cohort(1, "m2", "m3"), cohortNumber: 3 }),
 });
 const SECOND_COHORT = { epoch: epoch(1), number: 2 };
@@ -77,7 +77,7 @@ const initializing: Operation = {
 
 function withRival(postgres: PrimaryStatus, name: string): PrimaryStatus {
   const standbys = postgres.standbys.map((each) =>
-    each.name === name ? { ...each, rivals: ["10.0.0.9 as app"] } : each,
+    each.name === standbyName(name) ? { ...each, rivals: ["10.0.0.9 as app"] } : each,
   );
   return { ...postgres, standbys };
 }
@@ -531,7 +531,7 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
         ...healthy,
         m1: {
           postgres: primary(1, ["m2", "m3"], {
-            synchronous: { names: 'ANY 1 ("m2","m3")', sinceLsn: lsn(200) },
+            synchronous: { names: 'ANY 1 ("guacamole:m2","guacamole:m3")', sinceLsn: lsn(200) },
           }),
         },
       },
@@ -586,13 +586,10 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
   ],
   [
     "appoints without one that still replays where the others are enough",
-    clusterView(
-      clusterState({ featureLevel: 4, reign: reign({ fence: FENCE, cohort: cohort(2, "m2", "m3") }) }),
-      {
-        m2: { postgres: pledgedStandby(100), promises: PLEDGED },
-        m3: { postgres: pledgedStandby(190, REPLAYING_OWN_WAL), promises: PLEDGED },
-      },
-    ),
+    clusterView(clusterState({ reign: reign({ fence: FENCE, cohort: cohort(2, "m2", "m3") }) }), {
+      m2: { postgres: pledgedStandby(100), promises: PLEDGED },
+      m3: { postgres: pledgedStandby(190, REPLAYING_OWN_WAL), promises: PLEDGED },
+    }),
     "appoint m2 epoch 2 any 1 of ",
   ],
   [
@@ -612,7 +609,7 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
   ],
   [
     "counts on nobody whose name another server bears, too",
-    clusterView(clusterState({ featureLevel: 4 }), {
+    clusterView(clusterState(), {
       ...healthy,
       m1: { postgres: withRival(primary(1, ["m2", "m3"]), "m3") },
     }),
@@ -620,7 +617,7 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
   ],
   [
     "lets commits wait where there is nobody else to count on",
-    clusterView(clusterState({ featureLevel: 4, reign: reign({ cohort: cohort(1, "m3") }) }), {
+    clusterView(clusterState({ reign: reign({ cohort: cohort(1, "m3") }) }), {
       ...healthy,
       m1: { postgres: withRival(primary(1, ["m3"]), "m3") },
       m2: { ...healthy.m2, silentMs: 5_000 },

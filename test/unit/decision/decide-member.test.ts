@@ -28,6 +28,7 @@ import {
   reign,
   SYSTEM,
   standby,
+  standbyName,
   timeline,
 } from "../../support/situation.ts";
 import { recorded } from "../../support/wording/outputs.ts";
@@ -51,11 +52,11 @@ const STOPPED = {
 function settings(upstream: string | null, rule: readonly [number, ...string[]] | null, name = "m2"): string {
   const [k, ...names] = rule ?? [0];
   return hashSettings({
-    memberName: name,
+    memberName: standbyName(name),
     clusterId: clusterState().clusterId,
     ...LOCAL,
     upstream: upstream === null ? null : { host: upstream, port: 5432 },
-    synchronousStandbyNames: rule === null ? null : { k, names },
+    synchronousStandbyNames: rule === null ? null : { k, names: names.map(standbyName) },
   });
 }
 const FOLLOWS_M1 = settings("m1", [1, "m1", "m3"]);
@@ -77,7 +78,7 @@ function view(
   });
 }
 
-/** A plan in a line: `streaming`, or `pledging: pledge 1`. */
+/** A plan in a line: `streaming`, or `pledging: pledge 1`. It names standbys by their members. */
 function say(plan: Plan): string {
   const actions = plan.actions.map((action) => {
     switch (action.kind) {
@@ -87,7 +88,7 @@ function say(plan: Plan): string {
       case "stop":
         return `stop ${action.mode}`;
       case "configure":
-        return `configure ${action.settings.upstream?.host ?? "none"}/${action.settings.synchronousStandbyNames?.names.join(",") ?? "none"}`;
+        return `configure ${action.settings.upstream?.host ?? "none"}/${action.settings.synchronousStandbyNames?.names.join(",").replaceAll(standbyName(""), "") ?? "none"}`;
       case "rewind":
         return `rewind ${action.source.host} ${action.forkTimeline}:${action.forkLsn}`;
       case "clone":

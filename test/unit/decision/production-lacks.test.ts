@@ -8,7 +8,7 @@ import type { ClusterState } from "../../../src/cluster/state.ts";
 import { productionGaps } from "../../../src/decision/monitoring/production-gaps.ts";
 import { clusterState, primary, status } from "../../support/situation.ts";
 
-const BARE = clusterState({ featureLevel: 7 });
+const BARE = clusterState();
 
 function commandFor(code: string, over: Partial<ClusterState>, more: Partial<MemberStatus> = {}) {
   return productionGaps({ ...BARE, ...over }, [status("m1", { postgres: primary(1, []), more })]).find(

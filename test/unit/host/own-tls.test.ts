@@ -14,6 +14,7 @@ import { describeDifferentRoots } from "../../../src/api/identity/describe-own-t
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import type { Log } from "../../../src/base/log.ts";
 import type { Result } from "../../../src/base/result.ts";
+import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { type CustomTls, NO_CUSTOM_TLS } from "../../../src/cluster/identity/custom-tls.ts";
 import { parseMemberConfig } from "../../../src/config/config.ts";
 import { readClientCas, readServerCertificate } from "../../../src/host/custom-tls/files.ts";
@@ -173,7 +174,7 @@ describe("dates", () => {
 
   test("of an intermediate CA are warned of", () => {
     const inUse = using(300);
-    const situation = { state: { featureLevel: 6 }, isConfigured: true, inUse };
+    const situation = { state: { featureLevel: FEATURE_LEVEL }, isConfigured: true, inUse };
     const { startsAtMs } = inUse.shown.path;
     expect(customTlsProblems(situation, startsAtMs)).toEqual([]);
     expect(customTlsProblems(situation, startsAtMs + 80 * DAY_MS)).toEqual([
@@ -292,7 +293,7 @@ test("the members' password is another one with a new CA, after a removal and af
   const state = {
     authority: { certificatePem: "", privateKeyPem: "key" },
     clusterId: "a" as ClusterId,
-    featureLevel: 7,
+    featureLevel: FEATURE_LEVEL,
   };
   const states = [
     state,

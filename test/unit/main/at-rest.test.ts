@@ -53,10 +53,12 @@ const PRIMARY: Budget = {
   "crowding: SQL crowd": 12,
   "horizon: turns": 1,
   "horizon: SQL idAges": 1,
+  "powerful-roles: turns": 1,
+  "powerful-roles: SQL readFingerprint": 1,
   "subscriptions: turns": 2,
   "subscriptions: SQL sampleSubscriptions": 1,
 };
-const LEADER: Budget = { ...MEMBER, "leader-loop: turns": 24 };
+const LEADER: Budget = { ...MEMBER, "leader-loop: turns": 24, "warnings: turns": 12 };
 /** No timer rings: all is done when the member looks. */
 const SUPERVISOR: Budget = {
   "health-relay: turns": 47,

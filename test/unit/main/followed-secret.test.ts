@@ -6,7 +6,6 @@ import type { KubernetesApi, KubernetesObject } from "../../../src/agent/kuberne
 import type { Idle } from "../../../src/agent/wakeable-loop.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import { saltOf, scramVerifier } from "../../../src/base/scram.ts";
-import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { readChartSpec } from "../../../src/host/members/read-plan.ts";
 import { localApiClientOf } from "../../../src/main/bootstrapper-of.ts";
 import { checkedApi, type Fake, living, M1 } from "../api/fixture.ts";
@@ -90,7 +89,7 @@ async function hasPassword(role: string, password: string): Promise<boolean> {
 const subscription = () => state().spec.declared?.databases?.["orders"]?.subscriptions?.["shop"];
 
 beforeEach(async () => {
-  fake = living({ featureLevel: FEATURE_LEVEL });
+  fake = living();
   secrets = new Map();
   patchSecret("wanted", { "spec.yaml": JSON.stringify(SPEC), "followed-secret": "passwords" });
   patchSecret("passwords", { app: "first\n", b: "first of b", shop: "first of shop" });

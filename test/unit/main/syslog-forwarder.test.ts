@@ -45,7 +45,7 @@ afterEach(async () => {
 /** Commands are carried out, and their events kept. */
 function living(): Fake {
   const made = createFake();
-  made.state = stateOf({ featureLevel: 4 });
+  made.state = stateOf();
   made.onCommand = (command) => {
     const { state, outcome, events } = apply(made.state, command);
     made.state = state;

@@ -5,6 +5,7 @@ import type { ClusterId, LogIndex, MemberId, Term } from "../../../src/base/ids.
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../src/cluster/command.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
+import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS, type Member } from "../../../src/cluster/member.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterConfig, Entry, EntryKind } from "../../../src/raft/engine/message.ts";
@@ -71,7 +72,7 @@ export function formCommand(
     authority,
     member: member(M1, "m1", peerAddress),
     token: { id: "t0", secretHash: "00", scope: "admin", createdAtMs: 1_000 },
-    featureLevel: 4,
+    featureLevel: FEATURE_LEVEL,
   });
 }
 

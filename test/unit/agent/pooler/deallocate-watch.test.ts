@@ -1,4 +1,5 @@
 /** From lines in real files to the warning and the move, with the real rules of the cluster state. */
+
 import { afterAll, expect, test } from "bun:test";
 import {
   appendFileSync,
@@ -20,6 +21,7 @@ import {
 } from "../../../../src/api/pooler/describe-deallocate.ts";
 import type { Generation } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { CallHost } from "../../../../src/cluster/host-calls.ts";
 import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import type { Backend } from "../../../../src/cluster/pooler/failed-deallocate.ts";
@@ -54,7 +56,7 @@ const linesOf = (pid: number, name = "pdo_stmt_00000001") =>
   `[${pid}] ERROR:  prepared statement "${name}" does not exist\n[${pid}] STATEMENT:  DEALLOCATE ${name}\n`;
 
 /** The primary m1, after its first look. */
-async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = 7) {
+async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = FEATURE_LEVEL) {
   const dataDir = mkdtempSync(join(root, "m1-"));
   const postgres = { dataDir: join(dataDir, "data") };
   const file = statePaths(postgres.dataDir).postgresLogFile;

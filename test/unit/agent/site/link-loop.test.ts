@@ -9,6 +9,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { changesFromMessage, siteMessageOf } from "../../../../src/cluster/site/exchange.ts";
 import { mirrorHashOf, mirrorOf } from "../../../../src/cluster/site/mirror.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -111,7 +112,7 @@ test("a site that does not answer is reported, with each address", async () => {
   await site.clock.pass(4_000);
   expect(site.loop.status).toEqual({
     heardAgoMs: 3_999,
-    featureLevel: 6,
+    featureLevel: FEATURE_LEVEL,
     lagBytes: null,
     problem: expect.stringContaining(verbatim("m3.test:8008: no answer in time")),
   });
@@ -155,7 +156,7 @@ test.each([
 );
 
 test("a link that nobody has used goes when its token expires", async () => {
-  const invited = after(stateOf({ featureLevel: 6 }), {
+  const invited = after(stateOf(), {
     kind: "add-link",
     linkId: LINK_ID,
     secret: "s",

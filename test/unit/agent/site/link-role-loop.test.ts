@@ -6,7 +6,7 @@ import { after, LINK_ID, linkedStates } from "../../../support/site/linked-state
 import { M2, STANDBY, statusOf } from "../../api/fixture.ts";
 
 test("a standby's member that starts after an unlink ends the other site's sessions, however late it sees its server", async () => {
-  const state = after({ ...linkedStates().first, featureLevel: 7 }, { kind: "remove-link", linkId: LINK_ID });
+  const state = after(linkedStates().first, { kind: "remove-link", linkId: LINK_ID });
   let status: MemberStatus | null = null;
   let looks = 0;
   const unused = () => Promise.reject(new Error("only a primary does that"));

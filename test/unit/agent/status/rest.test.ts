@@ -14,7 +14,7 @@ import { wait } from "../../../../src/decision/plan.ts";
 import { clusterState, clusterView, id, lsn, NOW_MS, primary, standby } from "../../../support/situation.ts";
 
 const CALM_MS = 1_300;
-const STATE = clusterState({ spec: NEW_CLUSTER_SPEC, featureLevel: 7 });
+const STATE = clusterState({ spec: NEW_CLUSTER_SPEC });
 const PRIMARY = primary(1, ["m2", "m3"]);
 const STANDBY = standby({ walReceiver: { upstream: "m1:5432", status: "streaming" } });
 const REFUSING = {

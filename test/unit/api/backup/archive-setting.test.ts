@@ -8,6 +8,7 @@ import {
   directoryArchiveCommands,
   stanzaArchiveCommands,
 } from "../../../../src/cluster/backup/archive-setting.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { Parameters } from "../../../../src/cluster/parameters/parameters.ts";
 import { withAbsolutePath } from "../../../../src/postgres/backup/recover-backup.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
@@ -26,7 +27,7 @@ const SETTINGS = [...Object.keys(IN_WAL), "archive_library"].map((name) => ({
 
 const specWith = (cluster: Parameters) => ({ ...stateOf().spec, postgres: { parameters: { cluster } } });
 
-function having(cluster: Parameters, featureLevel = 7): Fake {
+function having(cluster: Parameters, featureLevel = FEATURE_LEVEL): Fake {
   const fake = living({ spec: specWith(cluster), featureLevel });
   fake.hosts["read-settings"] = () =>
     ok({ settings: [WORK_MEM, ...SETTINGS], prefixes: [], fileErrors: [], takenOut: [] });

@@ -6,6 +6,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { RestoreRequest } from "../../../../src/cluster/backup/restore.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { findBlockingOperation } from "../../../../src/cluster/history/admit.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { Operation } from "../../../../src/cluster/state.ts";
@@ -40,7 +41,7 @@ const REPORT = {
 } as const;
 
 /** @returns also the questions that change something on a host. */
-function cluster(featureLevel = 6) {
+function cluster(featureLevel = FEATURE_LEVEL) {
   const fake = createFake({ clock: { ...pollingClock(), wallMs: () => NOW_MS } });
   const spec = {
     ...DEFAULT_SPEC,
@@ -115,7 +116,7 @@ test("a repeated request restores once, and the record has no command (R6, R7)",
 });
 
 test("a repeated adoption does not take a temporary copy for the restore", async () => {
-  const { fake } = cluster(8);
+  const { fake } = cluster();
   using _adoption = spyOn(adopting, "adoptRestored").mockResolvedValue(REPORT);
   const send = () => request(fake, "POST", "/v1/restore/adopt", { member: "m2" }, { "idempotency-key": "k" });
   expect((await send()).status).toBe(202);
@@ -150,7 +151,7 @@ test("a primary that cannot be asked for its last WAL is no sign that the archiv
 
 /** A cluster in which m3 is promoted while the primary is asked to archive its WAL. */
 function clusterThatFailsOver() {
-  const { fake, asked } = cluster(8);
+  const { fake, asked } = cluster();
   const ancestors = [{ timeline: PRIMARY.timeline, endLsn: PRIMARY.writtenLsn }];
   const lineage = { timeline: (PRIMARY.timeline + 1) as TimelineId, ancestors };
   fake.hosts.prepare = () => {
@@ -188,7 +189,7 @@ test("a failover does not refuse the restore of an earlier timeline, whose end s
 });
 
 test("cancelling a temporary copy needs the scope that closing it needs", async () => {
-  const { fake } = cluster(8);
+  const { fake } = cluster();
   fake.hosts["look-back"] = () => ok(null);
   const opened = await request(fake, "POST", "/v1/restore/copies", {
     to: "2027-01-31 14:03",
@@ -233,7 +234,7 @@ test("a backup has succeeded only if it is there, and work that nobody reports f
     decideHostOperationUpdate({
       operation,
       reign: null,
-      featureLevel: 6,
+      featureLevel: FEATURE_LEVEL,
       backups: report,
       restore: null,
       seenForMs: 0,

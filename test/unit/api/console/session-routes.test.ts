@@ -64,7 +64,7 @@ beforeEach(() => {
     newSecret: () => crypto.randomUUID(),
     onAttempt: (record) => void forwarded.push(record),
   });
-  fake.state = stateOf({ featureLevel: 6 });
+  fake.state = stateOf();
   applyCommands(fake);
   m1 = checkedApi(fake.ports);
 });

@@ -12,7 +12,7 @@ import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   type Fake,
-  living as livingAt,
+  living,
   M1,
   M2,
   M3,
@@ -29,7 +29,6 @@ import {
   VIEWER,
 } from "../fixture.ts";
 
-const living = (over: Parameters<typeof livingAt>[0] = {}) => livingAt({ featureLevel: 4, ...over });
 const ask = (
   fake: Fake,
   method: string,

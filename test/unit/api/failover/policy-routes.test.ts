@@ -14,7 +14,7 @@ const integerFrom = (min: number, max: number) =>
 
 describe("PATCH /v1/topology", () => {
   test("changes what is named, and says what async costs", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     const before = await read<TopologyDocument>(await ask(fake, "GET", "/v1/topology"));
     const changed = await ask(fake, "PATCH", "/v1/topology", {
       durability: { mode: "async", maxLagBytes: 1_000 },
@@ -32,7 +32,7 @@ describe("PATCH /v1/topology", () => {
   });
 
   test("the patience takes the limit for disks and the lease along, unless they were set", async () => {
-    const fake = living({ featureLevel: 7 });
+    const fake = living();
     const times = async (change: object) => {
       const { failover, timing } = await read<TopologyDocument>(
         await ask(fake, "PATCH", "/v1/topology", change),
@@ -51,7 +51,7 @@ describe("PATCH /v1/topology", () => {
   test("says when the lease ends before the patience, and refuses the patience during an upgrade", async () => {
     const timing = { suspectMs: 10_000, isPatient: true, leaseMs: 4_000 };
     const change = { durability: { mode: "async" }, timing };
-    const changed = await ask(living({ featureLevel: 7 }), "PATCH", "/v1/topology", change);
+    const changed = await ask(living(), "PATCH", "/v1/topology", change);
     expect((await read<TopologyDocument>(changed)).notice).toContain(
       wording("lease-ms-stops-primary-sooner", "4 s"),
     );
@@ -59,7 +59,7 @@ describe("PATCH /v1/topology", () => {
   });
 
   test("says when one lost standby stops all writes", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     const notice = async (durability: object) =>
       (await read<TopologyDocument>(await ask(fake, "PATCH", "/v1/topology", { durability }))).notice;
     const quorum = { mode: "quorum", synchronousStandbys: 2 };
@@ -71,7 +71,7 @@ describe("PATCH /v1/topology", () => {
   });
 
   test("changes who follows whom, also as a part of the whole spec", async () => {
-    const fake = living({ featureLevel: 5 });
+    const fake = living();
     const set = async (upstreams: object) => {
       const answer = await ask(fake, "PATCH", "/v1/topology", { upstreams });
       if (answer.status !== 200) return (await read<ProblemDocument>(answer)).detail;
@@ -97,7 +97,7 @@ describe("PATCH /v1/topology", () => {
 
   test("refuses a moment that a delayed standby has passed", async () => {
     const archive = { parameters: { cluster: { restore_command: "cp /wal/%f %p" } } };
-    const fake = living({ featureLevel: 5, spec: { ...DEFAULT_SPEC, postgres: archive } });
+    const fake = living({ spec: { ...DEFAULT_SPEC, postgres: archive } });
     const replayUpTo = (time: string) => {
       const late = { untilMs: null, replayedAtMs: Date.parse(time) };
       fake.observations.set(M3, observed(statusOf(M3, standby({ late }))));
@@ -121,7 +121,7 @@ describe("PATCH /v1/topology", () => {
 
   test("sets a standby that replays late, and the rate of clones", async () => {
     const archive = { parameters: { cluster: { restore_command: "cp /wal/%f %p" } } };
-    const fake = living({ featureLevel: 5, spec: { ...DEFAULT_SPEC, postgres: archive } });
+    const fake = living({ spec: { ...DEFAULT_SPEC, postgres: archive } });
     const set = async (change: object, on = fake) => {
       const answer = await ask(on, "PATCH", "/v1/topology", change);
       if (answer.status !== 200) return (await read<ProblemDocument>(answer)).detail;
@@ -130,11 +130,11 @@ describe("PATCH /v1/topology", () => {
     };
     const delays = { m3: { ms: 3_600_000 } };
     const cloneRateMax = 1_048_576;
-    expect(await set({ delays }, living({ featureLevel: 5 }))).toContain(wording("set-archive-command"));
+    expect(await set({ delays }, living())).toContain(wording("set-archive-command"));
     expect(await set({ delays, cloneRateMax })).toEqual({ delay: delays.m3, cloneRateMax });
     const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 } as const;
     const spec = { ...DEFAULT_SPEC, postgres: archive };
-    const failing = living({ featureLevel: 5, spec, reign: reign({ fence }) });
+    const failing = living({ spec, reign: reign({ fence }) });
     expect(await set({ delays }, failing)).toContain(wording("failover-is-running"));
     const declared = await ask(failing, "PUT", "/v1/spec", { replication: { delays } });
     expect((await read<ProblemDocument>(declared)).detail).toContain(wording("failover-is-running"));
@@ -168,7 +168,7 @@ describe("PATCH /v1/topology", () => {
   });
 
   test("leaves the replication settings alone when a spec file turns on warm standbys", async () => {
-    const fake = living({ featureLevel: 8 });
+    const fake = living();
     await ask(fake, "PATCH", "/v1/topology", { memberSlots: true });
     await ask(fake, "PUT", "/v1/spec", { cache: { warmStandbys: true } });
     expect(fake.state?.spec).toMatchObject({
@@ -178,7 +178,7 @@ describe("PATCH /v1/topology", () => {
   });
 
   test("keeps enough standbys that follow the primary", async () => {
-    const fake = living({ featureLevel: 5 });
+    const fake = living();
     const durability = { mode: "quorum", synchronousStandbys: 2 };
     const answer = await ask(fake, "PATCH", "/v1/topology", { durability, upstreams: { m3: "m2" } });
     expect(answer.status).toBe(422);
@@ -186,7 +186,7 @@ describe("PATCH /v1/topology", () => {
   });
 
   test("is refused with an outdated version, and changes nothing", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     const match = (await ask(fake, "GET", "/v1/topology")).headers.get("etag") ?? "";
     const change = { failover: { calmMs: 1_000 } };
     const first = await ask(fake, "PATCH", "/v1/topology", change, { "if-match": match });
@@ -203,7 +203,7 @@ describe("PATCH /v1/topology", () => {
     ['"999", "11"', 412],
   ])("takes If-Match as RFC 9110 has it, and the bare generation: %s", async (match, status) => {
     const change = { failover: { calmMs: 1_000 } };
-    const answer = await ask(living({ featureLevel: 4 }), "PATCH", "/v1/topology", change, {
+    const answer = await ask(living(), "PATCH", "/v1/topology", change, {
       "if-match": match,
     });
     expect(answer.status).toBe(status);
@@ -241,7 +241,7 @@ describe("PATCH /v1/topology", () => {
     [{ failover: { onCrash: "dance" } }, ""],
     [{ weather: "fine" }, ""],
   ])("refuses %j with 422, and changes nothing", async (body, word) => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     const answer = await ask(fake, "PATCH", "/v1/topology", body);
     expect(answer.status).toBe(422);
     if (word !== "minimum") expect((await read<ProblemDocument>(answer)).detail).toContain(word);
@@ -249,7 +249,7 @@ describe("PATCH /v1/topology", () => {
   });
 
   test("keeps the setting for stale reads until it is changed itself", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     const quorum = { mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "block" } as const;
     const patched = async (durability: object) => {
       const answer = await ask(fake, "PATCH", "/v1/topology", { durability });
@@ -263,7 +263,7 @@ describe("PATCH /v1/topology", () => {
   });
 
   test("keeps durability settings that are not named, and uses the defaults of a new mode", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     const patched = async (durability: object) => {
       const answer = await ask(fake, "PATCH", "/v1/topology", { durability });
       expect(answer.status).toBe(200);
@@ -289,7 +289,7 @@ describe("PATCH /v1/topology", () => {
 
 describe("/v1/pause", () => {
   test("lists, starts and ends pauses by their reasons", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     expect(await read<PausesDocument>(await ask(fake, "GET", "/v1/pause"))).toEqual([]);
     const paused = await ask(fake, "POST", "/v1/pause", { reason: "storage" }, {}, OPERATOR);
     expect(paused.status).toBe(201);
@@ -305,7 +305,7 @@ describe("/v1/pause", () => {
   });
 
   test("needs operator, and a reason", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     expect((await ask(fake, "POST", "/v1/pause", { reason: "x" }, {}, VIEWER)).status).toBe(403);
     expect((await ask(fake, "POST", "/v1/pause", { reason: "" })).status).toBe(422);
     expect((await ask(fake, "POST", "/v1/pause", {})).status).toBe(422);

@@ -5,6 +5,7 @@ import type {
   ClusterDocument,
   ScheduledSwitchoverDocument,
 } from "../../../../src/api/status/cluster-documents.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
@@ -29,7 +30,7 @@ const SOON = "1970-01-01T01:00:10+01:00";
 
 function living(over: Parameters<typeof stateOf>[0] = {}): Fake {
   const fake = createFake();
-  fake.state = stateOf({ featureLevel: 4, ...over });
+  fake.state = stateOf(over);
   applyCommands(fake);
   return fake;
 }
@@ -183,7 +184,7 @@ test("a time is read with its zone, to the millisecond, and never guessed", () =
 
 describe("a preferred zone", () => {
   const inZone = (zone: string) => ({ tags: { ...DEFAULT_TAGS, zone } });
-  const zoned = (featureLevel = 6) =>
+  const zoned = (featureLevel = FEATURE_LEVEL) =>
     living({
       featureLevel,
       reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors: [] } }),

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { HbaDocument, HbaExplanationDocument } from "../../../../src/api/hba/access-documents.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { err, ok } from "../../../../src/base/result.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { AccessLines } from "../../../../src/cluster/managed-settings.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import {
@@ -32,7 +33,7 @@ const RULE = {
   method: "scram-sha-256",
 };
 
-const living = (featureLevel = 4) => livingAt({ featureLevel });
+const living = (featureLevel = FEATURE_LEVEL) => livingAt({ featureLevel });
 const ask = (
   fake: Fake,
   method: string,
@@ -245,7 +246,7 @@ describe("POST /v1/access/hba/explain", () => {
   });
 
   test("gives no command that would replace a rule with the one inserted for a privileged role", async () => {
-    const fake = livingAt({ featureLevel: 8, powerfulRoles: { boss: [] } });
+    const fake = livingAt({ powerfulRoles: { boss: [] } });
     await ask(fake, "PUT", PATH, { text: "host all all 10.0.0.0/8 ident" });
     const sentenceFor = async (user: string) => (await explain(fake, { user, address: "10.0.0.7" })).sentence;
     expect(await sentenceFor("app")).toContain("hba change");
@@ -293,7 +294,8 @@ describe("POST /v1/access/hba/explain", () => {
   });
 
   test("says how to require TLS, and shows no secret", async () => {
-    const fake = living();
+    // Until the privileged roles are known, a rule that was set without `admin` admits nobody by its own method.
+    const fake = livingAt({ powerfulRoles: {} });
     const attempt = { user: "app", address: "10.0.0.7" };
     const { sentence } = await explain(fake, attempt);
     const command = "'guacamole hba change 3 hostssl all all all scram-sha-256'";

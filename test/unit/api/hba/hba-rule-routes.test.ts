@@ -30,7 +30,7 @@ const ask = (
 
 /** With rules for a, b and c; that of b is called bee. */
 async function living(): Promise<Fake> {
-  const fake = livingAt({ featureLevel: 4 });
+  const fake = livingAt();
   await ask(fake, "PUT", ALL, { rules: [rule("a"), rule("b", "bee"), rule("c")] });
   fake.commands.length = 0;
   return fake;
@@ -59,7 +59,7 @@ function overtaking(fake: Fake, times: number): void {
 
 describe("single rules for connections", () => {
   test("are placed where they have an effect if no position is given, but never before a reject", async () => {
-    const fake = livingAt({ featureLevel: 4 });
+    const fake = livingAt();
     const lines = async () => (await read<HbaDocument>(await ask(fake, "GET", ALL))).rules;
     const added = await read<HbaDocument>(await ask(fake, "POST", PATH, rule("app", "app")));
     expect(added.warnings).toEqual([]);
@@ -119,7 +119,7 @@ describe("single rules for connections", () => {
   });
 
   test("start from the default rules", async () => {
-    const fake = livingAt({ featureLevel: 4 });
+    const fake = livingAt();
     await ask(fake, "POST", PATH, { ...rule("a"), at: 1 });
     expect(fake.state?.spec.access?.hba.map(({ method }) => method)).toEqual([
       "scram-sha-256",

@@ -27,7 +27,7 @@ const users = ({ state }: Fake) =>
 
 /** With entries for a, b and c; that of b is called bee. */
 async function withEntries(): Promise<Fake> {
-  const fake = living({ featureLevel: 4 });
+  const fake = living();
   for (const each of [entry("a"), entry("b", "bee"), entry("c")]) await ask(fake, "POST", PATH, each);
   expect(users(fake)).toBe("abc");
   fake.commands.length = 0;

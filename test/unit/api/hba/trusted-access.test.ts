@@ -16,10 +16,10 @@ const WAYS = [
 ] as const;
 
 test.each(WAYS)("%s %s marks a rule that was set without admin", async (method, path, body) => {
-  const fake = living({ featureLevel: 5 });
+  const fake = living();
   expect((await request(fake, method, path, body, {}, ACCESS)).ok).toBe(true);
   expect(untrusted(fake)).toEqual([0]);
-  const trusted = living({ featureLevel: 5 });
+  const trusted = living();
   expect((await request(trusted, method, path, body, {}, ADMIN)).ok).toBe(true);
   expect(untrusted(trusted)).toEqual([]);
   // Members of release 0.2.0 do not know the mark.
@@ -29,7 +29,7 @@ test.each(WAYS)("%s %s marks a rule that was set without admin", async (method, 
 });
 
 test("the mark stays if others send the settings back, and is not shown", async () => {
-  const fake = living({ featureLevel: 5 });
+  const fake = living();
   await request(fake, "PUT", "/v1/access/hba", { rules: [TRUST] }, {}, ACCESS);
   const { spec } = await read<SpecDocument>(await request(fake, "GET", "/v1/spec", undefined, {}, ADMIN));
   expect(JSON.stringify(spec)).not.toContain("untrusted");

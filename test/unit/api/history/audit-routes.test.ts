@@ -8,6 +8,7 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { Api } from "../../../../src/api/server/create-api.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { ProposeResult } from "../../../../src/cluster/consensus.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { ADMIN, checkedApi, createFake, type Fake, OPERATOR, SECRET, stateOf, VIEWER } from "../fixture.ts";
 
 interface Ask {
@@ -22,7 +23,7 @@ class Living {
   readonly fake: Fake;
   readonly api: Api;
 
-  constructor(featureLevel = 4) {
+  constructor(featureLevel = FEATURE_LEVEL) {
     const { clock } = createFake().ports;
     this.fake = createFake({ clock: { ...clock, wallMs: () => this.nowMs, nowMs: () => this.nowMs } });
     const { tokens } = stateOf();
@@ -209,7 +210,7 @@ describe("the audit trail over HTTP", () => {
   });
 
   test("tells a role's drop from a request to forget it, in the log", async () => {
-    const { fake, api } = new Living(10);
+    const { fake, api } = new Living();
     const lines: unknown[] = [];
     fake.ports.log.info = (_event, fields) => void lines.push(fields);
     for (const query of ["?drop=true", ""])

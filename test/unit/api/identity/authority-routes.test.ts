@@ -33,7 +33,7 @@ function says(issuer: string, ...trusted: readonly string[]): CertificatesStatus
 
 /** m1 trusts both, m2 one of them, and m3 is not heard. */
 function begin(): Fake {
-  const fake = living({ featureLevel: 4 });
+  const fake = living();
   fake.local = statusOf(M1, PRIMARY, { certificates: says(PRESENT, PRESENT, NEXT) });
   fake.observations = new Map([
     [M2, observed(statusOf(M2, STANDBY, { certificates: says(PRESENT, PRESENT) }))],
@@ -99,7 +99,6 @@ describe("the cluster's CA", () => {
       expiresAtMs,
     });
     const fake = living({
-      featureLevel: 4,
       roleCertificates: [of("app", PRESENT, 9e12), of("old", PRESENT, 1), of("new", NEXT, 9e12)],
     });
     await request(fake, "POST", PATH, {});

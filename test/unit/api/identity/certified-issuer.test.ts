@@ -58,7 +58,7 @@ test("a token of a certified OpenID provider is accepted, and its owner is the a
   });
   expect(answer.status).toBe(200);
   const { access_token: token } = (await answer.json()) as { access_token: string };
-  const fake = living({ featureLevel: 4 });
+  const fake = living();
   const { clock } = fake.ports;
   Object.assign(clock, { wallMs: () => Date.now() });
   const scopes = [{ claim: "groups", value: "deployers", scope: "operator" }];

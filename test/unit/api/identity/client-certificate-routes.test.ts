@@ -36,7 +36,7 @@ beforeEach(() => {
   wallMs = NOW;
   const { clock } = createFake().ports;
   fake = createFake({ clock: { ...clock, wallMs: () => wallMs } });
-  fake.state = stateOf({ featureLevel: 4 });
+  fake.state = stateOf();
   applyCommands(fake);
   const api = checkedApi(fake.ports);
   ask = (method, path, shown, { token = null, body, headers = {} } = {}) =>

@@ -28,7 +28,7 @@ function start(): void {
   clock = { nowMs: 1_000_000, wallMs: NOW_SECONDS * 1_000 };
   const { clock: still } = createFake().ports;
   fake = createFake({ clock: { ...still, nowMs: () => clock.nowMs, wallMs: () => clock.wallMs } });
-  fake.state = stateOf({ featureLevel: 4 });
+  fake.state = stateOf();
   applyCommands(fake);
   const api = checkedApi(fake.ports);
   ask = (method, path, body, token = ADMIN) =>

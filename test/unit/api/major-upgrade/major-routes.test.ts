@@ -28,10 +28,8 @@ import {
 const PATH = "/v1/postgres/major/upgrade";
 
 function on16(over: Partial<ClusterState> = {}): Fake {
-  const fake = living({ featureLevel: 6, ...over });
-  const standbys = PRIMARY.standbys.map((each) => ({ ...each, name: `guacamole:${each.name}` }));
-  const synchronous = { ...PRIMARY.synchronous, names: 'ANY 1 ("guacamole:m2", "guacamole:m3")' };
-  fake.local = statusOf(M1, { ...PRIMARY, standbys, synchronous }, { postgresMajor: 16 });
+  const fake = living(over);
+  fake.local = statusOf(M1, PRIMARY, { postgresMajor: 16 });
   fake.observations = new Map([M2, M3].map((id) => [id, observed(statusOf(id, STANDBY))]));
   return fake;
 }
@@ -108,7 +106,6 @@ test.each([
   const fake = on16({
     spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } },
     formerArchives,
-    featureLevel: 7,
   });
   expect(planUpgrade(readSnapshot(fake.ports), { to: 18, ...asked }).plan.archive).toEqual(
     directoryArchiveCommands(directory),

@@ -10,11 +10,12 @@ import type { JoinTokenDocument } from "../../../../src/api/members/setup-docume
 import type { TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { DivergedWal } from "../../../../src/cluster/failover/diverged-wal.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { verbatim } from "../../../support/wording/wording.ts";
 import {
   request as ask,
   createFake,
-  living as livingAt,
+  living,
   M2,
   M3,
   memberOf,
@@ -24,8 +25,6 @@ import {
   stateOf,
   VIEWER,
 } from "../fixture.ts";
-
-const living = (over: Parameters<typeof livingAt>[0] = {}) => livingAt({ featureLevel: 4, ...over });
 
 describe("DELETE /v1/members/{name}", () => {
   test("starts a removal and returns the operation, the same for the same key", async () => {
@@ -90,7 +89,7 @@ describe("the settings of a member", () => {
   });
 
   test("PATCH sets a zone, and removes it", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     const tagsAfter = async (change: object) =>
       (await read<MemberDocument>(await ask(fake, "PATCH", "/v1/members/m3", change))).tags;
     expect(await tagsAfter({ zone: "rack-1", isNoSync: true, isCloneSource: true })).toEqual({
@@ -152,7 +151,7 @@ describe("joining a cluster that is newer than the joining member", () => {
     const old = await ask(fake, "POST", "/v1/members/join", join);
     expect(await read<ProblemDocument>(old)).toMatchObject({ status: 409, code: "release-too-old" });
     expect(fake.commands).toEqual([]);
-    const level = { "x-guacamole-feature-level": "4" };
+    const level = { "x-guacamole-feature-level": `${FEATURE_LEVEL}` };
     expect((await ask(fake, "POST", "/v1/members/join", join, level)).status).toBe(201);
   });
 });
@@ -168,7 +167,6 @@ describe("GET /v1/consensus", () => {
       commitIndex: 41,
       appliedIndex: 41,
       floorIndex: 0,
-      featureLevel: 4,
       isChanging: false,
       refusal: null,
       group: { outgoing: [], learners: [], learnersNext: [] },
@@ -209,7 +207,7 @@ describe("GET /v1/backup", () => {
 
 test("too many requests at once get 503, with the time to wait", async () => {
   const fake = createFake();
-  fake.state = stateOf({ featureLevel: 4 });
+  fake.state = stateOf();
   fake.answer = { kind: "overloaded", reason: "1000 proposals wait" };
   const answer = await ask(fake, "POST", "/v1/members/m2/voter", { voting: "auto" });
   expect(answer.headers.get("retry-after")).toBe("1");

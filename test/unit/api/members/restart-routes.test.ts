@@ -30,7 +30,7 @@ import {
 
 function living(pending: readonly string[] = [], over: Parameters<typeof stateOf>[0] = {}): Fake {
   const fake = createFake();
-  fake.state = stateOf({ featureLevel: 4, ...over });
+  fake.state = stateOf(over);
   const servers = [
     [M1, PRIMARY],
     [M2, STANDBY],

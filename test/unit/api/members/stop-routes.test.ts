@@ -35,12 +35,10 @@ async function problem(fake: Fake, path: string, body: unknown = {}, token = OPE
 
 /** As from feature level 5 on, under names of their own. */
 const standbysOf = (...names: readonly string[]) =>
-  PRIMARY.standbys
-    .filter(({ name }) => names.includes(name))
-    .map((each) => ({ ...each, name: `guacamole:${each.name}` }));
+  PRIMARY.standbys.filter(({ name }) => names.some((each) => name === `guacamole:${each}`));
 
 function ready(over: Parameters<typeof stateOf>[0] = {}): Fake {
-  const fake = living({ featureLevel: 5, ...over });
+  const fake = living(over);
   fake.local = statusOf(M1, { ...PRIMARY, standbys: standbysOf("m2", "m3") });
   return fake;
 }

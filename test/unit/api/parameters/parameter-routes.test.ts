@@ -77,7 +77,7 @@ function world(over: Partial<ClusterState> = {}): World {
     silent: [],
     trial: { kind: "fits" },
   };
-  fake.state = stateOf({ featureLevel: 4, ...over });
+  fake.state = stateOf(over);
   applyCommands(fake);
   return made;
 }
@@ -382,7 +382,7 @@ describe("while PostgreSQL does not start", () => {
     expect((await change(outage([M1, M3], [M2]), body)).status).toBe(200);
     const [failing, sound] = [outage([M1, M3], [M2]), outage([], [M2])];
     const reign = { ...defined(stateOf().reign, "a reign"), primaryId: M2 };
-    for (const { fake } of [failing, sound]) fake.state = stateOf({ featureLevel: 4, reign });
+    for (const { fake } of [failing, sound]) fake.state = stateOf({ reign });
     expect((await change(failing, body)).status).toBe(200);
     expect(await codeOf(await change(sound, body))).toEqual([503, "member-unreachable"]);
   });
@@ -400,7 +400,7 @@ describe("while PostgreSQL does not start", () => {
     expect(await codeOf(await change(of, body))).toEqual([503, "member-unreachable"]);
     const stopped = { by: "ann", atMs: 0 };
     const members = stateOf().members.map((each) => (each.id === M1 ? { ...each, stopped } : each));
-    of.fake.state = stateOf({ featureLevel: 4, members });
+    of.fake.state = stateOf({ members });
     expect((await change(of, body)).status).toBe(200);
   });
 
@@ -415,7 +415,7 @@ describe("while PostgreSQL does not start", () => {
     const of = outage([M1, M2, M3]);
     const { epoch } = defined(stateOf().reign, "a reign");
     const plan = { goal: "upgrade", from: 15, to: 18, primaryId: M1, standbyIds: [], keeps: null } as const;
-    of.fake.state = stateOf({ featureLevel: 4, upgrade: { ...plan, operationId: "op", epoch, phase } });
+    of.fake.state = stateOf({ upgrade: { ...plan, operationId: "op", epoch, phase } });
     expect((await change(of, { cluster: { work_mem: "1MB" } })).status).toBe(status);
   });
 
@@ -487,7 +487,6 @@ describe("GET /v1/parameters", () => {
   test("shows the source of each value, pending restarts, drift, and members that did not answer", async () => {
     const of = world();
     of.fake.state = stateOf({
-      featureLevel: 4,
       spec: {
         ...stateOf().spec,
         postgres: { parameters: { cluster: { work_mem: "64MB", max_connections: "200" } } },
@@ -565,7 +564,6 @@ describe("parameters that may contain a secret", () => {
     return (await request(fake, "GET", path, undefined, {}, token)).text();
   };
   const withCommand = world({
-    featureLevel: 4,
     spec: {
       ...stateOf().spec,
       postgres: { parameters: { cluster: { archive_command: "cp %p /a --key=hush", work_mem: "64MB" } } },

@@ -27,7 +27,7 @@ async function suggest(query: string) {
   const settings = [setting("shared_buffers", "16384", "8kB"), setting("work_mem", "40960", "kB")];
   const fake = createFake();
   fake.hosts["read-settings"] = () => ok({ settings, prefixes: [], fileErrors: [], takenOut: [] });
-  fake.state = stateOf({ featureLevel: 4 });
+  fake.state = stateOf();
   const request = new Request(`http://member.test/v1/parameters/suggest${query}`, {
     headers: { authorization: `Bearer ${VIEWER}` },
   });

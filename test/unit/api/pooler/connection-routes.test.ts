@@ -4,7 +4,7 @@ import { living, pollingClock, request } from "../fixture.ts";
 
 /** Locks a role and disconnects it. The primary applies the lock after `pollsUntilApplied` polls. */
 async function lockAndDisconnect(pollsUntilApplied: number) {
-  const fake = living({ featureLevel: 10 });
+  const fake = living();
   await request(fake, "PUT", "/v1/access/roles/app", { login: false });
   let polls = 0;
   const isApplied = () => polls >= pollsUntilApplied;

@@ -26,7 +26,7 @@ export function setPooler(
 
 /** Three members, each with a pooler that serves. */
 export function pooled(): Fake {
-  const fake = living({ featureLevel: 6 });
+  const fake = living();
   for (const id of [M1, M2, M3]) setPooler(fake, id);
   fake.hosts["describe-pooler"] = () => ok(REPORT);
   return fake;

@@ -125,7 +125,7 @@ test.each([
   [{ state: "starting", problem: "after the upgrade" }, { featureLevel: 5 }, undefined],
 ] as const)("the warning for %j in %j", async (pooler, state, text) => {
   const fake = pooled();
-  fake.state = stateOf({ featureLevel: 6, reign: reignOf({ lineage: LINEAGE }), ...state });
+  fake.state = stateOf({ reign: reignOf({ lineage: LINEAGE }), ...state });
   setPooler(fake, M2, pooler);
   expect((await clusterOf(fake)).warnings.find(({ code }) => code === "pooler-failing")?.text).toBe(text);
 });

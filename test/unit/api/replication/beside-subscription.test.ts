@@ -8,7 +8,7 @@ const source = { hosts: ["10.1.0.1:5432"], database: "sales", user: "reader" };
 const orders = { source, publications: ["orders"] };
 
 async function subscribed() {
-  const fake = living({ featureLevel: 6 });
+  const fake = living();
   await request(fake, "PUT", PATH, { subscriptions: { orders: { ...orders, password: "kept" }, old: null } });
   return {
     wish: () => fake.state?.spec.declared?.databases?.["reports"],

@@ -23,7 +23,6 @@ import {
   VIEWER,
 } from "../fixture.ts";
 
-const ready = () => living({ featureLevel: 5 });
 const ask = (fake: Fake, method: string, path = "", token = OPERATOR) =>
   request(fake, method, `/v1/replication/slots${path}`, method === "GET" ? undefined : {}, {}, token);
 const names = async (response: Response) =>
@@ -44,7 +43,7 @@ function report(fake: Fake, here: Partial<SlotStatus>, there: Partial<SlotStatus
 
 describe("/v1/replication/slots", () => {
   test("declares and drops slots, also as a part of the whole spec", async () => {
-    const fake = ready();
+    const fake = living();
     expect(await names(await ask(fake, "GET"))).toEqual([]);
     expect(await names(await ask(fake, "PUT", "/backup"))).toEqual(["backup true"]);
     expect(await names(await ask(fake, "PUT", "/backup"))).toEqual(["backup true"]);
@@ -61,7 +60,7 @@ describe("/v1/replication/slots", () => {
   });
 
   test("shows each member's slot, and whether its user could continue there", async () => {
-    const fake = ready();
+    const fake = living();
     await ask(fake, "PUT", "/backup");
     report(fake, { isActive: true }, { restartLsn: 32 as Lsn });
     const [slot] = await read<SlotsDocument>(await ask(fake, "GET"));
@@ -73,7 +72,7 @@ describe("/v1/replication/slots", () => {
   });
 
   test("warns of a slot that keeps much WAL, and of one that cannot be made", async () => {
-    const fake = ready();
+    const fake = living();
     await ask(fake, "PUT", "/backup");
     const warnings = async () => {
       const cluster = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
@@ -91,7 +90,7 @@ describe("/v1/replication/slots", () => {
   });
 
   test("lists the slots for members, and names the member that much WAL is kept for", async () => {
-    const fake = ready();
+    const fake = living();
     expect((await request(fake, "PUT", "/v1/spec", { replication: { memberSlots: true } })).status).toBe(200);
     const { spec } = await read<SpecDocument>(await request(fake, "GET", "/v1/spec"));
     expect(spec.replication).toEqual({ slots: [], memberSlots: true });
@@ -118,7 +117,7 @@ describe("/v1/replication/slots", () => {
     [{ behindBytes: 2 ** 31 }, true, wording("needs-last-of-wal", "m2", "2.0 GB", "m1", "10.0 GB")],
     [{ behindBytes: 1, isGone: true }, true, wording("is-stopped-and-has-removed", "m2", "m1")],
   ] as const)("warns of a member that is far behind: %j, stopped: %p", async (far, isStopped, text) => {
-    const fake = ready();
+    const fake = living();
     const stopped = isStopped ? { stopped: { by: "ann", atMs: 0 } } : {};
     const members =
       fake.state?.members.map((each) => (each.id === M2 ? { ...each, ...stopped } : each)) ?? [];
@@ -133,7 +132,7 @@ describe("/v1/replication/slots", () => {
     [7, { memberSlots: false }, false],
     [6, undefined, undefined],
   ])("at feature level %d, no slots for members are stored as %j", async (featureLevel, stored, keepsWal) => {
-    const fake = ready();
+    const fake = living();
     fake.state = fake.state && { ...fake.state, featureLevel };
     await request(fake, "PATCH", "/v1/topology", { memberSlots: false });
     expect(fake.state?.spec.replication).toEqual(stored);
@@ -145,7 +144,7 @@ describe("/v1/replication/slots", () => {
   });
 
   test("refuses what cannot be", async () => {
-    const fake = ready();
+    const fake = living();
     expect(await problem(fake, "PUT", "/Nightly-Backup")).toEqual([422, "invalid-request"]);
     const reserved = { replication: { slots: ["guacamole_backup"] } };
     for (const answer of [

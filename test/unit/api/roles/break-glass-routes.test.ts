@@ -22,7 +22,7 @@ const WANTED = { reason: "INC-1: stuck", address: "10.0.0.7", durationSeconds: 6
 
 function living(over: Parameters<typeof stateOf>[0] = {}): Fake {
   const fake = createFake();
-  fake.state = stateOf({ featureLevel: 4, ...over });
+  fake.state = stateOf(over);
   applyCommands(fake);
   return fake;
 }

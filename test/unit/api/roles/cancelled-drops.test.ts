@@ -25,7 +25,7 @@ async function send(fake: Fake, [method, path, body]: Write) {
 
 /** A cluster after these writes, whose primary reports that it cannot finish any drop. */
 async function clusterAfter(...writes: readonly Write[]) {
-  const fake = living({ featureLevel: 10 });
+  const fake = living();
   const problems: DeclaredProblem[] = [];
   fake.hosts["declared-report"] = () =>
     ok({ revision: fake.state?.generation ?? 0, problems, corrected: [] });

@@ -9,12 +9,11 @@ import { type Fake, living, read, request, SECRET } from "../fixture.ts";
 const PATH = "/v1/access/databases";
 const ACCESS = `gcm_access-1_${SECRET}`;
 
-const declaring = () => living({ featureLevel: 4 });
 const wishOf = (fake: Fake, name: string) => fake.state?.spec.declared?.databases?.[name];
 
 describe("a database", () => {
   test("is declared, shown with its state, changed entry by entry, and forgotten", async () => {
-    const fake = declaring();
+    const fake = living();
     const body = {
       owner: "sales",
       extensions: { hstore: { schema: "public" } },
@@ -68,7 +67,7 @@ describe("a database", () => {
   });
 
   test("is dropped anew only by the request that names the drop", async () => {
-    const fake = living({ featureLevel: 7 });
+    const fake = living();
     await request(fake, "PUT", `${PATH}/orders`, { state: "absent" });
     const first = wishOf(fake, "orders");
     await request(fake, "PUT", `${PATH}/orders`, { state: "absent" });
@@ -80,7 +79,7 @@ describe("a database", () => {
   });
 
   test("has privileges that are changed role by role, and can be sent back as shown", async () => {
-    const fake = declaring();
+    const fake = living();
     const shop = {
       tables: { "*": { app: ["select"] } },
       functions: { "total(integer)": { app: ["execute"] } },
@@ -116,7 +115,7 @@ describe("a database", () => {
   });
 
   test("can be declared together with many others; declared roles stay", async () => {
-    const fake = declaring();
+    const fake = living();
     await request(fake, "PUT", "/v1/access/roles/app", { login: true });
     await request(fake, "PATCH", PATH, { databases: { a: { owner: "app" }, b: {} } });
     await request(fake, "PUT", PATH, { databases: { b: { connectionLimit: 3 } } });
@@ -152,7 +151,7 @@ test.each([
   ["orders", { schemas: { s: { sequences: { "*": { guacamole_x: [] } } } } }, wording("guacamole-own")],
   ["orders", { defaultPrivileges: { pg_monitor: { tables: { app: [] } } } }, wording("are-postgresqls-own")],
 ])("refused: %s %j", async (name, body, sentence) => {
-  const fake = declaring();
+  const fake = living();
   const answer = await request(fake, "PUT", `${PATH}/${name}`, body);
   expect(answer.status).toBe(422);
   expect((await read<ProblemDocument>(answer)).detail).toContain(sentence);
@@ -160,7 +159,7 @@ test.each([
 });
 
 test("databases that guacamole uses, and settings that load code, need admin", async () => {
-  const fake = declaring();
+  const fake = living();
   for (const [name, body] of [
     ["postgres", { owner: "app" }],
     ["template1", { schemas: { s: {} } }],
@@ -189,11 +188,11 @@ describe("the limits of a database", () => {
     });
     const body = { schemas, publications: { feed: { tables: entries(2_000, { orders: {} }) } } };
     expect(await statusOf(living({ featureLevel: 8 }), body)).toBe(422);
-    expect(await statusOf(living({ featureLevel: 9 }), body)).toBe(200);
+    expect(await statusOf(living(), body)).toBe(200);
   });
 
   test("count what exists, and not what was dropped", async () => {
-    const fake = living({ featureLevel: 9 });
+    const fake = living();
     const dropped = { schemas: entries(500, null, "former"), publications: entries(500, null) };
     expect(await statusOf(fake, dropped)).toBe(200);
     expect(await statusOf(fake, { schemas: entries(10_000, {}) })).toBe(200);

@@ -3,7 +3,6 @@
 import { describe, expect, test } from "bun:test";
 import type { RoleDocument } from "../../../../src/api/roles/role-documents.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { type Fake, living, read, request } from "../fixture.ts";
 
 const ROLES = "/v1/access/roles";
@@ -57,7 +56,7 @@ test.each(WORDS)("a rotation to %s is refused", async (password) => {
 });
 
 test("a subscription's mask keeps the password of the same user, and is refused for another", async () => {
-  const fake = living({ featureLevel: FEATURE_LEVEL });
+  const fake = living();
   const put = (user: string, password: string) => {
     const feed = { source: { hosts: ["old:5432"], database: "shop", user }, publications: ["all"], password };
     return request(fake, "PUT", "/v1/access/databases/shop", { subscriptions: { feed } });

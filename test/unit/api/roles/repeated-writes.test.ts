@@ -12,7 +12,7 @@ type Write = readonly [method: string, path: string, body?: unknown];
 
 /** A cluster whose primary has compared the newest spec, and has found these problems. */
 function cluster(problems: DeclaredProblem[] = []): Fake {
-  const fake = living({ featureLevel: 10 });
+  const fake = living();
   fake.hosts["declared-report"] = () =>
     ok({ revision: fake.state?.generation ?? 0, problems, corrected: [] });
   return fake;

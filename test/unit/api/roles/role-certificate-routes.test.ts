@@ -38,7 +38,7 @@ beforeEach(() => {
     gone: { since: 1, isAbsent: true as const },
     locked: { since: 1, login: false },
   };
-  fake = living({ featureLevel: 4, spec: { ...spec, declared: { revision: 1, roles } } });
+  fake = living({ spec: { ...spec, declared: { revision: 1, roles } } });
   fake.hosts["declared-report"] = () => ok(IN_FORCE);
 });
 

@@ -12,7 +12,6 @@ import { CONNECTIONS, type Fake, living, read, request, SECRET, stateOf, WORK_ME
 const PATH = "/v1/access/roles";
 const ACCESS = `gcm_access-1_${SECRET}`;
 
-const declaring = () => living({ featureLevel: 4 });
 const wishOf = (fake: Fake, name: string) => fake.state?.spec.declared?.roles?.[name];
 
 /** The primary's member has looked at what is declared now. */
@@ -26,7 +25,7 @@ describe("settings of a role", () => {
     ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
 
   test("are refused if the primary's server would not accept them; earlier settings do not matter", async () => {
-    const fake = declaring();
+    const fake = living();
     await request(fake, "PATCH", `${PATH}/app`, { settings: { work_mem: "12 parsecs" } });
     fake.hosts["read-settings"] = serverSettings;
     for (const [settings, why] of [
@@ -55,7 +54,7 @@ describe("settings of a role", () => {
 
 describe("a role", () => {
   test("is declared, shown with its state, changed entry by entry, and forgotten", async () => {
-    const fake = declaring();
+    const fake = living();
     const made = await request(fake, "PUT", `${PATH}/app`, {
       login: true,
       memberOf: { readers: "member" },
@@ -102,17 +101,17 @@ describe("a role", () => {
   });
 
   test("is dropped only on request, by its name", async () => {
-    const fake = declaring();
+    const fake = living();
     await request(fake, "PUT", `${PATH}/app`, { login: true });
     await request(fake, "DELETE", `${PATH}/app?drop=true`);
-    expect(wishOf(fake, "app")).toEqual({ isAbsent: true, isTrusted: true, since: 3 });
+    expect(wishOf(fake, "app")).toEqual({ isAbsent: true, isOnce: true, isTrusted: true, since: 3 });
     // And comes back with what is said from then on.
     await request(fake, "PATCH", `${PATH}/app`, { login: false });
     expect(wishOf(fake, "app")).toEqual({ login: false, isTrusted: true, since: 4 });
   });
 
   test("keeps its one-time drop by `isOnce`, which begins none, and is dropped for good without it", async () => {
-    const fake = living({ featureLevel: 8 });
+    const fake = living();
     const statusOf = async (body: object) => (await request(fake, "PUT", `${PATH}/app`, body)).status;
     await statusOf({ login: true });
     expect(await statusOf({ state: "absent", isOnce: true })).toBe(422);
@@ -126,7 +125,7 @@ describe("a role", () => {
   });
 
   test("can be declared together with many others", async () => {
-    const fake = declaring();
+    const fake = living();
     await request(fake, "PATCH", PATH, { roles: { a: { login: true }, b: {} }, drift: "report" });
     await request(fake, "PATCH", PATH, { roles: { a: { createdb: true }, c: {} } });
     expect(fake.state?.spec.declared).toMatchObject({
@@ -144,7 +143,7 @@ describe("a role", () => {
 
 describe("a role's password", () => {
   test("leaves the member only as a verifier, and is never shown", async () => {
-    const fake = declaring();
+    const fake = living();
     const answer = await request(fake, "PUT", `${PATH}/app`, { password: "once-in-plain-text" });
     const text = await answer.text();
     expect(text).toContain('"password":"scram-sha-256"');
@@ -162,7 +161,7 @@ describe("a role's password", () => {
   });
 
   test("is hashed with the server's number of iterations", async () => {
-    const fake = declaring();
+    const fake = living();
     const setting = { ...WORK_MEM, name: "scram_iterations", setting: "10000" };
     fake.hosts["read-settings"] = () =>
       ok({ settings: [setting], prefixes: [], fileErrors: [], takenOut: [] });
@@ -171,7 +170,7 @@ describe("a role's password", () => {
   });
 
   test("cannot be an MD5 hash, which PostgreSQL would take for the password itself", async () => {
-    const fake = declaring();
+    const fake = living();
     const refused = await request(fake, "PUT", `${PATH}/app`, { password: `md5${"0f".repeat(16)}` });
     expect(refused.status).toBe(422);
     expect(await refused.text()).toContain(wording("send-password-or-verifier"));
@@ -179,14 +178,14 @@ describe("a role's password", () => {
   });
 
   test("is neither in an error nor in the audit trail", async () => {
-    const fake = declaring();
+    const fake = living();
     const refused = await request(fake, "PUT", `${PATH}/postgres`, { password: "in-the-wrong-place" });
     expect(refused.status).toBe(422);
     expect(await refused.text()).not.toContain("in-the-wrong-place");
     const malformed = await request(fake, "PUT", `${PATH}/app`, { password: { of: "in-the-wrong-place" } });
     expect(malformed.status).toBe(422);
     expect(await malformed.text()).not.toContain("in-the-wrong-place");
-    const state = stateOf({ featureLevel: 4 });
+    const state = stateOf();
     const roles = { app: { password: "SCRAM-SHA-256$4096:salt$key:key" } };
     const { events } = apply(state, {
       id: "1",
@@ -223,7 +222,7 @@ describe("refused declarations of roles", () => {
     ["app", { password: "a\u0000b" }, "NUL"],
     ["app", { unknown: 1 }, wording("no-such-field")],
   ])("%s %j", async (name, body, sentence) => {
-    const fake = declaring();
+    const fake = living();
     const answer = await request(fake, "PUT", `${PATH}/${name}`, body);
     expect(answer.status).toBe(422);
     expect((await read<ProblemDocument>(answer)).detail).toContain(sentence);
@@ -239,7 +238,7 @@ describe("refused declarations of roles", () => {
     [{ settings: { session_preload_libraries: "x" } }],
     [{ databaseSettings: { sales: { local_preload_libraries: "x" } } }],
   ])("%j, without admin", async (body) => {
-    const fake = declaring();
+    const fake = living();
     const refused = await request(fake, "PUT", `${PATH}/app`, body, {}, ACCESS);
     expect(refused.status).toBe(403);
     expect(fake.commands).toEqual([]);
@@ -249,7 +248,7 @@ describe("refused declarations of roles", () => {
   });
 
   test("a role that access has changed no longer counts as declared by admin", async () => {
-    const fake = declaring();
+    const fake = living();
     await request(fake, "PUT", `${PATH}/app`, { login: true });
     expect(wishOf(fake, "app")?.isTrusted).toBe(true);
     await request(fake, "PATCH", `${PATH}/app`, { createdb: true }, {}, ACCESS);
@@ -257,13 +256,13 @@ describe("refused declarations of roles", () => {
   });
 
   test("include outdated versions, and changes that a member would not understand", async () => {
-    const fake = declaring();
+    const fake = living();
     expect((await request(fake, "PUT", `${PATH}/app`, {}, { "if-match": '"9"' })).status).toBe(412);
   });
 });
 
 test("without a report of the primary the state is unknown", async () => {
-  const fake = declaring();
+  const fake = living();
   await request(fake, "PUT", `${PATH}/app`, {});
   if (fake.state !== null) fake.state = { ...fake.state, reign: null };
   expect(await read<RolesDocument>(await request(fake, "GET", PATH))).toMatchObject({
@@ -273,7 +272,7 @@ test("without a report of the primary the state is unknown", async () => {
 });
 
 test("a repeated request with the same key takes effect once", async () => {
-  const fake = declaring();
+  const fake = living();
   const key = { "idempotency-key": "k1" };
   await request(fake, "PUT", `${PATH}/app`, { password: "x" }, key);
   const first = wishOf(fake, "app");

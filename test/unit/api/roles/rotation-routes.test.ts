@@ -7,6 +7,7 @@ import type { RoleDocument, RotationResultDocument } from "../../../../src/api/r
 import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { err, ok } from "../../../../src/base/result.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { parseHba } from "../../../../src/cluster/hba/hba-text.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { type Fake, living, read, request, SECRET } from "../fixture.ts";
@@ -21,7 +22,7 @@ const roleOf = async (fake: Fake) => read<RoleDocument>(await request(fake, "GET
 const instant = (ms: number) => new Date(ms).toISOString();
 
 /** A clock that the test moves. */
-function declaring(featureLevel = 4) {
+function declaring(featureLevel = FEATURE_LEVEL) {
   const fake = living({ featureLevel });
   const time = { nowMs: Date.parse("2027-01-01T00:00:00Z") };
   Object.assign(fake.ports, { clock: { ...fake.ports.clock, wallMs: () => time.nowMs } });
@@ -44,7 +45,12 @@ describe("a rotation of a password", () => {
     const until = instant(time.nowMs + 3_600_000);
     const previous = { login: "app", until, state: "overlapping" as const };
     expect(role.logins).toEqual({ newest: "app_a", previous });
-    expect(role.wish).toEqual({ state: "present", connectionLimit: 5, rotation: { overlapSeconds: 86_400 } });
+    expect(role.wish).toEqual({
+      state: "present",
+      login: true,
+      connectionLimit: 5,
+      rotation: { overlapSeconds: 86_400 },
+    });
     expect(wishOf(fake)?.logins?.selfVerifier).toBe(old ?? "");
     const cluster = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
     expect(cluster.warnings).toMatchObject([{ code: "passwords-overlap" }]);
@@ -162,7 +168,7 @@ describe("a rotation of a password", () => {
   });
 
   test("goes on, with its lock and expiry, if the role is kept after a refused drop", async () => {
-    const { fake } = declaring(10);
+    const { fake } = declaring();
     await request(fake, "PUT", `${PATH}/app`, { password: "leaked" });
     await request(fake, "POST", ROTATION, { password: "first" });
     const [logins, validUntil] = [wishOf(fake)?.logins, "2030-01-01T00:00:00.000Z"];
@@ -320,7 +326,7 @@ describe("a spec from before the rotation", () => {
   });
 
   test("ends the rotation neither by omitting the role, nor in a rollback", async () => {
-    const { fake } = declaring(10);
+    const { fake } = declaring();
     const generations = [];
     for (const roles of [{ other: {} }, { app: { password: "older" } }, { app: { password: "leaked" } }])
       generations.push((await read<SpecAppliedDocument>(await apply(fake, { roles }))).generation);
@@ -349,7 +355,7 @@ describe("a role's lock and expiry", () => {
   test.each([[{ login: false }], [{ validUntil }]])(
     "%j survives a rotation, which says so",
     async (limit) => {
-      const { fake } = declaring(10);
+      const { fake } = declaring();
       await request(fake, "PUT", `${PATH}/app`, limit);
       const { role, notices } = await read<RotationResultDocument>(
         await request(fake, "POST", ROTATION, { password: "x" }),
@@ -385,7 +391,7 @@ describe("a role's lock and expiry", () => {
   ])(
     "are taken from the server, with the password %p and the declaration %j",
     async (password, declared, kept) => {
-      const { fake } = declaring(10);
+      const { fake } = declaring();
       const now = {
         refusal: "no-login",
         isPowerful: false,
@@ -412,7 +418,7 @@ describe("a role's lock and expiry", () => {
   ])(
     "NOLOGIN is no lock with the password %p and the new roles %j; notices: %d",
     async (password, unopenedRoles, count) => {
-      const { fake } = declaring(10);
+      const { fake } = declaring();
       const now = { refusal: "no-login", isPowerful: false, password, groups: [], closed: [] } as const;
       fake.hosts["judge-roles"] = () => ok([{ name: "app", now, after: now }]);
       await request(fake, "PUT", `${PATH}/app`, {});
@@ -430,7 +436,7 @@ describe("a role's lock and expiry", () => {
     ["is no member of it", { groups: [] }, "2020-01-01T00:00:00.000Z"],
     ["has no password", { groups: ["app"], password: null }, "2020-01-01T00:00:00.000Z"],
   ])("are those of the role and of a forgotten login that %s", async (_, fields, kept) => {
-    const { fake } = declaring(10);
+    const { fake } = declaring();
     const until = "2020-01-01T00:00:00.000Z";
     const common = { refusal: null, isPowerful: false, password: "SCRAM-x", groups: [], closed: [] };
     const [own, login] = [
@@ -450,7 +456,7 @@ describe("a role's lock and expiry", () => {
   });
 
   test("do not open the role itself once the rotation is forgotten", async () => {
-    const { fake } = declaring(10);
+    const { fake } = declaring();
     await request(fake, "PUT", `${PATH}/app`, { login: true, validUntil });
     await request(fake, "POST", ROTATION, { password: "x" });
     const generation = fake.state?.generation;
@@ -461,7 +467,7 @@ describe("a role's lock and expiry", () => {
 });
 
 test("an expiry after the year 9999 is stored so that it compares as a late one", async () => {
-  const { fake } = declaring(10);
+  const { fake } = declaring();
   await request(fake, "PUT", `${PATH}/app`, { validUntil: "9999-12-31T23:59:59-08:00" });
   expect(wishOf(fake)?.validUntil).toBe("9999-12-31T23:59:59.999Z");
 });

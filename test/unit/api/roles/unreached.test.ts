@@ -1,7 +1,9 @@
 /** The notices about members and sites at which withdrawn access may still work. */
+
 import { describe, expect, test } from "bun:test";
 import { defined } from "../../../../src/base/assert.ts";
 import { err, ok } from "../../../../src/base/result.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { MemberStatus, PostgresStatus } from "../../../../src/cluster/observation.ts";
 import type { LinkStatus } from "../../../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -42,7 +44,7 @@ async function noticesOf(fake: Fake, [method, path, body = {}]: Call): Promise<s
 }
 
 async function cluster(over: Partial<ClusterState> = {}): Promise<Fake> {
-  const fake = living({ featureLevel: 10, ...over });
+  const fake = living(over);
   const role = { login: true, password: "the-old-one", connectionLimit: 5, memberOf: { staff: "admin" } };
   await noticesOf(fake, ["PUT", APP, role]);
   await noticesOf(fake, onTables({ "*": { ann: [], app: ["select", "insert"] }, pay: { ann: ["select"] } }));
@@ -169,7 +171,7 @@ describe("a linked site", () => {
   async function linked(over: Partial<LinkStatus> = {}): Promise<Fake> {
     const fake = await cluster({ link });
     const status: Partial<MemberStatus> = {
-      link: { heardAgoMs: 10, lagBytes: 0, problem: null, featureLevel: 10, ...over },
+      link: { heardAgoMs: 10, lagBytes: 0, problem: null, featureLevel: FEATURE_LEVEL, ...over },
     };
     fake.local = statusOf(M1, PRIMARY, status);
     return fake;

@@ -229,7 +229,7 @@ function withExpired(nowMs: number): ClusterState {
   const [token] = tokens;
   if (token === undefined) throw new Error("the fixture has tokens");
   const expired = { ...token, id: "expired-1", scope: "admin", expiresAtMs: nowMs } as const;
-  return stateOf({ featureLevel: 4, tokens: [...tokens, expired] });
+  return stateOf({ tokens: [...tokens, expired] });
 }
 
 const ENDPOINTS: readonly Endpoint[] = operationsOf(DOCUMENT).map(

@@ -9,7 +9,7 @@ const UPDATE_ONLY = { "if-match": "*" };
 const ROLE = "/v1/access/roles/app";
 
 function cluster(): Fake {
-  const fake = living({ featureLevel: 10 });
+  const fake = living();
   const taken = ["taken"];
   fake.hosts["object-names"] = () =>
     ok({ role: taken, database: ["sales", "taken"], slot: taken, publication: taken, subscription: taken });

@@ -8,6 +8,7 @@ import type { Api } from "../../../../src/api/server/create-api.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import { err, ok } from "../../../../src/base/result.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 import {
@@ -308,7 +309,7 @@ describe("write requests", () => {
   test("initialize takes over the PostgreSQL on a member: its rules first, and nothing where it cannot be", async () => {
     const fake = createFake();
     fake.onCommand = (command) => beginOperation(fake, command);
-    fake.state = stateOf({ initialization: null, reign: null, systemIdentifier: null, featureLevel: 5 });
+    fake.state = stateOf({ initialization: null, reign: null, systemIdentifier: null });
     fake.local = statusOf(M1, { kind: "foreign", detail: "/data holds a PostgreSQL 17" });
     fake.observations = new Map([M2, M3].map((id) => [id, observed(statusOf(id, { kind: "absent" }))]));
     const body = JSON.stringify({ method: "existing", primary: "m1" });
@@ -552,7 +553,7 @@ describe("write requests", () => {
 });
 
 describe("forming and joining", () => {
-  const headers = { "x-guacamole-feature-level": "5" };
+  const headers = { "x-guacamole-feature-level": `${FEATURE_LEVEL}` };
   const admit = {
     tokenId: "join-1",
     secret: SECRET,

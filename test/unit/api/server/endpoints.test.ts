@@ -52,7 +52,7 @@ test.each([
   ["DELETE", "/v1/members/m3", 202],
   ["POST", "/v1/members/m3/reinitialize", 202],
 ])("%s %s gets its first answer again, when a new request would be refused", async (method, path, status) => {
-  const fake = living({ featureLevel: 6 });
+  const fake = living();
   await request(fake, "PUT", "/v1/access/roles/app", {});
   await request(fake, "PUT", "/v1/replication/slots/nightly", {});
   expect((await request(fake, method, path, {}, KEY)).status).toBe(status);
@@ -66,7 +66,7 @@ test.each([
 test.each(["slots", "publications", "subscriptions", "consumers"])(
   "the list of %s has the ETag that their changes take",
   async (list) => {
-    const fake = living({ featureLevel: 6 });
+    const fake = living();
     const etag = (await request(fake, "GET", `/v1/replication/${list}`)).headers.get("etag") ?? "none";
     const add = (name: string) =>
       request(fake, "PUT", `/v1/replication/slots/${name}`, {}, { "if-match": etag });
@@ -79,13 +79,13 @@ test("a read of something else than the spec has no ETag", async () => {
 });
 
 test("a dry run commits nothing", async () => {
-  const fake = living({ featureLevel: 6 });
+  const fake = living();
   expect((await request(fake, "DELETE", "/v1/access/hba?dryRun=true")).status).toBe(200);
   expect(kinds(fake)).toEqual([]);
 });
 
 test("an action that commits nothing is in the audit trail, and needs no leader", async () => {
-  const fake = living({ featureLevel: 6 });
+  const fake = living();
   expect((await request(fake, "POST", "/v1/members/m2/reload", {})).status).toBe(200);
   const events = fake.commands.flatMap((command) => apply(fake.state, command).events);
   expect(events).toMatchObject([
@@ -100,7 +100,7 @@ test.each([
   ["PUT", "/v1/access/roles/app"],
   ["POST", "/v1/members/m3/reinitialize"],
 ])("%s %s has no dry run, and refuses one instead of making the change", async (method, path) => {
-  const fake = living({ featureLevel: 6 });
+  const fake = living();
   const refused = await request(fake, method, `${path}?dryRun=true`, {});
   expect(await refused.json()).toMatchObject({ status: 422, errors: [{ field: "dryRun" }] });
   expect(kinds(fake)).toEqual([]);

@@ -5,7 +5,6 @@ import { type TSchema, t } from "elysia";
 import { EVENT_SENTENCES } from "../../../../src/api/history/event-sentences.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { SchemaComponents } from "../../../../src/api/server/openapi-schema.ts";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { OPERATION_RULES } from "../../../../src/cluster/history/operation-table.ts";
 import { AnswerCheck } from "../../../support/openapi-answers.ts";
 import { examplePath, operationsOf } from "../../../support/openapi-requests.ts";
@@ -77,7 +76,7 @@ describe("the OpenAPI document", () => {
   test("requires a body exactly where an empty one is refused", async () => {
     const wrong: string[] = [];
     const fake = createFake({ clock: pollingClock() });
-    fake.state = stateOf({ featureLevel: FEATURE_LEVEL });
+    fake.state = stateOf();
     // So nothing changes, and no request waits for its effect.
     fake.answer = { kind: "applied", outcome: { ok: false, code: "stale-epoch" } };
     const api = checkedApi(fake.ports);

@@ -1,10 +1,9 @@
 /** A name in a path reaches its endpoint as the client meant it, whatever the router makes of its escapes. */
 import { expect, test } from "bun:test";
-import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { living, request } from "../fixture.ts";
 
 async function rolesAfterPutting(encodedName: string): Promise<readonly string[]> {
-  const fake = living({ featureLevel: FEATURE_LEVEL });
+  const fake = living();
   await request(fake, "PUT", `/v1/access/roles/${encodedName}`, { login: true });
   return Object.keys(fake.state?.spec.declared?.roles ?? {});
 }

@@ -76,7 +76,7 @@ test("a word is checked, and what only a later release knows is not stored", asy
 test("a token can be tried, works once, and not after its time", async () => {
   const secret = "the-secret-of-the-token";
   const invited = (expiresAtMs: number) =>
-    memberOf(after(stateOf({ featureLevel: 6 }), { kind: "add-link", linkId: LINK_ID, secret, expiresAtMs }));
+    memberOf(after(stateOf(), { kind: "add-link", linkId: LINK_ID, secret, expiresAtMs }));
   const introduce = ({ post }: ReturnType<typeof invited>, isTrial: boolean) =>
     post("/v1/site/introduction", credentialOf({ secret }, false), {
       site: describeOwnSite(second),
@@ -97,7 +97,7 @@ test("the link's secret and the source's password are in no audit entry, and sup
   const asked = { address: null, request: "POST /v1/site" };
   const source = { hosts: ["a:5432"], user: "r", password: "of-the-source", tls: "require" } as const;
   const changes = [
-    apply(stateOf({ featureLevel: 6 }), {
+    apply(stateOf(), {
       ...commandOf({ kind: "add-link", linkId: LINK_ID, secret: LINK_SECRET }),
       asked,
     }),

@@ -39,7 +39,7 @@ test.each([
   ["PUT", "/v1/access/roles/app", { login: false }],
 ])("%s %s %j is refused in a cluster that follows, and changes nothing", async (method, path, body) => {
   const fake = createFake();
-  fake.state = stateOf({ featureLevel: 6, reign: null, following });
+  fake.state = stateOf({ reign: null, following });
   fake.local = statusOf(M1, STANDBY, { backupTool: "pgbackrest" });
   applyCommands(fake);
   const headers = { authorization: `Bearer ${ADMIN}`, "content-type": "application/json" };

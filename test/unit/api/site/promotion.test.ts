@@ -33,7 +33,6 @@ function following(
   const source = { hosts: ["a:5432"], user: "r", password: "secret", tls: "require" } as const;
   const history = { timeline, ancestors: [], mark: null };
   fake.state = stateOf({
-    featureLevel: 6,
     reign: null,
     following: {
       epoch: 1 as Epoch,

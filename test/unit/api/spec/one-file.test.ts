@@ -49,7 +49,7 @@ describe("the section members", () => {
   const file = { members: { m2: { zone: "b", failoverPriority: 10 } }, placement: { preferredZone: "b" } };
 
   test("is one change with a placement that needs it, and is not shown", async () => {
-    const fake = living({ featureLevel: 7 });
+    const fake = living();
     const tried = await applied(fake, file, "?dryRun=true");
     expect(tried.changes.map(({ path, after }) => [path, after])).toEqual([
       ["members.m2.failoverPriority", 10],
@@ -67,7 +67,7 @@ describe("the section members", () => {
   });
 
   test("leaves the tags that it does not name", async () => {
-    const fake = living({ featureLevel: 7 });
+    const fake = living();
     await put(fake, file);
     await put(fake, { placement: null });
     await put(fake, { members: { m2: { failoverPriority: 3 } } });
@@ -77,7 +77,7 @@ describe("the section members", () => {
   });
 
   test("tells of a name that no member has, and applies the rest", async () => {
-    const fake = living({ featureLevel: 7 });
+    const fake = living();
     const { notices } = await applied(fake, { members: { m1: { zone: "a" }, m9: { zone: "c" } } });
     expect(notices).toEqual([
       expect.stringContaining(wording("was-skipped-because-members-are", '"m9"', "m1, m2, m3")),
@@ -86,7 +86,7 @@ describe("the section members", () => {
   });
 
   test("is refused with the rest, without its scope, and beside older members", async () => {
-    const [fake, tags] = [living({ featureLevel: 7 }), { members: file.members }];
+    const [fake, tags] = [living(), { members: file.members }];
     const elsewhere = { ...tags, placement: { preferredZone: "c" } };
     expect(await refusal(fake, "PUT", "/v1/spec", elsewhere)).toBe("invalid-request");
     expect(await refusal(fake, "PUT", "/v1/spec", tags, VIEWER)).toBe("scope-insufficient");
@@ -164,13 +164,10 @@ describe("the same file, applied again", () => {
   test("leaves the drift that came from the other site, once this one writes", async () => {
     const { link, generation } = FOLLOWING;
     const step = { declares: { roles: { app: {} }, drift: "report" } } as const;
-    const mirrored = after(
-      { ...FOLLOWING, featureLevel: 7 },
-      { kind: "mirror-site", linkId: link?.id ?? "", generation, step },
-    );
+    const mirrored = after(FOLLOWING, { kind: "mirror-site", linkId: link?.id ?? "", generation, step });
     const fake = living({
       ...mirrored,
-      ...stateOf({ spec: mirrored.spec, featureLevel: 7 }),
+      ...stateOf({ spec: mirrored.spec }),
       following: null,
     });
     await applied(fake, { declared: { roles: { app: {} } } });
@@ -179,7 +176,7 @@ describe("the same file, applied again", () => {
 });
 
 describe("a spec before there is data", () => {
-  const EMPTY = { featureLevel: 7, initialization: null, reign: null, systemIdentifier: null };
+  const EMPTY = { initialization: null, reign: null, systemIdentifier: null };
 
   test("drops nothing of a server that is taken over", () => {
     const declared = {

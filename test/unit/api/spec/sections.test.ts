@@ -12,7 +12,7 @@ type Sent = readonly [method: string, path: string, body: object];
 function answers(state: Partial<ClusterState>, ...requests: readonly Sent[]): Promise<string[]> {
   return Promise.all(
     requests.map(async (sent) => {
-      const answer = await request(living({ featureLevel: 6, ...state }), ...sent);
+      const answer = await request(living(state), ...sent);
       return answer.ok ? "200" : `${answer.status} ${(await read<ProblemDocument>(answer)).detail}`;
     }),
   );

@@ -14,7 +14,7 @@ const calm = (calmMs: number) => ({ failover: { calmMs } });
 
 describe("versions of the spec", () => {
   test("are listed with their reasons, compared, and restored", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     await ask(fake, "PATCH", "/v1/topology", calm(1_000), { "x-reason": "erste%20Ma%C3%9Fnahme" });
     await ask(fake, "PATCH", "/v1/topology", calm(2_000), { "x-reason": "100% sure" });
     const { versions, generation } = await read<SpecHistoryDocument>(
@@ -38,7 +38,7 @@ describe("versions of the spec", () => {
   });
 
   test("restore two thousand rules that others replaced", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     const put = (network: number) =>
       ask(fake, "PUT", "/v1/access/hba", {
         text: Array.from(
@@ -62,7 +62,7 @@ describe("versions of the spec", () => {
   });
 
   test("are read page by page, each once", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     for (let at = 1; at <= 7; at += 1) await ask(fake, "PATCH", "/v1/topology", calm(at * 1_000));
     for (const limit of [1, 2, 3, 7, 50]) {
       const told: number[] = [];
@@ -80,7 +80,7 @@ describe("versions of the spec", () => {
   });
 
   test("are 404 if they do not exist, 412 with an outdated version, and 403 for a viewer", async () => {
-    const fake = living({ featureLevel: 4 });
+    const fake = living();
     const problem = async (...args: readonly [string, string, object?, Record<string, string>?]) => {
       const answer = await ask(fake, ...args);
       return [answer.status, (await read<ProblemDocument>(answer)).code];

@@ -78,7 +78,7 @@ const FULL: ClusterSpec = {
 
 let fake: Fake;
 beforeEach(() => {
-  fake = living({ featureLevel: 4, spec: FULL });
+  fake = living({ spec: FULL });
   fake.hosts["read-settings"] = () =>
     ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
 });
@@ -335,7 +335,7 @@ describe("the whole spec", () => {
             declared: { revision: 1, roles: withSince },
             postgres: { parameters: { cluster } },
           };
-          fake.state = stateOf({ featureLevel: 4, spec });
+          fake.state = stateOf({ spec });
           const body = await shown();
           expect(await put(body, "viewer")).toMatchObject({ changes: [] });
           expect(agreed().spec).toBe(spec);

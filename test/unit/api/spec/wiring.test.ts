@@ -11,7 +11,7 @@ import { ApiProblem } from "../../../../src/api/http/problem.ts";
 import { type Section, type SpecCall, withSections } from "../../../../src/api/spec/section.ts";
 import { describeSpec, SECTIONS } from "../../../../src/api/spec/spec-body.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
-import { FEATURE_LEVEL, isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
+import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import { createAuthority } from "../../../../src/peer/certificates.ts";
 import { IS_RECORDING, readFixture, writeFixture } from "../../../support/releases/fixtures.ts";
 import { loadRelease } from "../../../support/releases/released-source.ts";
@@ -48,7 +48,7 @@ if (IS_RECORDING) {
   writeFixture(LAST_RELEASE, FIXTURE, `${paths.join("\n")}\n`);
 }
 
-const state = stateOf({ featureLevel: FEATURE_LEVEL });
+const state = stateOf();
 const call = { state, caller: { scopes: ["admin"] }, hasPasswords: true } as unknown as SpecCall;
 const releasedPaths = readFixture(LAST_RELEASE, FIXTURE).split("\n");
 

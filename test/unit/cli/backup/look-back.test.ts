@@ -1,4 +1,5 @@
 /** `restore find`, `open`, `status` and `close`, through the real routes to a host that is played. */
+
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import type {
@@ -6,6 +7,7 @@ import type {
   SearchOrCopyQuestion,
   SearchOrCopyReport,
 } from "../../../../src/cluster/backup/search-or-copy.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { unknownKindMessage } from "../../../../src/supervisor/socket/protocol.ts";
 import {
@@ -47,7 +49,7 @@ beforeEach(async () => {
   member = await startFakeMember();
   const { fake } = member;
   Object.assign(fake.ports.clock, { wallMs: () => NOW_MS });
-  setLevel(8);
+  setLevel(FEATURE_LEVEL);
   applyCommands(fake);
   asked = [];
   const reports = new Map<string, SearchOrCopyReport>();

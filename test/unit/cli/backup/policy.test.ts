@@ -14,7 +14,6 @@ const atLevel = (featureLevel: number) => {
 beforeEach(async () => {
   member = await startFakeMember();
   applyCommands(member.fake);
-  atLevel(6);
   removals = 0;
   member.fake.hosts.expire = (_leader, { retention, isDryRun }) => {
     removals += Number(!isDryRun);
@@ -102,7 +101,6 @@ test.each<[Omit<StanzaStatus, "name">, unknown[]]>([
   [{ state: "pending" }, [expect.stringContaining(wording("stanza-is-not-ready-yet"))]],
   [{ state: "unusable", problem: "Not a directory" }, [expect.stringContaining("Not a directory")]],
 ])("a new stanza is waited for, and its setting holds: %j", async (found, notices) => {
-  atLevel(7);
   const names = ["archive_mode", "archive_timeout", "archive_command", "restore_command"];
   const settings = names.map((name) => ({ ...WORK_MEM, name, type: "string" as const, unit: null }));
   member.fake.hosts["try-archive"] = () => ok({ problem: null });

@@ -8,7 +8,17 @@ import { keyIdOf } from "../../../../src/cluster/backup/state-keys.ts";
 import type { Parameters } from "../../../../src/cluster/parameters/parameters.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, CONNECTIONS, read, request, stateOf, WORK_MEM } from "../../api/fixture.ts";
+import {
+  applyCommands,
+  CONNECTIONS,
+  M1,
+  PRIMARY,
+  read,
+  request,
+  stateOf,
+  statusOf,
+  WORK_MEM,
+} from "../../api/fixture.ts";
 import { startFakeMember } from "../fake-member.ts";
 
 const member = await startFakeMember();
@@ -21,7 +31,7 @@ const BACKUPS = { schedule: { full: "@daily" }, retention: { fullBackups: 2 }, p
 
 function begin(cluster: Parameters, backups: BackupsSpec, over: Partial<ClusterState> = {}): void {
   const spec = { ...stateOf().spec, postgres: { parameters: { cluster } }, backups };
-  fake.state = stateOf({ featureLevel: 7, spec, ...over });
+  fake.state = stateOf({ spec, ...over });
   fake.commands.length = 0;
   fake.hosts["read-settings"] = () =>
     ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
@@ -145,7 +155,9 @@ test.each<[Parameters, BackupsSpec, string | null]>([
 test("status says that no backup is known, without a warning, until one has succeeded", async () => {
   begin({}, {});
   expect((await status()).warnings.filter(({ code }) => code !== "not-writable")).toEqual([]);
-  // This cluster takes no writes, and in an outage only --verbose shows advice.
+  expect((await member.guacamole(["status"])).out).toContain(wording("knows-of-no-backup"));
+  // Without standbys this cluster takes no writes, and in an outage only --verbose shows advice.
+  fake.local = statusOf(M1, { ...PRIMARY, standbys: [] });
   const shown = async () => (await member.guacamole(["status", "--verbose"])).out;
   expect((await member.guacamole(["status"])).out).not.toContain(wording("knows-of-no-backup"));
   expect(await shown()).toContain(wording("knows-of-no-backup"));

@@ -31,7 +31,6 @@ beforeEach(async () => {
   const { fake } = member;
   Object.assign(fake.ports.clock, { wallMs: clock.wallMs });
   fake.state = stateOf({
-    featureLevel: 6,
     spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster: { restore_command: "fetch %f %p" } } } },
     reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors: [] } }),
   });

@@ -11,14 +11,13 @@ import { parseSpecFile } from "../../../../src/cli/spec/read-spec.ts";
 import { socketPathIn } from "../../../../src/config/config-file.ts";
 import { ClientAuthority } from "../../../support/identity/client-authority.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, stateOf } from "../../api/fixture.ts";
+import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
 let directory: string;
 beforeEach(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 4 });
   applyCommands(member.fake);
   member.fake.hosts["read-settings"] = () => ok({ settings: [], prefixes: [], fileErrors: [], takenOut: [] });
   directory = mkdtempSync(join(tmpdir(), "saved-"));

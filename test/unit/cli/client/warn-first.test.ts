@@ -58,7 +58,7 @@ describe("on a terminal", () => {
     member.fake.hosts["read-settings"] = () =>
       ok({ settings: [loaded], prefixes: [], fileErrors: [], takenOut: [] });
     member.fake.hosts["try-parameters"] = () => ok({ kind: "fits" });
-    member.fake.state = stateOf({ featureLevel: 6 });
+    member.fake.state = stateOf();
     member.onSleep = () => member.interrupt.abort();
     const { code } = await member.guacamole(["config", "set", `${name}=pg_cron`, "--restart"], onTerminal);
     expect(said).toContain("removes pgaudit");

@@ -8,7 +8,6 @@ const CODE = `#code=gcm_link.m1.${"s".repeat(32)}`;
 let member: FakeMember;
 beforeEach(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 6 });
   applyCommands(member.fake);
 });
 afterEach(() => member.close());

@@ -26,7 +26,6 @@ import { type FakeMember, startFakeMember } from "../fake-member.ts";
 let member: FakeMember;
 beforeEach(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 4 });
   applyCommands(member.fake);
 });
 afterEach(() => member.close());
@@ -131,7 +130,7 @@ describe("guacamole explain", () => {
 test("a refused guacamole failover shows which loss could be accepted, and how", async () => {
   const { fake } = member;
   const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
-  fake.state = stateOf({ featureLevel: 4, reign: reignOf({ fence }) });
+  fake.state = stateOf({ reign: reignOf({ fence }) });
   fake.observations.delete(M3);
   fake.observations.set(M1, observed(statusOf(M1, PRIMARY)));
   fake.selfId = M2;
@@ -152,7 +151,7 @@ describe("while a failover is held, --accept-loss is printed only where it works
     const { fake } = member;
     const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
     const members = [memberOf(M1, "m1"), memberOf(M2, "m2", m2), memberOf(M3, "m3")];
-    fake.state = stateOf({ featureLevel: 4, members, reign: reignOf({ fence }) });
+    fake.state = stateOf({ members, reign: reignOf({ fence }) });
     fake.observations.delete(M3);
     fake.local = statusOf(M1, PRIMARY, { leading: { reason, text: "It waits." } });
     const commands = [["status"], ["explain"], ["failover"], ["failover", "--accept-loss"]];

@@ -32,8 +32,7 @@ const EMPTIES = wording("empties-these-unlogged-tables-alter", "shop.public.cart
 const SLOT = { name: "warehouse", database: "sales", isActive: true, isKept: true, isLost: false };
 
 function report(ofPrimary: Partial<MemberStatus> = {}, ofM2: Partial<MemberStatus> = {}): void {
-  const standbys = PRIMARY.standbys.map((each) => ({ ...each, name: `guacamole:${each.name}` }));
-  const local = statusOf(M1, { ...PRIMARY, standbys }, { instance: "a", ...ofPrimary });
+  const local = statusOf(M1, PRIMARY, { instance: "a", ...ofPrimary });
   member.fake.local = local;
   member.fake.observations = new Map([
     [M1, observed(local)],
@@ -62,7 +61,6 @@ beforeEach(async () => {
   member = await startFakeMember();
   const { fake } = member;
   fake.state = stateOf({
-    featureLevel: 7,
     reign: reignOf({ lineage: { timeline: PRIMARY.timeline, ancestors: [] } }),
   });
   applyCommands(fake);

@@ -6,17 +6,7 @@ import type { HbaDocument } from "../../../../src/api/hba/access-documents.ts";
 import { describePoolerRules } from "../../../../src/api/pooler/describe-pooler-rules.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import {
-  applyCommands,
-  M1,
-  M2,
-  M3,
-  observed,
-  PRIMARY,
-  STANDBY,
-  stateOf,
-  statusOf,
-} from "../../api/fixture.ts";
+import { applyCommands, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -37,7 +27,6 @@ function follow(): void {
 
 beforeAll(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 4 });
   applyCommands(member.fake);
   member.onSleep = follow;
   directory = mkdtempSync(join(tmpdir(), "hba-cli-"));

@@ -3,13 +3,11 @@ import type { AuditRecordDocument } from "../../../../src/api/history/event-docu
 import { apply } from "../../../../src/cluster/apply.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import type { Fake } from "../../api/fixture.ts";
-import { stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
 beforeEach(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 4 });
   tellEvents(member.fake);
 });
 afterEach(() => member.close());

@@ -24,7 +24,6 @@ let member: FakeMember;
 beforeEach(async () => {
   member = await startFakeMember();
   applyCommands(member.fake);
-  member.fake.state = stateOf({ featureLevel: 4 });
 });
 afterEach(() => member.close());
 
@@ -90,7 +89,6 @@ describe("certificates", () => {
       expiresAtMs: 2 ** 42,
     });
     member.fake.state = stateOf({
-      featureLevel: 4,
       roleCertificates: [of("app", NEXT), of("other", PRESENT)],
     });
     await member.guacamole(["certificates", "rotate-authority", "--hold"]);

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ClientAuthority } from "../../../support/identity/client-authority.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, stateOf } from "../../api/fixture.ts";
+import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 const authority = await ClientAuthority.create([{ CN: ["Corp CA"] }]);
@@ -12,7 +12,6 @@ let member: FakeMember;
 let directory: string;
 beforeEach(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 5 });
   applyCommands(member.fake);
   directory = mkdtempSync(join(tmpdir(), "cli-certificate-"));
 });

@@ -1,14 +1,13 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { LocalIssuer } from "../../../support/identity/local-issuer.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, stateOf } from "../../api/fixture.ts";
+import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
 let issuer: LocalIssuer;
 beforeEach(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 4 });
   applyCommands(member.fake);
   issuer = await LocalIssuer.start();
 });

@@ -9,7 +9,6 @@ import { type FakeMember, startFakeMember } from "../fake-member.ts";
 let member: FakeMember;
 beforeEach(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 4 });
   applyCommands(member.fake);
 });
 afterEach(() => member.close());
@@ -60,7 +59,7 @@ test("revoking a token names what stems from it, and its break-glass access keep
     token("nested", "id-spare"),
     token("bob", "local"),
   ];
-  member.fake.state = stateOf({ featureLevel: 10, tokens });
+  member.fake.state = stateOf({ tokens });
   const body = { reason: "the disk is full", address: "10.0.0.9" };
   const granted = await checkedApi(member.fake.ports).handle(
     new Request("http://localhost/v1/access/break-glass", {

@@ -3,17 +3,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { EXIT } from "../../../../src/cli/client/exit-code.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import {
-  applyCommands,
-  M1,
-  M2,
-  M3,
-  observed,
-  PRIMARY,
-  STANDBY,
-  stateOf,
-  statusOf,
-} from "../../api/fixture.ts";
+import { applyCommands, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 const NOTE = wording("as-superuser-and-roles", "app, etl");
@@ -23,11 +13,8 @@ let member: FakeMember;
 beforeEach(async () => {
   member = await startFakeMember();
   const { fake } = member;
-  const standbys = PRIMARY.standbys.map((each) => ({ ...each, name: `guacamole:${each.name}` }));
-  const synchronous = { ...PRIMARY.synchronous, names: 'ANY 1 ("guacamole:m2", "guacamole:m3")' };
-  fake.state = stateOf({ featureLevel: 6 });
   applyCommands(fake);
-  fake.local = statusOf(M1, { ...PRIMARY, standbys, synchronous }, { postgresMajor: 16 });
+  fake.local = statusOf(M1, PRIMARY, { postgresMajor: 16 });
   fake.observations = new Map([M2, M3].map((id) => [id, observed(statusOf(id, STANDBY))]));
   fake.hosts["code-authors"] = () => ok(["app", "etl"]);
 });

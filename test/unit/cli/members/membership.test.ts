@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, PRIMARY, statusOf } from "../../api/fixture.ts";
@@ -16,8 +17,6 @@ beforeEach(async () => {
   member = await startFakeMember();
   directory = mkdtempSync(join(tmpdir(), "guacamole-cli-"));
   applyCommands(member.fake);
-  const { state } = member.fake;
-  if (state !== null) member.fake.state = { ...state, featureLevel: 4 };
 });
 afterEach(async () => {
   await member.close();
@@ -75,7 +74,7 @@ describe("member remove", () => {
         return;
       }
       const released = { ...state.reign, cohort: { standbyIds: [M2], k: 1 } };
-      member.fake.state = { ...state, featureLevel: 7, reign: released };
+      member.fake.state = { ...state, reign: released };
       member.fake.onCommand({
         id: "f",
         atMs: 1,
@@ -200,9 +199,9 @@ test("member forks lists transactions in doubt", async () => {
 describe("consensus", () => {
   test("shows the Raft group, also with status --verbose", async () => {
     const { out } = await member.guacamole(["consensus"]);
-    expect(out).toEqual(recorded("consensus"));
+    expect(out.replace(`level ${FEATURE_LEVEL}`, "level N")).toEqual(recorded("consensus"));
     expect(out).toStartWith(
-      wording("leader-term-committed-applied-log", "m1", "4", "41", "41", "1", "41", "4"),
+      wording("leader-term-committed-applied-log", "m1", "4", "41", "41", "1", "41", `${FEATURE_LEVEL}`),
     );
     expect(out).toMatch(/^m2 +41 +0 +yes +yes\nm3 +41 +0 +yes +yes$/m);
     expect((await member.guacamole(["status", "--verbose"])).out).toContain(out);

@@ -6,6 +6,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import { compareInspections } from "../../../../src/cli/members/compare-survivors.ts";
 import type { Inspection, NewGroupPlan, RecoverPorts } from "../../../../src/cli/members/recover-ports.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -40,7 +41,7 @@ function inspection(memberName: string, over: Partial<Inspection> = {}): Inspect
     members: ["m1", "m2", "m3", "m4", "m5"],
     primary: "m1",
     epoch: 3,
-    featureLevel: 4,
+    featureLevel: FEATURE_LEVEL,
     flaws: [],
     ...over,
   };

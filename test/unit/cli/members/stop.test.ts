@@ -1,17 +1,13 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { memberById } from "../../../../src/cluster/state.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, M1, M2, PRIMARY, statusOf } from "../../api/fixture.ts";
+import { applyCommands, M2 } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
 beforeEach(async () => {
   member = await startFakeMember();
   applyCommands(member.fake);
-  const { state } = member.fake;
-  if (state !== null) member.fake.state = { ...state, featureLevel: 5 };
-  const standbys = PRIMARY.standbys.map((each) => ({ ...each, name: `guacamole:${each.name}` }));
-  member.fake.local = statusOf(M1, { ...PRIMARY, standbys });
 });
 afterEach(() => member.close());
 

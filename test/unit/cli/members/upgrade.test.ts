@@ -1,18 +1,30 @@
 import { expect, test } from "bun:test";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "../../api/fixture.ts";
+import {
+  applyCommands,
+  M1,
+  M2,
+  M3,
+  observed,
+  PRIMARY,
+  STANDBY,
+  stateOf,
+  statusOf,
+} from "../../api/fixture.ts";
 import { startFakeMember } from "../fake-member.ts";
 
 test("guacamole upgrade shows the releases and until when a downgrade is possible, and finish ends that", async () => {
   const member = await startFakeMember();
+  member.fake.state = stateOf({ featureLevel: FEATURE_LEVEL - 1 });
   applyCommands(member.fake);
-  const upgraded = { featureLevel: 5, release: "0.3.0 (b)", upgradedAtMs: 0 };
+  const upgraded = { release: "0.9.0 (b)", upgradedAtMs: 0 };
   member.fake.local = statusOf(M1, PRIMARY, upgraded);
   member.fake.observations = new Map(
     [M2, M3].map((id) => [id, observed(statusOf(id, STANDBY, upgraded))] as const),
   );
   const { out } = await member.guacamole(["upgrade"]);
-  expect(out.split("\n").slice(0, 2)).toEqual(["MEMBER  RELEASE", "m1      0.3.0 (b)"]);
+  expect(out.split("\n").slice(0, 2)).toEqual(["MEMBER  RELEASE", "m1      0.9.0 (b)"]);
   expect(out).toContain(wording("downgrade-is-possible-until", "1970-01-02T00:00:00.000Z"));
   expect((await member.guacamole(["status"])).out).toContain(
     wording("every-member-is-upgraded-downgrade", "1970-01-02"),

@@ -9,7 +9,6 @@ let member: FakeMember;
 beforeEach(async () => {
   member = await startFakeMember();
   applyCommands(member.fake);
-  change({ featureLevel: 6 });
 });
 afterEach(() => member.close());
 

@@ -12,8 +12,6 @@ beforeEach(async () => {
   member = await startFakeMember();
   pending = false;
   applyCommands(member.fake);
-  const { state } = member.fake;
-  if (state !== null) member.fake.state = { ...state, featureLevel: 4 };
   member.fake.hosts["read-settings"] = (id: string) =>
     ok({
       settings: [WORK_MEM, { ...CONNECTIONS, pendingRestart: pending && id === M2 }],

@@ -11,7 +11,6 @@ beforeEach(async () => {
   member = await startFakeMember();
   const { fake } = member;
   applyCommands(fake);
-  fake.state = stateOf({ featureLevel: 7 });
   for (const id of [M1, M2]) setPooler(fake, id, { spec: DEFAULT_POOLER, standby: "m1" });
   fake.hosts["describe-pooler"] = () => ok(REPORT);
   fake.hosts["reconnect-pooler"] = () => ok({ ended: 4, left: 1 });

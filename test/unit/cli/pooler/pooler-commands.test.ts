@@ -16,7 +16,6 @@ beforeEach(async () => {
   member = await startFakeMember();
   const { fake } = member;
   applyCommands(fake);
-  fake.state = stateOf({ featureLevel: 6 });
   for (const id of [M1, M2, M3]) setPooler(fake, id, { spec: DEFAULT_POOLER });
   fake.hosts["describe-pooler"] = (id) => (id === M1 ? ok(REPORT) : err("it does not answer"));
 });
@@ -26,6 +25,8 @@ const run = (line: string) => member.guacamole(line.split(" "));
 const stored = () => poolerOf(member.fake.state?.spec ?? {});
 
 test("show has the settings, each host and the pools that are known", async () => {
+  const pooler = { ...DEFAULT_POOLER, isChosen: true } as const;
+  member.fake.state = stateOf({ spec: { ...DEFAULT_SPEC, pooler } });
   setPooler(member.fake, M2, { state: "down", problem: "there is no program pgbouncer" });
   const { out } = await run("pooler show");
   expect(out).toStartWith(
@@ -50,7 +51,7 @@ test("set changes what is given, and ends when the poolers have it", async () =>
   expect(stored()).toEqual({ mode: "session", poolSize: 7, maxClients: 1_000, pauseTimeoutMs: 5_000 });
   expect([code, out.includes(wording("not-seen"))]).toEqual([0, false]);
   await run("pooler set --mode transaction --pool-size 20 --pause-timeout 2s");
-  expect(member.fake.state?.spec.pooler).toBeUndefined();
+  expect(member.fake.state?.spec.pooler).toEqual({ ...DEFAULT_POOLER, isChosen: true });
 });
 
 test("set fails with a pooler that keeps its old settings, and names one that is not heard", async () => {
@@ -84,8 +85,9 @@ test("show has the budget, and says when the clients of the real pools could ask
 });
 
 test("the reserve can be set and taken back, from the feature level that knows it", async () => {
+  member.fake.state = stateOf({ featureLevel: 6 });
   expect((await run("pooler set --reserve 25 --no-wait")).code).not.toBe(0);
-  member.fake.state = stateOf({ featureLevel: 7 });
+  member.fake.state = stateOf();
   await run("pooler set --reserve 0 --no-wait");
   await run("pooler set --pool-size 7 --no-wait");
   expect(stored()).toMatchObject({ reserve: 0, poolSize: 7 });
@@ -139,7 +141,7 @@ test.each([
   ["npgsql", "No Reset On Close"],
 ])("dsn --format %s has %s only where the role may have transaction pooling", async (format, cure) => {
   const pooler = { ...DEFAULT_POOLER, mode: "session", roles: { web: { mode: "transaction" } } } as const;
-  member.fake.state = stateOf({ featureLevel: 7, spec: { ...DEFAULT_SPEC, pooler } });
+  member.fake.state = stateOf({ spec: { ...DEFAULT_SPEC, pooler } });
   const hasCure = async (words: string) => {
     const { out, err } = await run(`dsn --format ${format} ${words}`);
     return `${out}${err}`.includes(cure);

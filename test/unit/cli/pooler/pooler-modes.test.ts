@@ -1,4 +1,5 @@
 /** What is a choice of a mode and what is none, by command, request and file; and what each says. */
+
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,6 +8,7 @@ import { describeUnchosenMode } from "../../../../src/api/pooler/describe-modes.
 import type { PoolerDocument } from "../../../../src/api/pooler/pooler-documents.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import { ok } from "../../../../src/base/result.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { TRANSACTION_POOLING_CAVEATS as BREAKS } from "../../../../src/cluster/pooler/mode-notices.ts";
 import {
   DEFAULT_POOLER,
@@ -45,7 +47,7 @@ afterEach(async () => {
   await member.close();
 });
 
-function begin(pooler: PoolerSpec | null, featureLevel = 7): void {
+function begin(pooler: PoolerSpec | null, featureLevel = FEATURE_LEVEL): void {
   const { spec, members } = stateOf();
   member.fake.state = stateOf({
     featureLevel,
@@ -79,7 +81,7 @@ test("status warns with the words of the command, until somebody chooses", async
 });
 
 test("no warning without poolers, with a stored session, or while the choice cannot be stored", async () => {
-  expect(describeUnchosenMode(stateOf({ featureLevel: 7 }))).toEqual([]);
+  expect(describeUnchosenMode(stateOf())).toEqual([]);
   begin({ ...STORED, mode: "session" });
   expect(isWarned()).toBe(false);
   begin(STORED, 6);
@@ -234,7 +236,7 @@ test("the logins of a rotated password have their role's mode", () => {
 });
 
 test("a host's first mode changes neither poolers that run, nor a choice", () => {
-  const fresh = stateOf({ featureLevel: 7 });
+  const fresh = stateOf();
   expect(decideFirstMode(fresh, "transaction")).toMatchObject({
     change: { spec: { pooler: { isChosen: true } } },
   });

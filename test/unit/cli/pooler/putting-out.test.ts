@@ -49,7 +49,7 @@ const DATABASES = new Map([
 
 beforeEach(() => {
   const members = stateOf().members.map((each) => ({ ...each, hasPooler: true as const }));
-  fake.state = stateOf({ featureLevel: 7, members });
+  fake.state = stateOf({ members });
   fake.commands.length = 0;
   for (const id of [M1, M2, M3]) setPooler(fake, id);
   const pools = REPORT.pools.flatMap((pool) => [pool, { ...pool, role: "bö€" }]);

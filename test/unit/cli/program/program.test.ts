@@ -450,7 +450,7 @@ describe("long operations", () => {
 
   test("--at schedules the switchover and does not wait; --list and --cancel show and cancel it", async () => {
     applyCommands(member.fake);
-    member.fake.state = stateOf({ featureLevel: 4 });
+    member.fake.state = stateOf();
     const at = "1970-01-01T01:00:10+01:00";
     const line = wording(
       "switchover-from-to-is-scheduled-for-by",

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { parseTableOptions } from "../../../../src/cli/replication/publication-commands.ts";
 import { wording } from "../../../support/wording/wording.ts";
-import { applyCommands, stateOf } from "../../api/fixture.ts";
+import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -15,7 +15,6 @@ const sales = () => member.fake.state?.spec.declared?.databases?.["sales"];
 
 beforeAll(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 5 });
   applyCommands(member.fake);
   member.onSleep = () => {
     const revision = member.fake.state?.spec.declared?.revision ?? null;
@@ -88,12 +87,17 @@ test("on a terminal a publication that stops writes is set only after a yes", as
   expect(asked).toEqual([
     expect.stringContaining('ALTER TABLE "public"."a ""b" REPLICA IDENTITY USING INDEX "K";'),
   ]);
+  expect((await set("", "--dry-run")).code).toBe(0);
   // A member of 0.3.0 would make the change.
+  const { state } = member.fake;
+  member.fake.state = state && { ...state, featureLevel: 5 };
   expect((await set("", "--dry-run")).code).toBe(3);
+  expect(sales()?.publications).not.toHaveProperty("all");
+  member.fake.state = state;
   expect(sales()?.publications).not.toHaveProperty("all");
   expect([(await set("y")).code, (await set("", "--yes")).code, asked.length]).toEqual([0, 0, 2]);
   member.fake.hosts["foresee-publications"] = () => err("it is busy");
-  expect(await guacamole(["publication", "set", "sales", "all", "--all-tables"])).toMatchObject({
+  expect(await guacamole(["publication", "set", "sales", "more", "--all-tables"])).toMatchObject({
     code: 0,
     err: expect.stringContaining(wording("it-is-not-known-whether-published-tables")),
   });

@@ -9,8 +9,6 @@ let member: FakeMember;
 beforeEach(async () => {
   member = await startFakeMember();
   applyCommands(member.fake);
-  const { state } = member.fake;
-  if (state !== null) member.fake.state = { ...state, featureLevel: 5 };
 });
 afterEach(() => member.close());
 

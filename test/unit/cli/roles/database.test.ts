@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
 import type { DeclaredProblem } from "../../../../src/cluster/roles/catalog.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
-import { applyCommands, stateOf } from "../../api/fixture.ts";
+import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -16,7 +16,6 @@ const wishOf = (name: string) => member.fake.state?.spec.declared?.databases?.[n
 
 beforeAll(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 4 });
   applyCommands(member.fake);
   member.onSleep = () => {
     const revision = member.fake.state?.spec.declared?.revision ?? null;

@@ -17,7 +17,6 @@ let member: FakeMember;
 beforeEach(async () => {
   member = await startFakeMember();
   const { fake } = member;
-  fake.state = stateOf({ featureLevel: 8 });
   applyCommands(fake);
   fake.hosts["object-names"] = () => ok(NAMES);
   fake.hosts["describe-pooler"] = () => ok(null);
@@ -95,7 +94,7 @@ test.each([
 test("removing a parameter that is not configured says so", async () => {
   const { fake } = member;
   const postgres = { parameters: { cluster: { work_mem: "8MB" } } };
-  fake.state = stateOf({ featureLevel: 8, spec: { ...stateOf().spec, postgres } });
+  fake.state = stateOf({ spec: { ...stateOf().spec, postgres } });
   const hint = expect.stringContaining(wording("did-you-mean-name", "work_mem"));
   expect(await run("config reset work_mme")).toMatchObject({ code: 0, out: hint });
 });

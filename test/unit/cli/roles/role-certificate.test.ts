@@ -24,7 +24,6 @@ beforeAll(async () => {
       };
     },
   });
-  member.fake.state = stateOf({ featureLevel: 4 });
   applyCommands(member.fake);
   directory = mkdtempSync(join(tmpdir(), "role-certificate-"));
 });
@@ -63,7 +62,6 @@ test("the private key is created on this host and stays there; a renewed certifi
 test("a certificate is revoked by its serial number or a unique beginning of it; otherwise the candidates are listed", async () => {
   const [ann, bob] = ["4d2f7c0b", "4d2f7c0c"];
   member.fake.state = stateOf({
-    featureLevel: 4,
     members: [],
     roleCertificates: [ann, bob].map((serial) => ({
       serial,

@@ -4,7 +4,7 @@ import { ok } from "../../../../src/base/result.ts";
 import { isScramVerifier, scramVerifier } from "../../../../src/base/scram.ts";
 import type { DeclaredProblem } from "../../../../src/cluster/roles/catalog.ts";
 import { verbatim, wording } from "../../../support/wording/wording.ts";
-import { applyCommands, stateOf } from "../../api/fixture.ts";
+import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -18,7 +18,6 @@ const wishOf = (name: string) => member.fake.state?.spec.declared?.roles?.[name]
 
 beforeAll(async () => {
   member = await startFakeMember();
-  member.fake.state = stateOf({ featureLevel: 4 });
   applyCommands(member.fake);
   // The primary does what is declared as soon as somebody waits for it.
   member.onSleep = () => {

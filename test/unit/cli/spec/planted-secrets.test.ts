@@ -105,7 +105,6 @@ beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), "planted-"));
   for (const kind of ["file", "rule", "password"]) writeFileSync(join(directory, kind), `PLANTED-${kind}\n`);
   const { fake } = member;
-  fake.state = stateOf({ featureLevel: FEATURE_LEVEL });
   fake.onCommand = (command) => {
     const { state: after, outcome, events } = apply(fake.state, command);
     [fake.state, fake.next] = [after, { kind: "applied", outcome }];
@@ -229,7 +228,7 @@ test("what was read with masks can be sent back, and keeps the secrets", async (
   expect(JSON.stringify(secrets())).toBe(JSON.stringify(before).replace("sales-app", "other"));
 
   // Another cluster does not know that this name is a secret.
-  member.fake.state = stateOf({ featureLevel: FEATURE_LEVEL });
+  member.fake.state = stateOf();
   await applied('postgres: {parameters: {cluster: {app.jwt: "***"}}}', [], 3);
 });
 

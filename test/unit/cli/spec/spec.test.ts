@@ -20,8 +20,6 @@ beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), "spec-"));
   file = join(directory, "spec.yaml");
   applyCommands(member.fake);
-  const { state } = member.fake;
-  if (state !== null) member.fake.state = { ...state, featureLevel: 4 };
   member.fake.hosts["read-settings"] = () =>
     ok({ settings: [WORK_MEM, CONNECTIONS], prefixes: [], fileErrors: [], takenOut: [] });
 });

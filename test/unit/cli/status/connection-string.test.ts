@@ -190,7 +190,7 @@ test("postgres.js gets no IPv6 address, which it would misread", () => {
 
 test("readers are not sent to a delayed standby", async () => {
   const postgres = { parameters: { cluster: { restore_command: "cp /wal/%f %p" } } };
-  member.fake.state = stateOf({ featureLevel: 5, spec: { ...DEFAULT_SPEC, postgres } });
+  member.fake.state = stateOf({ spec: { ...DEFAULT_SPEC, postgres } });
   applyCommands(member.fake);
   expect(await member.guacamole(["topology", "set", "--apply-delay", "m3=4h"])).toMatchObject({ code: 0 });
   const hostsFor = async (role: string) =>

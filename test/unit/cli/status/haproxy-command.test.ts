@@ -35,7 +35,6 @@ test("names are followed unless that is turned off, and keep their addresses as 
 });
 
 test("the patient checks follow the heartbeat timeout", async () => {
-  member.fake.state = stateOf({ featureLevel: 9 });
   applyCommands(member.fake);
   expect(await member.guacamole(["topology", "set", "--patience", "30s"])).toMatchObject({ code: 0 });
   expect((await member.guacamole(["haproxy"])).out).toMatch(/\/leader\?hold_ms=9700\n.*\n.* inter 15000ms /);

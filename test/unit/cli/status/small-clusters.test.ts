@@ -137,7 +137,6 @@ test.each([
   "a promotion ends only where it would pull the vote back: %s",
   async (_, voters, away, voting) => {
     twoServers("degrade", voters);
-    Object.assign(member.fake.state ?? {}, { featureLevel: 8 });
     applyCommands(member.fake);
     const stopped = { by: "local", atMs: 0, ...away };
     Object.assign(member.fake.state?.members[1] ?? {}, { voting: "voter", stopped });

@@ -92,7 +92,7 @@ describe("the parameters of a takeover", () => {
   test("name wal_keep_size where members raise it", () => {
     const takeover = takeoverOf(settings({ wal_keep_size: "128MB" }));
     const changesWith = (replication: { memberSlots?: boolean }) => {
-      const state = { ...takeover.state, featureLevel: 8, spec: { ...takeover.state.spec, replication } };
+      const state = { ...takeover.state, spec: { ...takeover.state.spec, replication } };
       return planParameters({ ...takeover, state }).changes?.filter(
         ({ subject }) => subject === "wal_keep_size",
       );

@@ -8,6 +8,7 @@ import { combineParts } from "../../../../src/cluster/adopt/part.ts";
 import type { FoundSlot, SlotFacts } from "../../../../src/cluster/adopt/slot-facts.ts";
 import { planSlots } from "../../../../src/cluster/adopt/slots.ts";
 import { planStandbys } from "../../../../src/cluster/adopt/standbys.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { droppedSlotsAtInitialization } from "../../../../src/cluster/replication/apply-slots.ts";
 import { isNeededForAdoption } from "../../../../src/cluster/replication/replication-slots.ts";
 import { historyOf, SLOTS } from "../../../support/adopt/slots-and-rules.ts";
@@ -46,7 +47,7 @@ function underPatroni(hosts: readonly Partial<HostFacts>[], ...permanent: readon
   }));
 }
 
-function planned(hosts: readonly Partial<HostFacts>[], version = "17.10", featureLevel = 6) {
+function planned(hosts: readonly Partial<HostFacts>[], version = "17.10", featureLevel = FEATURE_LEVEL) {
   const seen = takeoverOf({ version }, [{}, {}], hosts);
   const takeover = { ...seen, state: { ...seen.state, featureLevel } };
   const { state } = takeover;

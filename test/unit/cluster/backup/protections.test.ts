@@ -83,7 +83,7 @@ const changed = (state: ClusterState, spec: ClusterSpec) =>
   after(state, { kind: "change-spec", generation: state.generation, spec });
 
 test("the record stays through other changes, until it is confirmed or the protection is back", () => {
-  const protectedState = stateOf({ featureLevel: 7, spec: specOf({ cluster: ON }) });
+  const protectedState = stateOf({ spec: specOf({ cluster: ON }) });
   const bare = changed(protectedState, specOf({}));
   expect(bare.unconfirmed).toEqual([
     { subject: "archive", atMs: 5, by: "local" },

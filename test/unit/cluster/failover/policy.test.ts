@@ -33,7 +33,7 @@ test("an appointment keeps the released order of the epoch's fields, which the s
     takenTimeline: timeline(4),
     doubtedLsn: lsn(90),
   };
-  const fenced = clusterState({ featureLevel: 9, reign: reign({ fence, ...carried }) });
+  const fenced = clusterState({ reign: reign({ fence, ...carried }) });
   const appointment = {
     memberId: id("m2"),
     previousEpoch: epoch(1),

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { truncateEntryValues } from "../../../../src/agent/history/syslog-message.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { AuditedChange, Change, Command } from "../../../../src/cluster/command.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { maskAudited } from "../../../../src/cluster/history/mask-audited.ts";
 import { defaultHidingRule } from "../../../../src/cluster/spec/secrets.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
@@ -9,7 +10,7 @@ import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState, id, member } from "../../../support/situation.ts";
 
 const TOKEN = { id: "t1", name: "ann", secretHash: "ab", scope: "admin", createdAtMs: 0 } as const;
-const STATE = clusterState({ featureLevel: 4, tokens: [TOKEN] });
+const STATE = clusterState({ tokens: [TOKEN] });
 const ASKED = { address: "10.0.0.9", request: "POST /v1/x" } as const;
 
 function command(change: Change, over: Partial<Command> = {}): Command {
@@ -103,7 +104,7 @@ describe("the audit trail", () => {
 
   test("is cut below feature level 10, as earlier releases cut it", () => {
     const extra = Object.fromEntries(Array.from({ length: 50 }, (_, at) => [`k${at}`, "x".repeat(1_000)]));
-    const before = { ...STATE, spec: { ...DEFAULT_SPEC, extra: {} } };
+    const before = { ...STATE, featureLevel: 9, spec: { ...DEFAULT_SPEC, extra: {} } };
     const spec = { ...DEFAULT_SPEC, extra };
     const entry = entryOf({ kind: "change-spec", generation: STATE.generation, spec }, before);
     expect(entry.values).toHaveLength(20);
@@ -145,7 +146,7 @@ describe("the audit trail", () => {
       authority: { certificatePem: "", privateKeyPem: "k" },
       member: member("m1", { data: "none" }),
       token: TOKEN,
-      featureLevel: 4,
+      featureLevel: FEATURE_LEVEL,
     };
     const [entry] = entriesOf(null, command(form, { by: "local", asked: { ...ASKED, address: null } }));
     expect(entry).toMatchObject({ kind: "form", byName: null, address: null, values: [] });
@@ -197,10 +198,9 @@ describe.each([
 });
 
 describe("a large change", () => {
-  const COMPLETE = { ...STATE, featureLevel: 10 };
   const entriesBetween = (before: object, after: object) =>
     entriesOf(
-      { ...COMPLETE, spec: { ...DEFAULT_SPEC, ...before } },
+      { ...STATE, spec: { ...DEFAULT_SPEC, ...before } },
       command({ kind: "change-spec", generation: STATE.generation, spec: { ...DEFAULT_SPEC, ...after } }),
     );
   const declared = (count: number, role: object) => ({

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { operationLineText } from "../../../../src/api/http/line-sentences.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import type { CaRotationTransition } from "../../../../src/cluster/identity/authority-change.ts";
@@ -10,12 +11,11 @@ import {
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { refusalOf, stateAfter } from "../../../support/applied-commands.ts";
 import { clusterState, id } from "../../../support/situation.ts";
-import { wording } from "../../../support/wording/wording.ts";
 
 const OLD = { certificatePem: "old", privateKeyPem: "old-key" };
 const NEW = { certificatePem: "new", privateKeyPem: "new-key" };
 const JOIN = { id: "j", secretHash: "h", expiresAtMs: 9_000, usedBy: null };
-const BEFORE = clusterState({ featureLevel: 4, authority: OLD, joinTokens: [JOIN] });
+const BEFORE = clusterState({ authority: OLD, joinTokens: [JOIN] });
 
 const replace: Change = {
   kind: "replace-authority",
@@ -70,7 +70,7 @@ describe("a CA that is replaced", () => {
     expect(state.joinTokens).toEqual([used]);
     expect(state.authorityChange).toMatchObject({ fingerprint: "f-new", otherFingerprint: "f-old" });
     expect(operationOf(state)?.phase).toBe("signing");
-    expect(operationOf(state)?.log.at(-1)?.message).toContain(wording("join-tokens", "1"));
+    expect(operationOf(state)?.log.map(operationLineText).at(-1)).toContain("a join token has expired");
   });
 
   test("is trusted by nobody at the end, and its key is deleted", () => {
@@ -147,7 +147,7 @@ describe("a CA that is replaced", () => {
     expect(trusted(gone)).toEqual(["old"]);
     expect(gone.formerAuthorities).toEqual(["new"]);
     expect(operationOf(gone)).toMatchObject({ status: "failed" });
-    expect(operationOf(gone)?.log.at(-1)?.message).toContain(wording("it-was-ended-by", "ann"));
+    expect(operationOf(gone)?.log.map(operationLineText).at(-1)).toContain("ann cancelled");
   });
 
   test("does not prevent removing or cloning the member that got the request", () => {

@@ -6,7 +6,7 @@ import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { refusalOf, stateAfter } from "../../../support/applied-commands.ts";
 import { clusterState } from "../../../support/situation.ts";
 
-const LEVEL_4 = clusterState({ featureLevel: 4, tokens: [] });
+const STATE = clusterState({ tokens: [] });
 
 function command(change: Change, atMs = 1_000): Command {
   return { id: "c", atMs, by: "ann", change };
@@ -27,10 +27,7 @@ const make = (tokenId: string, over: Partial<Extract<Change, { kind: "create-tok
 
 describe("a token", () => {
   test("has a name, an expiry, and an author", () => {
-    const { tokens } = accepted(
-      LEVEL_4,
-      make("t1", { name: "grafana", scope: "health", expiresAtMs: 9_000 }),
-    );
+    const { tokens } = accepted(STATE, make("t1", { name: "grafana", scope: "health", expiresAtMs: 9_000 }));
     expect(tokens).toEqual([
       {
         id: "t1",
@@ -45,7 +42,7 @@ describe("a token", () => {
   });
 
   test("has a unique name, which is free again after its expiry", () => {
-    const one = accepted(LEVEL_4, make("t1", { name: "ann", expiresAtMs: 9_000 }));
+    const one = accepted(STATE, make("t1", { name: "ann", expiresAtMs: 9_000 }));
     expect(refusal(one, make("t2", { name: "ann" }), 8_999)).toBe("token-name-taken");
     const after = accepted(one, make("t2", { name: "ann" }), 9_000);
     expect(after.tokens.map(({ id }) => id)).toEqual(["t2"]);
@@ -53,7 +50,7 @@ describe("a token", () => {
 
   test("is one of a thousand at most; expired ones do not count", () => {
     const full: ClusterState = {
-      ...LEVEL_4,
+      ...STATE,
       tokens: Array.from({ length: TOKENS_MAX }, (_, at) => ({
         id: `t${at}`,
         secretHash: "ab",
@@ -67,19 +64,19 @@ describe("a token", () => {
   });
 
   test("can always be revoked, also the last one of an admin", () => {
-    const one = accepted(LEVEL_4, make("t1", { scope: "admin" }));
+    const one = accepted(STATE, make("t1", { scope: "admin" }));
     expect(accepted(one, { kind: "revoke-token", tokenId: "t1" }).tokens).toEqual([]);
     expect(refusal(one, { kind: "revoke-token", tokenId: "t2" })).toBe("token-unknown");
   });
 
   test("expires at its time, not before", () => {
-    const [token] = accepted(LEVEL_4, make("t1", { expiresAtMs: 9_000 })).tokens;
+    const [token] = accepted(STATE, make("t1", { expiresAtMs: 9_000 })).tokens;
     if (token === undefined) throw new Error("it was made");
     expect([isExpired(token, 8_999), isExpired(token, 9_000)]).toEqual([false, true]);
   });
 
   test("records its latest use, without an event", () => {
-    const one = accepted(LEVEL_4, make("t1"));
+    const one = accepted(STATE, make("t1"));
     const note = { kind: "note-token-use", tokenId: "t1" } as const;
     const used = accepted(one, note, 5_000);
     expect(used.tokens[0]?.lastUsedAtMs).toBe(5_000);

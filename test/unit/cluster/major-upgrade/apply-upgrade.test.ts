@@ -46,7 +46,6 @@ const COMMIT_BACK = advance({ to: "commit" }, "op-back");
 
 /** m4 takes no part. */
 const serving = clusterState({
-  featureLevel: 6,
   members: ["m1", "m2", "m3", "m4"].map((name) => member(name)),
 });
 const checking = changed(serving, BEGIN);
@@ -141,7 +140,7 @@ describe("a rollback", () => {
   });
 
   test("records that archiving ends, if the old major had none", () => {
-    const { unconfirmed } = changed({ ...ending, featureLevel: 7 }, COMMIT_BACK);
+    const { unconfirmed } = changed(ending, COMMIT_BACK);
     expect(unconfirmed).toMatchObject([{ subject: "archive" }]);
   });
 

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { describeMixedChecksums } from "../../../../src/api/status/describe-checksums.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { UpgradeFacts } from "../../../../src/cluster/major-upgrade/major-upgrade.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { decideUpgrade } from "../../../../src/decision/major-upgrade/decide-upgrade.ts";
@@ -18,7 +19,10 @@ const STEP = { operationId: "op-up", epoch: epoch(1) };
 
 /** Both hosts have done their checks. */
 function viewOf(m1: Host, m2: Host) {
-  const seen = (kind: "primary" | "standby", { featureLevel = 7, facts = catalog("1"), ...own }: Host) => ({
+  const seen = (
+    kind: "primary" | "standby",
+    { featureLevel = FEATURE_LEVEL, facts = catalog("1"), ...own }: Host,
+  ) => ({
     postgres: kind === "primary" ? primary(1, ["m2"], own) : standby(own),
     more: {
       featureLevel,

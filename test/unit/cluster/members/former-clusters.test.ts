@@ -15,7 +15,7 @@ import type { TimelineLineage } from "../../../../src/cluster/safety/epoch-state
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState, id, timeline } from "../../../support/situation.ts";
 
-const OLD = clusterState({ featureLevel: 6 });
+const OLD = clusterState();
 const AT_MS = 5_000;
 
 function applied(state: ClusterState, change: Change): ClusterState {
@@ -49,12 +49,12 @@ function fromBackup(state: ClusterState, former: RecoveryRequest["former"] = {})
 const claims = ({ formerClusters = [] }: ClusterState) => formerClusters.map(({ claim }) => claim);
 
 test("a recovery remembers the cluster that it leaves, at feature level 7", () => {
-  const state = recovered(OLD, { former: { logIndex: 40 as LogIndex } });
+  const state = recovered({ ...OLD, featureLevel: 6 }, { former: { logIndex: 40 as LogIndex } });
   expect(state.featureLevel).toBe(7);
   expect(state.formerClusters).toMatchObject([
     { clusterId: OLD.clusterId, claim: "presumed", survivorId: id("m2"), logIndex: 40, recoveredAtMs: AT_MS },
   ]);
-  expect(isUnderstoodByAll(OLD, { kind: "confirm-recovery" })).toBe(false);
+  expect(isUnderstoodByAll({ featureLevel: 6 }, { kind: "confirm-recovery" })).toBe(false);
 });
 
 test("a cluster from a backup claims nothing, not even what the backup did, until it is confirmed", () => {

@@ -35,7 +35,7 @@ const BOTH = settled("m2", "m3");
 
 test("a member that is lost while it is cloned can be removed: its clone never ends", () => {
   const clone: Change = { kind: "reinitialize-member", memberId: id("m3"), operationId: "clone" };
-  const removed = accepted({ ...BOTH, featureLevel: 5 }, clone, remove("m3"));
+  const removed = accepted(BOTH, clone, remove("m3"));
   expect(removed.operations.map(({ kind, status }) => `${kind} ${status}`)).toEqual([
     "reinitialize failed",
     "remove running",
@@ -49,25 +49,23 @@ test("a member's new addresses are stored, and the rest of it stays", () => {
     peerAddress: "10.1.0.3:8009",
     postgresAddress: "10.1.0.3:5432",
   };
-  const upgraded = { ...BOTH, featureLevel: 5 };
   const before = memberById(BOTH, id("m3"));
-  const moved = accepted(upgraded, { kind: "move-member", memberId: id("m3"), addresses });
+  const moved = accepted(BOTH, { kind: "move-member", memberId: id("m3"), addresses });
   expect(memberById(moved, id("m3"))).toEqual({ ...before, ...addresses } as Member);
-  expect(refused(upgraded, { kind: "move-member", memberId: id("m9"), addresses })).toBe("member-unknown");
+  expect(refused(BOTH, { kind: "move-member", memberId: id("m9"), addresses })).toBe("member-unknown");
   const old = { ...BOTH, featureLevel: 4 };
   expect(refused(old, { kind: "move-member", memberId: id("m3"), addresses })).toBe("feature-level-low");
 });
 
 test("how much of the log a member had never gets less", () => {
-  const upgraded = { ...BOTH, featureLevel: 5 };
   const note = (index: number): Change => ({
     kind: "note-log",
     memberId: id("m3"),
     index: index as LogIndex,
   });
-  const noted = accepted(upgraded, note(40), note(30));
+  const noted = accepted(BOTH, note(40), note(30));
   expect(memberById(noted, id("m3"))).toMatchObject({ logIndex: 40, logNotedAtMs: 5_000 });
-  expect(refused(upgraded, { ...note(1), memberId: id("m9") } as Change)).toBe("member-unknown");
+  expect(refused(BOTH, { ...note(1), memberId: id("m9") } as Change)).toBe("member-unknown");
   expect(refused({ ...BOTH, featureLevel: 4 }, note(40))).toBe("feature-level-low");
 });
 
@@ -99,7 +97,8 @@ describe("removing a member", () => {
       operationId: "s",
       epoch: epoch(1),
     };
-    expect(refused(leaving, switchover)).toBe("member-leaving");
+    expect(refused(leaving, switchover)).toBe("operation-running");
+    expect(refused({ ...leaving, operations: [] }, switchover)).toBe("member-leaving");
   });
 
   test("is refused for the primary, for the last member, for an unknown one, and for one with a running operation", () => {
@@ -109,7 +108,12 @@ describe("removing a member", () => {
     expect(refused(alone, remove("m2"))).toBe("last-member");
     const both = clusterState({ members: [member("m2"), member("m3")], reign: null });
     expect(refused(accepted(both, remove("m2")), remove("m3"))).toBe("last-member");
-    const busy = accepted(BOTH, { kind: "reinitialize-member", memberId: id("m3"), operationId: "r" });
+    const busy = accepted(BOTH, {
+      kind: "begin-switchover",
+      targetId: id("m3"),
+      operationId: "s",
+      epoch: epoch(1),
+    });
     expect(refused(busy, remove("m3"))).toBe("operation-running");
   });
 
@@ -187,10 +191,11 @@ describe("replacing a member", () => {
 
   test("hands its tags on where the new host says nothing, and its zone only to the same address", () => {
     const tags = { failoverPriority: 5, isNoFailover: true, isNoSync: true, custom: { dc: "ams" } };
-    const tagged = accepted(
-      { ...bound, featureLevel: 6 },
-      { kind: "set-member-tags", memberId: id("m3"), tags: { ...tags, zone: "a" } },
-    );
+    const tagged = accepted(bound, {
+      kind: "set-member-tags",
+      memberId: id("m3"),
+      tags: { ...tags, zone: "a" },
+    });
     const fresh = member("m7", { data: "none" });
     const tagsOf = (state: typeof tagged, own: Partial<typeof fresh>) => {
       const change: Change = {
@@ -210,8 +215,8 @@ describe("replacing a member", () => {
   // Two walreceivers of one name would both be counted: a commit could be acknowledged by nobody who pledges.
   test("never lets two PostgreSQLs receive WAL under one name", () => {
     const joined = accepted(bound, join("m3", "m7"));
-    expect(standbyNameOf(joined, id("m3"))).toBe("m3");
-    expect(standbyNameOf(joined, id("m7"))).toBe("m3-00000007");
+    expect(standbyNameOf(joined, id("m3"))).toBe("guacamole:m3");
+    expect(standbyNameOf(joined, id("m7"))).toBe("guacamole:m3-00000007");
     const again = accepted(
       { ...joined, reign: reign({ cohort: cohort(1, "m2") }) },
       forget("m3"),
@@ -219,9 +224,9 @@ describe("replacing a member", () => {
       { kind: "add-member", member: { ...member("m8"), name: "m3" }, joinTokenId: "k" },
     );
     expect(["m3", "m7", "m8"].map((name) => standbyNameOf(again, id(name)))).toEqual([
-      "m3",
-      "m3-00000007",
-      "m3-00000008",
+      "guacamole:m3",
+      "guacamole:m3-00000007",
+      "guacamole:m3-00000008",
     ]);
   });
 
@@ -277,10 +282,10 @@ describe("the feature level", () => {
   const raise = (level: number): Change => ({ kind: "raise-feature-level", level });
 
   test("rises, and never falls", () => {
-    const risen = accepted(BOTH, raise(5));
-    expect(risen.featureLevel).toBe(5);
-    expect(refused(risen, raise(5))).toBe("feature-level-reached");
-    expect(refused(risen, raise(4))).toBe("feature-level-reached");
+    const risen = accepted({ ...BOTH, featureLevel: FEATURE_LEVEL - 1 }, raise(FEATURE_LEVEL));
+    expect(risen.featureLevel).toBe(FEATURE_LEVEL);
+    expect(refused(risen, raise(FEATURE_LEVEL))).toBe("feature-level-reached");
+    expect(refused(risen, raise(FEATURE_LEVEL - 1))).toBe("feature-level-reached");
   });
 
   test("stops a binary that does not know it", () =>

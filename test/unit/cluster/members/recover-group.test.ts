@@ -2,7 +2,9 @@
  * The day a majority is gone: what one survivor may go on with, and what it must not do by itself. As releases 0.2.0 and 0.3.0 write the
  * command; `decision/going-on.test.ts` has the one that names its epoch.
  */
+
 import { describe, expect, test } from "bun:test";
+import { operationLineText } from "../../../../src/api/http/line-sentences.ts";
 import type { ClusterId } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
@@ -21,7 +23,6 @@ import {
   standby,
   timeline,
 } from "../../../support/situation.ts";
-import { wording } from "../../../support/wording/wording.ts";
 
 const NEW = "00000000-0000-4000-8000-00000000d2d2" as ClusterId;
 
@@ -50,9 +51,7 @@ describe("recovering a group", () => {
     expect(state.removed?.map(({ name }) => name)).toEqual(["m1", "m3"]);
     expect(state.joinTokens).toEqual([]);
     expect(state.operations.at(-1)).toMatchObject({ kind: "recover", status: "succeeded", by: "offline" });
-    expect(state.operations.at(-1)?.log.map(({ message }) => message)).toContain(
-      wording("was-left-behind", "m3"),
-    );
+    expect(state.operations.at(-1)?.log.map(operationLineText)).toContain("m3 is no longer a member");
   });
 
   test("ends everything that was in progress", () => {
@@ -85,7 +84,7 @@ describe("recovering a group with its primary", () => {
   test("keeps it: the others leave the cohort in the usual order, then commits wait for nobody", () => {
     let state = recovered(STATE, "m1");
     expect(state.reign).toEqual(STATE.reign);
-    expect(formatSyncStandbys(state, cohort(1, "m2", "m3"))).toBe('ANY 1 ("m2","m3")');
+    expect(formatSyncStandbys(state, cohort(1, "m2", "m3"))).toBe('ANY 1 ("guacamole:m2","guacamole:m3")');
     const steps: string[] = [];
     const seen = { selfId: id("m1") };
     for (let step = 0; step < 10; step += 1) {
@@ -99,7 +98,7 @@ describe("recovering a group with its primary", () => {
         apply(state, { id: `c${step}`, atMs: step, by: "leader", change: decision.change }).state ?? state;
     }
     expect(state.reign?.cohort).toEqual({ standbyIds: [], k: 0 });
-    expect(steps[0]).toBe('change-cohort ANY 1 ("m2","m3")');
+    expect(steps[0]).toBe('change-cohort ANY 1 ("guacamole:m2","guacamole:m3")');
   });
 
   test("ends its epoch if that was fenced: a successor may have been appointed", () => {

@@ -3,7 +3,7 @@ import { restartStepOf } from "../../../../src/cluster/state.ts";
 import { accepted, refusal } from "../../../support/applied-commands.ts";
 import { clusterState, epoch, id, member } from "../../../support/situation.ts";
 
-const LEVEL_4 = clusterState({ featureLevel: 4 });
+const STATE = clusterState();
 const PLAN = {
   kind: "plan-restart",
   operationId: "op1",
@@ -32,7 +32,7 @@ const steer = (wish: "pause" | "resume" | "cancel") =>
 
 describe("a planned restart", () => {
   test("is one at a time, for data members that stay, and is an operation", () => {
-    const state = accepted(LEVEL_4, PLAN);
+    const state = accepted(STATE, PLAN);
     expect(state.restart).toMatchObject({ operationId: "op1", step: null });
     expect(state.operations.at(-1)).toMatchObject({
       id: "op1",
@@ -41,13 +41,13 @@ describe("a planned restart", () => {
       by: "ann",
     });
     expect(refusal(state, { ...PLAN, operationId: "op2" })).toBe("operation-running");
-    expect(refusal(LEVEL_4, { ...PLAN, targets: [] })).toBe("member-unknown");
-    const witness = clusterState({ featureLevel: 4, members: [member("m1", { kind: "witness" })] });
+    expect(refusal(STATE, { ...PLAN, targets: [] })).toBe("member-unknown");
+    const witness = clusterState({ members: [member("m1", { kind: "witness" })] });
     expect(refusal(witness, PLAN)).toBe("member-unsuitable");
   });
 
   test("takes one member after another, in the epoch in which it was decided", () => {
-    const state = accepted(LEVEL_4, PLAN);
+    const state = accepted(STATE, PLAN);
     expect(refusal(state, { ...BEGIN, epoch: epoch(2) })).toBe("stale-epoch");
     expect(refusal(state, { ...BEGIN, method: "in-place" })).toBe("member-unsuitable");
     const begun = accepted(state, BEGIN);
@@ -74,7 +74,7 @@ describe("a planned restart", () => {
   });
 
   test("can be paused and resumed; the member in progress is completed", () => {
-    const held = accepted(LEVEL_4, PLAN, BEGIN, steer("pause"));
+    const held = accepted(STATE, PLAN, BEGIN, steer("pause"));
     const back = accepted(held, END);
     expect(back.operations.at(-1)?.phase).toBe("paused");
     expect(refusal(back, BEGIN)).toBe("operation-running");
@@ -82,25 +82,36 @@ describe("a planned restart", () => {
   });
 
   test("is cancelled at once, or when the member in progress is back", () => {
-    const idle = accepted(LEVEL_4, PLAN, steer("cancel"));
+    const idle = accepted(STATE, PLAN, steer("cancel"));
     expect([idle.restart, idle.operations.at(-1)?.status]).toEqual([null, "failed"]);
-    const busy = accepted(LEVEL_4, PLAN, BEGIN, steer("cancel"));
+    const busy = accepted(STATE, PLAN, BEGIN, steer("cancel"));
     expect(busy.restart).toMatchObject({ cancelledBy: "ann", step: { memberId: id("m2") } });
     expect(refusal(accepted(busy, END), BEGIN)).toBe("operation-running");
   });
 
-  test("does not keep a member from being removed, but for the one in progress", () => {
+  test("does not keep a member from being removed, not even the one in progress", () => {
     const plan = { ...PLAN, targets: PLAN.targets.toReversed() };
     const remove = { kind: "remove-member", memberId: id("m2"), operationId: "op2" } as const;
-    const planned = accepted(clusterState({ featureLevel: 5 }), plan);
+    const planned = accepted(clusterState(), plan);
     expect(accepted(planned, remove).operations.at(-1)?.kind).toBe("remove");
-    expect(refusal(accepted(planned, BEGIN), remove)).toBe("operation-running");
-    expect(refusal(accepted(LEVEL_4, plan), remove)).toBe("operation-running");
+    const { operations } = accepted(accepted(planned, BEGIN), remove);
+    expect(operations.map(({ kind, status }) => `${kind} ${status}`)).toEqual([
+      "restart running",
+      "remove running",
+    ]);
+  });
+
+  test("kept the member in progress from being removed at feature level 5, and every member at level 4", () => {
+    const plan = { ...PLAN, targets: PLAN.targets.toReversed() };
+    const remove = { kind: "remove-member", memberId: id("m2"), operationId: "op2" } as const;
+    const plannedAt = (featureLevel: number) => accepted(clusterState({ featureLevel }), plan);
+    expect(refusal(accepted(plannedAt(5), BEGIN), remove)).toBe("operation-running");
+    expect(refusal(plannedAt(4), remove)).toBe("operation-running");
   });
 
   test("is the only operation that can be controlled", () => {
-    const other = accepted(LEVEL_4, { kind: "reinitialize-member", memberId: id("m3"), operationId: "op1" });
+    const other = accepted(STATE, { kind: "reinitialize-member", memberId: id("m3"), operationId: "op1" });
     expect(refusal(other, steer("pause"))).toBe("not-steerable");
-    expect(refusal(LEVEL_4, steer("cancel"))).toBe("stale-operation");
+    expect(refusal(STATE, steer("cancel"))).toBe("stale-operation");
   });
 });

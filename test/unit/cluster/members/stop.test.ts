@@ -4,7 +4,7 @@ import { type ClusterState, memberById } from "../../../../src/cluster/state.ts"
 import { accepted, refusal } from "../../../support/applied-commands.ts";
 import { clusterState, cohort, epoch, id, member, reign } from "../../../support/situation.ts";
 
-const HEALTHY = clusterState({ featureLevel: 5 });
+const HEALTHY = clusterState();
 const stop = (name: string, operationId = "stop-1") =>
   ({ kind: "stop-member", memberId: id(name), operationId }) as const;
 const start = (name: string, operationId = "start-1") =>
@@ -67,28 +67,33 @@ describe("a member that an operator stops", () => {
     const degrading: ClusterState = { ...one, spec: { ...DEFAULT_SPEC, durability } };
     expect(stoppedOf(accepted(degrading, stop("m2", "stop-2")), "m2")).toBeDefined();
     const alone = clusterState({
-      featureLevel: 5,
       members: [member("m1")],
       reign: reign({ cohort: cohort(0) }),
     });
     expect(refusal(alone, stop("m1"))).toBe("stop-would-block");
   });
 
-  test("is refused for members that cannot be stopped, and during other operations", () => {
+  test("is refused for members that cannot be stopped, and during other operations except a clone, which it ends", () => {
     expect(refusal(HEALTHY, stop("m9"))).toBe("member-unknown");
-    expect(refusal(clusterState({ featureLevel: 5, reign: null }), stop("m2"))).toBe("not-initialized");
+    expect(refusal(clusterState({ reign: null }), stop("m2"))).toBe("not-initialized");
     expect(refusal(clusterState({ featureLevel: 4 }), stop("m2"))).toBe("feature-level-low");
     const others = [member("m1"), member("m2", { kind: "witness" }), member("m3", { isLeaving: true })];
-    const mixed = clusterState({ featureLevel: 5, members: others });
+    const mixed = clusterState({ members: others });
     expect(refusal(mixed, stop("m2"))).toBe("member-unsuitable");
     expect(refusal(mixed, stop("m3"))).toBe("member-leaving");
     const reinitialize = { kind: "reinitialize-member", memberId: id("m2"), operationId: "op" } as const;
-    expect(refusal(accepted(HEALTHY, reinitialize), stop("m2"))).toBe("operation-running");
+    const cloning = accepted(HEALTHY, reinitialize);
+    expect(accepted(cloning, stop("m2")).operations.map(({ status }) => status)).toEqual([
+      "failed",
+      "running",
+    ]);
+    expect(refusal({ ...cloning, featureLevel: 5 }, stop("m2"))).toBe("operation-running");
     const stopped = accepted(HEALTHY, stop("m2"));
     expect(refusal(stopped, reinitialize)).toBe("member-stopped");
     const to = { kind: "begin-switchover", targetId: id("m2"), operationId: "s", epoch: epoch(1) } as const;
-    expect(refusal(stopped, to)).toBe("member-stopped");
-    const { restart } = accepted(HEALTHY, {
+    expect(refusal(stopped, to)).toBe("operation-running");
+    expect(refusal({ ...stopped, operations: [] }, to)).toBe("member-stopped");
+    const restarting = accepted(HEALTHY, {
       kind: "plan-restart",
       operationId: "restart",
       strategy: "auto",
@@ -97,6 +102,6 @@ describe("a member that an operator stops", () => {
       timeoutMs: 60_000,
       targets: [{ memberId: id("m3"), instance: "old" }],
     });
-    expect(refusal({ ...HEALTHY, restart: restart ?? null }, stop("m2"))).toBe("operation-running");
+    expect(refusal(restarting, stop("m2"))).toBe("operation-running");
   });
 });

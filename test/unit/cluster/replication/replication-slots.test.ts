@@ -25,7 +25,7 @@ function declaring(state: ClusterState, ...slots: readonly string[]): ClusterSta
 const dropped = ({ droppedSlots }: ClusterState) => droppedSlots?.map(({ name }) => name);
 
 test("a slot that is no longer declared is remembered until every member has dropped it", () => {
-  const declared = declaring(clusterState({ featureLevel: 5 }), "b", "a", "b");
+  const declared = declaring(clusterState(), "b", "a", "b");
   expect(declared.spec.replication).toEqual({ slots: ["a", "b"] });
   expect("droppedSlots" in declared).toBe(false);
   const removed = declaring(declared, "a");
@@ -36,10 +36,9 @@ test("a slot that is no longer declared is remembered until every member has dro
   const decided = (left: readonly string[], generation: number = removed.generation) => {
     const slots = left.map((name) => ({ name, restartLsn: null, keptBytes: 0, isActive: false }));
     const more = { slots: { generation, slots } };
-    const standbys = ["guacamole:m2", "guacamole:m3"];
     const decision = decideCluster(
       clusterView(removed, {
-        m1: { postgres: primary(1, standbys), more },
+        m1: { postgres: primary(1, ["m2", "m3"]), more },
         m2: { postgres: standby(), more },
         m3: { postgres: standby(), more },
       }),

@@ -15,7 +15,7 @@ const declared = (cdc: object | null) => ({
   databases: { sales: { since: 1, logicalSlots: { cdc } } },
 });
 const stateWith = (more: Partial<ClusterState>): ClusterState =>
-  clusterState({ featureLevel: 6, spec: { ...clusterState().spec, declared: declared({}) }, ...more });
+  clusterState({ spec: { ...clusterState().spec, declared: declared({}) }, ...more });
 const leased = { reign: reign({ cohort: { k: 0, standbyIds: [], isLeased: true } }) };
 const accepted = { acceptedLoss: { memberId: id("m2") } as NonNullable<ClusterState["acceptedLoss"]> };
 

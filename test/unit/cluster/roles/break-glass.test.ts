@@ -20,10 +20,10 @@ const TOKENS = [
   token("made-by-ann", { by: "ann" }),
   token("new", { createdAtMs: 2_000 }),
 ];
-const LEVEL_4 = clusterState({ featureLevel: 4, tokens: TOKENS });
+const STATE = clusterState({ tokens: TOKENS });
 const policy = (approvals: number, durationMsMax = 24 * HOUR): ClusterState => ({
-  ...LEVEL_4,
-  spec: { ...LEVEL_4.spec, breakGlass: { approvals, durationMsDefault: HOUR, durationMsMax } },
+  ...STATE,
+  spec: { ...STATE.spec, breakGlass: { approvals, durationMsDefault: HOUR, durationMsMax } },
 });
 const request = (grantId = "g1", durationMs = HOUR) =>
   ({
@@ -62,7 +62,7 @@ const grantOf = (state: ClusterState, id = "g1") => state.breakGlass?.find((gran
 
 describe("break-glass access", () => {
   test("opens at once if no approval is needed, and its verifier is deleted at the end", () => {
-    const state = accepted(LEVEL_4, request());
+    const state = accepted(STATE, request());
     expect(grantOf(state)).toMatchObject({ by: "ann", openedAtMs: 1_000, verifier: VERIFIER, ended: null });
     const after = accepted(state, end(), "bob", 5_000);
     expect(grantOf(after)).toMatchObject({
@@ -117,7 +117,7 @@ describe("break-glass access", () => {
   });
 
   test("needs as many approvals as before from whoever lowered their number", () => {
-    const strict = { ...policy(2), featureLevel: 5 };
+    const strict = policy(2);
     const lowered = (by: string) => {
       const { breakGlass: _, ...spec } = strict.spec;
       return accepted(strict, { kind: "change-spec", generation: strict.generation, spec }, by);
@@ -161,7 +161,7 @@ describe("break-glass access", () => {
   });
 
   test("is limited in number, both open and ended", () => {
-    let state: ClusterState = LEVEL_4;
+    let state: ClusterState = STATE;
     for (let n = 0; n < GRANTS_MAX; n += 1) state = accepted(state, request(`g${n}`));
     expect(refusal(state, request("more"))).toBe("too-many-break-glass");
     for (let n = 0; n < ENDED_GRANTS_MAX + 5; n += 1) {
@@ -175,7 +175,7 @@ describe("break-glass access", () => {
   });
 
   test("is in the audit trail without its verifier", () => {
-    const { events } = run(LEVEL_4, request());
+    const { events } = run(STATE, request());
     const text = JSON.stringify(events);
     expect(events.map(({ name }) => name)).toEqual([
       "break-glass.requested",
@@ -184,12 +184,12 @@ describe("break-glass access", () => {
     ]);
     expect(text).toContain("INC-1");
     expect(text).not.toContain("SCRAM");
-    const { events: later } = run(accepted(LEVEL_4, request()), end());
+    const { events: later } = run(accepted(STATE, request()), end());
     expect(JSON.stringify(later)).not.toContain("SCRAM");
   });
 
   test("is refused before PostgreSQL exists, and for an unknown id", () => {
-    expect(refusal(clusterState({ featureLevel: 4, reign: null }), request())).toBe("not-initialized");
-    expect(refusal(LEVEL_4, end("g9"))).toBe("break-glass-unknown");
+    expect(refusal(clusterState({ reign: null }), request())).toBe("not-initialized");
+    expect(refusal(STATE, end("g9"))).toBe("break-glass-unknown");
   });
 });

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { eventText } from "../../../../src/api/history/describe-event.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Command } from "../../../../src/cluster/command.ts";
 import {
@@ -36,19 +37,20 @@ function note(state: ClusterState, found: readonly LocalBreakGlassRecord[]) {
     const applied = apply(now, command);
     if (applied.state === null) throw new Error("nothing is agreed");
     now = applied.state;
-    names.push(...applied.events.map(({ name, message }) => `${name}: ${message}`));
+    names.push(
+      ...applied.events.map((each) =>
+        each.audit === undefined ? `${each.name}: ${eventText(each)}` : each.name,
+      ),
+    );
   }
   return { state: now, told, names };
 }
 
 describe("a record of local access", () => {
   test("is added once, with the member's name and in the audit trail; repeating it changes nothing", () => {
-    const first = note(clusterState({ featureLevel: 4 }), [trace("a")]);
+    const first = note(clusterState(), [trace("a")]);
     expect(first.told).toEqual([]);
-    expect(first.names).toEqual([
-      recorded("break-glass-local-opened-ann"),
-      "audit.note-local-access: LOCAL break-glass opened by local",
-    ]);
+    expect(first.names).toEqual([recorded("break-glass-local-opened-ann"), "audit.note-local-access"]);
     const second = note(first.state, [trace("a"), trace("b")]);
     expect(second.told).toEqual(["a"]);
     expect(second.names).toHaveLength(2);
@@ -60,7 +62,7 @@ describe("a record of local access", () => {
 
   test("is remembered up to a limit", () => {
     const many = Array.from({ length: LOCAL_ACCESS_RECORDS_MAX + 3 }, (_, n) => trace(`t${n}`));
-    const { state } = note(clusterState({ featureLevel: 4 }), many);
+    const { state } = note(clusterState(), many);
     expect(state.localAccess).toHaveLength(LOCAL_ACCESS_RECORDS_MAX);
     expect(state.localAccess?.[0]?.id).toBe("t3");
   });

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { eventText } from "../../../../src/api/history/describe-event.ts";
 import type { ApplyResult } from "../../../../src/cluster/applied.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
@@ -41,7 +42,7 @@ const revoked = (state: ClusterState) =>
 
 describe("certificates of roles", () => {
   test("are remembered while they are valid", () => {
-    let state = done(clusterState({ featureLevel: 4 }), note("aa", 2_000));
+    let state = done(clusterState(), note("aa", 2_000));
     state = done(state, note("bb", 9_000));
     expect(serials(state)).toEqual(["aa", "bb"]);
     state = done(state, note("cc", 9_000), 2_000);
@@ -49,11 +50,11 @@ describe("certificates of roles", () => {
   });
 
   test("are revoked one by one, or all of a role, and each is recorded once", () => {
-    let state = clusterState({ featureLevel: 4 });
+    let state = clusterState();
     for (const serial of ["aa", "bb", "cc"]) state = done(state, note(serial, 9_000));
     state = done(state, note("dd", 9_000, "other"));
     const first = said(state, revoke("bb"), 1_500);
-    expect(first.events.map(({ name, message }) => [name, message])).toEqual([
+    expect(first.events.map((each) => [each.name, eventText(each)])).toEqual([
       ["role.certificate-revoked", recorded("one-revoked")],
       ["audit.revoke-role-certificates", expect.any(String)],
     ]);
@@ -88,7 +89,7 @@ describe("certificates of roles", () => {
   });
 
   test("that were revoked are not forgotten because of a clock that is ahead, as long as there is room", () => {
-    let state = done(clusterState({ featureLevel: 4 }), note("aa", 2_000));
+    let state = done(clusterState(), note("aa", 2_000));
     state = done(done(state, revoke("aa")), note("bb", 9_000), 5_000);
     expect(serials(state)).toEqual(["aa", "bb"]);
     const [, good] = state.roleCertificates ?? [];
@@ -106,7 +107,7 @@ describe("certificates of roles", () => {
   });
 
   test("are revoked when the role is dropped, and not when it is only forgotten", () => {
-    let state = clusterState({ featureLevel: 4 });
+    let state = clusterState();
     const declare = (roles: Record<string, object | null>): Change => ({
       kind: "declare",
       generation: state.generation,
@@ -127,7 +128,7 @@ describe("certificates of roles", () => {
 
   test("are removed with the CA that signed them", () => {
     const authority = { certificatePem: "NEXT", privateKeyPem: "KEY" };
-    let state = done(clusterState({ featureLevel: 4 }), note("aa", 9_000));
+    let state = done(clusterState(), note("aa", 9_000));
     state = done(state, {
       kind: "replace-authority",
       operationId: "op",

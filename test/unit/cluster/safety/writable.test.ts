@@ -16,6 +16,7 @@ import {
   primary,
   reign,
   standby,
+  standbyName,
   status,
   timeline,
 } from "../../../support/situation.ts";
@@ -71,8 +72,8 @@ test("F11: a primary that was restarted in place is writable once a standby has 
 
 test("a pending rule is desired at once, and in effect when the primary has its setting", () => {
   const pending = { pendingCohort: cohort(1, "m3") };
-  expect(desiredSynchronousStandbyNames(stateOf())).toBe('ANY 1 ("m2","m3")');
-  expect(desiredSynchronousStandbyNames(stateOf(pending))).toBe('ANY 1 ("m3")');
+  expect(desiredSynchronousStandbyNames(stateOf())).toBe('ANY 1 ("guacamole:m2","guacamole:m3")');
+  expect(desiredSynchronousStandbyNames(stateOf(pending))).toBe('ANY 1 ("guacamole:m3")');
   expect(desiredSynchronousStandbyNames(clusterState({ reign: null }))).toBe("");
   const inEffect = (...names: string[]) =>
     syncStandbysInEffect(clusterState(), reign(pending), primary(1, names));
@@ -81,11 +82,9 @@ test("a pending rule is desired at once, and in effect when the primary has its 
 
 test("while the rule changes, a primary is writable under the rule in effect or under the pending one", () => {
   const changing = { cohort: cohort(1, "m2"), pendingCohort: cohort(1, "m3") };
-  expect(["m2", "m3", "m4"].map((name) => writable(primaryWith({ name }), changing))).toEqual([
-    true,
-    true,
-    false,
-  ]);
+  expect(
+    ["m2", "m3", "m4"].map((name) => writable(primaryWith({ name: standbyName(name) }), changing)),
+  ).toEqual([true, true, false]);
   expect(writable({ ...primary(1, ["m3"]), standbys: primary(1, ["m2"]).standbys }, changing)).toBe(false);
 });
 

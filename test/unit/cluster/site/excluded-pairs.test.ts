@@ -1,4 +1,5 @@
 /** Each row of the table in `docs/limits.md`, switched on in both orders. Commands, routes and specs all end in the changes that are tried here. */
+
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { CustomTlsManager } from "../../../../src/agent/identity/custom-tls-manager.ts";
@@ -11,6 +12,7 @@ import { ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import { asDrill, settingsForbiddenInDrill } from "../../../../src/cluster/backup/drill.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { CertificatesStatus } from "../../../../src/cluster/identity/certificates-status.ts";
 import { NO_CUSTOM_TLS } from "../../../../src/cluster/identity/custom-tls.ts";
 import { objectionsTo } from "../../../../src/cluster/major-upgrade/judge-checks.ts";
@@ -42,11 +44,12 @@ import {
   statusOf,
 } from "../../api/fixture.ts";
 
-const current = (state: ClusterState): ClusterState => ({ ...state, featureLevel: 7 });
-const serving = current(stateOf());
-const formed = current(stateOf({ initialization: null, systemIdentifier: null, reign: null }));
+const serving = stateOf();
+const formed = stateOf({ initialization: null, systemIdentifier: null, reign: null });
 /** Each takes the other for a site of release 0.4.0. */
-const [writer, follower] = [current(linkedStates().first), current(linkedStates().second)];
+const oldSites = linkedStates(6);
+const writer = { ...oldSites.first, featureLevel: FEATURE_LEVEL };
+const follower = { ...oldSites.second, featureLevel: FEATURE_LEVEL };
 
 const CERTIFY: Change = { kind: "ask-password", memberId: M1, isAsked: true };
 const POOL: Change = { kind: "note-pooler", memberId: M1, hasPooler: true };
@@ -154,7 +157,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
     },
     () => {
       const certified = accepted(formed, CERTIFY);
-      expect(() => requireSharedPassword(certified, describeOwnSite(linkedStates().first))).toThrow("0.4.0");
+      expect(() => requireSharedPassword(certified, describeOwnSite(oldSites.first))).toThrow("0.4.0");
       expect(() => requireSharedPassword(certified, describeOwnSite(writer))).not.toThrow();
       const together = { ...accepted(follower, CERTIFY), operations: [] };
       const linkId = together.link?.id ?? "";

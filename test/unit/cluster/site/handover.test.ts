@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { ClusterId } from "../../../../src/base/ids.ts";
 import type { ChangeOf } from "../../../../src/cluster/applied.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { updateSiteAfterAppointment } from "../../../../src/cluster/site/apply-following.ts";
 import { describeOwnSite } from "../../../../src/cluster/site/exchange.ts";
 import { unansweredOfferOf } from "../../../../src/cluster/site/link.ts";
@@ -131,7 +132,7 @@ test("a site that gives way does not take the other's timeline for its own of th
 });
 
 test("a site that gives way trusts no timeline whose mark is no longer kept", () => {
-  const sharedAfter = (promotions: number, featureLevel = 7) => {
+  const sharedAfter = (promotions: number, featureLevel = FEATURE_LEVEL) => {
     const ends = [50, 100, ...Array.from({ length: promotions }, (_, at) => 110 + at)];
     const marks = ends.map((_, at) => ({ timeline: timeline(at + 2), mark: `ours ${at}` }));
     const own = historyWithFingerprints(history(ends), marks.slice(-FINGERPRINTS_MAX));
@@ -168,7 +169,7 @@ test("a promoted site tells the marks that its WAL may no longer show", () => {
     undefined,
   ]);
   const sharedWith = (mark: string) => {
-    const site = { ...secondSite(null, { address: null }), featureLevel: 7 };
+    const site = secondSite(null, { address: null });
     const told = changed(site, hear({ tookAt: 3, tookFrom: timeline(2), tookMarks: two(mark) }));
     const state = changed(told, {
       kind: "record-source",
@@ -189,10 +190,8 @@ test("a site that reclaims reports its marks, and the other one trusts no timeli
   const ceded = cededSite();
   const own = [{ timeline: timeline(2), mark: "two" }];
   const link = { ...ceded.link, marks: own, other: { ...ceded.link?.other, sharesPassword: true } };
-  expect(changed({ ...ceded, link, featureLevel: 7 } as ClusterState, RECLAIM).link?.own.tookMarks).toEqual(
-    own,
-  );
-  const site = { ...secondSite(null, { address: null }), featureLevel: 7 };
+  expect(changed({ ...ceded, link } as ClusterState, RECLAIM).link?.own.tookMarks).toEqual(own);
+  const site = secondSite(null, { address: null });
   const told = changed(site, hear({ tookAt: 3, tookFrom: timeline(10), tookMarks: marks }));
   const theirs = history([50, ...marks.map((_, at) => 100 + at), 200]);
   const state = changed(told, {
@@ -210,7 +209,7 @@ test("a site that returns after many switchovers of the other one is rewound", (
     history(ends),
     ends.map((_, at) => ({ timeline: timeline(at + 2), mark: `theirs ${at}` })),
   );
-  const site = { ...secondSite(null, { address: null }), featureLevel: 7 };
+  const site = secondSite(null, { address: null });
   const told = changed(site, hear({ tookAt: 3, tookFrom: timeline(2) }));
   const state = changed(told, {
     kind: "record-source",
@@ -222,7 +221,7 @@ test("a site that returns after many switchovers of the other one is rewound", (
 });
 
 test("a forced promotion of a member that lags takes none of the source's timeline numbers", () => {
-  const site = { ...secondSite(null, { history: history([50, 100, 120]) }), featureLevel: 7 };
+  const site = secondSite(null, { history: history([50, 100, 120]) });
   expect(changed(site, FORCE, appointment(1)).reign?.takenTimeline).toBe(timeline(4));
   // No placeholder could be archived there, and a gap in the numbers would end a restore early.
   const postgres = { parameters: { cluster: { archive_mode: "always" } } };

@@ -11,7 +11,13 @@ import { DECLARATIONS_MAX, type DeclaredChanges } from "../../../../src/cluster/
 import { mirrorHashOf, mirrorOf, nextMirrorStep } from "../../../../src/cluster/site/mirror.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { commandOf } from "../../../support/applied-commands.ts";
-import { after, HISTORY, LINK_ID, linkedStates } from "../../../support/site/linked-states.ts";
+import {
+  after,
+  HISTORY,
+  LINK_ID,
+  linkedStates,
+  newlyLinkedStates,
+} from "../../../support/site/linked-states.ts";
 import { M1 } from "../../api/fixture.ts";
 
 const { first, second } = linkedStates();
@@ -52,7 +58,7 @@ test("the largest number of roles arrives in steps, and is replaced by as many o
 });
 
 test("a new site rejects all applications until the rules have arrived", () => {
-  const sites = linkedStates(9);
+  const sites = newlyLinkedStates();
   expect(accessInForce(sites.second).hba).toMatchObject([
     { type: "host", databases: ["all"], users: ["all"], address: "all", method: "reject" },
   ]);
@@ -141,7 +147,7 @@ test("after a promotion with a loss, differences from the declarations are only 
 });
 
 test("a command's drop of a role ends its declaration on the other site, and is not copied there", () => {
-  const before = declared({ ...first, featureLevel: 8 }, { roles: { app: {}, gone: {} } });
+  const before = declared(first, { roles: { app: {}, gone: {} } });
   const writer = declared(before, { roles: { gone: { isAbsent: true, isOnce: true } } });
   const copy = mirrored(mirrored(second, before), writer);
   expect(Object.keys(copy.spec.declared?.roles ?? {})).toEqual(["app"]);

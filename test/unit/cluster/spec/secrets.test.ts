@@ -107,7 +107,7 @@ function namesIn({ declared, access }: ClusterSpec): readonly string[] {
 const PLAIN = ['"login":', '"work_mem":"64MB"', '"version":"1.0"'];
 
 function stateWith(wished: ClusterSpec): ClusterState {
-  return stateOf({ featureLevel: 4, spec: wished });
+  return stateOf({ spec: wished });
 }
 
 const command = (wished: ClusterSpec, state: ClusterState) => ({

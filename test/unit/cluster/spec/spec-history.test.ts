@@ -16,7 +16,7 @@ import type { SpecVersion } from "../../../../src/cluster/spec/spec-version.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState } from "../../../support/situation.ts";
 
-const BEGIN = clusterState({ featureLevel: 4 });
+const BEGIN = clusterState();
 
 function changed(state: ClusterState, spec: ClusterSpec, reason?: string): ClusterState {
   const change: Change = { kind: "change-spec", generation: state.generation, spec };

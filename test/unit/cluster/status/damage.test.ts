@@ -8,7 +8,7 @@ import { damageToRecord } from "../../../../src/cluster/status/damage.ts";
 import { clusterState, id, member } from "../../../support/situation.ts";
 
 class Story {
-  state = clusterState({ featureLevel: 8 });
+  state = clusterState();
 
   commit(change: Change, atMs = 0): string {
     const { state, outcome } = apply(this.state, { id: "c", atMs, by: "ann", change });

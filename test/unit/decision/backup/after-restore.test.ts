@@ -1,7 +1,9 @@
 /** A restore outlives the host that carried it out, and so do the timeline numbers of all appointments. */
+
 import { describe, expect, test } from "bun:test";
 import { highestTimeline, timelinesToSkip } from "../../../../src/cluster/backup/histories.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { ONLY_COPY_PHASE } from "../../../../src/cluster/history/operation-table.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
 import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
@@ -51,7 +53,7 @@ function accept(name: string, of: number, on: number): Extract<Change, { kind: "
 }
 
 /** m3 has left the cohort, and is appointed with restored data on timeline 9. */
-function restored(featureLevel = 7): ClusterState {
+function restored(featureLevel = FEATURE_LEVEL): ClusterState {
   const before = clusterState({ featureLevel, reign: reign({ cohort: cohort(1, "m2") }) });
   return changed(before, { ...accept("m3", 1, 9), isRestored: true }, appoint("m3", 1, 9, 2));
 }

@@ -1,4 +1,5 @@
 /** When backups and rehearsals are due beside their schedule, and what is said when they fail (M2, M3). */
+
 import { expect, test } from "bun:test";
 import { describeJob, describeJobProblems } from "../../../../src/api/backup/describe-jobs.ts";
 import { lastDue, whyScheduleIsInvalid } from "../../../../src/base/schedule.ts";
@@ -11,6 +12,7 @@ import { type ArchiveCheckStatus, restoreCommandHashOf } from "../../../../src/c
 import type { Job, RestoreTestResult } from "../../../../src/cluster/backup/job-records.ts";
 import { withJobsRecorded } from "../../../../src/cluster/backup/record-jobs.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import type { StandbyClusterState } from "../../../../src/cluster/site/standby-cluster.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -34,7 +36,7 @@ const CHECK: ArchiveCheckStatus = {
 };
 
 class Story {
-  state: ClusterState = clusterState({ featureLevel: 6 });
+  state: ClusterState = clusterState();
   nowMs = NOON;
   check = CHECK;
   lastingGap: string | null = null;
@@ -291,7 +293,7 @@ test.each([
   ["rehearsal", undefined, []],
   ["rehearsal", "files", ["rehearsal-failed"]],
 ] as const)("a %s that fails after a handover, with the fault %p, leaves %p", (job, fault, warnings) => {
-  const story = new Story({ ...DAILY, rehearsal: { schedule: "0 2 * * *" } }, { featureLevel: 7 });
+  const story = new Story({ ...DAILY, rehearsal: { schedule: "0 2 * * *" } });
   const run = { number: 1, servesMs: NOON, cause: "schedule", attempt: 1 } as const;
   story.commit({ kind: "begin-job", job, operationId: "met", memberId: id("m3"), run });
   story.state = { ...story.state, reign: null, following: {} as StandbyClusterState };
@@ -357,7 +359,7 @@ test("several causes at once begin one backup each, and then failures are waited
   expect(story.end("failed").iterate(1)).toBe("not-due");
 });
 
-function archiving(backups: BackupsSpec, featureLevel = 7): Story {
+function archiving(backups: BackupsSpec, featureLevel = FEATURE_LEVEL): Story {
   const cluster = { archive_mode: "on", ...stanzaArchiveCommands("orders", DEFAULT_PGBACKREST_INVOCATION) };
   return new Story(backups, {
     featureLevel,
@@ -379,7 +381,7 @@ test("the first backup is rehearsed at once, and later ones by the schedule", ()
 test("a cluster that had backups under an earlier release gets no rehearsal unasked", () => {
   const story = archiving(DAILY, 6);
   expect([story.iterate(), story.end().iterate(0, "rehearsal")]).toEqual(["first full", "not-due"]);
-  story.state = { ...story.state, featureLevel: 7 };
+  story.state = { ...story.state, featureLevel: FEATURE_LEVEL };
   expect([story.iterate(DAY), story.end().iterate(0, "rehearsal")]).toEqual(["schedule full", "not-due"]);
 });
 
@@ -426,6 +428,6 @@ test("where that backup fails, another one that leads to the present will do", (
 test("but not without a place for backups, without an archive, or at level 6", () => {
   const placeless = archiving({ timeZone: "UTC" });
   placeless.more = { backupTool: "none" };
-  const others = [new Story({ timeZone: "UTC" }, { featureLevel: 7 }), archiving({ timeZone: "UTC" }, 6)];
+  const others = [new Story({ timeZone: "UTC" }), archiving({ timeZone: "UTC" }, 6)];
   for (const story of [placeless, ...others]) expect(story.promote().iterate()).toBe("not-due");
 });

@@ -18,7 +18,7 @@ const TOOL: PgBackRest = {
   stanza: "east",
   repository: null,
 };
-const NEW = clusterState({ featureLevel: 7, systemIdentifier: "18" });
+const NEW = clusterState({ systemIdentifier: "18" });
 const NOTE = { name: "east", system: "18", repositories: [1] };
 const SEEN = stateAfter(NEW, commandOf({ kind: "note-stanza", stanza: NOTE }));
 

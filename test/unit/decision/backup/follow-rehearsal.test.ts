@@ -1,6 +1,6 @@
 /** A rehearsal counts only if its restore point is part of the cluster's history. */
 import { expect, test } from "bun:test";
-import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
+import { FEATURE_LEVEL, isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import type { Operation } from "../../../../src/cluster/state.ts";
 import { decideHostOperationUpdate } from "../../../../src/decision/backup/follow-host-operation.ts";
 import { id, lsn, reign, timeline } from "../../../support/situation.ts";
@@ -20,7 +20,7 @@ test.each([
   const step = decideHostOperationUpdate({
     operation,
     reign: present,
-    featureLevel: 7,
+    featureLevel: FEATURE_LEVEL,
     backups: null,
     restore: null,
     rehearsal: {

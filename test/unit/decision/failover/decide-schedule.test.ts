@@ -47,7 +47,7 @@ interface Situation {
 function say({ lateMs = 0, to = "m3", seen = HEALTHY, state = {}, view = {} }: Situation = {}): string {
   const targetId = to === null ? null : id(to);
   const scheduledSwitchover = scheduled({ targetId, dueAtMs: NOW_MS - lateMs });
-  const agreed = clusterState({ featureLevel: 4, scheduledSwitchover, ...state });
+  const agreed = clusterState({ scheduledSwitchover, ...state });
   const decision = decideCluster(clusterView(agreed, { ...HEALTHY, ...seen }, view));
   const name = (memberId: string) => `m${Number(memberId.slice(-12))}`;
   if (decision.kind === "ask-hand-over") return `ask ${name(decision.question.targetId)}`;

@@ -54,7 +54,7 @@ const STOPPED = {
 
 function noting(m3: Partial<Member> = {}, extra: Partial<ClusterState> = {}): ClusterState {
   const members = [member("m1"), member("m2"), member("m3", { noted: NOTE, ...m3 })];
-  return clusterState({ featureLevel: 6, members, ...extra });
+  return clusterState({ members, ...extra });
 }
 
 describe("a member's data", () => {

@@ -35,7 +35,7 @@ const TIMELINES = [
   { timeline: timeline(1), epoch: epoch(0) },
   { timeline: timeline(2), epoch: epoch(1) },
 ];
-const START = clusterState({ featureLevel: 9 });
+const START = clusterState();
 const at = (position: number, number = 2) => ({ timeline: timeline(number), lsn: lsn(position) });
 
 function attempt(state: ClusterState, change: Change) {

@@ -76,7 +76,7 @@ test.each([
       ...serving,
       synchronous: { names: formatSyncStandbys(state, cohort(2, ...names)), sinceLsn: lsn(90) },
       standbys: serving.standbys.map((each) =>
-        each.name === "m2" ? { ...each, syncState: syncStateOfM2 } : each,
+        each.name === "guacamole:m2" ? { ...each, syncState: syncStateOfM2 } : each,
       ),
     };
     const view = clusterView(state, { m1: { postgres }, m4: { postgres: standby() } });

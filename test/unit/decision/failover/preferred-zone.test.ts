@@ -153,7 +153,7 @@ describe("the return", () => {
   function planned() {
     const { decision } = look();
     if (decision.kind !== "propose") throw new Error(`no return: ${decision.reason}`);
-    return { change: decision.change, ...applied(stateOf({ featureLevel: 6 }), decision.change) };
+    return { change: decision.change, ...applied(stateOf(), decision.change) };
   }
 
   test("begins once a member there has been able to take over for the time", () => {

@@ -42,7 +42,7 @@ function said(
   operations: readonly Operation[],
   failovers: readonly FailoverRecord[] = [],
 ): readonly string[] {
-  const state: ClusterState = clusterState({ featureLevel: 4, operations, failovers });
+  const state: ClusterState = clusterState({ operations, failovers });
   return primaryChanges(state).map(
     ({ hook, from, to, primary, epoch: reigns, result, detail }) =>
       `${hook}: ${from} -> ${to}, ${primary} ${reigns}: ${result} (${typeof detail === "string" ? detail : detail.message})`,

@@ -45,7 +45,7 @@ function after(
   over: Partial<ClusterState> = {},
 ) {
   const present = reign({ epoch: epoch(failovers.length + 1), primaryId: id("m2") });
-  const state = clusterState({ featureLevel: 7, reign: present, failovers, ...over });
+  const state = clusterState({ reign: present, failovers, ...over });
   const seen = { m2: { postgres: primary(2, ["m3"]) } };
   const old = updatePrimariesSeen([], BEFORE.state, BEFORE.observations);
   const users = { [id("m2")]: { sessions: 0, slots: [{ name: "kept", isLogical: true }] } };

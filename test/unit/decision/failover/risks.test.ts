@@ -46,16 +46,13 @@ function stateWith({ damaged = [] }: Troubles, over: Partial<ClusterState> = {})
       ...(damaged.includes(name) ? { damage: DAMAGE } : {}),
     }),
   );
-  return clusterState({ featureLevel: 8, members, ...over });
+  return clusterState({ members, ...over });
 }
 
 function viewWith(troubles: Troubles, over: Partial<ClusterState> = {}) {
   const seen = NAMES.map((name) => {
     const more = { databases: { troubles: [] }, ...troubles.more?.[name] };
-    return [
-      name,
-      { postgres: name === "m1" ? primary(1, ["guacamole:m2", "guacamole:m3"]) : standby(), more },
-    ];
+    return [name, { postgres: name === "m1" ? primary(1, ["m2", "m3"]) : standby(), more }];
   });
   return clusterView(stateWith(troubles, over), Object.fromEntries(seen));
 }

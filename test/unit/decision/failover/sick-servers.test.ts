@@ -252,7 +252,7 @@ describe("a standby whose host lacks something", () => {
     (by, featureLevel, begins) => {
       const state = clusterState({ featureLevel, reign: reign({ cohort: cohort(1, "m3") }) });
       const view = clusterView(state, {
-        m1: { postgres: primary(1, ["guacamole:m3"]), more: having() },
+        m1: { postgres: primary(1, ["m3"]), more: having() },
         m2: { postgres: standby(), more: having("library") },
         m3: { postgres: standby(), more: having() },
       });

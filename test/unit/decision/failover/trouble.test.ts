@@ -589,7 +589,7 @@ describe("commits that would wait", () => {
       commitWaitMs: 450,
       standbys: [
         {
-          name: "m2",
+          name: "guacamole:m2",
           state: "streaming",
           flushedLsn: lsn(50),
           replayedLsn: lsn(50),
@@ -615,7 +615,7 @@ describe("commits that would wait", () => {
       synchronous: { names: "", sinceLsn: lsn(50) },
       standbys: [
         {
-          name: "m2",
+          name: "guacamole:m2",
           state: "streaming",
           flushedLsn: lsn(50),
           replayedLsn: lsn(50),

@@ -75,7 +75,7 @@ function stateWith(authorityChange: CaRotation, over: Partial<ClusterState> = {}
     phase: authorityChange.step === "trust" ? "trusting" : "signing",
     log: [],
   } as const;
-  return clusterState({ featureLevel: 4, authorityChange, operations: [operation], ...over });
+  return clusterState({ authorityChange, operations: [operation], ...over });
 }
 
 /** `sign`, `forget`, the phase that is told, or the reason of a hold. */

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { GroupConfig } from "../../../../src/cluster/consensus.ts";
+import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { DOWNGRADE_WINDOW_MS } from "../../../../src/cluster/members/upgrade.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Operation } from "../../../../src/cluster/state.ts";
@@ -113,7 +114,7 @@ describe("a member that is being removed", () => {
 
 test("the end of a member's log is noted when it is away, and now and then", () => {
   const seen = (silentMs: number) => ({ m3: { ...STOPPED, silentMs, more: { logIndex: 40 as LogIndex } } });
-  const decided = (known: number, notedMsAgo: number, silentMs: number, featureLevel = 5) => {
+  const decided = (known: number, notedMsAgo: number, silentMs: number, featureLevel = FEATURE_LEVEL) => {
     const logNotedAtMs = NOW_MS - notedMsAgo;
     const m3 = member("m3", { logIndex: known as LogIndex, logNotedAtMs });
     const state = clusterState({ featureLevel, members: [member("m1"), member("m2"), m3] });
@@ -153,10 +154,11 @@ describe("a leader that is being removed", () => {
 describe("the feature level", () => {
   const UPGRADED_MS = 5_000;
   const speaks = (level: number | undefined, names: readonly string[]): ClusterView => {
-    const view = clusterView(clusterState(), {
-      m1: { postgres: primary(1, ["m2", "m3"]) },
-      m2: { postgres: standby() },
-      m3: { postgres: standby() },
+    const more = { featureLevel: FEATURE_LEVEL - 1 };
+    const view = clusterView(clusterState(more), {
+      m1: { postgres: primary(1, ["m2", "m3"]), more },
+      m2: { postgres: standby(), more },
+      m3: { postgres: standby(), more },
     });
     const observations = new Map(
       [...view.observations].map(([each, seen]) => {
@@ -172,24 +174,27 @@ describe("the feature level", () => {
   const everybody = ["m1", "m2", "m3"];
 
   test("rises a day after the last member was upgraded, so that a downgrade stays possible", () => {
-    const view = speaks(5, everybody);
+    const view = speaks(FEATURE_LEVEL, everybody);
     expect(decideMembership(view, group(view, everybody))).toMatchObject({
       kind: "propose",
-      change: { kind: "raise-feature-level", level: 5 },
+      change: { kind: "raise-feature-level", level: FEATURE_LEVEL },
     });
     const before = { ...view, nowWallMs: view.nowWallMs - 1 };
     expect(decideMembership(before, group(before, everybody))).toBeNull();
   });
 
-  test("does not rise while a member is silent or reports no level, or if the cluster has it already", () => {
-    const old = speaks(5, ["m1", "m2"]);
+  test("does not rise while a member is silent or reports an older level or none, or if the cluster has it already", () => {
+    const old = speaks(FEATURE_LEVEL, ["m1", "m2"]);
     expect(decideMembership(old, group(old, everybody))).toBeNull();
-    const view = speaks(5, everybody);
+    const view = speaks(FEATURE_LEVEL, everybody);
     const m3 = view.observations.get(id("m3"));
     if (m3 === undefined) throw new Error("m3 was seen");
+    const { featureLevel: _, ...status } = m3.status;
+    const unknown = new Map([...view.observations, [id("m3"), { ...m3, status }]]);
+    expect(decideMembership({ ...view, observations: unknown }, group(view, everybody))).toBeNull();
     const silent = new Map([...view.observations, [id("m3"), { ...m3, heardAtMs: NOW_MS - 60_000 }]]);
     expect(decideMembership({ ...view, observations: silent }, group(view, everybody))).toBeNull();
-    const there = { ...view, state: clusterState({ featureLevel: 5 }) };
+    const there = { ...view, state: clusterState() };
     expect(decideMembership(there, group(there, everybody))).toBeNull();
   });
 });
@@ -199,7 +204,7 @@ describe("the cohort without a member that is being removed", () => {
     m1: { postgres: primary(1, streaming, { synchronous: { names, sinceLsn: 90 as never } }) },
     ...Object.fromEntries(others.map((name) => [name, { postgres: standby() }])),
   });
-  const both = 'ANY 1 ("m2","m3")';
+  const both = 'ANY 1 ("guacamole:m2","guacamole:m3")';
   const to = (k: number, ...names: readonly string[]) => ({
     kind: "propose",
     change: { kind: "change-cohort", cohort: cohort(k, ...names) },
@@ -215,9 +220,9 @@ describe("the cohort without a member that is being removed", () => {
     const reconnecting = leaving({ reign: reign({ cohort: cohort(1, "m2", "m3") }) });
     expect(decideCluster(clusterView(reconnecting, seen(both, ["m3"], ["m2", "m3"])))).toMatchObject(blocked);
     const last = leaving({ reign: reign({ cohort: cohort(1, "m3") }) });
-    expect(decideCluster(clusterView(last, seen('ANY 1 ("m3")', ["m3"], ["m2", "m3"])))).toMatchObject(
-      blocked,
-    );
+    expect(
+      decideCluster(clusterView(last, seen('ANY 1 ("guacamole:m3")', ["m3"], ["m2", "m3"]))),
+    ).toMatchObject(blocked);
   });
 
   test("needs fewer acknowledgements if fewer members stay, also with 'block'", () => {
@@ -229,7 +234,7 @@ describe("the cohort without a member that is being removed", () => {
   test("replaces an announced one that can never be reached", () => {
     const announced = { cohort: cohort(1, "m2", "m3"), pendingCohort: cohort(2, "m2", "m3") };
     const state = leaving({ reign: reign(announced) });
-    const names = 'ANY 2 ("m2","m3")';
+    const names = 'ANY 2 ("guacamole:m2","guacamole:m3")';
     expect(decideCluster(clusterView(state, seen(names, ["m2"])))).toMatchObject(to(1, "m2", "m3"));
     const durability = { mode: "quorum", synchronousStandbys: 2, onQuorumLoss: "block" } as const;
     const staying = clusterState({ spec: { ...DEFAULT_SPEC, durability }, reign: reign(announced) });
@@ -243,7 +248,9 @@ describe("the cohort without a member that is being removed", () => {
     const members = [member("m1"), member("m2"), member("m3", { isLeaving: true })];
     const inherited = { cohort: cohort(1, "m3"), inheritedRules: [cohort(1, "m2")] };
     const state = leaving({ members, reign: reign(inherited) });
-    expect(decideCluster(clusterView(state, seen('ANY 1 ("m3")', ["m2"])))).toMatchObject(to(1, "m2", "m3"));
+    expect(decideCluster(clusterView(state, seen('ANY 1 ("guacamole:m3")', ["m2"])))).toMatchObject(
+      to(1, "m2", "m3"),
+    );
   });
 });
 

@@ -66,7 +66,6 @@ function seenOf(
     postgres: name === "m1" ? primary(1, ["m2", "m3"]) : standby(),
     ...seen,
     more: {
-      featureLevel: 7,
       ...(instance === null ? {} : { instance: `${instance}-${name}`, limits: limits(running, wanted) }),
       ...(waiting.length === 0 ? {} : { pendingRestart: waiting }),
       ...seen.more,
@@ -96,7 +95,6 @@ function restartOf(over: Partial<PlannedRestart> = {}): PlannedRestart {
 
 function viewOf({ servers = {}, restart = {}, state = {}, view = {} }: Situation): ClusterView {
   const agreed = clusterState({
-    featureLevel: 4,
     restart: restartOf(restart),
     operations: [OPERATION],
     ...state,
@@ -273,26 +271,33 @@ describe("a planned restart", () => {
       expect(say({ ...situation, state: { operations } })).toBe("m1 in-place");
     });
 
-    test.each<[string, Readonly<Record<string, Server>>]>([
-      ["an old minor version", { ...servers, m1: { seen: { more: { mayStartAlone: true } } } }],
-      ["an older release", { ...servers, m3: { ...NEW, seen: { more: { featureLevel: 6 } } } }],
-    ])("and hands over as its price has said, where %s rules a restart in place out", (_what, those) => {
-      const situation = { servers: those, view: looked(carts) };
-      expect(say(situation)).toStartWith("switchover");
-      const planned = plannedChangeOf(
-        viewOf(situation),
-        { change: "restart" },
-        { unlogged: carts, users: {} },
-      );
-      expect(planned.kind).toBe("switchover");
-    });
+    test.each<[string, Readonly<Record<string, Server>>, Partial<ClusterState>]>([
+      ["an old minor version", { ...servers, m1: { seen: { more: { mayStartAlone: true } } } }, {}],
+      [
+        "an older release",
+        { ...servers, m3: { ...NEW, seen: { more: { featureLevel: 6 } } } },
+        { featureLevel: 6 },
+      ],
+    ])(
+      "and hands over as its price has said, where %s rules a restart in place out",
+      (_what, those, state) => {
+        const situation = { servers: those, state, view: looked(carts) };
+        expect(say(situation)).toStartWith("switchover");
+        const planned = plannedChangeOf(
+          viewOf(situation),
+          { change: "restart" },
+          { unlogged: carts, users: {} },
+        );
+        expect(planned.kind).toBe("switchover");
+      },
+    );
 
     test.each([
       [6, "switchover"],
       [7, "in-place"],
     ] as const)("and its price counts on standbys that come back, beside level %d", (featureLevel, kind) => {
       const away = { seen: { postgres: standby({ walReceiver: null }), more: { featureLevel } } };
-      const view = viewOf({ servers: { m2: away, m3: away } });
+      const view = viewOf({ servers: { m2: away, m3: away }, state: { featureLevel: 6 } });
       expect(plannedChangeOf(view, { change: "restart" }, { unlogged: carts, users: {} }).kind).toBe(kind);
     });
 

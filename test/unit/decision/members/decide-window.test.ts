@@ -40,7 +40,7 @@ class Night {
   more: Record<string, Partial<MemberStatus>> = {};
 
   constructor(over: Partial<ClusterState> = {}, maintenance = NIGHTLY) {
-    this.state = clusterState({ featureLevel: 6, ...over });
+    this.state = clusterState(over);
     this.set(maintenance, START - 2 * HOUR);
     this.iterate(START - HOUR);
   }
@@ -59,7 +59,7 @@ class Night {
 
   decide(nowWallMs: number) {
     const names = this.state.members.map(({ name }) => name);
-    const streams = names.slice(1).map((name) => `guacamole:${name}`);
+    const streams = names.slice(1);
     const seen = names.map((name) => {
       const isNew = this.restarted.has(name);
       const pendingRestart = isNew ? [] : ["shared_buffers"];

@@ -99,7 +99,7 @@ test("a lock that keeps sessions out changes nothing about a standby's stream", 
         postgres,
         observations,
         canCopySlots: true,
-        state: clusterState({ spec, featureLevel: 7 }),
+        state: clusterState({ spec }),
       }),
       id("m1"),
     );

@@ -56,7 +56,7 @@ const ALL = { m1: ended(), m2: at(320), m3: at(100) };
 
 function stateWith(resume?: ResumePermission, extra: Partial<ClusterState> = {}): ClusterState {
   const resumed = reign(resume === undefined ? {} : { resume });
-  return clusterState({ featureLevel: 7, spec: NEW_CLUSTER_SPEC, reign: resumed, ...extra });
+  return clusterState({ spec: NEW_CLUSTER_SPEC, reign: resumed, ...extra });
 }
 
 function decide(state: ClusterState, seen: Record<string, Seen>, view: Partial<ClusterView> = {}): string {

@@ -27,7 +27,7 @@ import {
 } from "../../../support/situation.ts";
 
 const NOW_MS = 1_800_000_000_000;
-const STATE = clusterState({ featureLevel: 6 });
+const STATE = clusterState();
 /** Of a host that has been through six epochs that the state does not know. */
 const LATER = { newestEpoch: epoch(7), walEpoch: epoch(7), pledgedEpoch: epoch(6) };
 

@@ -18,7 +18,6 @@ import {
 } from "../../../support/situation.ts";
 
 const REIGN = reign({ cohort: cohort(1, "m2") });
-const NAMES = { m1: "guacamole:m1", m2: "guacamole:m2" };
 
 /** m3 should follow m2, which follows the primary m1. */
 function followed(over: {
@@ -29,7 +28,7 @@ function followed(over: {
 }): MemberId {
   const now = over.reign ?? REIGN;
   const seen = {
-    m1: { postgres: primary(1, [NAMES.m2]) },
+    m1: { postgres: primary(1, ["m2"]) },
     m2: { postgres: standby() },
     ...over.seen,
   };
@@ -37,7 +36,6 @@ function followed(over: {
     Object.entries(seen).map(([name, each]) => [id(name), observation(name, each)]),
   );
   const state = clusterState({
-    featureLevel: 5,
     reign: now,
     members: [member("m1"), member("m2"), member("m3", { data: over.data ?? "ready" })],
     spec: { ...DEFAULT_SPEC, replication: { upstreams: { m3: "m2" } } },

@@ -46,7 +46,6 @@ import { recorded } from "../../../support/wording/outputs.ts";
 import { regex, wording } from "../../../support/wording/wording.ts";
 
 const STATE = clusterState({
-  featureLevel: 7,
   members: ["m1", "m2", "m3"].map((name) => member(name, { postgresAddress: `${name}:5432` })),
 });
 const ASKED = accepted(STATE, { kind: "reinitialize-member", memberId: id("m2"), operationId: "anew" });
@@ -199,7 +198,7 @@ const FORKED = {
     timeline: timeline(1),
   }),
   promises: promises({ pledgedEpoch: epoch(1) }),
-  primary: observation("m1", { postgres: primary(1, ["guacamole:m3"]), promises: { walEpoch: epoch(2) } }),
+  primary: observation("m1", { postgres: primary(1, ["m3"]), promises: { walEpoch: epoch(2) } }),
 };
 
 test("a rewind that has changed nothing is repeated before it becomes a clone", async () => {

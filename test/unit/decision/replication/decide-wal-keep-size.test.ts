@@ -57,7 +57,6 @@ const awaiting = (names: readonly string[], k: number) => reign({ cohort: { stan
 /** What the primary m1 knows of m2 after these looks. */
 function seen(looks: readonly Look[], m2: Partial<Member> = {}, extra: Partial<ClusterState> = {}) {
   const state = clusterState({
-    featureLevel: 7,
     members: [member("m1"), member("m2", m2)],
     reign: awaiting([], 0),
     ...extra,

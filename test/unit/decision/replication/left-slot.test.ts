@@ -84,7 +84,7 @@ test("the record has each slot once, keeps its password secret, and is not a dri
     recordLeftoverSlot(state, { atMs: 1, by: "m1" } as Command, { kind: "note-left-slot", leftSlot, isGone })
       .state ?? state;
   const other = { ...LEFT, slot: "other" };
-  const state = [LEFT, other, LEFT].reduce((each, left) => note(each, left), stateOf({ featureLevel: 7 }));
+  const state = [LEFT, other, LEFT].reduce((each, left) => note(each, left), stateOf());
   expect(leftoverSlotsOf(state)).toEqual([other, LEFT]);
   expect(leftoverSlotsOf(note(state, LEFT, true))).toEqual([other]);
   expect(secretsOf(state)).toContain(ACCESS.password);

@@ -109,9 +109,9 @@ describe("logical slots of a former primary", () => {
 });
 
 describe("consumers wait for", () => {
-  const state = clusterState({ featureLevel: 5 });
+  const state = clusterState();
   const awaited = (slotted: readonly string[], extra: Partial<EpochState>) => {
-    const seen = primary(1, ["guacamole:m2", "guacamole:m3", "guacamole:m4"]);
+    const seen = primary(1, ["m2", "m3", "m4"]);
     const standbys = seen.standbys.map((each) =>
       slotted.includes(each.name.slice(-2)) ? { ...each, usesSlot: true as const } : each,
     );

@@ -28,11 +28,11 @@ function decide(
   const postgres = standby({ walReceiver, isPaused: true, ...own });
   const m3 = observation("m3", { postgres: standby({ walReceiver }), more: { limits, reason: reasonOfM3 } });
   const view = memberView({
-    state: clusterState({ featureLevel: 9, ...over }),
+    state: clusterState(over),
     postgres,
     hasLimitsBelowPrimary: true,
     observations: new Map([[id("m3"), m3]]),
-    primary: observation("m1", { postgres: primary(1, ["guacamole:m2", "guacamole:m3"]), more: { limits } }),
+    primary: observation("m1", { postgres: primary(1, ["m2", "m3"]), more: { limits } }),
   });
   const plan = decideLowLimits(view, reign(), postgres);
   return plan && (plan.actions[0]?.kind ?? plan.detail);

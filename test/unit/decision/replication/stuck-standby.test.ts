@@ -464,9 +464,7 @@ test("the doubt is recorded once, and outlasts an appointment unless that leaves
     apply(state, { id: crypto.randomUUID(), atMs: 0, by: "leader", change }).state ?? expect.unreachable();
   const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
   const doubt = (at: number) => ({ kind: "doubt-wal", epoch: epoch(1), lsn: lsn(at) }) as const;
-  const doubting = [150, 120]
-    .map(doubt)
-    .reduce(applied, clusterState({ featureLevel: 8, reign: reign({ fence }) }));
+  const doubting = [150, 120].map(doubt).reduce(applied, clusterState({ reign: reign({ fence }) }));
   expect(doubting.reign?.doubtedLsn).toBe(lsn(150));
   const doubtAfter = (at: number) => {
     const { cohort, timelines } = reign();
@@ -487,7 +485,7 @@ test("the doubt is recorded once, and outlasts an appointment unless that leaves
 });
 
 test("a promotion that ends before the doubted WAL ends the doubt", () => {
-  const state = clusterState({ featureLevel: 8, reign: reign({ lineage: null, doubtedLsn: lsn(150) }) });
+  const state = clusterState({ reign: reign({ lineage: null, doubtedLsn: lsn(150) }) });
   const doubtAfter = (fork: number) => {
     const ancestors = [{ timeline: timeline(1), endLsn: lsn(fork) }];
     const change = { kind: "record-lineage", epoch: epoch(1), timeline: timeline(2), ancestors } as const;

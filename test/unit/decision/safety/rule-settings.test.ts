@@ -20,17 +20,23 @@ import {
 } from "../../../support/situation.ts";
 import { outline, settingsWith } from "./member-plans.ts";
 
-const RULE = { k: 1, names: ["m3"] };
+const RULE = { k: 1, names: ["guacamole:m3"] };
 
 test("F1: the primary's rule is the pending one, or else the settled one", () => {
   const ruleIn = (more: Partial<EpochState>) => primaryRuleOf(memberView({}), reign(more));
-  expect(ruleIn({ cohort: cohort(2, "m3", "m2") })).toEqual({ k: 2, names: ["m2", "m3"] });
+  expect(ruleIn({ cohort: cohort(2, "m3", "m2") })).toEqual({
+    k: 2,
+    names: ["guacamole:m2", "guacamole:m3"],
+  });
   expect(ruleIn({ pendingCohort: cohort(1, "m3") })).toEqual(RULE);
   expect(ruleIn({ cohort: LEASED_SYNC_STANDBYS })).toBeNull();
 });
 
 test("F1: a rule that names fewer standbys than it needs keeps its k, so that commits wait", () => {
-  expect(primaryRuleOf(memberView({}), reign({ cohort: cohort(2, "m3") }))).toEqual({ k: 2, names: ["m3"] });
+  expect(primaryRuleOf(memberView({}), reign({ cohort: cohort(2, "m3") }))).toEqual({
+    k: 2,
+    names: ["guacamole:m3"],
+  });
   expect(primaryRuleOf(memberView({}), reign({ cohort: cohort(1) }))).toEqual({ k: 1, names: [] });
 });
 
@@ -38,7 +44,7 @@ test("F29: a standby keeps its rule while the primary's commits need none, unles
   const alone = reign({ cohort: cohort(0) });
   const ruleOf = (name: string, spec = DEFAULT_SPEC) =>
     standbyRuleOf(memberView({ selfId: id(name), state: clusterState({ reign: alone, spec }) }));
-  expect(ruleOf("m2")).toEqual({ k: 1, names: ["m1", "m3"] });
+  expect(ruleOf("m2")).toEqual({ k: 1, names: ["guacamole:m1", "guacamole:m3"] });
   expect(ruleOf("m1")).toBeNull();
   expect(ruleOf("m2", { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 1 } })).toBeNull();
 });
@@ -49,7 +55,10 @@ test("F1: a standby has a rule of the other data members long before it is promo
       memberView({ state: clusterState({ reign: present, members: [member("m2"), ...others] }) }),
     );
   const witness = member("m4", { kind: "witness" });
-  expect(ruleAmong([member("m3"), member("m1"), witness])).toEqual({ k: 1, names: ["m1", "m3"] });
+  expect(ruleAmong([member("m3"), member("m1"), witness])).toEqual({
+    k: 1,
+    names: ["guacamole:m1", "guacamole:m3"],
+  });
   expect(ruleAmong([member("m3")], reign({ cohort: cohort(2, "m2", "m3") }))).toEqual(RULE);
   expect([ruleAmong([witness]), ruleAmong([member("m3")], null)]).toEqual([null, RULE]);
 });

@@ -38,7 +38,7 @@ function decide(postgres: PrimaryStatus, more: Partial<MemberStatus> = {}, rule 
 /** Returns the decision's reason if the connection from m3 is replaced by these. */
 function withConnections(...changes: Partial<StandbyConnection>[]) {
   const standbys = READY.standbys.flatMap((each) =>
-    each.name === "m3" ? changes.map((more) => ({ ...each, ...more })) : each,
+    each.name === "guacamole:m3" ? changes.map((more) => ({ ...each, ...more })) : each,
   );
   return decide({ ...READY, standbys }).reason;
 }
@@ -56,7 +56,7 @@ describe("F1: earlier rules are forgotten", () => {
       WAITS,
     ]);
     expect(withConnections()).toBe(WAITS);
-    expect(withConnections({ name: "M3" })).toBe(SETTLED);
+    expect(withConnections({ name: "Guacamole:M3" })).toBe(SETTLED);
   });
 
   test("not for a standby that only the old rule names", () => {
@@ -143,8 +143,8 @@ test("F28: a standby that is known to be on another timeline does not follow the
 test("a member's connection is the one with its name", () => {
   const view = clusterView(clusterState(), {});
   expect(["m2", "m3", "m4"].map((name) => connectionOf(view, READY, id(name))?.name)).toEqual([
-    "m2",
-    "m3",
+    "guacamole:m2",
+    "guacamole:m3",
     undefined,
   ]);
 });

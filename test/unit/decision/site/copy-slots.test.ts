@@ -53,7 +53,7 @@ const FORCE: Change = {
 
 function logical(state: ClusterState): ClusterState {
   const postgres = { parameters: { cluster: { wal_level: "logical" } } };
-  return { ...state, featureLevel: 7, spec: { ...state.spec, postgres } };
+  return { ...state, spec: { ...state.spec, postgres } };
 }
 
 const following = logical(secondSite());

@@ -48,7 +48,7 @@ const FOLLOWING: StandbyClusterState = {
   endedEpoch: epoch(0),
   ending: null,
 };
-const STATE = clusterState({ featureLevel: 6, reign: null, following: FOLLOWING });
+const STATE = clusterState({ reign: null, following: FOLLOWING });
 const AWAY: SourceStatus = { epoch: epoch(1), primary: null, hosts: [], lookedAtMs: NOW_MS };
 const FOUND: SourceStatus = {
   ...AWAY,
