@@ -11,7 +11,9 @@ import { liveAmbush } from "./history.ts";
 import { seeds } from "./seeds.ts";
 import type { Simulation } from "./simulation.ts";
 
-const SEEDS = seeds.slice(0, Math.ceil(seeds.length / 8));
+/** An ambush provokes no loss with some seeds, such as those of asynchronous clusters, so a short run needs several. */
+const SEEDS_MIN = 3;
+const SEEDS = seeds.slice(0, Math.max(SEEDS_MIN, Math.ceil(seeds.length / 8)));
 const STEPS_WITH_FAULTS = 1_500;
 const STEPS_TO_HEAL = 60_000;
 

@@ -31,6 +31,8 @@ const SEED_MAX = 300;
 
 /** These sabotages show only in histories with a theme. */
 const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
+  // Promotions never share a timeline number, so only restored data can have one twice.
+  "ignore-the-epoch-of-timelines": "restores",
   "trust-a-named-outsider": "outsider",
   "read-the-files-beside-a-receiver": "shut",
   "keep-no-leases": "leased",

@@ -99,18 +99,11 @@ export const CASCADES: readonly Upstreams[] = [
   { m2: "m3" },
 ];
 
-/** What they are about, release 0.2.0 does not know. */
-const SINCE_LEVEL_5: ReadonlySet<Theme> = new Set(["slots", "cascades", "consumers"]);
 export const FIRST_AUTHORITY = { certificatePem: "authority 1", privateKeyPem: "" };
 
-/** Of ten clusters two were formed by release 0.2.0, two by 0.3.0, and one by each release from 0.4.0 to 0.7.0. */
-function firstLevel(seed: number, theme: Theme): number {
-  if (seed % 5 === 2) return SINCE_LEVEL_5.has(theme) ? 5 : 4;
-  if (seed % 5 === 4) return 5;
-  if (seed % 10 === 6) return 6;
-  if (seed % 10 === 8) return 7;
-  if (seed % 10 === 0) return 8;
-  return seed % 10 === 5 ? 9 : FEATURE_LEVEL;
+/** One cluster in ten was formed by the previous release, and finishes its upgrade as soon as its members are heard. */
+function firstLevel(seed: number): number {
+  return seed % 10 === 5 ? FEATURE_LEVEL - 1 : FEATURE_LEVEL;
 }
 
 const LEASE_MS = 3_000;
@@ -137,10 +130,7 @@ export function firstState(seed: number, size: number, theme: Theme): ClusterSta
       ...(theme === "slots" ? { replication: { slots: [TOOL], memberSlots: seed % 2 === 0 } } : {}),
       ...(theme === "cascades" ? { replication: { upstreams: CASCADES[size === 3 ? 0 : 1] ?? {} } } : {}),
     },
-    // Some clusters come from an older release, and rise as soon as their members are heard.
-    featureLevel: ["backups", "poolers", "patient", "local-faults", "kept", "clean-stops"].includes(theme)
-      ? FEATURE_LEVEL
-      : firstLevel(seed, theme),
+    featureLevel: firstLevel(seed),
     members: Array.from({ length: size }, (_, index) => {
       const name = `m${index + 1}`;
       const isNoFailover = theme === "losses" && index === seed % (size + 2);

@@ -15,8 +15,6 @@ const REPORTED_MS_MAX = 20_000;
 const READING_MS = 5_000;
 /** So long they may take to find one after it. */
 const FOUND_MS_MAX = 10_000;
-/** Below it members do not report their addresses. */
-const REPORTING_LEVEL = 5;
 
 /** As the warning has it. */
 const COMMAND = /'guacamole recover set-address ([^']+)'/;
@@ -40,8 +38,7 @@ export class Moves {
 
   /** One host moves, or some with it, or all. */
   make(host: Host): void {
-    const { chance, hosts, latest } = this.#world;
-    if (latest.featureLevel < REPORTING_LEVEL) return;
+    const { chance, hosts } = this.#world;
     const dice = chance.share();
     const moving =
       dice < 0.5 ? [host] : hosts.filter((each) => each === host || dice > 0.75 || chance.is(0.5));

@@ -12,8 +12,6 @@ import type { World } from "../world.ts";
 const ADOPTED_SHARE = 0.3;
 const THINKING_MS_MAX = 20_000;
 const ACCEPTED_MS = 60_000;
-/** From here on members know restored data. */
-const LEVEL = 5;
 const ASKED = "somebody decides about restored data";
 
 export class Restores {
@@ -31,8 +29,7 @@ export class Restores {
 
   /** @returns false where there was no backup yet: there is one now, of this host, or its place is not in order. */
   plan(host: Host): boolean {
-    const { latest } = this.#world;
-    if (latest.featureLevel < LEVEL || host.supervisor.needsClone !== null) return false;
+    if (host.supervisor.needsClone !== null) return false;
     if (this.#backup === null && host.postgres.isOpen) {
       this.#backup = new ModelPostgres(
         "backup",

@@ -11,8 +11,6 @@ import type { World } from "../world.ts";
 const LED_MS_MIN = 8_000;
 /** So many entries a snapshot lacks at least: the last ones may not have been seen on the host. */
 const FORGOTTEN_MIN = 20;
-/** Below it the leader notes nothing. */
-const NOTING_LEVEL = 5;
 
 export class Snapshots {
   readonly #world: World;
@@ -28,7 +26,6 @@ export class Snapshots {
 
   /** @returns false for a host that has no snapshot that is old enough. */
   plan(host: Host): boolean {
-    if (this.#world.latest.featureLevel < NOTING_LEVEL) return false;
     const taken = this.#taken.get(host) ?? host.known;
     if (host.postgres.kind !== "standby" || host.known - taken < FORGOTTEN_MIN) return false;
     // A majority must stay up, or nobody leads.
