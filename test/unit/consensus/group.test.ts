@@ -37,9 +37,6 @@ async function three(limits: Partial<EngineLimits> = {}): Promise<Group> {
     await members.start(setup);
   }
   await members.promote(one, M2, M3);
-  expect(await one.propose(command("level", { kind: "raise-feature-level", level: 5 }), WAIT_MS_MAX)).toEqual(
-    APPLIED,
-  );
   return {
     setups,
     at: (id) => members.running.get(id) as Consensus,

@@ -8,6 +8,7 @@ import type { Log } from "../../../src/base/log.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
 import type { ConfigTarget, Consensus } from "../../../src/cluster/consensus.ts";
+import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { CertificateAuthority } from "../../../src/cluster/identity/authority-change.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import { type ConsensusOptions, startConsensus } from "../../../src/consensus/consensus-client.ts";
@@ -76,9 +77,11 @@ export class Members {
   /** Of the release that makes new members. */
   readonly #code: Code;
   readonly #authority: Promise<CertificateAuthority> = createAuthority(CLUSTER, Date.now());
+  readonly #featureLevel: number;
   #next = 1;
 
-  constructor(limits: Partial<EngineLimits> = {}, code: Code = THIS_RELEASE) {
+  constructor(limits: Partial<EngineLimits> = {}, code: Code = THIS_RELEASE, featureLevel = FEATURE_LEVEL) {
+    this.#featureLevel = featureLevel;
     this.#limits = limits;
     this.#code = code;
   }
@@ -99,7 +102,7 @@ export class Members {
   /** The first member. */
   async form(advertise?: string): Promise<MemberSetup> {
     const setup = await this.#setup(M1);
-    const form = formCommand(await this.#authority, advertise ?? setup.listen);
+    const form = formCommand(await this.#authority, advertise ?? setup.listen, this.#featureLevel);
     const { apply: rules, bootstrapEntries: entriesOf, encodeCommand: encode } = this.#code;
     this.#code.createStoreForNewCluster({
       databasePath: setup.databasePath,

@@ -93,10 +93,9 @@ for (const release of RELEASES)
     `members of release ${release.version} and of this one agree in every mixture (needs the git history)`,
     async () => {
       const released = await codeOf(release);
-      members = new Members(SHORT_LOG, released);
+      members = new Members(SHORT_LOG, released, release.featureLevel);
       count = 0;
       await members.three();
-      if (memberOf(M1).state.featureLevel < release.featureLevel) await raiseTo(release.featureLevel);
       await everybodyAgrees();
       const isNew = new Set<MemberId>();
       for (const id of STEPS) {

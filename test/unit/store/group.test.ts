@@ -11,17 +11,7 @@ import { storePaths } from "../../../src/store/marker.ts";
 import { verifySnapshot } from "../../../src/store/snapshot-file.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
-import {
-  CLUSTER,
-  command,
-  formIn,
-  inDirectory,
-  inMemory,
-  M1,
-  M2,
-  openStore,
-  tokenCommand,
-} from "./sample.ts";
+import { CLUSTER, formIn, inDirectory, inMemory, M1, M2, openStore, tokenCommand } from "./sample.ts";
 
 // A busy machine takes its time.
 
@@ -146,7 +136,6 @@ function grow(group: Group): void {
   expect([...group.member(M1).status().config.voters].sort()).toEqual([M1, M2, M3]);
 }
 
-const raise = encodeCommand(command("raise", { kind: "raise-feature-level", level: 5 }));
 const tokens = (store: SqliteLogStore) => store.state?.tokens.map(({ id }) => id);
 
 test("a member that was away gets a snapshot file, restarts on it, and can lead", () =>
@@ -155,7 +144,7 @@ test("a member that was away gets a snapshot file, restarts on it, and can lead"
     grow(group);
     const leader = group.member(M1);
     group.leave(M3);
-    leader.propose([raise, encodeOpenSession("one")]);
+    leader.propose([encodeOpenSession("one")]);
     for (let at = 1; at <= 40; at += 1) {
       const session = { client: "one", sequence: at, acknowledged: at - 1 };
       leader.propose([encodeCommand(tokenCommand(`c${at}`), session)]);
@@ -194,7 +183,7 @@ test.each([1, 2, 3, 4])("members that leave, crash and come back apply the same 
     const ids = [M1, M2, M3];
     const group = new Group(directory);
     grow(group);
-    group.member(M1).propose([raise, encodeOpenSession("one")]);
+    group.member(M1).propose([encodeOpenSession("one")]);
     group.run(2);
     const proposed = new Set<string>();
     for (let turn = 1; turn <= 150; turn += 1) {

@@ -6,22 +6,13 @@ import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
 import { command, configEntry, entry, M1, M2, tokenCommand, write } from "./sample.ts";
 
-/** Entries 3 to `last` of term 1, to follow those of a formed store. Feature level 5 is reached on the way. */
+/** Entries 3 to `last` of term 1, to follow those of a formed store. */
 export function historyOf(seed: number, last: number): readonly Entry[] {
   const random = new SeededRandom(seed);
   const below = (end: number) => random.integer(0, end - 1);
-  const raisedAt = 3 + below(Math.ceil(last / 3));
   const clients = ["a", "b", "c"];
   return Array.from({ length: last - 2 }, (_, at) => {
     const index = at + 3;
-    if (index === raisedAt) {
-      return entry(
-        index,
-        1,
-        "command",
-        encodeCommand(command("raise", { kind: "raise-feature-level", level: 5 })),
-      );
-    }
     const wish = below(8) === 0 ? refusedCommand(below(30)) : tokenCommand(`c${below(last)}`, `t${index}`);
     switch (below(8)) {
       case 0:

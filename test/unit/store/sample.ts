@@ -63,6 +63,7 @@ export function command(id: string, change: Change): Command {
 export function formCommand(
   authority = { certificatePem: "certificate", privateKeyPem: "key" },
   peerAddress = "127.0.0.1:1",
+  featureLevel = FEATURE_LEVEL,
 ): Command {
   return command("form", {
     kind: "form",
@@ -72,7 +73,7 @@ export function formCommand(
     authority,
     member: member(M1, "m1", peerAddress),
     token: { id: "t0", secretHash: "00", scope: "admin", createdAtMs: 1_000 },
-    featureLevel: FEATURE_LEVEL,
+    featureLevel,
   });
 }
 
