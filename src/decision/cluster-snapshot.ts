@@ -2,7 +2,7 @@ import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/occupied-directory.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
-import { whyNotSynchronous } from "../cluster/failover/non-synchronous-standbys.ts";
+import { isReserveStandby, whyNotSynchronous } from "../cluster/failover/non-synchronous-standbys.ts";
 import { currentStatusOf } from "../cluster/monitoring/current-status.ts";
 import type { PrimaryLsnHistory } from "../cluster/monitoring/wal-times.ts";
 import {
@@ -22,7 +22,6 @@ import {
 } from "../cluster/safety/writable.ts";
 import { isPausedForUpgrade } from "../cluster/site/exchange.ts";
 import { type ClusterState, longestLeaseMs, memberName, standbyNameOf } from "../cluster/state.ts";
-import { whyUnfitForSomeClients } from "../cluster/status/fitness.ts";
 import { isAllDataMissing } from "../cluster/status/missing-data.ts";
 import { wraparoundStopsWrites } from "../cluster/status/obstacles.ts";
 import { refusesAllClients } from "../cluster/status/refusal.ts";
@@ -149,7 +148,7 @@ export function reachablePrimaryOf(snapshot: ClusterSnapshot): PrimaryStatus | n
 
 /**
  * Returns the streaming standbys that acknowledge commits, or that would do so if another standby were lost.
- * The second group consists of unfit standbys, which are left out of the synchronous standbys only while
+ * The second group consists of reserve standbys, which are left out of the synchronous standbys only while
  * enough others are available.
  */
 export function standbysAbleToAcknowledge(
@@ -159,10 +158,10 @@ export function standbysAbleToAcknowledge(
 ): readonly MemberId[] {
   const { state } = snapshot;
   const candidates = state.members.filter((member) => {
-    const isUnfitReserve =
-      whyUnfitForSomeClients(snapshot, statusOf(snapshot, member.id)) !== null &&
+    const isReserve =
+      isReserveStandby(snapshot, member, statusOf(snapshot, member.id)) &&
       whyNotSynchronous(state, primaryId, member) === null;
-    return isUnfitReserve || cohort.standbyIds.includes(member.id);
+    return isReserve || cohort.standbyIds.includes(member.id);
   });
   return streamingStandbysOf(state, { ...cohort, standbyIds: candidates.map(({ id }) => id) }, primary);
 }

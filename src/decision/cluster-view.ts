@@ -170,6 +170,18 @@ export function hasRecentContact(view: ClusterView, id: MemberId): boolean {
   return view.observations.has(id) && msSinceContact(view, id) < view.state.spec.timing.suspectMs;
 }
 
+/** Returns the voters that respond, and are not among `lostIds`. */
+export function remainingVoters(view: ClusterView, lostIds?: ReadonlySet<MemberId>): readonly MemberId[] {
+  return view.voterIds.filter(
+    (id) => !lostIds?.has(id) && (id === view.selfId || hasRecentContact(view, id)),
+  );
+}
+
+/** Checks whether more than half of the voters respond, without `lostIds`. As in Raft, learners do not count. */
+export function hasMajority(view: ClusterView, lostIds?: ReadonlySet<MemberId>): boolean {
+  return remainingVoters(view, lostIds).length * 2 > view.voterIds.length;
+}
+
 /**
  * Returns the member's status, or undefined if the last contact with the member is too old to rely on that
  * status.

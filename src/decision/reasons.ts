@@ -122,7 +122,7 @@ export const REASONS = {
   "loss-accepted": "An operator accepted the loss of commits that the new primary lacks.",
   "history-told": "The failover history was updated.",
   "most-members-silent":
-    "The Raft leader cannot reach most members. Its own network may be at fault, so it starts no failover.",
+    "The Raft leader cannot reach a majority of the voters. Its own network may be at fault, so it starts no failover.",
   "majority-lost": "A failover needs a majority of the Raft voters, and too few of them are left.",
   "standbys-recovering":
     "The failover waits for standbys that are still replaying their WAL, because they may have more commits than the old primary.",

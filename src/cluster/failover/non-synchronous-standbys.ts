@@ -1,10 +1,12 @@
 /** Determines which standbys are deliberately not synchronous standbys, however well they keep up. */
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../member.ts";
+import type { MemberStatus } from "../observation.ts";
 import { delayOf } from "../replication/delays.ts";
 import { preferredUpstreams } from "../replication/upstreams.ts";
 import { prefersCrossZoneStandbys } from "../spec/spec.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
+import { type FitnessView, whyUnfitForSomeClients } from "../status/fitness.ts";
 
 /** Checks whether the primary and this member both have a zone, and the zones differ. */
 export function isInOtherZone(state: ClusterState, primaryId: MemberId, { tags }: Member): boolean {
@@ -23,6 +25,18 @@ export function isCascaded(state: ClusterState, primaryId: MemberId, member: Mem
 /** Checks whether commits never wait for this member, even if no other standby remains. */
 export function isNeverSynchronous({ spec }: Pick<ClusterState, "spec">, { name, tags }: Member): boolean {
   return tags.isNoSync === true || delayOf(spec, name) !== null;
+}
+
+/**
+ * Checks whether a standby should not be alone with the last commits, and so is synchronous only if too few others
+ * are. An unfit one would win the next failover, and one that may not become the primary would hold it.
+ */
+export function isReserveStandby(
+  view: FitnessView,
+  member: Member,
+  status: MemberStatus | null | undefined,
+): boolean {
+  return member.tags.isNoFailover || whyUnfitForSomeClients(view, status) !== null;
 }
 
 /**

@@ -11,6 +11,7 @@ import {
   isCascaded,
   isInOtherZone,
   isNeverSynchronous,
+  isReserveStandby,
 } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { idleHeartbeatExtraMsOf } from "../../cluster/failover/timeouts.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -27,7 +28,6 @@ import {
   synchronousStandbysOf,
 } from "../../cluster/spec/spec.ts";
 import { type ClusterState, memberById } from "../../cluster/state.ts";
-import { whyUnfitForSomeClients } from "../../cluster/status/fitness.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
@@ -116,16 +116,19 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
     ids.filter((id) => !isCascadedStandby(view, reign, id));
   // Some standbys are used only if there are too few others, since each is still better than none:
   // - A standby that could not pledge would delay the next failover.
-  // - An unfit standby would win that failover if it alone had the last commits.
+  // - If it alone had the last commits, an unfit standby would win that failover, and one that may not become
+  //   the primary would hold it.
   // - A standby in the primary's zone may be lost together with the primary.
   // - A standby that should stream from another standby would load a slow network link.
   const setsByZone = prefersCrossZoneStandbys(view.state.spec)
     ? [otherZoneIds, pledgeableIds]
     : [pledgeableIds];
-  const isFit = (id: MemberId) => whyUnfitForSomeClients(view, view.observations.get(id)?.status) === null;
-  const setsByFitness = needsUnfitStandbys(view.state)
+  const reserveIds = dataMembers(view.state)
+    .filter((member) => isReserveStandby(view, member, view.observations.get(member.id)?.status))
+    .map(({ id }) => id);
+  const setsByFitness = needsReserveStandbys(view.state)
     ? setsByZone
-    : setsByZone.flatMap((ids) => [ids.filter(isFit), ids]);
+    : setsByZone.flatMap((ids) => [ids.filter((id) => !reserveIds.includes(id)), ids]);
   const setsByPreference = setsByFitness.flatMap((ids) => [withoutCascaded(ids), ids]);
   const wantedIds = setsByPreference.find(({ length }) => length >= synchronousStandbys) ?? eligibleIds;
   const leaseChange = replicationModeStep(view, reign, wantedIds);
@@ -186,10 +189,10 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
 }
 
 /**
- * Checks whether unfit standbys must be synchronous too. A rolling restart needs them because it stops one
+ * Checks whether reserve standbys must be synchronous too. A rolling restart needs them because it stops one
  * standby after the other, and an initialization finishes only when all standbys acknowledge.
  */
-function needsUnfitStandbys({ restart, operations }: ClusterState): boolean {
+function needsReserveStandbys({ restart, operations }: ClusterState): boolean {
   return (
     restart != null || operations.some(({ kind, status }) => kind === "initialize" && status === "running")
   );

@@ -15,7 +15,13 @@ import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
 import { type FailoverRecord, leaseMsOf, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, leaderViewOf } from "../cluster-snapshot.ts";
 import type { ClusterView } from "../cluster-view.ts";
-import { couldPledge, hasRecentContact, responsiveStandbyOf } from "../cluster-view.ts";
+import {
+  couldPledge,
+  hasMajority,
+  hasRecentContact,
+  remainingVoters,
+  responsiveStandbyOf,
+} from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
 import { needsLease } from "../safety/quorum.ts";
 import { chooseSuccessor } from "./choose-successor.ts";
@@ -141,14 +147,6 @@ function whyNoFailover(
 }
 
 const NO_MAJORITY = "there is no Raft majority, so no failover is possible";
-
-function hasMajority(view: ClusterView, lostIds: ReadonlySet<MemberId>): boolean {
-  return remainingVoters(view, lostIds).length * 2 > view.voterIds.length;
-}
-
-function remainingVoters(view: ClusterView, lostIds: ReadonlySet<MemberId>): readonly MemberId[] {
-  return view.voterIds.filter((id) => !lostIds.has(id) && (id === view.selfId || hasRecentContact(view, id)));
-}
 
 /** Formats how many of the voters would remain, with their names. */
 function formatRemainingVoters(view: ClusterView, lostIds: ReadonlySet<MemberId>): string {
