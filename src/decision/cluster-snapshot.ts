@@ -41,8 +41,8 @@ export interface ClusterSnapshot {
   readonly nowMs: number;
   readonly nowWallMs: number;
   /**
-   * The highest LSN that this member, as leader, has seen the primary write. A leader that delays a failover
-   * because of this LSN needs it to explain the delay.
+   * The highest LSN that this member has seen the primary write. It explains a failover that is held because the
+   * standbys lack that WAL.
    */
   readonly seenLsn?: Lsn | null;
   /**

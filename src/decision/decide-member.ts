@@ -339,7 +339,7 @@ function mayHinderFailover(
 ): boolean {
   if (reign.primaryId === selfId) {
     const wasPromoted = reign.lineage !== null;
-    if (isRestartFirst(state.spec, reign.fence) || shouldKeepPrimaryAfterUpgrade(state, reign)) return false;
+    if (isRestartFirst(state.spec, reign) || shouldKeepPrimaryAfterUpgrade(state, reign)) return false;
     return wasPromoted && (fenceKnownMs === null || fenceKnownMs < CRASH_RECOVERY_DELAY_MS);
   }
   return reign.lineage === null && reign.appointedAt !== null && reignKnownMs < CRASH_RECOVERY_DELAY_MS;

@@ -87,7 +87,7 @@ export const HOLD_REMEDIES: Partial<Readonly<Record<Reason, string>>> = {
     "Allow that standby's promotion: 'guacamole member set NAME --failover yes'. If it is a delayed standby, remove the delay: 'guacamole topology set --apply-delay NAME=0'.",
   "successor-diverged": "Start the old primary, or accept the loss: 'guacamole failover --accept-loss'.",
   "successor-too-far-behind":
-    "Start the old primary, raise the limit ('guacamole topology set --max-lag'), or accept the loss: 'guacamole failover --accept-loss'.",
+    "Start the old primary, or accept the loss: 'guacamole failover --accept-loss'.",
   "switchover-stopping":
     "Wait: if the checkpoint stalls, the switchover continues without it. 'guacamole operation cancel ID' cancels the switchover.",
   "switchover-due":

@@ -85,7 +85,8 @@ export const REASONS = {
     "The failover waits until the old primary's lease expires, because that primary may accept writes until then.",
   "primary-restarting": "The failover waits briefly for the old primary to restart: it has every commit.",
   "standbys-pledging": "The failover waits briefly for more standbys to disconnect from the old primary.",
-  "successor-too-far-behind": "Every standby is behind the old primary by more than `maxLagBytes`.",
+  "successor-too-far-behind":
+    "Every standby lacks more of the old primary's WAL than may be lost: `maxLagBytes`, or nothing during a change to `quorum`.",
   "successor-diverged": "Every standby has WAL that the old primary never had, and lacks some of its WAL.",
   "primary-started-again": "The primary is being restarted in place, as planned.",
   "primary-shutting-down": "The primary is shutting down, and no other member could take over.",

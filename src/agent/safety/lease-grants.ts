@@ -74,15 +74,25 @@ export class LeaseGrants {
     return leaseEndMs(leadingSinceMs, this.#grantedAtMs, longestMs);
   }
 
-  /**
-   * How far the primary was last seen to have written WAL in this epoch while this member was the leader.
-   * Null if it was not seen.
-   */
+  /** How far the primary was last seen to have written WAL in this epoch. Null if it was not seen. */
   get primaryLsn(): Lsn | null {
     const { reign } = this.#options.consensus.state;
     return this.#primaryPosition !== null && this.#primaryPosition.epoch === reign?.epoch
       ? this.#primaryPosition.lsn
       : null;
+  }
+
+  /**
+   * Records how far the primary has written. Every member does that, because it may explain a failover or become the
+   * leader after the primary's status has lost its position.
+   */
+  recordPrimaryPosition(): void {
+    const { state, observations } = this.#options.consensus;
+    if (state.reign === null) return;
+    const { epoch, primaryId } = state.reign;
+    const { postgres, promises } = observations.get(primaryId)?.status ?? {};
+    if (postgres?.kind === "primary" && promises?.walEpoch === epoch)
+      this.#primaryPosition = { epoch, lsn: postgres.writtenLsn };
   }
 
   /**
@@ -104,9 +114,7 @@ export class LeaseGrants {
     if (reign === null) return;
     const observation = consensus.observations.get(reign.primaryId);
     if (observation === undefined) return;
-    const { postgres, promises, leaseStampMs } = observation.status;
-    if (postgres.kind === "primary" && promises.walEpoch === reign.epoch)
-      this.#primaryPosition = { epoch: reign.epoch, lsn: postgres.writtenLsn };
+    const { leaseStampMs } = observation.status;
     const isWanted = needsLease(consensus.state) && reign.fence === null && leaseStampMs !== undefined;
     const isNew = leaseStampMs !== this.#grantedLeaseStartMs && observation.statusAtMs >= leadingSinceMs;
     if (!isWanted || !isNew || this.#isConfirmingLeadership) return;

@@ -147,9 +147,10 @@ export function preferredIdOf(view: ClusterView, reign: EpochState): MemberId | 
  * Checks whether the old primary should get the chance to restart first. The policy must ask for that, and
  * either its member is responsive or the fence names it as preferred.
  */
-export function shouldRestartPrimaryFirst(view: ClusterView, { primaryId, fence }: EpochState): boolean {
+export function shouldRestartPrimaryFirst(view: ClusterView, reign: EpochState): boolean {
+  const { primaryId, fence } = reign;
   return (
-    isRestartFirst(view.state.spec, fence) &&
+    isRestartFirst(view.state.spec, reign) &&
     (hasRecentContact(view, primaryId) || fence?.preferredId === primaryId)
   );
 }

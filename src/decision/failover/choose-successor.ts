@@ -158,7 +158,8 @@ function failoverFactsOf(view: ClusterView, reign: EpochState): FailoverFacts {
     isLeaseOver: hasPrimaryStopped(view, reign) || view.nowMs >= view.leaseUntilMs,
     needsLease: needsLease({ spec: state.spec, reign }),
     primaryLsn: view.primaryLsn ?? 0,
-    lagBytesMax: durability.mode === "async" ? durability.maxLagBytes : Number.POSITIVE_INFINITY,
+    // After a change to `quorum` the lease stays in force for a while, and nobody has agreed to a loss any more.
+    lagBytesMax: durability.mode === "async" ? durability.maxLagBytes : 0,
     recoveredFromId: state.members.find(({ id }) => isRecoveredFromMember(state, id))?.id ?? null,
     acceptedLoss: state.acceptedLoss ?? null,
     nowWallMs,

@@ -1,8 +1,9 @@
 /** Decides whether a failed primary gets time to come back before another member is appointed. */
 
-import type { Fence } from "../../cluster/safety/epoch-state.ts";
-import { type ClusterSpec, failoverOf, isAsyncDurability } from "../../cluster/spec/spec.ts";
+import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { type ClusterSpec, failoverOf } from "../../cluster/spec/spec.ts";
 import type { Reason } from "../reasons.ts";
+import { mayLackCommits } from "../safety/quorum.ts";
 import type { LostVerdict } from "./judgement.ts";
 
 /**
@@ -21,10 +22,11 @@ const ABSENCE_REASONS: ReadonlySet<string> = new Set<Reason>([
  * replaced. Under a lease it may have commits that no other member has, even if it stopped only because its
  * whole network failed for a moment.
  */
-export function isRestartFirst(spec: ClusterSpec, fence: Fence | null): boolean {
+export function isRestartFirst(spec: ClusterSpec, reign: EpochState): boolean {
+  const { fence } = reign;
   if (fence === null) return false;
   const isCuredByRestart = fence.reason === "not-taking-connections" && fence.preferredId !== null;
-  return isCuredByRestart || (ABSENCE_REASONS.has(fence.reason) && isRestartPolicy(spec));
+  return isCuredByRestart || (ABSENCE_REASONS.has(fence.reason) && isRestartPolicy(spec, reign));
 }
 
 /**
@@ -32,15 +34,22 @@ export function isRestartFirst(spec: ClusterSpec, fence: Fence | null): boolean 
  * not crashed, so under a lease it is preferred whatever `onCrash` says: it may have commits that no other
  * member has.
  */
-export function shouldPreferOldPrimary(spec: ClusterSpec, { reason, mayComeBack }: LostVerdict): boolean {
+export function shouldPreferOldPrimary(
+  spec: ClusterSpec,
+  reign: EpochState,
+  { reason, mayComeBack }: LostVerdict,
+): boolean {
   return (
     mayComeBack === true &&
-    (isRestartPolicy(spec) || (isAsyncDurability(spec) && !ABSENCE_REASONS.has(reason)))
+    (isRestartPolicy(spec, reign) || (mayLackCommits(reign) && !ABSENCE_REASONS.has(reason)))
   );
 }
 
-/** Checks whether the policy `onCrash` asks for a restart before a failover. */
-function isRestartPolicy(spec: ClusterSpec): boolean {
+/**
+ * Checks whether the policy `onCrash` asks for a restart before a failover. With `auto` the epoch's rules decide, and
+ * not the spec: after a change to `quorum`, the primary still has commits that no standby has until a rule is settled.
+ */
+function isRestartPolicy(spec: ClusterSpec, reign: EpochState): boolean {
   const { onCrash } = failoverOf(spec);
-  return onCrash === "auto" ? isAsyncDurability(spec) : onCrash === "restart";
+  return onCrash === "auto" ? mayLackCommits(reign) : onCrash === "restart";
 }

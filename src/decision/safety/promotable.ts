@@ -188,14 +188,24 @@ function judge<P extends KnownPledge>(tally: Tally<P>, pledge: P): Verdict<P> {
 
 /** Returns the proof for a member that has the most WAL, once all commits are found. */
 function proofOf<P extends KnownPledge>({ facts, ranked }: Tally<P>, pledge: P): Proof {
-  const { reign, primaryLsn } = facts;
+  const { reign } = facts;
   const oldPrimary = ranked.find(({ memberId }) => memberId === reign.primaryId);
   if (hasSameWal(pledge, oldPrimary) || hasShutdownRecord(facts, pledge)) return { kind: "old-primary" };
   if (!mayLackCommits(reign)) return { kind: "quorum" };
   // If the histories have diverged, the missing WAL is counted from the point of divergence.
   const relation = walRelationOf(reign, pledge);
   const sharedLsn = Math.min(pledge.position.lsn, relation.kind === "forked" ? relation.atLsn : Infinity);
-  return { kind: "lease", lacksBytes: Math.max(0, Math.max(primaryLsn, snapshotLsnOf(reign)) - sharedLsn) };
+  return { kind: "lease", lacksBytes: Math.max(0, leasedEndOf(facts) - sharedLsn) };
+}
+
+/**
+ * Returns up to which LSN commits are known to have been acknowledged under a lease. A lease of an earlier epoch
+ * ended where this epoch began, so WAL that a synchronous primary has written since is no loss.
+ */
+function leasedEndOf({ reign, primaryLsn }: FailoverFacts): number {
+  const startLsn = reign.lineage?.ancestors.at(-1)?.endLsn ?? reign.appointedAt?.lsn ?? 0;
+  const hasOwnLease = commitRulesOf(reign).some(({ isLeased, isOfBefore }) => isLeased && !isOfBefore);
+  return hasOwnLease ? Math.max(startLsn, primaryLsn, snapshotLsnOf(reign)) : startLsn;
 }
 
 /**

@@ -49,8 +49,6 @@ export class WaysOut {
       this.#setDurability({ mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "degrade" }),
     "guacamole topology set --synchronous-standbys": () =>
       this.#setDurability({ mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "block" }),
-    "guacamole topology set --max-lag": () =>
-      this.#setDurability({ mode: "async", maxLagBytes: Number.MAX_SAFE_INTEGER }),
     "guacamole member set NAME --failover yes": () =>
       this.#world.latest.members
         .filter(({ tags }) => tags.isNoFailover)

@@ -245,11 +245,11 @@ test("a member that has lost the lead forgets its grants", async () => {
   expect(leader.barriers).toHaveLength(2);
 });
 
-test("the leader remembers how far the primary has written in this epoch, to measure a successor's lag", () => {
+test("a member remembers how far the primary has written in this epoch, to measure a successor's lag", () => {
   const leader = new Leader();
   const seeing = (seen: Partial<Seen>) => {
     leader.seen = seen;
-    leader.consider();
+    leader.grants.recordPrimaryPosition();
     return leader.grants.primaryLsn;
   };
   expect(seeing({ promises: { walEpoch: epoch(0) } })).toBeNull();
