@@ -31,7 +31,7 @@ export function stopsServer(action: Action): boolean {
  *
  * A pledge, the stop of a superseded server, and the cancellation of a clone from a backup never wait behind
  * long work: the supervisor aborts that work. No plan with another reason waits behind a checkpoint or the
- * draining of the poolers, which only prepare a stop.
+ * draining of the poolers, which only prepare a stop, or behind a streaming standby's checkpoint.
  */
 export function mayOvertake(
   plan: Plan,
@@ -42,7 +42,8 @@ export function mayOvertake(
   const isPreparingStop =
     (currentAction === "checkpoint" || currentAction === "drain-poolers") &&
     running.actions[0]?.kind === "checkpoint";
-  if (isPreparingStop) return plan.reason !== running.reason;
+  const isStandbyCheckpoint = currentAction === "checkpoint" && running.reason === "streaming";
+  if (isPreparingStop || isStandbyCheckpoint) return plan.reason !== running.reason;
   if (running.reason === "handing-over" && waitedMs < SHUTDOWN_GRACE_MS) return false;
   const isFencingPlan = plan.reason === "pledging" || plan.reason === "superseded";
   return (isFencingPlan || plan.reason === "giving-up-backup") && running.reason !== plan.reason;

@@ -77,7 +77,7 @@ import {
 import { relateRecoveringServer, relateToHistory } from "./safety/lineage.ts";
 import { decideFencing, decideStalledSupervisor, isAppointed } from "./safety/member-fencing.ts";
 import { decidePromotion } from "./safety/promote-member.ts";
-import { isConfigured } from "./safety/rule-settings.ts";
+import { isConfigured, proveStandbyRule } from "./safety/rule-settings.ts";
 import { mayHaveWalBeyondFork } from "./safety/upstream-gate.ts";
 import { decideFinishedReclone, decideStandbyLeaderReclone } from "./site/decide-major-reclone.ts";
 import { decideDropStaleSlots } from "./site/drop-stale-slots.ts";
@@ -393,7 +393,6 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   if (reign.primaryId === view.selfId)
     return decidePromotion(view, reign, postgres, {
       settings: primarySettings(view),
-      disconnectedSettings: standbySettings(view, null),
       isReplayBlocked: isReplayBlocked(postgres),
       ...timelinesToSkip(view.state, reign),
     });
@@ -402,8 +401,12 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   const isBelowSource = view.state.following != null && view.hasLimitsBelowPrimary === true;
   if (isDueForRestart(view, "standby") || isBelowSource) return restartStandby(view, reign);
   const plan = decideFollow(view, reign, postgres);
-  if (view.state.following != null) return withFastPollingDuringOffer(view, withWhyNoWalArrives(view, plan));
   const isSetUp = plan.actions.length === 0 && FOLLOWING_REASONS.includes(plan.reason);
+  const ruleProof = plan.reason === "streaming" ? proveStandbyRule(view, postgres) : null;
+  if (view.state.following != null)
+    return ruleProof ?? withFastPollingDuringOffer(view, withWhyNoWalArrives(view, plan));
   if (!isSetUp) return plan;
-  return decideBlockedReplay(view, reign, postgres) ?? decideLowLimits(view, reign, postgres) ?? plan;
+  return (
+    decideBlockedReplay(view, reign, postgres) ?? decideLowLimits(view, reign, postgres) ?? ruleProof ?? plan
+  );
 }

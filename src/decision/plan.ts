@@ -107,6 +107,8 @@ export type Action =
        * If true, the checkpoint starts in a new WAL segment, so that no recovery needs an earlier segment.
        */
       readonly isInNewSegment?: true;
+      /** If true, the checkpoint follows the reload of a rule, so its success proves that commits wait (F29). */
+      readonly provesRule?: true;
     };
 
 /**

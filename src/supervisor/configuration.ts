@@ -70,7 +70,13 @@ import { TlsFiles } from "./identity/tls-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
 import { ManagedFiles } from "./managed-files.ts";
 import { BaseFile } from "./parameters/base-file.ts";
-import { effectiveSettings, mayUseSettingsBeforeFsync } from "./safety/fencing-state.ts";
+import {
+  effectiveSettings,
+  hasRuleSinceStart,
+  mayUseSettingsBeforeFsync,
+  type RuleRecord,
+  ruleRecordOf,
+} from "./safety/fencing-state.ts";
 import type { FencingStore } from "./safety/fencing-store.ts";
 import { SourceLogins, withoutPassword } from "./site/source-logins.ts";
 import type { SupervisorReport, SupervisorRequest } from "./socket/protocol.ts";
@@ -81,8 +87,7 @@ import type { StatePaths } from "./state-directory.ts";
  * The last settings that `configure` received, and the epoch in which the server may replicate from the
  * upstream that they name.
  */
-interface StoredSettings {
-  readonly settings: ManagedSettings;
+interface StoredSettings extends RuleRecord {
   readonly epoch: Epoch;
 }
 
@@ -102,6 +107,7 @@ export interface ConfigurationOptions {
   readonly binDirectory: () => string;
   /** Makes PostgreSQL reload its configuration files, if it is running. */
   readonly reload: () => void;
+  readonly isServerRunning: () => boolean;
   /**
    * Returns whether old WAL files are retained as hard links, in which case PostgreSQL must not recycle them.
    */
@@ -225,8 +231,9 @@ export class Configuration {
       this.#storedSettings?.epoch,
       epoch,
     );
-    this.#storedSettings = { settings, epoch };
-    const stored: StoredSettings = { settings: withoutPassword(settings), epoch };
+    const record = ruleRecordOf(this.#storedSettings, settings, this.#options.isServerRunning());
+    this.#storedSettings = { ...record, epoch };
+    const stored: StoredSettings = { ...record, settings: withoutPassword(settings), epoch };
     const [file, text] = [this.#paths.settingsFile, `${JSON.stringify(stored)}\n`];
     if (!isSyncedLater) writeDurably(file, text);
     else
@@ -244,6 +251,11 @@ export class Configuration {
     if (this.#storedSettings === null) return null;
     const { settings, epoch } = this.#storedSettings;
     return effectiveSettings(this.#fencing.current, settings, epoch);
+  }
+
+  /** Whether the server has had `synchronous_standby_names` ever since its start. */
+  get hasRuleSinceStart(): boolean {
+    return hasRuleSinceStart(this.#storedSettings);
   }
 
   /**

@@ -181,6 +181,7 @@ export class Supervisor {
       major: () => installation.major,
       binDirectory: () => installation.binDirectory,
       reload: () => this.#postmaster.reload(),
+      isServerRunning: () => this.#postmaster.running !== null,
       keepsOldWal: () => this.#inheritedWal.unarchived.isKept,
       superuserSystemUsers,
       onDrift: (drift) => options.onEvent({ kind: "changed-by-hand", ...drift }),
@@ -646,7 +647,7 @@ export class Supervisor {
       knowsWalDisk: true,
       tellsHeadway: true,
       ...(headway === null ? {} : { headway }),
-      ...(this.#configuration.effective?.synchronousStandbyNames == null ? {} : { hasRule: true }),
+      ...(this.#configuration.hasRuleSinceStart ? { hasRule: true } : {}),
       postgresVersion: this.#installation.version,
       ...(installedVersion === null ? {} : { installedVersion }),
       postmaster: reportPostmaster(

@@ -6,7 +6,7 @@ import type { Plan } from "../../decision/plan.ts";
 
 /**
  * Tracks from which WAL position on the present value of `synchronous_standby_names` is in effect on this
- * primary.
+ * primary, and in either role whether a checkpoint has proven that commits wait.
  */
 export class SyncStandbyNamesWatch {
   #synchronous: SynchronousStatus | null = null;
@@ -18,16 +18,19 @@ export class SyncStandbyNamesWatch {
    */
   #hasCheckpointedWithRule = false;
 
+  get hasCheckpointedWithRule(): boolean {
+    return this.#hasCheckpointedWithRule;
+  }
+
   /** Records that a plan is about to be carried out, which may empty the setting even if it fails. */
   recordPlanStart({ actions }: Plan): void {
     if (actions.some((each) => each.kind === "configure" && each.settings.synchronousStandbyNames === null))
       this.#hasCheckpointedWithRule = false;
   }
 
-  /** Records that all actions of a plan have succeeded. */
-  recordPlanSuccess({ actions: [first, second, third] }: Plan): void {
-    const hasRule = first?.kind === "configure" && first.settings.synchronousStandbyNames !== null;
-    if (hasRule && second?.kind === "reload" && third?.kind === "checkpoint")
+  /** Records that all actions of a plan have succeeded, and that no other plan has overtaken it. */
+  recordPlanSuccess({ actions }: Plan): void {
+    if (actions.some((each) => each.kind === "checkpoint" && each.provesRule === true))
       this.#hasCheckpointedWithRule = true;
   }
 

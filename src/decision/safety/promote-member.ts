@@ -10,14 +10,12 @@ import type { MemberView } from "../member-view.ts";
 import { type Action, act, type Plan, wait } from "../plan.ts";
 import { wasPromotedInEpoch } from "./lineage.ts";
 import { isLeasedEpoch, needsLease } from "./quorum.ts";
-import { holdsLease, isConfigured } from "./rule-settings.ts";
+import { holdsLease, isConfigured, PROVE_RULE } from "./rule-settings.ts";
 
 /** What the promotion needs to know beyond the member's view. */
 export interface PromotionFacts extends Pick<EpochState, "takenTimeline"> {
   /** The member's settings as the primary, with the rule of `primaryRuleOf`. */
   readonly settings: ManagedSettings;
-  /** The member's settings as a standby without an upstream, with the rule of `standbyRuleOf`. */
-  readonly disconnectedSettings: ManagedSettings;
   /** Whether a query or a pause blocks the replay. */
   readonly isReplayBlocked: boolean;
 }
@@ -51,7 +49,7 @@ export function decidePromotion(
   view: MemberView,
   reign: EpochState,
   postgres: StandbyStatus,
-  { settings, disconnectedSettings, isReplayBlocked, ...skippedTimelines }: PromotionFacts,
+  { settings, isReplayBlocked, ...skippedTimelines }: PromotionFacts,
 ): Plan {
   assert(reign.primaryId === view.selfId && reign.fence === null, "only the appointed member is promoted");
   if (wasPromotedInEpoch(postgres, view.promises, reign)) return wait("waiting-for-primary");
@@ -68,7 +66,10 @@ export function decidePromotion(
   };
   const reload: Action = { kind: "reload" };
   const hasLease = holdsLease(view, reign);
-  if (isConfigured(view, settings)) {
+  // A rule in the files proves nothing, because the checkpointer may not have read it. If the server's commits are
+  // known to wait, only the names change, and otherwise a checkpoint comes first (F29).
+  const canSkipCheckpoint = settings.synchronousStandbyNames === null || view.hasRule === true;
+  if (isConfigured(view, settings) && (canSkipCheckpoint || view.promises.walEpoch === reign.epoch)) {
     // If the primary needs a lease, it must hold the lease before the promotion (invariant F6).
     if (isLeaseNeeded && !hasLease) return wait("waiting-for-lease", null, "urgent");
     // All writes wait for the promotion, so a query or a pause that blocks its replay is ended.
@@ -79,19 +80,11 @@ export function decidePromotion(
     return view.reignKnownMs < PROMOTE_RETRY_MS ? wait("promoting", null, "soon") : act("promoting", promote);
   }
   const configure: Action = { kind: "configure", ...epochFieldsOf(reign), settings };
-  // If `synchronous_standby_names` is already non-empty, only the names change. Otherwise a checkpoint must
-  // prove that the checkpointer has read the new setting (see `configurePrimary`).
-  const canSkipCheckpoint =
-    settings.synchronousStandbyNames === null ||
-    view.hasRule === true ||
-    isConfigured(view, disconnectedSettings);
   // A server that accepts no session cannot be asked for a checkpoint. It is restarted instead, because a
   // server that starts with `synchronous_standby_names` set needs no checkpoint.
   const refusesSessions = postgres.whyShut !== undefined && postgres.isPromoting !== true;
   if (!canSkipCheckpoint && refusesSessions) return restartForPromotion(reign, settings);
-  const prepare: readonly Action[] = canSkipCheckpoint
-    ? [configure, reload]
-    : [configure, reload, { kind: "checkpoint" }];
+  const prepare: readonly Action[] = canSkipCheckpoint ? [configure, reload] : [configure, ...PROVE_RULE];
   return act("promoting", ...prepare, ...(isLeaseNeeded && !hasLease ? [] : [promote]));
 }
 

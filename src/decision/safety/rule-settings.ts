@@ -1,7 +1,7 @@
 /** Brings the epoch's rule into PostgreSQL's `synchronous_standby_names`, before any commit needs it (F1). */
 
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
-import type { PrimaryStatus } from "../../cluster/observation.ts";
+import type { PrimaryStatus, StandbyStatus } from "../../cluster/observation.ts";
 import { type EpochState, epochFieldsOf } from "../../cluster/safety/epoch-state.ts";
 import { isAsyncDurability } from "../../cluster/spec/spec.ts";
 import { standbyNameOf } from "../../cluster/state.ts";
@@ -10,6 +10,12 @@ import { type Action, act, type Plan, wait } from "../plan.ts";
 import { isLeasedEpoch } from "./quorum.ts";
 
 type RuleSetting = ManagedSettings["synchronousStandbyNames"];
+
+/**
+ * Makes sure that commits wait for the rule in the server's files. It is the checkpointer that makes all sessions wait
+ * for standbys, and a checkpoint that completes after the reload proves that it has read the setting.
+ */
+export const PROVE_RULE: readonly Action[] = [{ kind: "reload" }, { kind: "checkpoint", provesRule: true }];
 
 /** Returns the primary's rule, which is the pending one while a change is announced. */
 export function primaryRuleOf({ state }: MemberView, reign: EpochState): RuleSetting {
@@ -36,10 +42,17 @@ export function standbyRuleOf({ state, selfId }: MemberView): RuleSetting {
 }
 
 /**
+ * Has a streaming standby prove a rule that it got after its start, so that its promotion need not wait for that
+ * checkpoint. Returns null if there is nothing to prove, or no session for it.
+ */
+export function proveStandbyRule(view: MemberView, { whyShut }: StandbyStatus): Plan | null {
+  const isUnproven = view.hasRule !== true && standbyRuleOf(view) !== null;
+  return isUnproven && whyShut === undefined ? act("streaming", ...PROVE_RULE) : null;
+}
+
+/**
  * Applies new settings, such as the synchronous standbys, to a running primary. If there were no synchronous
- * standbys before, a checkpoint follows the reload. It is the checkpointer that makes all sessions wait for
- * standbys, and a checkpoint that completes after the reload proves that the checkpointer has read the
- * setting.
+ * standbys before, a checkpoint follows the reload.
  */
 export function configurePrimary(
   view: MemberView,
@@ -57,7 +70,7 @@ export function configurePrimary(
   };
   const becomesSynchronous = postgres.synchronous.names === "" && settings.synchronousStandbyNames !== null;
   const actions: readonly Action[] = becomesSynchronous
-    ? [configure, { kind: "reload" }, { kind: "checkpoint" }]
+    ? [configure, ...PROVE_RULE]
     : [configure, { kind: "reload" }];
   return act("configuring", ...actions);
 }

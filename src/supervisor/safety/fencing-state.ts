@@ -79,6 +79,30 @@ export function effectiveSettings(
   return epoch > state.pledgedEpoch ? settings : withoutWalSources(settings);
 }
 
+/** Stored settings, with whether the running server may still act as if they had no rule. */
+export interface RuleRecord {
+  readonly settings: ManagedSettings;
+  /**
+   * Set if the server has run without `synchronous_standby_names` since its start. Its checkpointer may then not have
+   * told the sessions yet that commits must wait (F29).
+   */
+  readonly isRuleNew?: true;
+}
+
+/** Returns the record of new settings. A stopped server needs no flag, because it has its rule from its start. */
+export function ruleRecordOf(
+  previous: RuleRecord | null,
+  settings: ManagedSettings,
+  isRunning: boolean,
+): RuleRecord {
+  const isRuleNew = isRunning && settings.synchronousStandbyNames !== null && !hasRuleSinceStart(previous);
+  return { settings, ...(isRuleNew && { isRuleNew }) };
+}
+
+export function hasRuleSinceStart(record: RuleRecord | null): boolean {
+  return record?.settings.synchronousStandbyNames != null && record.isRuleNew !== true;
+}
+
 /**
  * Checks whether new settings may be used before they are synced to disk. That is safe if the previous
  * settings, which a power failure may bring back, are of a pledged epoch, because they then let no WAL in. A

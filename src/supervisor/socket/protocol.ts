@@ -114,7 +114,7 @@ export interface SupervisorReport {
    * with `whileAdvancing` is in progress.
    */
   readonly headway?: ProgressReport;
-  /** Set if the settings in effect have `synchronous_standby_names`. Older releases never set this flag. */
+  /** Set if the server has had `synchronous_standby_names` ever since its start, so that its commits would wait. */
   readonly hasRule?: true;
   readonly postgresVersion: string;
   /**

@@ -22,10 +22,13 @@ import type { WatchedWork } from "../../../src/cluster/status/progress-report.ts
 import { neededLimits } from "../../../src/postgres/parameters/standby-limits.ts";
 import { withAbsenceRecorded, withSeenAt } from "../../../src/supervisor/failover/presence.ts";
 import {
+  hasRuleSinceStart,
   INITIAL_FENCING_STATE,
   mayUseSettingsBeforeFsync,
+  type RuleRecord,
   refusePledged,
   refuseStale,
+  ruleRecordOf,
   withNewData,
   withNewestEpoch,
   withPledge,
@@ -155,7 +158,7 @@ export class ModelSupervisor {
     forgetsWhomItPromoted: false,
     takesUnknownForOldest: false,
   };
-  #kept: { readonly settings: ManagedSettings; readonly epoch: Epoch } | null = null;
+  #kept: (RuleRecord & { readonly epoch: Epoch }) | null = null;
   /** The settings before these, while a power cut would bring them back. The model never gets round to that sync. */
   #synced: { readonly settings: ManagedSettings; readonly epoch: Epoch } | null = null;
   #presence: VolumePresence | null = null;
@@ -367,6 +370,7 @@ export class ModelSupervisor {
       ...(this.#presence === null ? {} : { presence: this.#presence }),
       work: this.#resuming === null ? this.#progress() : RESTARTING,
       settingsHash: settings === null ? null : JSON.stringify(settings),
+      ...(hasRuleSinceStart(this.#kept) && { hasRule: true }),
       dialled: settings?.upstream == null ? null : { host: settings.upstream.host },
       needsClone: this.needsClone,
       ancestors,
@@ -568,7 +572,7 @@ export class ModelSupervisor {
     if (refused !== null) return false;
     this.promises = withSettings(this.promises, request);
     this.#synced = mayUseSettingsBeforeFsync(this.promises, this.#kept?.epoch, epoch) ? this.#kept : null;
-    this.#kept = { settings, epoch };
+    this.#kept = { ...ruleRecordOf(this.#kept, settings, this.#postgres.isRunning), epoch };
     if (isFollower) this.#lastFollowed = this.#kept;
     this.#lie = null;
     return true;

@@ -54,6 +54,12 @@ function configured(host: Host): Host {
     : configured(checked(canonical(afterPlan(host, plan, Infinity, null, null))));
 }
 
+/** Returns the host as if its server had started with the settings that it has. */
+function startedWithRule(host: Host): Host {
+  const stored = host.stored && { settings: host.stored.settings, epoch: host.stored.epoch };
+  return checked(canonical({ ...host, stored, watch: NEW_WATCH }));
+}
+
 export function firstWorld(bounds: Bounds): World {
   const known = canonical(firstState(bounds));
   const hosts = known.members.map((_, self) => {
@@ -65,7 +71,10 @@ export function firstWorld(bounds: Bounds): World {
       watch: NEW_WATCH,
       ruleReport: null,
     };
-    return configured(checked(canonical(host)));
+    if (self === 0) return configured(checked(canonical(host)));
+    return bounds.standbysLackRule
+      ? checked(canonical(host))
+      : startedWithRule(configured(checked(canonical(host))));
   });
   const world = {
     log: canonical([known]),

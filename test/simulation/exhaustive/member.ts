@@ -6,6 +6,7 @@ import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
 import type { MemberView } from "../../../src/decision/member-view.ts";
 import { act, type Plan } from "../../../src/decision/plan.ts";
+import { hasRuleSinceStart } from "../../../src/supervisor/safety/fencing-state.ts";
 import { memberView, observation, primary } from "../../support/situation.ts";
 import { canonical, idOf, memoized } from "./canonical.ts";
 import type { Mishap, Server } from "./postgres.ts";
@@ -70,7 +71,7 @@ function viewOf(host: Host, hearsPrimary: boolean): MemberView {
     timelineMark: timelineMarkOf(server),
     settingsHash: settings && JSON.stringify(settings),
     supportsAccessRules: false,
-    hasRule: settings?.synchronousStandbyNames != null,
+    hasRule: hasRuleSinceStart(host.stored) || watchOf(host).hasCheckpointedWithRule,
     dialled: settings?.upstream ?? null,
     reignKnownMs: LONG_MS,
     fenceKnownMs: reignOf(state).fence && LONG_MS,

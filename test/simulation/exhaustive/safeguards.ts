@@ -61,6 +61,20 @@ export const SAFEGUARDS: Readonly<Record<string, Safeguard>> = {
       },
     ],
   },
+  "a rule that a standby got after its start is proven by a checkpoint": {
+    search: "pair-late-rule",
+    removal: [{ file: FENCING_STATE, find: " && record.isRuleNew !== true", replace: "" }],
+  },
+  "an interrupted promotion repeats its checkpoint": {
+    search: "pair-late-rule",
+    removal: [
+      {
+        file: PROMOTE,
+        find: "(canSkipCheckpoint || view.promises.walEpoch === reign.epoch)",
+        replace: "true",
+      },
+    ],
+  },
   "a failover needs |S| - k + 1 pledges": {
     search: "five-one-failover",
     removal: [{ file: QUORUM, find: "cohort.k + 1;", replace: "cohort.k;" }],
@@ -193,7 +207,7 @@ export const SAFEGUARDS: Readonly<Record<string, Safeguard>> = {
   },
   "a successor sets its rule before its promotion": {
     search: "three-two-failovers",
-    removal: [{ file: PROMOTE, find: "if (isConfigured(view, settings)) {", replace: "if (true) {" }],
+    removal: [{ file: PROMOTE, find: "if (isConfigured(view, settings) &&", replace: "if (" }],
   },
   "a standby with diverged WAL is rewound": {
     search: "three-heal",

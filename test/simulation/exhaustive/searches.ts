@@ -44,6 +44,13 @@ export const SMALL_SEARCHES = {
     ruleChanges: 1,
     ...faults(3, "interruptedPlan", "lateCheckpointer", "memberRestart", "unresponsiveServer"),
   },
+  "pair-late-rule": {
+    ...PAIR,
+    standbysLackRule: true,
+    epochs: 3,
+    commits: 0,
+    ...faults(2, "interruptedPlan", "lateCheckpointer", "memberRestart"),
+  },
   "four-rule-change": { ...FOUR, ruleChanges: 1 },
   "five-one-failover": FIVE,
 } satisfies Readonly<Record<string, Bounds>>;

@@ -9,6 +9,7 @@ import {
   effectiveSettings,
   refusePledged,
   refuseStale,
+  ruleRecordOf,
   withNewestEpoch,
   withPledge,
   withSettings,
@@ -65,7 +66,8 @@ export function carryOut(
       const { settings, epoch } = action;
       const refusal = receivesWal(settings) ? refusePledged(promises, epoch) : refuseStale(promises, epoch);
       if (refusal !== null || (settings.upstream !== null && postgres.mayBePrimary(server))) return null;
-      return { ...host, promises: withSettings(promises, action), stored: { settings, epoch } };
+      const stored = { ...ruleRecordOf(host.stored, settings, !isStopped), epoch };
+      return { ...host, promises: withSettings(promises, action), stored };
     }
     case "reload":
       return isStopped ? null : reloaded(host, mishap);

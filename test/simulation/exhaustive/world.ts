@@ -1,10 +1,10 @@
 /** The state of the small world, and the bounds within which it is searched. */
 
 import type { Epoch, MemberId } from "../../../src/base/ids.ts";
-import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
 import type { FencingState, MemberStatus, SynchronousStatus } from "../../../src/cluster/observation.ts";
 import type { SyncStandbysId } from "../../../src/cluster/safety/epoch-state.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
+import type { RuleRecord } from "../../../src/supervisor/safety/fencing-state.ts";
 import { id } from "../../support/situation.ts";
 import { idOf } from "./canonical.ts";
 import type { FaultName } from "./faults.ts";
@@ -19,6 +19,8 @@ export interface Bounds {
   /** The rule with which epoch 1 begins, such as `{ k: 1, standbys: ["m2"] }`. By default it has `k`, and all standbys. */
   readonly firstRule?: { readonly k: number; readonly standbys: readonly string[] };
   readonly degrades?: true;
+  /** The standbys run without a rule, and have yet to get their settings, as after a change from `async`. */
+  readonly standbysLackRule?: true;
   /** The zone of each member. With zones, the spec has `acrossZones`. */
   readonly zones?: readonly string[];
   /** The last epoch is never fenced. Unless it is played, no member learns of it, and only earlier primaries go on. */
@@ -47,7 +49,7 @@ export interface Host {
   readonly server: Server;
   /** The supervisor's files, which survive every crash. */
   readonly promises: FencingState;
-  readonly stored: { readonly settings: ManagedSettings; readonly epoch: Epoch } | null;
+  readonly stored: (RuleRecord & { readonly epoch: Epoch }) | null;
   /** The last state of the Raft log on which the member has acted. It may act on any later one, however old that is by now. */
   readonly known: ClusterState;
   /** The fields of the member's `SyncStandbyNamesWatch`. */
