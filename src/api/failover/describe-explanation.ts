@@ -5,9 +5,7 @@
 
 import { renderDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
-import { formatPosition } from "../../base/lsn.ts";
 import { describeForecast } from "../../cluster/failover/replay-forecast.ts";
-import { commitRulesOf, type EpochState } from "../../cluster/safety/epoch-state.ts";
 import { memberName } from "../../cluster/state.ts";
 import { isAllDataMissing } from "../../cluster/status/missing-data.ts";
 import {
@@ -15,7 +13,6 @@ import {
   type ClusterSnapshot,
   leaderActivityOf,
   reachablePrimaryOf,
-  statusOf,
   writability,
 } from "../../decision/cluster-snapshot.ts";
 import { describeAsyncCommitLoss } from "../../decision/failover/choose-successor.ts";
@@ -31,11 +28,8 @@ import { remedyForObstacles } from "../status/describe-obstacles.ts";
 import { describeRecentFailover } from "../status/describe-recent-failover.ts";
 import { DEGRADE_HINT } from "../status/describe-service.ts";
 import { describeWarnings } from "../status/warnings.ts";
+import { describeLossOffer } from "./describe-loss-offer.ts";
 import type { ExplanationDocument } from "./failover-documents.ts";
-import { formatLossOffer } from "./loss-offer.ts";
-
-/** For how long an operator can accept a data loss after it was shown. */
-const LOSS_OFFER_VALID_MS = 300_000;
 
 export function describeExplanation(
   snapshot: ClusterSnapshot,
@@ -200,40 +194,4 @@ function describeLeader(snapshot: ClusterSnapshot): ExplanationDocument["leader"
     text,
     wayOut: remedyForHold(snapshot, reason),
   };
-}
-
-// ---- accepting a loss of commits ------------------------------------------------------------------------------
-
-function describeLossOffer(
-  snapshot: ClusterSnapshot,
-  { offer, detail, reason }: ExplainedLoss,
-): ExplanationDocument["lossOffer"] {
-  const { reign } = snapshot.state;
-  if (offer === null || reign === null || reign.fence === null) return null;
-  const expiresAtMs = snapshot.nowWallMs + LOSS_OFFER_VALID_MS;
-  const { timeline, lsn } = offer.position;
-  const loss = { epoch: reign.epoch, memberId: offer.memberId, position: { timeline, lsn }, expiresAtMs };
-  return {
-    token: formatLossOffer(loss, snapshot.state.authority.privateKeyPem),
-    epoch: reign.epoch,
-    member: memberName(snapshot.state, offer.memberId),
-    position: formatPosition(offer.position),
-    wouldLose:
-      reason === "restored-data-missing"
-        ? `the restore, and all that was written since: ${memberName(snapshot.state, offer.memberId)} has the data that the restore replaced${splitBrainWarning(snapshot, reign)}`
-        : `every commit that was acknowledged after ${formatPosition(offer.position)}; no reachable member knows how many${detail === null ? "" : ` (${detail})`}${splitBrainWarning(snapshot, reign)}`,
-    expiresAt: toInstant(expiresAtMs),
-  };
-}
-
-/**
- * Returns a warning if the old primary may still acknowledge writes, because it needs neither a standby nor a
- * lease for that, and has not pledged. Returns an empty string otherwise.
- */
-function splitBrainWarning(snapshot: ClusterSnapshot, reign: EpochState): string {
-  const commitsWithoutStandbys = commitRulesOf(reign).some(({ k, isLeased }) => k === 0 && isLeased !== true);
-  const hasPledged = (statusOf(snapshot, reign.primaryId)?.promises.pledgedEpoch ?? 0) >= reign.epoch;
-  if (!commitsWithoutStandbys || hasPledged) return "";
-  const name = memberName(snapshot.state, reign.primaryId);
-  return `; ${name} needs no standby to acknowledge commits, and accepts writes until it learns of the failover: make sure that its host is down, or that no client can reach it`;
 }

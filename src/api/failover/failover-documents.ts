@@ -94,6 +94,18 @@ export const LossOfferSchema = t.Object(
       description: "How far that member's WAL reaches. If it has less later, the token is not valid",
     }),
     wouldLose: t.String(),
+    alternatives: t.Array(
+      t.Object({
+        member: t.String(),
+        wal: t.Union([t.Literal("equal"), t.Literal("more"), t.Literal("undecided"), t.Literal("unread")], {
+          description:
+            "Its WAL beside the offered member's. `undecided`: longer, but perhaps of an abandoned history. `unread`: its end is not known yet",
+        }),
+        canTakeOver: t.Boolean({ description: "Whether `to` may name it, together with this offer's token" }),
+        text: t.String({ description: "The comparison, and what to do" }),
+      }),
+      { description: "The other reachable members that have as much, or may have more" },
+    ),
     expiresAt: instant,
   },
   { title: "LossOffer", description: "A member that can be promoted if a person accepts the loss" },

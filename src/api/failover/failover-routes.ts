@@ -1,12 +1,13 @@
 import { type Static, t } from "elysia";
 import type { MemberId } from "../../base/ids.ts";
-import { formatPosition } from "../../base/lsn.ts";
+import { comparePositions, formatPosition } from "../../base/lsn.ts";
 import type { Change } from "../../cluster/command.ts";
 import { failoverBasisOf } from "../../cluster/failover/timeouts.ts";
 import { writeDowntimeMsOf } from "../../cluster/failover/write-downtime.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type ClusterState, type FailoverRecord, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, leaderViewOf } from "../../decision/cluster-snapshot.ts";
+import { explain } from "../../decision/failover/explain.ts";
 import { impactOf } from "../../decision/failover/impact.ts";
 import { manualFailover } from "../../decision/failover/manual-failover.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
@@ -79,7 +80,7 @@ export function failoverRoutes() {
       group: "failover",
       summary: "Manual failover: replace a failed primary",
       description:
-        "For a primary that no longer works; otherwise use a switchover. No acknowledged commit is lost, unless you accept that. If a failover is possible only with data loss, the refusal (409) describes it in `lossOffer`. Send that offer's token as `acceptLoss`. It is valid for five minutes, and only for that epoch, member and WAL position.",
+        "For a primary that no longer works; otherwise use a switchover. No acknowledged commit is lost, unless you accept that. If a failover is possible only with data loss, the refusal (409) describes it in `lossOffer`. Send that offer's token as `acceptLoss`. It is valid for five minutes, only for that epoch and WAL position, and only while no better member has returned. `to` may name one of the offer's `alternatives` that can take over.",
       body: FailoverRequestSchema,
       answers: { 202: ExplanationSchema },
       repeatAs: "failover",
@@ -124,22 +125,50 @@ function manualFailoverCommand(
 ): Change {
   const reign = requireEpochState(snapshot, "to replace");
   const preferred = to === undefined ? null : requireMemberNamed(snapshot.state, to);
-  if (acceptLoss !== undefined) {
-    const acceptedLoss = requireLossOffer(snapshot.state, acceptLoss);
-    if (preferred !== null && preferred.id !== acceptedLoss.memberId)
-      throw conflict(
-        "member-unsuitable",
-        "The token that accepts the loss is for a different member from the one that you named. Nothing was changed.",
-        "Leave `to` out, or check 'guacamole explain' again.",
-      );
-    return { kind: "accept-loss", ...acceptedLoss };
-  }
+  if (acceptLoss !== undefined)
+    return {
+      kind: "accept-loss",
+      ...lossToAccept(snapshot, requireLossOffer(snapshot.state, acceptLoss), preferred),
+    };
   if (reign.fence !== null) throw alreadyFencedProblem(snapshot);
   const decision = manualFailover(snapshot, reign, preferred);
   if (decision.ok) return decision.value;
   throw decision.error.kind === "unsuitable"
     ? unsuitableProblem(decision.error.why)
     : primaryStillRunsProblem(memberName(snapshot.state, reign.primaryId), decision.error.streaming);
+}
+
+/**
+ * Returns the loss to accept for the named member, or else for the token's. A token lasts for minutes, in which a member
+ * with more commits may have returned, so it is checked against the present offer.
+ * @throws {ApiProblem} if another member would lose less, or if the failover goes on without consent.
+ */
+function lossToAccept(snapshot: ClusterSnapshot, shown: OfferedLoss, named: Member | null): OfferedLoss {
+  const { state } = snapshot;
+  // The state refuses such a token with its own reason.
+  if (shown.epoch !== state.reign?.epoch || shown.expiresAtMs < snapshot.nowWallMs) return shown;
+  const { offer } = explain(snapshot, []);
+  if (offer === null) {
+    const { sentence, wayOut } = describeExplanation(snapshot, []);
+    throw conflict("stale-loss", `There is no loss to accept now. ${sentence} Nothing was changed.`, wayOut);
+  }
+  const choices = [offer, ...offer.alternatives.filter(({ canTakeOver }) => canTakeOver)];
+  const wantedId = named?.id ?? shown.memberId;
+  const position = choices.find(({ memberId }) => memberId === wantedId)?.position;
+  if (position == null)
+    throw conflict(
+      wantedId === shown.memberId ? "stale-loss" : "member-unsuitable",
+      `${memberName(state, wantedId)} cannot be promoted, or would lose more than ${memberName(state, offer.memberId)}. Nothing was changed.`,
+      "Check 'guacamole explain', and accept the loss that it shows.",
+    );
+  if (wantedId === shown.memberId) return shown;
+  if (comparePositions(position, shown.position) < 0)
+    throw conflict(
+      "stale-loss",
+      `${memberName(state, wantedId)} has less WAL than the token names. Nothing was changed.`,
+      "Check 'guacamole explain', and accept the loss that it shows.",
+    );
+  return { ...shown, memberId: wantedId, position: { timeline: position.timeline, lsn: position.lsn } };
 }
 
 /** Adds to a refusal the data loss that an operator could accept to get the failover anyway. */

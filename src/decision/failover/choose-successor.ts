@@ -13,7 +13,7 @@ import { awaitsRewindOfLostWal } from "../../cluster/failover/lost-commits.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { ACCEPTED_LOSS_TEXT, type EpochState, type SyncStandbys } from "../../cluster/safety/epoch-state.ts";
 import { nextUnusedEpoch } from "../../cluster/safety/epoch-transitions.ts";
-import { compareWal, type EpochPosition, type TimelineEpoch } from "../../cluster/safety/timelines.ts";
+import { compareWal, type TimelineEpoch } from "../../cluster/safety/timelines.ts";
 import { isRecoveredFromMember } from "../../cluster/site/promotion-point.ts";
 import { type ClusterView, hasRecentContact } from "../cluster-view.ts";
 import { hasEpochStartWal, hasPrimaryStopped } from "../safety/pledges.ts";
@@ -54,6 +54,7 @@ import {
   type GracePeriod,
   PLEDGE_WAIT_MS_MAX,
 } from "./grace-periods.ts";
+import { allPledgedCandidates, type LossyPromotionOption, offerLoss } from "./offer-loss.ts";
 import { waitForPrimaryUntilMs } from "./recovering.ts";
 
 /** The chosen successor, or the reason why none can be chosen yet. */
@@ -107,7 +108,12 @@ export type Succession =
    * Under a lease, the most advanced member lacks more WAL than may be lost without an operator's
    * confirmation.
    */
-  | { readonly kind: "too-far-behind"; readonly lacksBytes: number; readonly offer: LossyPromotionOption }
+  | {
+      readonly kind: "too-far-behind";
+      readonly memberId: MemberId;
+      readonly lacksBytes: number;
+      readonly offer: LossyPromotionOption | null;
+    }
   | {
       readonly kind: "chosen";
       readonly memberId: MemberId;
@@ -119,14 +125,6 @@ export type Succession =
       /** A description of what may be lost. Null if no acknowledged commit is lost. */
       readonly loss: string | null;
     };
-
-/**
- * The member that an operator can have appointed anyway, by accepting the loss of the commits that it lacks.
- */
-export interface LossyPromotionOption {
-  readonly memberId: MemberId;
-  readonly position: EpochPosition;
-}
 
 /** Chooses the successor of a fenced epoch, or returns what the choice is waiting for. */
 export function chooseSuccessor(view: ClusterView, reign: EpochState): Succession {
@@ -186,25 +184,25 @@ function chooseByPledges(
       : namedNonSyncTarget(view, reign);
   const tally = tallyPledges(facts, counted, nominee, byBestSuccessor);
   const { ranked } = tally;
-  // If none of the ranked members can be offered, an operator can still promote another pledged member by
-  // accepting the loss of what it lacks.
-  const uncountedIds = [...nonSyncMemberIds(view, participantIds), ...unrewound.map((each) => each.memberId)];
-  const fallbackIds = lossyPromotionOptionOf(ranked) === null ? uncountedIds : [];
-  const offerable = [...ranked, ...pledgedCandidates(view, reign, fallbackIds).toSorted(byBestSuccessor)];
+  // An operator can also promote a member whose pledge is not counted, by accepting the loss of what it lacks.
+  const offerable = allPledgedCandidates(view, reign);
   const leaseWait = { kind: "lease", untilMs: view.leaseUntilMs } as const;
   const [consent] = offerable.flatMap((candidate) => permitByConsent(tally, candidate) ?? []);
   if (consent?.kind === "lease") return leaseWait;
   if (consent !== undefined)
-    return choose(view, reign, consent, consent.proof.kind === "accepted-loss" ? offerable : ranked);
+    return {
+      ...choose(view, reign, consent, ranked),
+      passedOver: describePassedOver(view, consent.pledge, offerable),
+    };
   const verdicts = promotableMembers(tally);
   if ("kind" in verdicts) return leaseWait;
   const pledgedIds = new Set(counted.map(({ memberId }) => memberId));
   const missing = participantIds.filter((id) => !pledgedIds.has(id));
   const [mostAdvanced] = ranked;
+  const offer = offerLoss(view, facts, offerable);
   if (!tally.areAllCommitsFound || mostAdvanced === undefined)
-    return explainMissingCommits(tally, offerable, missing);
+    return explainMissingCommits(tally, offerable, offer, missing);
 
-  const offer = lossyPromotionOptionOf(offerable);
   const gracePeriod =
     decideGracePeriod(view, reign, pledgedIds) ??
     awaitSpareStandby(view, reign, mostAdvanced, ranked) ??
@@ -225,7 +223,7 @@ function chooseByPledges(
       : { kind: "blocked", byId: mostAdvanced.memberId, offer };
   const waitForFitMember = acceptable === undefined ? awaitFitMember(view, verdict.pledge, missing) : null;
   if (waitForFitMember !== null) return waitForFitMember;
-  const { memberId, position } = verdict.pledge;
+  const { memberId } = verdict.pledge;
   switch (verdict.kind) {
     case "permit":
       return choose(view, reign, verdict, ranked);
@@ -235,7 +233,7 @@ function chooseByPledges(
     case "replaying":
       return { kind: "replaying", memberId };
     case "too-far-behind":
-      return { kind: "too-far-behind", lacksBytes: verdict.lacksBytes, offer: { memberId, position } };
+      return { kind: "too-far-behind", memberId, lacksBytes: verdict.lacksBytes, offer };
   }
 }
 
@@ -243,9 +241,9 @@ function chooseByPledges(
 function explainMissingCommits(
   { facts, damaged, unverified }: Tally<Candidate>,
   offerable: readonly Candidate[],
+  offer: LossyPromotionOption | null,
   missing: readonly MemberId[],
 ): Succession {
-  const offer = lossyPromotionOptionOf(offerable);
   const lacksRestoredData =
     facts.reign.tookOverAt?.isRestored === true && !offerable.some((each) => hasRequiredHistory(facts, each));
   if (lacksRestoredData && offerable.length > 0) return { kind: "unrestored", offer };
@@ -357,15 +355,6 @@ function describeLoss(view: ClusterView, reign: EpochState, proof: Proof): strin
     case "restore":
       return RESTORE_LOSS_TEXT;
   }
-}
-
-/**
- * Returns the member that an operator could appoint by accepting a loss: the most advanced one that may be
- * promoted and is not being removed or stopped.
- */
-function lossyPromotionOptionOf(ranked: readonly Candidate[]): LossyPromotionOption | null {
-  const best = ranked.find(({ isEligible, isLeaving }) => isEligible && !isLeaving);
-  return best === undefined ? null : { memberId: best.memberId, position: best.position };
 }
 
 /**

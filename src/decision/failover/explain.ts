@@ -6,7 +6,6 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
-import type { Position } from "../../base/lsn.ts";
 import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
 import { electionMsOf } from "../../cluster/failover/timeouts.ts";
 import type { EpochState, SyncStandbys } from "../../cluster/safety/epoch-state.ts";
@@ -26,6 +25,7 @@ import type { Reason } from "../reasons.ts";
 import { needsLease } from "../safety/quorum.ts";
 import { chooseSuccessor } from "./choose-successor.ts";
 import { holdWithoutSuccessor, withholdFailover } from "./holds.ts";
+import type { LossyPromotionOption } from "./offer-loss.ts";
 
 export interface ExplainedLoss {
   readonly outcome: /** There is no primary. */
@@ -65,7 +65,7 @@ export interface ExplainedLoss {
   /** Describes which acknowledged commits may be lost. Null if none can be lost. */
   readonly loss: string | null;
   /** If the failover is held, the member that an operator could have promoted by accepting data loss. */
-  readonly offer: { readonly memberId: MemberId; readonly position: Position } | null;
+  readonly offer: LossyPromotionOption | null;
 }
 
 export interface MemberReplay extends ReplayForecast {

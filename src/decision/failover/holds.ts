@@ -67,7 +67,7 @@ export function holdWithoutSuccessor(
     case "too-far-behind":
       return hold(
         "successor-too-far-behind",
-        `${nameOf(succession.offer.memberId)} lacks ${succession.lacksBytes} bytes`,
+        `${nameOf(succession.memberId)} lacks ${succession.lacksBytes} bytes`,
       );
   }
 }

@@ -158,9 +158,8 @@ export function promotableMembers<P extends KnownPledge>(
     (each) =>
       each.isEligible &&
       hasRequiredHistory(facts, each) &&
-      (areCommitsGuaranteed(facts.reign)
-        ? hasSameWal(each, ranked[0]) || hasShutdownRecord(facts, each)
-        : walRelationOf(facts.reign, each).kind !== "alien"),
+      isOfUsableHistory(facts, each) &&
+      (!areCommitsGuaranteed(facts.reign) || hasSameWal(each, ranked[0]) || hasShutdownRecord(facts, each)),
   );
   return suitable
     .filter((each) => hasSameWal(each, suitable[0]) || hasShutdownRecord(facts, each))
@@ -268,6 +267,14 @@ export function hasShutdownRecord({ shutdownRecord }: FailoverFacts, pledge: Ple
 /** Checks whether the member has the WAL with which this cluster took over from a site or a restore. */
 export function hasRequiredHistory({ reign, recoveredFromId }: FailoverFacts, pledge: Pledge): boolean {
   return hasPromotionPoint(reign, pledge.position) || pledge.memberId === recoveredFromId;
+}
+
+/**
+ * Checks whether the member's position may be compared with others. Where a rule guarantees commits, every epoch began
+ * with all of them. Under a lease it did not, so a member with another history may lack them at any position.
+ */
+export function isOfUsableHistory({ reign }: FailoverFacts, pledge: Pledge): boolean {
+  return areCommitsGuaranteed(reign) || walRelationOf(reign, pledge).kind !== "alien";
 }
 
 function hasUnverifiedWal(

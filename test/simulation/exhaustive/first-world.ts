@@ -11,10 +11,24 @@ import { lsnOf } from "./status.ts";
 import { withHost } from "./steps.ts";
 import { type Bounds, type Host, nameOf, type World } from "./world.ts";
 
-function firstState({ members, hasWitness, k, firstRule, degrades, zones }: Bounds): ClusterState {
+function firstState({
+  members,
+  hasWitness,
+  k,
+  firstRule,
+  degrades,
+  zones,
+  noFailover,
+}: Bounds): ClusterState {
   const names = Array.from({ length: members }, (_, number) => nameOf(number));
   const dataMembers = names.map((name, number) =>
-    member(name, zones && { tags: { ...DEFAULT_TAGS, zone: zones[number] as string } }),
+    member(name, {
+      tags: {
+        ...DEFAULT_TAGS,
+        isNoFailover: name === noFailover,
+        ...(zones && { zone: zones[number] as string }),
+      },
+    }),
   );
   const witnesses = hasWitness ? [member(nameOf(members), { kind: "witness", data: "none" })] : [];
   const onQuorumLoss = degrades ? "degrade" : "block";

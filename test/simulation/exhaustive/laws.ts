@@ -2,6 +2,7 @@
 import { failoverRecordOf } from "../../../src/cluster/failover/failover-history.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { memoized } from "./canonical.ts";
+import { brokenOfferLawOf } from "./offers.ts";
 import { acknowledgedBy, isNamed, replayableEnd, type Server, type WalRecord } from "./postgres.ts";
 import { type Clients, latestOf, nameOf, primaryOf, reignOf, type World } from "./world.ts";
 
@@ -56,11 +57,12 @@ const judgeConfirmation = memoized((primary: Server, standby: Server): string | 
  * - The newest epoch's primary has every acknowledged commit (F1). That is checked from its appointment on, so it holds when it is writable.
  * - The only exception is a loss that an operator has accepted and that the history reports (F11).
  * - A synchronous standby has all WAL that it confirms to the newest epoch's primary (F28).
+ * - No offered loss gives up a commit that it could keep (F36).
  */
 export function brokenLawOf(world: World): string | null {
   const state = latestOf(world);
   const primary = world.hosts[primaryOf(state)]?.server as Server;
   let brokenLaw = judge(state, primary, world.clients);
   for (const { server } of world.hosts) brokenLaw ??= judgeConfirmation(primary, server);
-  return brokenLaw;
+  return brokenLaw ?? brokenOfferLawOf(world);
 }

@@ -4,6 +4,7 @@ import type { Change } from "../../../src/cluster/command.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import type { SyncStandbys } from "../../../src/cluster/safety/epoch-state.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
+import type { ClusterView } from "../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../src/decision/decide-cluster.ts";
 import { clusterView, id, NOW_MS } from "../../support/situation.ts";
 import { canonical, memoized } from "./canonical.ts";
@@ -60,23 +61,34 @@ export const entryOf = memoized((before: ClusterState, proposed: Change): Entry 
 });
 
 /**
- * Returns the entry of a leader that hears only the members whose status is not null. Every grace period is over, since one that is not
+ * Returns the view of a leader that hears only the members whose status is not null. Every grace period is over, since one that is not
  * would only make the leader wait.
  */
+export function viewOf(state: ClusterState, statuses: readonly (MemberStatus | null)[]): ClusterView {
+  const heard = statuses.flatMap((status) =>
+    status === null
+      ? []
+      : [[status.memberId, { status, statusAtMs: NOW_MS, heardAtMs: NOW_MS, isConnected: true }] as const],
+  );
+  // A leader that is no member can miss any member's status.
+  return clusterView(
+    state,
+    {},
+    { selfId: id("m9"), observations: new Map(heard), fenceSinceMs: reignOf(state).fence && 0 },
+  );
+}
+
+/** Returns each choice of at least one status, with null in place of the others. */
+export function subsetsOf(statuses: readonly MemberStatus[]): readonly (MemberStatus | null)[][] {
+  return Array.from({ length: 2 ** statuses.length - 1 }, (_, index) =>
+    statuses.map((status, at) => (((index + 1) >> at) & 1 ? status : null)),
+  );
+}
+
+/** Returns the entry of the leader that `viewOf` describes. */
 export const decisionOf = memoized(
   (state: ClusterState, ...statuses: (MemberStatus | null)[]): Entry | null => {
-    const heard = statuses.flatMap((status) =>
-      status === null
-        ? []
-        : [[status.memberId, { status, statusAtMs: NOW_MS, heardAtMs: NOW_MS, isConnected: true }] as const],
-    );
-    // A leader that is no member can miss any member's status.
-    const view = clusterView(
-      state,
-      {},
-      { selfId: id("m9"), observations: new Map(heard), fenceSinceMs: reignOf(state).fence && 0 },
-    );
-    const decision = decideCluster(view);
+    const decision = decideCluster(viewOf(state, statuses));
     if (decision.kind !== "propose" || IGNORED.includes(decision.change.kind)) return null;
     return entryOf(state, canonical(decision.change));
   },
@@ -84,8 +96,6 @@ export const decisionOf = memoized(
 
 /** Returns the entries of all leaders that hear some of the members. */
 export const decisionsOf = memoized((state: ClusterState, ...statuses: MemberStatus[]): readonly Entry[] => {
-  const entries = new Set<Entry | null>();
-  for (let heard = 1; heard < 2 ** statuses.length; heard += 1)
-    entries.add(decisionOf(state, ...statuses.map((status, at) => ((heard >> at) & 1 ? status : null))));
+  const entries = new Set(subsetsOf(statuses).map((heard) => decisionOf(state, ...heard)));
   return [...entries].filter((entry) => entry !== null);
 });

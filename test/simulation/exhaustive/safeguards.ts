@@ -20,6 +20,7 @@ const SETTLE = "decision/safety/settle-rule.ts";
 const GATE = "decision/safety/upstream-gate.ts";
 const PROMOTABLE = "decision/safety/promotable.ts";
 const PROMOTE = "decision/safety/promote-member.ts";
+const OFFER = "decision/failover/offer-loss.ts";
 const FENCING_STATE = "supervisor/safety/fencing-state.ts";
 
 /** 0.7.0 let any standby that streams into a rule. Today that guards F28 a second time, so it is removed together with the gate. */
@@ -152,6 +153,34 @@ export const SAFEGUARDS: Readonly<Record<string, Safeguard>> = {
         replace: 'true ? { kind: "quorum" } :',
       },
     ],
+  },
+  "an offered loss considers the members outside the rules": {
+    search: "five-outside-the-rule",
+    removal: [
+      {
+        file: "decision/failover/choose-successor.ts",
+        find: "offerLoss(view, facts, offerable)",
+        replace: "offerLoss(view, facts, ranked)",
+      },
+    ],
+  },
+  "an offered loss compares epochs before positions": {
+    search: "three-third-fence",
+    removal: [
+      { file: OFFER, find: "gradeOf(b) - gradeOf(a)", replace: "b.position.lsn - a.position.lsn" },
+    ],
+  },
+  "an offered loss names an ineligible member that has more": {
+    search: "four-no-failover",
+    removal: [{ file: OFFER, find: 'if (order > 0) return "more";', replace: "" }],
+  },
+  "an offered loss names a member that has not reported its WAL": {
+    search: "five-outside-the-rule",
+    removal: [{ file: OFFER, find: "[...compared, ...unread]", replace: "compared" }],
+  },
+  "an offered loss names a member whose WAL may be newer than its record": {
+    search: "four-second-fence",
+    removal: [{ file: OFFER, find: '? "undecided" : null', replace: "? null : null" }],
   },
   "WAL is ordered by its epoch first": {
     search: "three-two-failovers-two-commits",

@@ -52,7 +52,9 @@ export const SMALL_SEARCHES = {
     ...faults(2, "interruptedPlan", "lateCheckpointer", "memberRestart"),
   },
   "four-rule-change": { ...FOUR, ruleChanges: 1 },
+  "four-no-failover": { ...FOUR, noFailover: "m4", ruleChanges: 1 },
   "five-one-failover": FIVE,
+  "five-outside-the-rule": { ...FIVE, k: 1, firstRule: { k: 1, standbys: ["m2", "m3", "m4"] } },
 } satisfies Readonly<Record<string, Bounds>>;
 
 /** `make test-long PART=searches` runs these. */
@@ -66,6 +68,8 @@ export const LARGE_SEARCHES = {
     ruleChanges: 1,
     checksProgress: true,
   },
+  "three-third-fence": { ...THREE, epochs: 3, fencesLastEpoch: true },
+  "four-second-fence": { ...FOUR, fencesLastEpoch: true },
   "three-two-faults": { ...THREE, ruleChanges: 1, ...anyFaults(2) },
   "three-two-faults-played": {
     ...THREE,

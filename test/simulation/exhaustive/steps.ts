@@ -220,7 +220,7 @@ function logSteps(world: World, bounds: Bounds): readonly Step[] {
   const [state, { budget, delayedStatus }] = [latestOf(world), world];
   const steps: Step[] = [];
   const add = (entry: Entry | null, left: Budget) => {
-    if (entry === null) return;
+    if (entry === null || reignOf(entry.state).epoch > bounds.epochs) return;
     const isOver = reignOf(entry.state).epoch === unplayedEpochOf(bounds);
     const rest = isOver
       ? { budget: spend(NO_BUDGET, "commits", -left.commits), delayedStatus: null }
@@ -237,7 +237,7 @@ function logSteps(world: World, bounds: Bounds): readonly Step[] {
       add(budget.ruleChanges > 0 ? entry : null, spend(budget, "ruleChanges", 1));
     else if (entry.kind !== "fence") add(entry, budget);
   const isFenced = reignOf(state).fence !== null;
-  const mayFence = !isFenced && reignOf(state).epoch < bounds.epochs;
+  const mayFence = !isFenced && (reignOf(state).epoch < bounds.epochs || bounds.fencesLastEpoch === true);
   if (mayFence) add(fenceOf(state, null), budget);
   if (budget.faults === 0) return steps;
 

@@ -21,11 +21,15 @@ export interface Bounds {
   readonly degrades?: true;
   /** The standbys run without a rule, and have yet to get their settings, as after a change from `async`. */
   readonly standbysLackRule?: true;
+  /** The member that may not become the primary. */
+  readonly noFailover?: string;
   /** The zone of each member. With zones, the spec has `acrossZones`. */
   readonly zones?: readonly string[];
   /** The last epoch is never fenced. Unless it is played, no member learns of it, and only earlier primaries go on. */
   readonly epochs: number;
   readonly playsLastEpoch?: true;
+  /** The last epoch is played and fenced after all, so that a loss is offered. Nobody is appointed after it. */
+  readonly fencesLastEpoch?: true;
   /** Each promotion writes one more commit. */
   readonly commits: number;
   readonly ruleChanges: number;
@@ -35,8 +39,8 @@ export interface Bounds {
 }
 
 /** Returns the first epoch in which no member acts. */
-export const unplayedEpochOf = ({ epochs, playsLastEpoch }: Bounds): number =>
-  playsLastEpoch ? epochs + 1 : epochs;
+export const unplayedEpochOf = ({ epochs, playsLastEpoch, fencesLastEpoch }: Bounds): number =>
+  playsLastEpoch || fencesLastEpoch ? epochs + 1 : epochs;
 
 /** What is left of the bounds. */
 export interface Budget {
