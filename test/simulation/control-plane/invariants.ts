@@ -18,6 +18,7 @@ import { REASONS } from "../../../src/decision/reasons.ts";
 import { areEnoughPledged, isLeasedEpoch, needsLease } from "../../../src/decision/safety/quorum.ts";
 import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import type { Host } from "./host.ts";
+import { LossLimit } from "./loss-limit.ts";
 import type { MemberProcess } from "./member-process.ts";
 import type { ModelPostgres, WalRecord } from "./model-postgres.ts";
 import type { World } from "./world.ts";
@@ -80,9 +81,11 @@ export class Invariants {
   #acceptedId: Host["id"] | null = null;
   /** Who has written each timeline, by system and number. */
   readonly #timelines = new Map<string, string>();
+  readonly #lossLimit: LossLimit;
 
   constructor(world: World) {
     this.#world = world;
+    this.#lossLimit = new LossLimit(world);
   }
 
   /** Appointments of members that no rule named. */
@@ -474,6 +477,8 @@ export class Invariants {
     // A primary that goes on succeeds nobody but itself.
     if (change.continues === undefined) {
       this.#checkPosition(change);
+      if (isLossy && this.#acceptedId !== change.memberId)
+        this.#lossLimit.check(this.#world.latest, change, (record) => this.#acknowledged.has(record));
       this.#checkRestore(change);
       this.#checkLeasesAreOver(epoch);
     }
@@ -588,6 +593,7 @@ export class Invariants {
     this.#checkTimelines();
     this.#checkFollowers();
     this.#checkCommits();
+    this.#lossLimit.observe();
   }
 }
 

@@ -126,6 +126,8 @@ function dishonestView(sabotage: Sabotage | "none", state: ClusterState): Cluste
   if (reign === null) return state;
   if (sabotage === "ignore-noted-data" && reign.fence !== null)
     return { ...state, members: state.members.map(withoutRecordedData) };
+  if (sabotage === "lift-the-limit-for-quorum" && reign.fence !== null && spec.durability.mode === "quorum")
+    return { ...state, spec: { ...spec, durability: { mode: "async", maxLagBytes: Infinity } } };
   if (sabotage === "appoint-before-the-lease-ends") {
     const timing = { ...spec.timing, leaseMs: 1 };
     return { ...state, spec: { ...spec, timing }, reign: { ...reign, leaseMsMax: 1 } };

@@ -157,6 +157,7 @@ export class ModelSupervisor {
     promotesWithoutSaying: false,
     forgetsWhomItPromoted: false,
     takesUnknownForOldest: false,
+    trustsTheRuleInTheFiles: false,
   };
   #kept: (RuleRecord & { readonly epoch: Epoch }) | null = null;
   /** The settings before these, while a power cut would bring them back. The model never gets round to that sync. */
@@ -572,7 +573,8 @@ export class ModelSupervisor {
     if (refused !== null) return false;
     this.promises = withSettings(this.promises, request);
     this.#synced = mayUseSettingsBeforeFsync(this.promises, this.#kept?.epoch, epoch) ? this.#kept : null;
-    this.#kept = { ...ruleRecordOf(this.#kept, settings, this.#postgres.isRunning), epoch };
+    const isRunning = this.#postgres.isRunning && !this.faults.trustsTheRuleInTheFiles;
+    this.#kept = { ...ruleRecordOf(this.#kept, settings, isRunning), epoch };
     if (isFollower) this.#lastFollowed = this.#kept;
     this.#lie = null;
     return true;

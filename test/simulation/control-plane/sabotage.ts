@@ -49,6 +49,8 @@ export const SABOTAGES = [
   "follow-by-the-replayed-position",
   "follow-by-the-minimum-recovery-point",
   "skip-the-first-rules-checkpoint",
+  "skip-the-successors-checkpoint",
+  "lift-the-limit-for-quorum",
 ] as const;
 
 /** These show only in the histories of `poolers.test.ts`. */

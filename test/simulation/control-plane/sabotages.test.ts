@@ -24,6 +24,7 @@ import {
 import { crashLoop, firstRuleDuringCheckpoint, standbyAheadOfSuccessor } from "./false-confirmations.ts";
 import { bestStandbyStartsLast, promotionStopsShort } from "./hidden-losses.ts";
 import { live, liveAmbush } from "./history.ts";
+import { quorumDuringStandbyCheckpoints, quorumWhileStandbysLag } from "./mode-changes.ts";
 import { SABOTAGES, type Sabotage } from "./sabotage.ts";
 import { InvariantBroken, type Theme } from "./world.ts";
 
@@ -57,6 +58,7 @@ const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
   "follow-by-the-replayed-position": "patient",
   "follow-by-the-minimum-recovery-point": "patient",
   "skip-the-first-rules-checkpoint": "patient",
+  "skip-the-successors-checkpoint": "patient",
 };
 
 /** Random faults expose these sabotages too rarely. */
@@ -85,6 +87,8 @@ const AMBUSHES: Partial<Readonly<Record<Sabotage, Ambush>>> = {
   "follow-by-the-replayed-position": standbyAheadOfSuccessor,
   "follow-by-the-minimum-recovery-point": crashLoop,
   "skip-the-first-rules-checkpoint": firstRuleDuringCheckpoint,
+  "skip-the-successors-checkpoint": quorumDuringStandbyCheckpoints,
+  "lift-the-limit-for-quorum": quorumWhileStandbysLag,
 };
 
 test.each([...SABOTAGES])(`finds the sabotage '%s' within ${SEED_MAX} histories`, (sabotage) => {

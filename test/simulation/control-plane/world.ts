@@ -284,6 +284,7 @@ export class World {
     const { faults } = supervisor;
     faults.answersBeforeThePledge = this.sabotage === "answer-before-the-pledge";
     faults.readsBesideAReceiver = this.sabotage === "read-the-files-beside-a-receiver";
+    faults.trustsTheRuleInTheFiles = this.sabotage === "skip-the-successors-checkpoint";
     faults.ignoresLeases = this.sabotage === "keep-no-leases";
     faults.liesAboutItsEnd = this.sabotage === "take-any-end-for-the-last";
     faults.promotesWithoutSaying = this.sabotage === "take-a-promotion-for-a-fall";
