@@ -180,3 +180,51 @@ describeLife(
     );
   },
 );
+
+describeLife(
+  "replication becomes synchronous while the standbys' checkpointers are busy",
+  threeMembers,
+  (part) => {
+    part(
+      "the successor is promoted only after a checkpoint, and its first commit waits for a standby",
+      async (life) => {
+        const [primary, ...standbys] = await bringUp(life);
+        await life.command("topology", "set", "--durability", "async", "--yes");
+        for (const standby of standbys) {
+          await untilTrue(life, standby, "SELECT current_setting('synchronous_standby_names') = ''");
+          await life.sql(standby, "CHECKPOINT");
+        }
+        const checkpointers = await Promise.all(standbys.map((each) => stopCheckpointer(life, each)));
+        await life.command("topology", "set", "--durability", "quorum", "--yes");
+        await untilRule(life, ...standbys);
+        const requests = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'CheckpointStart'";
+        for (const standby of standbys) await untilTrue(life, standby, `SELECT EXISTS (${requests})`);
+        const earlier = await Promise.all(standbys.map((each) => life.sql(each, requests)));
+        await life.cluster.killEverything(primary);
+        const { reign } = await life.seen(
+          "a successor is appointed",
+          (seen) => seen.reign?.primary !== primary.name,
+        );
+        const at = standbys.findIndex(({ name }) => name === reign?.primary);
+        const [successor, other] = [standbys[at], standbys[1 - at]];
+        await untilTrue(life, successor, `SELECT EXISTS (${requests} AND pid <> ${earlier[at]})`);
+        expect(await life.sql(successor, "SELECT pg_is_in_recovery()")).toBe("t");
+        await untilTrue(life, successor, "SELECT count(*) = 1 FROM pg_stat_replication");
+        const sender = await processOf(life, successor, "walsender");
+        for (const [pid, signal] of [[sender, "SIGSTOP"], ...checkpointers.map((pid) => [pid, "SIGCONT"])])
+          process.kill(pid, signal);
+        const isPromoted = "SELECT NOT pg_is_in_recovery()";
+        await untilTrue(life, successor, isPromoted);
+        const committed = life.sql(successor, "INSERT INTO kept VALUES (1) RETURNING n");
+        await untilTrue(
+          life,
+          successor,
+          "SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query LIKE 'INSERT%'",
+        );
+        process.kill(sender, "SIGCONT");
+        expect(await committed).toBe("1");
+        await untilTrue(life, other, "SELECT count(*) = 1 FROM kept");
+      },
+    );
+  },
+);

@@ -8,7 +8,7 @@ import { canonical } from "./canonical.ts";
 import { afterPlan, checked, NEW_WATCH, planOf } from "./member.ts";
 import { FIRST_RECORDS, type Server, start, stopped } from "./postgres.ts";
 import { lsnOf } from "./status.ts";
-import { withHost } from "./steps.ts";
+import { stepsOf, withHost } from "./steps.ts";
 import { type Bounds, type Host, nameOf, type World } from "./world.ts";
 
 function firstState({
@@ -101,5 +101,12 @@ export function firstWorld(bounds: Bounds): World {
     }),
     delayedStatus: null,
   };
-  return withHost(world, hosts[0] as Host);
+  return (bounds.opening ?? []).reduce(
+    (before, words) => {
+      const step = stepsOf(before, bounds).find(({ text }) => text.startsWith(words));
+      if (step === undefined) throw new Error(`the opening cannot go on with '${words}'`);
+      return step.world;
+    },
+    withHost(world, hosts[0] as Host),
+  );
 }

@@ -33,6 +33,12 @@ const ANY_STANDBY_JOINS_A_RULE: readonly SourceChange[] = [
   },
 ];
 
+const ONLY_COUNTED_MEMBERS_ARE_OFFERED: SourceChange = {
+  file: "decision/failover/choose-successor.ts",
+  find: "offerLoss(view, facts, offerable)",
+  replace: "offerLoss(view, facts, ranked)",
+};
+
 export const SAFEGUARDS: Readonly<Record<string, Safeguard>> = {
   "a standby that has received WAL beyond the fork gets no upstream": {
     search: "zones-lag",
@@ -156,19 +162,11 @@ export const SAFEGUARDS: Readonly<Record<string, Safeguard>> = {
   },
   "an offered loss considers the members outside the rules": {
     search: "five-outside-the-rule",
-    removal: [
-      {
-        file: "decision/failover/choose-successor.ts",
-        find: "offerLoss(view, facts, offerable)",
-        replace: "offerLoss(view, facts, ranked)",
-      },
-    ],
+    removal: [ONLY_COUNTED_MEMBERS_ARE_OFFERED],
   },
-  "an offered loss compares epochs before positions": {
-    search: "three-third-fence",
-    removal: [
-      { file: OFFER, find: "gradeOf(b) - gradeOf(a)", replace: "b.position.lsn - a.position.lsn" },
-    ],
+  "an offered loss considers a former primary": {
+    search: "three-two-appointments",
+    removal: [ONLY_COUNTED_MEMBERS_ARE_OFFERED],
   },
   "an offered loss names an ineligible member that has more": {
     search: "four-no-failover",
@@ -179,7 +177,7 @@ export const SAFEGUARDS: Readonly<Record<string, Safeguard>> = {
     removal: [{ file: OFFER, find: "[...compared, ...unread]", replace: "compared" }],
   },
   "an offered loss names a member whose WAL may be newer than its record": {
-    search: "four-second-fence",
+    search: "four-unrecorded-follower",
     removal: [{ file: OFFER, find: '? "undecided" : null', replace: "? null : null" }],
   },
   "WAL is ordered by its epoch first": {

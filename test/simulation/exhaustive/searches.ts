@@ -68,8 +68,31 @@ export const LARGE_SEARCHES = {
     ruleChanges: 1,
     checksProgress: true,
   },
-  "three-third-fence": { ...THREE, epochs: 3, fencesLastEpoch: true },
-  "four-second-fence": { ...FOUR, fencesLastEpoch: true },
+  "three-two-appointments": {
+    ...THREE,
+    epochs: 3,
+    fencesLastEpoch: true,
+    opening: [
+      "m1 writes a commit",
+      "m2 receives a record",
+      "the leader fences epoch 1",
+      "m2 pledges",
+      "m3 pledges",
+      "the leader appoints m2",
+    ],
+  },
+  "four-unrecorded-follower": {
+    ...FOUR,
+    fencesLastEpoch: true,
+    opening: [
+      "the leader fences epoch 1",
+      "m1 stops, pledges",
+      "m1 sets no upstream",
+      "m2 pledges",
+      "m3 pledges",
+      "the leader appoints m1, with ANY 1 (m2, m3)",
+    ],
+  },
   "three-two-faults": { ...THREE, ruleChanges: 1, ...anyFaults(2) },
   "three-two-faults-played": {
     ...THREE,

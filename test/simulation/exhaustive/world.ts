@@ -30,6 +30,8 @@ export interface Bounds {
   readonly playsLastEpoch?: true;
   /** The last epoch is played and fenced after all, so that a loss is offered. Nobody is appointed after it. */
   readonly fencesLastEpoch?: true;
+  /** The search begins after the steps whose sentences begin like these. So it reaches worlds that are too far from the first one. */
+  readonly opening?: readonly string[];
   /** Each promotion writes one more commit. */
   readonly commits: number;
   readonly ruleChanges: number;

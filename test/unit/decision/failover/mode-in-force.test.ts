@@ -1,0 +1,64 @@
+/** F37: while the spec asks for `quorum` and a lease is still in force, no failover loses what `async` would have kept. */
+import { expect, test } from "bun:test";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
+import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
+import {
+  clusterState,
+  clusterView,
+  cohort,
+  epoch,
+  lsn,
+  NOW_MS,
+  pledgedStandby,
+  reign,
+} from "../../../support/situation.ts";
+
+const ASYNC = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 10 } };
+const LEASED = { cohort: LEASED_SYNC_STANDBYS };
+const CHANGING = { ...LEASED, pendingCohort: cohort(1, "m2", "m3") };
+const INHERITED = { inheritedRules: [{ ...LEASED_SYNC_STANDBYS, isOfBefore: true }] };
+
+/** The epoch began at 50. Both standbys have pledged at `end`. */
+function outcome(spec, ofEpoch, end, primaryLsn, more = {}) {
+  const present = reign({
+    fence: { reason: "postmaster-died", preferredId: null, fencedAtWallMs: 0 },
+    ...ofEpoch,
+  });
+  const pledged = {
+    postgres: pledgedStandby(end, end < 50 ? { timeline: 1 } : {}),
+    promises: { pledgedEpoch: epoch(1) },
+  };
+  const view = clusterView(
+    clusterState({ spec, reign: present }),
+    { m2: pledged, m3: pledged, ...more },
+    { primaryLsn, fenceSinceMs: NOW_MS - 5_000 },
+  );
+  const choice = chooseSuccessor(view, present);
+  return choice.reason ?? choice.kind;
+}
+
+test.each([
+  ["no rule is announced", LEASED],
+  ["the first rule is pending", CHANGING],
+])("while %s, any known loss waits for consent", (_, ofEpoch) => {
+  expect(outcome(DEFAULT_SPEC, ofEpoch, 100, lsn(101))).toBe("too-far-behind");
+  expect(outcome(DEFAULT_SPEC, ofEpoch, 100, lsn(100))).toBe("chosen");
+  expect(outcome(ASYNC, ofEpoch, 100, lsn(110))).toBe("chosen");
+});
+
+test("a crashed primary is restarted first for as long as it may have the only copy of a commit", () => {
+  const crashed = { m1: { postgres: { kind: "starting", detail: "" } } };
+  for (const ofEpoch of [LEASED, CHANGING, INHERITED])
+    expect(outcome(DEFAULT_SPEC, ofEpoch, 100, lsn(100), crashed)).toBe("primary-restarting");
+  for (const spec of [DEFAULT_SPEC, ASYNC]) expect(outcome(spec, {}, 100, lsn(100), crashed)).toBe("chosen");
+});
+
+test("an inherited lease covers only the WAL with which the epoch began", () => {
+  expect(outcome(DEFAULT_SPEC, INHERITED, 60, lsn(500))).toBe("chosen");
+  expect(outcome(DEFAULT_SPEC, INHERITED, 49, lsn(500))).toBe("too-far-behind");
+});
+
+test("the limit also holds if no leader has seen the primary of this epoch", () => {
+  expect([40, 39].map((end) => outcome(ASYNC, LEASED, end, null))).toEqual(["chosen", "too-far-behind"]);
+});

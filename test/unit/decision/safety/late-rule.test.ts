@@ -1,0 +1,73 @@
+/** F29: a standby that got its rule after its start proves it by a checkpoint, before a failover needs that. */
+import { expect, test } from "bun:test";
+import { mayOvertake } from "../../../../src/agent/running-plans.ts";
+import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
+import { DEFAULT_ASYNC, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { decideMember } from "../../../../src/decision/decide-member.ts";
+import { followingSettings, primarySettings } from "../../../../src/decision/desired-settings.ts";
+import { act } from "../../../../src/decision/plan.ts";
+import { hasRuleSinceStart, ruleRecordOf } from "../../../../src/supervisor/safety/fencing-state.ts";
+import {
+  clusterState,
+  epoch,
+  id,
+  lsn,
+  memberView,
+  pledgedStandby,
+  reign,
+  standby,
+  timeline,
+} from "../../../support/situation.ts";
+
+function planWith(settingsOf, given) {
+  const view = memberView(given);
+  return decideMember({ ...view, settingsHash: view.hashSettings(settingsOf(view)) });
+}
+const following = (given) => planWith((view) => followingSettings(view, id("m1")), given);
+const kindsOf = ({ actions }) => actions.map(({ kind }) => kind).join(", ");
+
+test("the supervisor vouches for a rule only if the server has never run without one", () => {
+  const [none, rule] = [null, { k: 1, names: ["m3"] }].map((synchronousStandbyNames) => ({
+    synchronousStandbyNames,
+  }));
+  const after = (...steps) =>
+    hasRuleSinceStart(
+      steps.reduce((record, [settings, isRunning]) => ruleRecordOf(record, settings, isRunning), null),
+    );
+  expect(after([rule, false], [rule, true])).toBe(true);
+  expect(after([none, false], [rule, true], [rule, true])).toBe(false);
+  expect(after([rule, false], [none, true], [rule, true])).toBe(false);
+  expect(after([none, false], [rule, true], [rule, false])).toBe(true);
+  // An adopted server has started with settings that the supervisor does not know.
+  expect(after([rule, true])).toBe(false);
+});
+
+test("a streaming standby asks for the checkpoint only if it has an unproven rule, and a session", () => {
+  expect(kindsOf(following({ hasRule: false }))).toBe("reload, checkpoint");
+  const state = clusterState({
+    spec: { ...DEFAULT_SPEC, durability: DEFAULT_ASYNC },
+    reign: reign({ cohort: LEASED_SYNC_STANDBYS }),
+  });
+  for (const given of [
+    { hasRule: true },
+    { state },
+    { postgres: standby({ whyShut: "a catalog is locked" }) },
+  ])
+    expect(following({ hasRule: false, ...given })).toMatchObject({ reason: "streaming", actions: [] });
+});
+
+test("no other work waits behind that checkpoint, and it is not asked for twice", () => {
+  const proof = following({ hasRule: false });
+  expect(mayOvertake(act("configuring", { kind: "reload" }), proof, "checkpoint", 0)).toBe(true);
+  expect(mayOvertake(proof, proof, "checkpoint", 0)).toBe(false);
+});
+
+test("a successor whose files have the rule already is promoted only after the proof", () => {
+  const appointedAt = { timeline: timeline(2), lsn: lsn(100) };
+  const state = clusterState({
+    reign: reign({ epoch: epoch(2), primaryId: id("m2"), appointedAt, lineage: null }),
+  });
+  const steps = (hasRule) =>
+    kindsOf(planWith(primarySettings, { state, postgres: pledgedStandby(), hasRule }));
+  expect([steps(false), steps(true)]).toEqual(["configure, reload, checkpoint, promote", "reload, promote"]);
+});
