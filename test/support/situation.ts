@@ -240,6 +240,7 @@ export function memberView(extra: Partial<MemberView>): MemberView {
     promises: promises(),
     needsClone: null,
     hasStandbySignal: true,
+    hasRule: true,
     lease: null,
     unansweredMs: null,
     startingMs: null,

@@ -29,6 +29,8 @@ interface Appointment {
   readonly atMs: number;
   /** It was said with it that something may be lost. */
   readonly isLossy: boolean;
+  /** The server had ended already, and its last status did not show that yet. */
+  readonly hadFallen: boolean;
 }
 
 type Cloning = SupervisorRequest<"clone">;
@@ -482,7 +484,9 @@ export class Invariants {
       this.#checkRestore(change);
       this.#checkLeasesAreOver(epoch);
     }
-    this.#appointments.push({ epoch, memberId: primaryId, atMs: this.#world.nowMs, isLossy });
+    const server = this.#world.hosts.find(({ id }) => id === primaryId)?.postgres;
+    const hadFallen = change.position !== null && server?.isRunning === false;
+    this.#appointments.push({ epoch, memberId: primaryId, atMs: this.#world.nowMs, isLossy, hadFallen });
   }
 
   /** F18: only an operator goes back to what a restore has replaced. */
@@ -558,7 +562,8 @@ export class Invariants {
     if (this.#world.theme === "snapshots") return;
     const appointed = this.#appointments.find((each) => each.epoch === epoch);
     const host = this.#world.hosts.find(({ id }) => id === primaryId);
-    if (appointed === undefined || host === undefined || host.postgres.endedAtMs >= appointed.atMs) return;
+    if (appointed === undefined || host === undefined) return;
+    if (appointed.hadFallen || host.postgres.endedAtMs >= appointed.atMs) return;
     this.#world.broken("F8", `the reign of ${host.name} ends for a fall, and it has not fallen`);
   }
 

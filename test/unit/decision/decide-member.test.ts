@@ -352,7 +352,7 @@ const table: readonly (readonly [string, MemberView, string])[] = [
   ],
   [
     "makes sure of the rule where there was none before",
-    view(pledgedStandby(), m2Reigns, { ...after, settingsHash: settings(null, null) }),
+    view(pledgedStandby(), m2Reigns, { ...after, settingsHash: settings(null, null), hasRule: false }),
     "promoting: configure none/m3, reload, checkpoint, promote 2",
   ],
   [

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { SyncStandbyNamesWatch } from "../../../../src/agent/safety/synchronous-watch.ts";
 import { type EpochState, epochFieldsOf } from "../../../../src/cluster/safety/epoch-state.ts";
 import { type Action, act } from "../../../../src/decision/plan.ts";
+import { PROVE_RULE } from "../../../../src/decision/safety/rule-settings.ts";
 import { cohort, lsn, primary, reign } from "../../../support/situation.ts";
 import { settingsWith } from "../../decision/safety/member-plans.ts";
 
@@ -67,7 +68,7 @@ describe("F29: while the settled rule needs no standby, a new rule", () => {
     settings: settingsWith(k === 0 ? null : { k, names: ["m2"] }),
   });
   const [reload, checkpoint] = [{ kind: "reload" }, { kind: "checkpoint" }] as const;
-  const PROOF = act("configuring", configure(1), reload, checkpoint);
+  const PROOF = act("configuring", configure(1), ...PROVE_RULE);
 
   test("is not reported by a new process, after a slow check, or after a plan that has not succeeded", () => {
     const { watch, thrice } = watching(FIRST_RULE);

@@ -187,10 +187,59 @@ describe("POST /v1/failover", () => {
     expect((await read<ProblemDocument>(late)).code).toBe("stale-loss");
     const other = await ask(fake, "POST", "/v1/failover", { acceptLoss: token(9e12, epoch + 1) });
     expect((await read<ProblemDocument>(other)).code).toBe("stale-epoch");
-    const named = await ask(fake, "POST", "/v1/failover", { to: "m3", acceptLoss: token(9e12) });
-    expect((await read<ProblemDocument>(named)).code).toBe("member-unsuitable");
-    expect((await ask(fake, "POST", "/v1/failover", { acceptLoss: token(9e12) })).status).toBe(202);
-    expect(fake.state?.acceptedLoss).toMatchObject({ memberId: M2, by: "admin-1" });
+    // The primary works, so nothing has to be given up.
+    const needless = await ask(fake, "POST", "/v1/failover", { acceptLoss: token(9e12) });
+    expect((await read<ProblemDocument>(needless)).code).toBe("stale-loss");
+    expect(fake.state?.acceptedLoss ?? null).toBeNull();
+  });
+
+  describe("F36: with a token of m2, while m3 has returned", () => {
+    /** No standby had to confirm commits, so the failover waits for m1 whoever has pledged. */
+    async function held(m3Bytes, m3 = {}) {
+      const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
+      const members = [memberOf(M1, "m1"), memberOf(M2, "m2"), memberOf(M3, "m3", m3)];
+      const fake = living({ members, reign: reignOf({ fence, cohort: { standbyIds: [], k: 0 } }) });
+      const standAt = (id, lsn) =>
+        fake.observations.set(id, observed(statusOf(id, { ...STANDBY, receivedLsn: lsn, replayedLsn: lsn })));
+      const offer = async () =>
+        (await read<ExplanationDocument>(await ask(fake, "GET", "/v1/explain"))).lossOffer;
+      standAt(M2, STANDBY.receivedLsn);
+      fake.observations.delete(M3);
+      const { token } = await offer();
+      standAt(M3, STANDBY.receivedLsn + m3Bytes);
+      const accept = async (to) => {
+        const answer = await ask(fake, "POST", "/v1/failover", { to, acceptLoss: token });
+        return answer.status === 202
+          ? fake.state.acceptedLoss.memberId
+          : (await read<ProblemDocument>(answer)).code;
+      };
+      return { accept, offer };
+    }
+
+    test.each([
+      ["less", -8, M2, "member-unsuitable"],
+      ["as much", 0, M2, M3],
+      ["more", 8, "stale-loss", M3],
+    ])("with %s WAL, only a member that loses least is taken", async (_, bytes, unnamed, named) => {
+      expect(await (await held(bytes)).accept()).toBe(unnamed);
+      expect(await (await held(bytes)).accept("m3")).toBe(named);
+    });
+
+    test("with more WAL, but barred twice, the offer has both commands", async () => {
+      const { accept, offer } = await held(8, {
+        tags: { ...DEFAULT_TAGS, isNoFailover: true },
+        stopped: { by: "ann", atMs: 0 },
+      });
+      const { member, alternatives } = await offer();
+      expect([member, alternatives]).toMatchObject([
+        "m2",
+        [{ member: "m3", wal: "more", canTakeOver: false }],
+      ]);
+      expect(alternatives[0].text).toContain(
+        "'guacamole member start m3' and 'guacamole member set m3 --failover yes'",
+      );
+      expect([await accept("m3"), await accept()]).toEqual(["member-unsuitable", M2]);
+    });
   });
 });
 

@@ -242,7 +242,7 @@ describe("under a lease", () => {
     expect(endingAt(100, { fence, resume })).toEqual(["m2 too-far-behind"]);
     expect(endingAt(101, { fence, resume })).toEqual(["m2 lease"]);
     for (const other of [{ fence }, { resume, fence: { ...fence, reason: "member-lost" } }])
-      expect([endingAt(100, other), endingAt(0, other)]).toEqual([["m2 lease"], ["m2 lease"]]);
+      expect([endingAt(100, other), endingAt(50, other)]).toEqual([["m2 lease"], ["m2 lease"]]);
     // Synchronous standbys have each acknowledged commit, wherever that shutdown was.
     expect(judged(facts({ fence, resume }), [pledged("m2", 100), pledged("m3", 90)])).toEqual(["m2 quorum"]);
   });

@@ -21,7 +21,7 @@ import {
 import { configuredWith, outline, settingsWith, viewIn } from "./member-plans.ts";
 
 const settings = settingsWith({ k: 1, names: ["m3"] });
-const disconnectedSettings = settingsWith({ k: 1, names: ["m1", "m3"] });
+const UNPROVEN = { hasRule: false };
 const CONFIGURED = configuredWith(settings);
 /** The supervisor has accepted a promotion in epoch 2. */
 const ASKED = { ...CONFIGURED, promises: promises({ walEpoch: epoch(2) }) };
@@ -41,7 +41,7 @@ interface Given {
 function plan({ ofEpoch, view, server, facts }: Given) {
   const appointedAt = { timeline: timeline(2), lsn: lsn(100) };
   const present = reign({ epoch: epoch(2), primaryId: id("m2"), appointedAt, lineage: null, ...ofEpoch });
-  const known = { settings, disconnectedSettings, isReplayBlocked: false, ...facts };
+  const known = { settings, isReplayBlocked: false, ...facts };
   return decidePromotion(viewIn(present, view), present, pledgedStandby(100, server), known);
 }
 const steps = (given: Given) => outline(plan(given));
@@ -55,10 +55,10 @@ test("F4: only the appointed member of an unfenced epoch is promoted", () => {
 describe("F1: the rule is in effect before the promotion", () => {
   test("by a checkpoint, if commits did not wait for standbys before", () => {
     const fields = { epoch: epoch(2), timelines: reign().timelines };
-    expect(plan({ facts: { takenTimeline: timeline(3) } }).actions).toEqual([
+    expect(plan({ view: UNPROVEN, facts: { takenTimeline: timeline(3) } }).actions).toEqual([
       { kind: "configure", ...fields, settings },
       { kind: "reload" },
-      { kind: "checkpoint" },
+      { kind: "checkpoint", provesRule: true },
       { kind: "promote", ...fields, needsLease: false, takenTimeline: timeline(3) },
     ]);
   });
@@ -66,17 +66,23 @@ describe("F1: the rule is in effect before the promotion", () => {
   test("by a reload alone, if the server has a rule already or needs none", () => {
     for (const given of [
       { view: { hasRule: true } },
-      { view: configuredWith(disconnectedSettings) },
-      { facts: { settings: settingsWith(null) } },
+      { view: UNPROVEN, facts: { settings: settingsWith(null) } },
       { view: { hasRule: true }, server: { whyShut: "no connection is free" } },
     ])
       expect(steps(given)).toBe("promoting: configure, reload, promote");
   });
 
+  test("once: a server that has had the promote signal is not asked for a checkpoint again", () => {
+    expect(steps({ view: { ...CONFIGURED, ...UNPROVEN } })).toBe(
+      "promoting: configure, reload, checkpoint, promote",
+    );
+    expect(steps({ view: { ...ASKED, ...UNPROVEN } })).toBe(PROMOTES_AGAIN);
+  });
+
   test("by a restart, if the server accepts no session for the checkpoint and has no promote signal yet", () => {
     const server = { whyShut: "no connection is free" };
-    expect(steps({ server })).toBe("promoting: stop fast, configure, start");
-    expect(steps({ server: { ...server, isPromoting: true } })).toBe(
+    expect(steps({ view: UNPROVEN, server })).toBe("promoting: stop fast, configure, start");
+    expect(steps({ view: UNPROVEN, server: { ...server, isPromoting: true } })).toBe(
       "promoting: configure, reload, checkpoint, promote",
     );
   });
