@@ -248,6 +248,8 @@ export interface MemberStatus
    * `postgres` may still describe the former data.
    */
   readonly awaitsClone?: true;
+  /** Set on a standby whose promotion would have to wait for a checkpoint that proves its rule (F29). */
+  readonly isRuleUnproven?: true;
   /**
    * Set while the supervisor makes a WAL file that this server needs to serve a standby
    * (`postgres/wal/brief-timelines.ts`). Releases before 0.9.0 make none, and ignore the field.

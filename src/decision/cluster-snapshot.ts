@@ -2,7 +2,6 @@ import type { MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import { OCCUPIED_DIRECTORY_REMEDY } from "../cluster/adopt/occupied-directory.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
-import { isReserveStandby, whyNotSynchronous } from "../cluster/failover/non-synchronous-standbys.ts";
 import { currentStatusOf } from "../cluster/monitoring/current-status.ts";
 import type { PrimaryLsnHistory } from "../cluster/monitoring/wal-times.ts";
 import {
@@ -144,26 +143,6 @@ export function reachablePrimaryOf(snapshot: ClusterSnapshot): PrimaryStatus | n
   const status = statusOf(snapshot, reign.primaryId);
   const postgres = status === null ? null : asSeenByClients(status.postgres);
   return postgres?.kind === "primary" ? postgres : null;
-}
-
-/**
- * Returns the streaming standbys that acknowledge commits, or that would do so if another standby were lost.
- * The second group consists of reserve standbys, which are left out of the synchronous standbys only while
- * enough others are available.
- */
-export function standbysAbleToAcknowledge(
-  snapshot: ClusterSnapshot,
-  { cohort, primaryId }: EpochState,
-  primary: PrimaryStatus,
-): readonly MemberId[] {
-  const { state } = snapshot;
-  const candidates = state.members.filter((member) => {
-    const isReserve =
-      isReserveStandby(snapshot, member, statusOf(snapshot, member.id)) &&
-      whyNotSynchronous(state, primaryId, member) === null;
-    return isReserve || cohort.standbyIds.includes(member.id);
-  });
-  return streamingStandbysOf(state, { ...cohort, standbyIds: candidates.map(({ id }) => id) }, primary);
 }
 
 /** Returns the synchronous standbys whose own statuses show that they stream from the primary. */

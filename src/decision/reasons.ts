@@ -86,7 +86,7 @@ export const REASONS = {
   "primary-restarting": "The failover waits briefly for the old primary to restart: it has every commit.",
   "standbys-pledging": "The failover waits briefly for more standbys to disconnect from the old primary.",
   "successor-too-far-behind":
-    "Every standby lacks more of the old primary's WAL than may be lost: `maxLagBytes`, or nothing during a change to `quorum`.",
+    "Every standby that may be promoted lacks more of the old primary's WAL than `--max-lag` allows. During a change to `quorum`, it may lack none.",
   "successor-diverged": "Every standby has WAL that the old primary never had, and lacks some of its WAL.",
   "primary-started-again": "The primary is being restarted in place, as planned.",
   "primary-shutting-down": "The primary is shutting down, and no other member could take over.",

@@ -9,7 +9,7 @@ import type { ExplainedLoss } from "../../decision/failover/explain.ts";
 import type { Alternative } from "../../decision/failover/offer-loss.ts";
 import { toInstant } from "../http/instant.ts";
 import type { LossOfferDocument } from "./failover-documents.ts";
-import { formatLossOffer } from "./loss-offer.ts";
+import { formatLossOffer, warningDigestOf } from "./loss-offer.ts";
 
 /** For how long an operator can accept a data loss after it was shown. */
 const LOSS_OFFER_VALID_MS = 300_000;
@@ -29,9 +29,9 @@ export function describeLossOffer(
   const isAnotherBetter = offer.alternatives.some(({ wal }) => wal !== "equal");
   const amount = isAnotherBetter
     ? "a reachable member may have some of them"
-    : "no reachable member knows how many";
+    : "no reachable member knows how many commits that is";
   return {
-    token: formatLossOffer(loss, state.authority.privateKeyPem),
+    token: formatLossOffer({ ...loss, warnedOf: warningDigestOf(offer) }, state.authority.privateKeyPem),
     epoch: reign.epoch,
     member: name,
     position: formatPosition(offer.position),

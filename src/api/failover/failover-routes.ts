@@ -27,7 +27,7 @@ import {
   FailoverSchema,
 } from "./failover-documents.ts";
 import { lookUpImpactFacts } from "./look-up-impact.ts";
-import { type OfferedLoss, parseLossOffer } from "./loss-offer.ts";
+import { type OfferedLoss, parseLossOffer, warningDigestOf } from "./loss-offer.ts";
 
 /**
  * Declares the endpoints for the failover history, for predicting the loss of members, and for manual
@@ -143,7 +143,11 @@ function manualFailoverCommand(
  * with more commits may have returned, so it is checked against the present offer.
  * @throws {ApiProblem} if another member would lose less, or if the failover goes on without consent.
  */
-function lossToAccept(snapshot: ClusterSnapshot, shown: OfferedLoss, named: Member | null): OfferedLoss {
+function lossToAccept(
+  snapshot: ClusterSnapshot,
+  { warnedOf, ...shown }: OfferedLoss,
+  named: Member | null,
+): OfferedLoss {
   const { state } = snapshot;
   // The state refuses such a token with its own reason.
   if (shown.epoch !== state.reign?.epoch || shown.expiresAtMs < snapshot.nowWallMs) return shown;
@@ -152,6 +156,12 @@ function lossToAccept(snapshot: ClusterSnapshot, shown: OfferedLoss, named: Memb
     const { sentence, wayOut } = describeExplanation(snapshot, []);
     throw conflict("stale-loss", `There is no loss to accept now. ${sentence} Nothing was changed.`, wayOut);
   }
+  if ((warningDigestOf(offer) ?? warnedOf) !== warnedOf)
+    throw conflict(
+      "stale-loss",
+      "Since this loss was shown, a member has appeared that has or may have more commits. Nothing was changed.",
+      "Check 'guacamole explain', and decide again.",
+    );
   const choices = [offer, ...offer.alternatives.filter(({ canTakeOver }) => canTakeOver)];
   const wantedId = named?.id ?? shown.memberId;
   const position = choices.find(({ memberId }) => memberId === wantedId)?.position;

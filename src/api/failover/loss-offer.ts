@@ -3,9 +3,11 @@
  * of office), the member to promote, that member's WAL position and an expiry time. It is signed with a key
  * that only members have, so nobody can accept a loss that was not shown, or accept it too late.
  */
+import { createHash } from "node:crypto";
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import type { LossyPromotionOption } from "../../decision/failover/offer-loss.ts";
 import { hasValidSignature, textSignatureOf } from "../http/text-signature.ts";
 
 export interface OfferedLoss {
@@ -13,19 +15,39 @@ export interface OfferedLoss {
   readonly memberId: MemberId;
   readonly position: Position;
   readonly expiresAtMs: number;
+  /** Stands for the members that were shown as having more, or perhaps more. Absent if there were none. */
+  readonly warnedOf?: string | undefined;
 }
 
-const TOKEN_PATTERN = /^((\d{1,15}):([0-9a-f-]{36}):(\d{1,10}):(\d{1,16}):(\d{1,16})):([0-9a-f]{32})$/;
+/** Returns the value of `warnedOf` for an offer. */
+export function warningDigestOf({ alternatives }: LossyPromotionOption): string | undefined {
+  const warnings = alternatives
+    .filter(({ wal }) => wal !== "equal")
+    .map(({ memberId, wal }) => `${memberId} ${wal}`);
+  return warnings.length === 0
+    ? undefined
+    : createHash("sha256").update(warnings.sort().join()).digest("hex").slice(0, 8);
+}
+
+const TOKEN_PATTERN =
+  /^((\d{1,15}):([0-9a-f-]{36}):(\d{1,10}):(\d{1,16}):(\d{1,16})(?::([0-9a-f]{8}))?):([0-9a-f]{32})$/;
 
 /**
  * Creates the signed token for an offered loss.
  * @param key the private key of the cluster's CA, as for `textSignatureOf`.
  */
 export function formatLossOffer(
-  { epoch, memberId, position, expiresAtMs }: OfferedLoss,
+  { epoch, memberId, position, expiresAtMs, warnedOf }: OfferedLoss,
   key: string,
 ): string {
-  const fields = [epoch, memberId, position.timeline, position.lsn, expiresAtMs].join(":");
+  const fields = [
+    epoch,
+    memberId,
+    position.timeline,
+    position.lsn,
+    expiresAtMs,
+    ...(warnedOf === undefined ? [] : [warnedOf]),
+  ].join(":");
   return `${fields}:${textSignatureOf("loss-offer", fields, key)}`;
 }
 
@@ -35,7 +57,7 @@ export function formatLossOffer(
 export function parseLossOffer(token: string, key: string): Result<OfferedLoss, string> {
   const match = TOKEN_PATTERN.exec(token);
   if (match === null) return err("is not a token from 'guacamole explain'");
-  const [, fields = "", epoch, memberId = "", timeline, lsn, expiresAtMs, signature = ""] = match;
+  const [, fields = "", epoch, memberId = "", timeline, lsn, expiresAtMs, warnedOf, signature = ""] = match;
   if (!hasValidSignature(signature, "loss-offer", fields, key))
     return err("was not created by this cluster, or was changed");
   return ok({
@@ -43,5 +65,6 @@ export function parseLossOffer(token: string, key: string): Result<OfferedLoss, 
     memberId: memberId as MemberId,
     position: { timeline: Number(timeline) as TimelineId, lsn: Number(lsn) as Lsn },
     expiresAtMs: Number(expiresAtMs),
+    ...(warnedOf !== undefined && { warnedOf }),
   });
 }

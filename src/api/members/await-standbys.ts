@@ -4,13 +4,12 @@
  * a switchover until it acknowledges commits.
  */
 
-import { whyNotSynchronous } from "../../cluster/failover/non-synchronous-standbys.ts";
-import type { Member } from "../../cluster/member.ts";
 import {
-  type ClusterSnapshot,
-  reachablePrimaryOf,
   standbysAbleToAcknowledge,
-} from "../../decision/cluster-snapshot.ts";
+  whyNotSynchronous,
+} from "../../cluster/failover/non-synchronous-standbys.ts";
+import type { Member } from "../../cluster/member.ts";
+import { type ClusterSnapshot, reachablePrimaryOf } from "../../decision/cluster-snapshot.ts";
 import { OBSTACLE_POLL_MS, OBSTACLE_WAIT_MS_MAX } from "../failover/switchover-target.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";

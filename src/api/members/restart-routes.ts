@@ -1,6 +1,7 @@
 import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
+import { standbysAbleToAcknowledge } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { OPERATION_RULES } from "../../cluster/history/operation-table.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { RELOAD } from "../../cluster/members/calls.ts";
@@ -12,7 +13,6 @@ import {
   type ClusterSnapshot,
   isUnreachable,
   reachablePrimaryOf,
-  standbysAbleToAcknowledge,
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
 import { cancelReinit } from "../../decision/replication/failed-copies.ts";

@@ -1,11 +1,8 @@
 import type { MemberId } from "../../base/ids.ts";
+import { standbysAbleToAcknowledge } from "../../cluster/failover/non-synchronous-standbys.ts";
 import type { Member } from "../../cluster/member.ts";
 import { wouldCommitsWait } from "../../cluster/spec/spec.ts";
-import {
-  type ClusterSnapshot,
-  reachablePrimaryOf,
-  standbysAbleToAcknowledge,
-} from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, reachablePrimaryOf } from "../../decision/cluster-snapshot.ts";
 import { awaitSwitchoverTarget } from "../failover/switchover-target.ts";
 import { operation } from "../http/endpoint.ts";
 import { DRY_RUN_QUERY } from "../http/impact-document.ts";

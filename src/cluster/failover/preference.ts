@@ -24,6 +24,8 @@ export interface PrimaryPreference {
    * could, or if that is unknown.
    */
   readonly cannotArchive?: boolean;
+  /** Whether the member's promotion would have to wait for a checkpoint. Absent if it would not. */
+  readonly isRuleUnproven?: boolean;
   readonly isInPreferredZone: boolean;
   readonly priority: number;
   /**
@@ -46,6 +48,7 @@ export function byPreference(one: PrimaryPreference, other: PrimaryPreference): 
     Number(one.hasOtherCollation) - Number(other.hasOtherCollation) ||
     Number(one.lacksSocket) - Number(other.lacksSocket) ||
     Number(one.cannotArchive === true) - Number(other.cannotArchive === true) ||
+    Number(one.isRuleUnproven === true) - Number(other.isRuleUnproven === true) ||
     Number(other.isInPreferredZone) - Number(one.isInPreferredZone) ||
     other.priority - one.priority ||
     Number(one.admitsNoSessions) - Number(other.admitsNoSessions)
@@ -85,6 +88,7 @@ export function preferenceOf(hosts: RiskView, member: Member): PrimaryPreference
     admitsNoSessions: status?.postgres.kind === "standby" && status.postgres.whyShut !== undefined,
     hasOtherCollation: hasOtherCollationVersion(hosts, status),
     lacksSocket: status?.checks?.refusal?.cause.startsWith("socket") === true,
+    isRuleUnproven: status?.isRuleUnproven === true,
     cannotArchive: [...hosts.observations.values()].some(
       (each) => each.isConnected && each.status.cannotArchive?.includes(id) === true,
     ),

@@ -186,7 +186,8 @@ function whyNotCandidate(view: ClusterView, id: MemberId): string {
   if (unknownData !== null) return `its data is unknown: ${unknownData.why}`;
   const standby = responsiveStandbyOf(view, id);
   if (standby?.isReplayingOwnWal === true) return "still replaying its local WAL";
-  const { kept } = memberById(view.state, id) ?? {};
+  const { kept, tags } = memberById(view.state, id) ?? {};
+  if (tags?.isNoFailover) return "tagged no-failover";
   if (kept !== undefined && standby?.timeline === kept.position.timeline)
     return `not rewound yet: it has WAL that failover ${kept.failover} has lost`;
   const kind = view.observations.get(id)?.status.postgres.kind ?? "unknown";
@@ -206,6 +207,7 @@ function whyRankedLower(chosen: Candidate, other: Candidate): string {
     return "has a host name that does not resolve";
   if (other.hasOtherCollation && !chosen.hasOtherCollation) return "has another version of a collation";
   if (other.lacksSocket && !chosen.lacksSocket) return "has lost its Unix socket";
+  if (other.isRuleUnproven && !chosen.isRuleUnproven) return "would have to finish a checkpoint first";
   if (
     other.replayLeftBytes > Math.max(ZONE_PREFERENCE_BACKLOG_BYTES_MAX, chosen.replayLeftBytes) &&
     other.priority >= chosen.priority

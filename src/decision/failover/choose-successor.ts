@@ -150,12 +150,16 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
 function failoverFactsOf(view: ClusterView, reign: EpochState): FailoverFacts {
   const { state, nowWallMs } = view;
   const { durability } = state.spec;
+  // The positions in the Raft log are older than the last status, but they survive a restart of all members.
+  const recordedLsns = state.members.flatMap(({ noted }) =>
+    noted?.position.epoch === reign.epoch ? noted.position.lsn : [],
+  );
   return {
     reign,
     shutdownRecord: cleanShutdownPosition(view, reign),
     isLeaseOver: hasPrimaryStopped(view, reign) || view.nowMs >= view.leaseUntilMs,
     needsLease: needsLease({ spec: state.spec, reign }),
-    primaryLsn: view.primaryLsn ?? 0,
+    primaryLsn: Math.max(view.primaryLsn ?? 0, ...recordedLsns),
     // After a change to `quorum` the lease stays in force for a while, and nobody has agreed to a loss any more.
     lagBytesMax: durability.mode === "async" ? durability.maxLagBytes : 0,
     recoveredFromId: state.members.find(({ id }) => isRecoveredFromMember(state, id))?.id ?? null,

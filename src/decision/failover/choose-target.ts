@@ -227,6 +227,8 @@ function whyNotReady(
   const standby = responsiveStandbyOf(view, id);
   if (standby === null) return "does not answer as a standby";
   if (standby.walReceiver?.status !== "streaming") return "is not streaming";
+  if (view.observations.get(id)?.status.isRuleUnproven === true)
+    return "has not finished the checkpoint that makes its commits wait for standbys";
   return occasion === "return" && standby.pace?.isSlow === true
     ? describeForecast(forecastReplay(standby))
     : replayObjection(standby);

@@ -34,6 +34,7 @@ import {
   couldPledge,
   dataMembers,
   dataMembersThatShouldRun,
+  hasMajority,
   hasRecentContact,
   isAboutToBeRecloned,
   msSinceContact,
@@ -126,9 +127,16 @@ function nextStep(view: ClusterView, reign: EpochState, primary: PrimaryStatus):
   const reserveIds = dataMembers(view.state)
     .filter((member) => isReserveStandby(view, member, view.observations.get(member.id)?.status))
     .map(({ id }) => id);
+  const withoutReserve = (ids: readonly MemberId[]) => {
+    const others = ids.filter((id) => !reserveIds.includes(id));
+    // A reserve standby joins through the Raft log. So it stays if the loss that calls for it would cost the majority.
+    const canJoinLater =
+      others.length > synchronousStandbys || others.every((id) => hasMajority(view, new Set([id])));
+    return canJoinLater ? others : ids;
+  };
   const setsByFitness = needsReserveStandbys(view.state)
     ? setsByZone
-    : setsByZone.flatMap((ids) => [ids.filter((id) => !reserveIds.includes(id)), ids]);
+    : setsByZone.flatMap((ids) => [withoutReserve(ids), ids]);
   const setsByPreference = setsByFitness.flatMap((ids) => [withoutCascaded(ids), ids]);
   const wantedIds = setsByPreference.find(({ length }) => length >= synchronousStandbys) ?? eligibleIds;
   const leaseChange = replicationModeStep(view, reign, wantedIds);

@@ -6,8 +6,10 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
+import { standbysAbleToAcknowledge } from "../../cluster/failover/non-synchronous-standbys.ts";
 import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
 import { electionMsOf } from "../../cluster/failover/timeouts.ts";
+import type { PrimaryStatus } from "../../cluster/observation.ts";
 import type { EpochState, SyncStandbys } from "../../cluster/safety/epoch-state.ts";
 import { streamingStandbysOf } from "../../cluster/safety/writable.ts";
 import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
@@ -163,10 +165,13 @@ function explainCommits(
 ): Pick<ExplainedLoss, "outcome" | "reason" | "detail"> {
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   const { k } = reign.cohort;
+  // A reserve standby joins the rule only if a majority is left to decide that.
+  const acknowledgingIds = (status: PrimaryStatus) =>
+    isMajorityLeft
+      ? standbysAbleToAcknowledge(view, reign, status)
+      : streamingStandbysOf(view.state, reign.cohort, status);
   const streamingCount =
-    primary?.kind === "primary"
-      ? streamingStandbysOf(view.state, reign.cohort, primary).filter((id) => !lostIds.has(id)).length
-      : 0;
+    primary?.kind === "primary" ? acknowledgingIds(primary).filter((id) => !lostIds.has(id)).length : 0;
   if (!isMajorityLeft && needsLease(view.state))
     return {
       outcome: "commits-wait",

@@ -3,9 +3,10 @@ import type { MemberId } from "../../base/ids.ts";
 import type { SyncStandbys } from "../../cluster/safety/epoch-state.ts";
 import { mayDegradeQuorum } from "../../cluster/spec/spec.ts";
 import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, leaderViewOf, statusOf } from "../cluster-snapshot.ts";
 import { REASONS } from "../reasons.ts";
 import { explain } from "./explain.ts";
+import { spareStandbyIds } from "./first-rule.ts";
 
 export interface FailoverReadiness {
   /**
@@ -49,7 +50,10 @@ export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness 
       isPossible: false,
       reason: `${memberName(state, successorId)} would be chosen for promotion, but its WAL replay is stuck.`,
     };
-  if (!lacksStandbys(snapshot, cohort, [reign.primaryId])) return { isPossible: true, reason: null };
+  // A standby that is ahead of the successor is not in its first rule, but joins by itself after a rewind.
+  const laterIds = spareStandbyIds(leaderViewOf(snapshot), reign).filter((id) => id !== successorId);
+  const laterRule = cohort && { ...cohort, standbyIds: [...new Set([...cohort.standbyIds, ...laterIds])] };
+  if (!lacksStandbys(snapshot, laterRule, [reign.primaryId])) return { isPossible: true, reason: null };
   return {
     isPossible: false,
     reason: `${memberName(state, successorId)} would take over, but its commits would be blocked: too few standbys would be left.`,

@@ -41,13 +41,17 @@ export function standbyRuleOf({ state, selfId }: MemberView): RuleSetting {
   return k === 0 ? null : { k, names: others.map(({ id }) => standbyNameOf(state, id)).sort() };
 }
 
+/** Checks whether this member is a standby whose promotion would have to wait for a checkpoint. */
+export function isRuleUnproven(view: MemberView): boolean {
+  return view.postgres.kind === "standby" && view.hasRule !== true && standbyRuleOf(view) !== null;
+}
+
 /**
  * Has a streaming standby prove a rule that it got after its start, so that its promotion need not wait for that
  * checkpoint. Returns null if there is nothing to prove, or no session for it.
  */
 export function proveStandbyRule(view: MemberView, { whyShut }: StandbyStatus): Plan | null {
-  const isUnproven = view.hasRule !== true && standbyRuleOf(view) !== null;
-  return isUnproven && whyShut === undefined ? act("streaming", ...PROVE_RULE) : null;
+  return isRuleUnproven(view) && whyShut === undefined ? act("streaming", ...PROVE_RULE) : null;
 }
 
 /**

@@ -205,14 +205,14 @@ describeLife(
           "a successor is appointed",
           (seen) => seen.reign?.primary !== primary.name,
         );
-        const at = standbys.findIndex(({ name }) => name === reign?.primary);
-        const [successor, other] = [standbys[at], standbys[1 - at]];
+        const at = standbys[0].name === reign?.primary ? 0 : 1;
+        const [successor, other] = [standbys[at], standbys[at === 0 ? 1 : 0]];
         await untilTrue(life, successor, `SELECT EXISTS (${requests} AND pid <> ${earlier[at]})`);
         expect(await life.sql(successor, "SELECT pg_is_in_recovery()")).toBe("t");
         await untilTrue(life, successor, "SELECT count(*) = 1 FROM pg_stat_replication");
         const sender = await processOf(life, successor, "walsender");
-        for (const [pid, signal] of [[sender, "SIGSTOP"], ...checkpointers.map((pid) => [pid, "SIGCONT"])])
-          process.kill(pid, signal);
+        process.kill(sender, "SIGSTOP");
+        for (const pid of checkpointers) process.kill(pid, "SIGCONT");
         const isPromoted = "SELECT NOT pg_is_in_recovery()";
         await untilTrue(life, successor, isPromoted);
         const committed = life.sql(successor, "INSERT INTO kept VALUES (1) RETURNING n");

@@ -2,7 +2,7 @@
 
 import { expect } from "bun:test";
 import { appendFileSync } from "node:fs";
-import { describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 
 /** Four with PostgreSQL and a witness, so that a majority is left without the two that will die. */
 function makeClusterWithOutsider() {
@@ -16,15 +16,15 @@ describeLife(
   "the primary is lost with the standby that confirmed its last commit",
   makeClusterWithOutsider,
   (part) => {
-    const onM3 = (life, ...args) => life.ask(life.cluster.member("m3"), ...args);
-    const offerOf = async (life) =>
+    const onM3 = (life: ClusterLife, ...args: string[]) => life.ask(life.cluster.member("m3"), ...args);
+    const offerOf = async (life: ClusterLife) =>
       JSON.parse((await onM3(life, "explain", "--output", "json")).stdout).lossOffer;
     let firstToken = "";
 
     part("the offer names the member that has more, with the command that admits it", async (life) => {
       await life.form();
       await life.cluster.initialize();
-      const [m1, m2, m4] = ["m1", "m2", "m4"].map((name) => life.cluster.member(name));
+      const [m1, m2, m4] = [life.cluster.member("m1"), life.cluster.member("m2"), life.cluster.member("m4")];
       await life.seen("m2 and m3 confirm commits", ({ reign }) => `${reign?.cohort.standbys}` === "m2,m3");
       const sender = "SELECT pid FROM pg_stat_replication WHERE application_name LIKE '%m3'";
       process.kill(Number(await life.sql(m1, sender)), "SIGSTOP");

@@ -150,6 +150,7 @@ const COMPUTING_TESTS: Runs = [
     "preferred-zone",
     "damaged-wal",
     "false-confirmations",
+    "mode-changes",
     "local-faults",
   ),
   ...units("main", "host", "config", "doctor", "recovery", "logging"),

@@ -46,7 +46,7 @@ class Member {
   readonly loop: MemberLoop;
   #tell = () => {};
 
-  constructor(state: ClusterState, name: "m1" | "m2" = "m1") {
+  constructor(state: ClusterState, name: "m1" | "m2" = "m1", hasRule = true) {
     this.state = state;
     const raft = { role: "follower", leaderId: id("m2") };
     const consensus = Object.defineProperties(
@@ -68,7 +68,7 @@ class Member {
       version: "test",
       consensus: consensus as unknown as Consensus,
       leaderDecision: () => null,
-      local: this.#local(name === "m1"),
+      local: this.#local(name === "m1", hasRule),
       hooks: null,
       reports: () => [],
       clock: { ...frozen, nowMs: () => this.nowMs },
@@ -76,7 +76,7 @@ class Member {
     });
   }
 
-  #local(isPrimary: boolean): LocalPostgres {
+  #local(isPrimary: boolean, hasRule: boolean): LocalPostgres {
     const { synchronous, ancestors, ...seen } = primary(1, ["m2", "m3"]);
     const report: SupervisorReport = {
       postgresVersion: "18.0",
@@ -98,6 +98,7 @@ class Member {
       lastExit: null,
       hasAside: false,
       hasStandbySignal: !isPrimary,
+      ...(hasRule && { hasRule }),
     };
     const probed: ProbedStatus = {
       ...seen,
@@ -207,3 +208,30 @@ test("a standby pledges without waiting for another look", async () => {
   looked.resolve();
   await member.loop.stop();
 });
+
+test("F29: a standby reports an unproven rule until its checkpoint has succeeded", async () => {
+  const member = new Member(SETTLED, "m2", false);
+  member.loop.start();
+  await settle();
+  expect(member.loop.status?.isRuleUnproven).toBe(true);
+  member.checkpoints[0]?.resolve();
+  await settle();
+  expect([member.loop.status?.isRuleUnproven, member.checkpoints.length]).toEqual([undefined, 1]);
+  await member.loop.stop();
+});
+
+test.each(["resolve", "reject"] as const)(
+  "F29: a checkpoint that a pledge has overtaken proves nothing, and is no problem: %s",
+  async (end) => {
+    const member = new Member(SETTLED, "m2", false);
+    member.loop.start();
+    await settle();
+    member.agree({ ...SETTLED, reign: FENCED });
+    await settle();
+    expect(member.asked).toEqual(["pledge"]);
+    member.checkpoints[0]?.[end]();
+    await settle();
+    expect(member.loop.status).toMatchObject({ isRuleUnproven: true, detail: null });
+    await member.loop.stop();
+  },
+);

@@ -195,22 +195,26 @@ describe("POST /v1/failover", () => {
 
   describe("F36: with a token of m2, while m3 has returned", () => {
     /** No standby had to confirm commits, so the failover waits for m1 whoever has pledged. */
-    async function held(m3Bytes, m3 = {}) {
+    async function held(m3Bytes: number, m3 = {}, more = {}) {
       const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
       const members = [memberOf(M1, "m1"), memberOf(M2, "m2"), memberOf(M3, "m3", m3)];
       const fake = living({ members, reign: reignOf({ fence, cohort: { standbyIds: [], k: 0 } }) });
-      const standAt = (id, lsn) =>
-        fake.observations.set(id, observed(statusOf(id, { ...STANDBY, receivedLsn: lsn, replayedLsn: lsn })));
+      const standAt = (id: typeof M2, lsn: Lsn, extra = {}) =>
+        fake.observations.set(
+          id,
+          observed(statusOf(id, { ...STANDBY, receivedLsn: lsn, replayedLsn: lsn, ...extra })),
+        );
       const offer = async () =>
-        (await read<ExplanationDocument>(await ask(fake, "GET", "/v1/explain"))).lossOffer;
+        (await read<ExplanationDocument>(await ask(fake, "GET", "/v1/explain"))).lossOffer ??
+        expect.unreachable();
       standAt(M2, STANDBY.receivedLsn);
       fake.observations.delete(M3);
       const { token } = await offer();
-      standAt(M3, STANDBY.receivedLsn + m3Bytes);
-      const accept = async (to) => {
-        const answer = await ask(fake, "POST", "/v1/failover", { to, acceptLoss: token });
+      standAt(M3, (STANDBY.receivedLsn + m3Bytes) as Lsn, more);
+      const accept = async (to?: string, acceptLoss = token) => {
+        const answer = await ask(fake, "POST", "/v1/failover", { to, acceptLoss });
         return answer.status === 202
-          ? fake.state.acceptedLoss.memberId
+          ? fake.state?.acceptedLoss?.memberId
           : (await read<ProblemDocument>(answer)).code;
       };
       return { accept, offer };
@@ -230,15 +234,24 @@ describe("POST /v1/failover", () => {
         tags: { ...DEFAULT_TAGS, isNoFailover: true },
         stopped: { by: "ann", atMs: 0 },
       });
-      const { member, alternatives } = await offer();
+      const { member, alternatives, token } = await offer();
       expect([member, alternatives]).toMatchObject([
         "m2",
         [{ member: "m3", wal: "more", canTakeOver: false }],
       ]);
-      expect(alternatives[0].text).toContain(
+      expect(alternatives[0]?.text).toContain(
         "'guacamole member start m3' and 'guacamole member set m3 --failover yes'",
       );
-      expect([await accept("m3"), await accept()]).toEqual(["member-unsuitable", M2]);
+      expect([await accept(), await accept("m3", token), await accept("m2", token)]).toEqual([
+        "stale-loss",
+        "member-unsuitable",
+        M2,
+      ]);
+    });
+
+    test("and still replays its WAL, only a token that was shown with that warning is taken", async () => {
+      const { accept, offer } = await held(-8, {}, { isReplayingOwnWal: true });
+      expect([await accept(), await accept("m2", (await offer()).token)]).toEqual(["stale-loss", M2]);
     });
   });
 });

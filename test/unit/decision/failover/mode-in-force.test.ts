@@ -1,6 +1,10 @@
 /** F37: while the spec asks for `quorum` and a lease is still in force, no failover loses what `async` would have kept. */
+
 import { expect, test } from "bun:test";
+import type { Lsn } from "../../../../src/base/lsn.ts";
+import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
+import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import {
@@ -9,33 +13,42 @@ import {
   cohort,
   epoch,
   lsn,
+  member,
   NOW_MS,
   pledgedStandby,
   reign,
+  timeline,
 } from "../../../support/situation.ts";
 
-const ASYNC = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 10 } };
+const ASYNC: ClusterSpec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 10 } };
 const LEASED = { cohort: LEASED_SYNC_STANDBYS };
 const CHANGING = { ...LEASED, pendingCohort: cohort(1, "m2", "m3") };
 const INHERITED = { inheritedRules: [{ ...LEASED_SYNC_STANDBYS, isOfBefore: true }] };
 
 /** The epoch began at 50. Both standbys have pledged at `end`. */
-function outcome(spec, ofEpoch, end, primaryLsn, more = {}) {
+function outcome(
+  spec: ClusterSpec,
+  ofEpoch: Partial<EpochState>,
+  end: number,
+  primaryLsn: Lsn | null,
+  more = {},
+  ofState = {},
+) {
   const present = reign({
     fence: { reason: "postmaster-died", preferredId: null, fencedAtWallMs: 0 },
     ...ofEpoch,
   });
   const pledged = {
-    postgres: pledgedStandby(end, end < 50 ? { timeline: 1 } : {}),
+    postgres: pledgedStandby(end, end < 50 ? { timeline: timeline(1) } : {}),
     promises: { pledgedEpoch: epoch(1) },
   };
   const view = clusterView(
-    clusterState({ spec, reign: present }),
+    clusterState({ spec, reign: present, ...ofState }),
     { m2: pledged, m3: pledged, ...more },
     { primaryLsn, fenceSinceMs: NOW_MS - 5_000 },
   );
   const choice = chooseSuccessor(view, present);
-  return choice.reason ?? choice.kind;
+  return choice.kind === "patience" ? choice.reason : choice.kind;
 }
 
 test.each([
@@ -61,4 +74,19 @@ test("an inherited lease covers only the WAL with which the epoch began", () => 
 
 test("the limit also holds if no leader has seen the primary of this epoch", () => {
   expect([40, 39].map((end) => outcome(ASYNC, LEASED, end, null))).toEqual(["chosen", "too-far-behind"]);
+});
+
+test("after a restart of all members, the limit is compared with the position in the Raft log", () => {
+  const notedAt = (end: number, ofEpoch = 1) => {
+    const noted = { dataId: "d", position: { epoch: epoch(ofEpoch), timeline: timeline(2), lsn: lsn(end) } };
+    return outcome(
+      ASYNC,
+      LEASED,
+      100,
+      null,
+      {},
+      { members: [member("m1", { noted }), member("m2"), member("m3")] },
+    );
+  };
+  expect([notedAt(110), notedAt(111), notedAt(111, 0)]).toEqual(["chosen", "too-far-behind", "chosen"]);
 });

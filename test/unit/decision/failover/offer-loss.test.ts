@@ -1,8 +1,11 @@
 /** F36: which member an operator is offered when a loss must be accepted, and which others the offer names. */
+
 import { expect, test } from "bun:test";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
+import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
 import { memberName } from "../../../../src/cluster/state.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import {
@@ -16,10 +19,12 @@ import {
   NOW_MS,
   pledgedStandby,
   reign,
+  type Seen,
   timeline,
 } from "../../../support/situation.ts";
 
-const written = (...epochs) => epochs.map((each, at) => ({ timeline: timeline(at + 1), epoch: epoch(each) }));
+const written = (...epochs: number[]) =>
+  epochs.map((each, at) => ({ timeline: timeline(at + 1), epoch: epoch(each) }));
 
 /** m1 wrote timeline 2. m2 was appointed twice, at 100 and at 110, and is lost. */
 const THIRD_EPOCH = {
@@ -34,7 +39,7 @@ const THIRD_EPOCH = {
 };
 
 /** A pledged member that recorded `walEpoch` last, and whose WAL ends at this position. */
-const at = (number, end, walEpoch = 1, extra = {}) => ({
+const at = (number: number, end: number, walEpoch = 1, extra = {}) => ({
   postgres: pledgedStandby(end, { timeline: timeline(number), ...extra }),
   promises: {
     pledgedEpoch: epoch(3),
@@ -43,19 +48,22 @@ const at = (number, end, walEpoch = 1, extra = {}) => ({
   },
 });
 
-function succession(seen, { ofEpoch = {}, of = {}, ...ofState } = {}) {
+interface Given extends Partial<ClusterState> {
+  readonly ofEpoch?: Partial<EpochState>;
+  readonly of?: Record<string, object>;
+}
+
+function succession(seen: Record<string, Seen>, { ofEpoch = {}, of = {}, ...ofState }: Given = {}) {
   const present = reign({ ...THIRD_EPOCH, ...ofEpoch });
   const members = ["m1", "m2", "m3", "m4"].map((name) => member(name, of[name]));
   const state = clusterState({ members, reign: present, ...ofState });
-  return {
-    state,
-    choice: chooseSuccessor(clusterView(state, seen, { selfId: id("m3"), fenceSinceMs: 0 }), present),
-  };
+  const choice = chooseSuccessor(clusterView(state, seen, { selfId: id("m3"), fenceSinceMs: 0 }), present);
+  return { state, choice, offer: "offer" in choice ? choice.offer : null };
 }
 
-function offered(seen, given) {
-  const { state, choice } = succession(seen, given);
-  const { memberId, alternatives } = choice.offer;
+function offered(seen: Record<string, Seen>, given?: Given) {
+  const { state, offer } = succession(seen, given);
+  const { memberId, alternatives } = offer ?? expect.unreachable();
   const named = alternatives.map(
     (each) => `${memberName(state, each.memberId)} ${each.wal}${each.canTakeOver ? "" : ", barred"}`,
   );
@@ -96,9 +104,9 @@ test.each([
 });
 
 test("a member that still replays is named, unless its files show that it has no more", () => {
-  const replaying = (end) => ({
+  const replaying = (end?: number) => ({
     ...at(2, 60, 1, { isReplayingOwnWal: true }),
-    more: end && { reach: { timeline: timeline(2), lsn: lsn(end) } },
+    more: end === undefined ? {} : { reach: { timeline: timeline(2), lsn: lsn(end) } },
   });
   for (const end of [undefined, 91])
     expect(offered({ m1: replaying(end), m3: at(2, 90) })).toEqual(["m3", "m1 unread, barred"]);
@@ -113,22 +121,24 @@ test("a member with unknown data is neither offered nor named", () => {
 test("a member that may have followed a later primary without a record is a candidate, if its WAL is longer", () => {
   expect(offered({ m3: at(3, 105, 2), m4: at(3, 108) })).toEqual(["m3", "m4 undecided"]);
   expect(offered({ m3: at(3, 105, 2), m4: at(3, 105) })).toEqual(["m3"]);
-  const failovers = [{ epoch: epoch(1), from: "m4" }];
+  const failovers = [{ epoch: epoch(1), from: "m4" } as FailoverRecord];
   expect(offered({ m3: at(3, 105, 2), m4: at(3, 108) }, { failovers })).toEqual(["m3"]);
 });
 
 test("data that a restore has replaced is offered only if no eligible member has the restored data", () => {
-  const ofEpoch = { tookOverAt: { epoch: epoch(2), timeline: timeline(3), lsn: lsn(102), isRestored: true } };
+  const ofEpoch = {
+    tookOverAt: { epoch: epoch(2), timeline: timeline(3), lsn: lsn(102), isRestored: true },
+  } as const;
   const seen = { m1: at(3, 900), m3: at(3, 105, 2) };
   expect(offered(seen, { ofEpoch })).toEqual(["m3"]);
-  expect(succession(seen, { ofEpoch }).choice.offer.undoesRestore).toBe(false);
+  expect(succession(seen, { ofEpoch }).offer?.undoesRestore).toBe(false);
   const of = { m3: { tags: { ...DEFAULT_TAGS, isNoFailover: true } } };
   expect(offered(seen, { ofEpoch, of })).toEqual(["m1", "m3 more, barred"]);
-  expect(succession(seen, { ofEpoch, of }).choice.offer.undoesRestore).toBe(true);
+  expect(succession(seen, { ofEpoch, of }).offer?.undoesRestore).toBe(true);
 });
 
 test("under a lease, a member of the epoch's history comes before one whose timeline only has the same number", () => {
-  const spec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 5 } };
+  const spec = { ...DEFAULT_SPEC, durability: { mode: "async", maxLagBytes: 5 } } as const;
   const ofEpoch = { cohort: LEASED_SYNC_STANDBYS, inheritedRules: [] };
   expect(offered({ m3: at(2, 90), m4: at(3, 108) }, { spec, ofEpoch })).toEqual(["m3", "m4 undecided"]);
 });
