@@ -2,6 +2,7 @@
  * Supplies the files of brief timelines that a running server lacks (`postgres/wal/brief-timelines.ts`). A
  * standby gets them too, because it may be the upstream of others.
  */
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { walSizesOf } from "../../postgres/control-data.ts";
@@ -23,6 +24,11 @@ export class BriefSegmentCopier {
   #copying: Promise<void> | null = null;
   /** Why the last attempt has failed. Null if it has not. */
   #failure: string | null = null;
+  /**
+   * The files that the running server has had. A checkpoint removes a file first and its `.done` later, so one that
+   * was made again in between would be archived.
+   */
+  #present: { readonly pid: number | undefined; readonly names: Set<string> } | null = null;
 
   constructor(parts: SupervisorComponents) {
     this.#parts = parts;
@@ -43,7 +49,10 @@ export class BriefSegmentCopier {
       if (control !== null && this.#copying === null) {
         const sizes = walSizesOf(control);
         const missing = briefSegmentsOf({ timeline, ancestors }, sizes.segmentBytes).filter(
-          (segment) => segment.startLsn >= walFromLsn && needsCopy(this.#walDirectory, segment, sizes),
+          (segment) =>
+            segment.startLsn >= walFromLsn &&
+            !this.#hasHad(segment) &&
+            needsCopy(this.#walDirectory, segment, sizes),
         );
         if (missing.length === 0) this.#failure = null;
         else
@@ -63,6 +72,23 @@ export class BriefSegmentCopier {
     await this.#copying;
   }
 
+  /**
+   * Checks whether the server has had the segment's file since its start. One without a `.done` file does not count,
+   * because a promotion may be about to rename it.
+   */
+  #hasHad({ name }: BriefSegment): boolean {
+    const names = this.#presentNames();
+    const exists = (path: string) => existsSync(join(this.#walDirectory, path));
+    if (!names.has(name) && exists(name) && exists(`archive_status/${name}.done`)) names.add(name);
+    return names.has(name);
+  }
+
+  #presentNames(): Set<string> {
+    const pid = this.#parts.postmaster.running?.pid;
+    if (this.#present === null || this.#present.pid !== pid) this.#present = { pid, names: new Set() };
+    return this.#present.names;
+  }
+
   async #copy(segments: readonly BriefSegment[], sizes: WalSizes): Promise<void> {
     const { postmaster, clock, log } = this.#parts;
     const { signal } = this.#closing;
@@ -71,9 +97,11 @@ export class BriefSegmentCopier {
     const isSameData = () => pid !== undefined && postmaster.running?.pid === pid && !signal.aborted;
     try {
       await clock.sleep(this.#failure === null ? COPY_DELAY_MS : RETRY_DELAY_MS, signal);
-      for (const segment of segments)
-        if (await copyBriefSegment(this.#walDirectory, segment, sizes, isSameData))
-          log.info("supervisor.wal.brief-copied", { wal: segment.name });
+      for (const segment of segments) {
+        if (!(await copyBriefSegment(this.#walDirectory, segment, sizes, isSameData))) continue;
+        this.#presentNames().add(segment.name);
+        log.info("supervisor.wal.brief-copied", { wal: segment.name });
+      }
       this.#failure = null;
     } catch (error) {
       if (!signal.aborted) this.#recordFailure(error);

@@ -59,6 +59,11 @@ async function promote(server: TestServer, number: number): Promise<string> {
   );
 }
 
+async function restartSupervisor(server: TestServer): Promise<void> {
+  await server.endSupervisor("SIGKILL");
+  await server.supervise();
+}
+
 /** The supervisor looks for missing files when it reports. */
 async function untilCopied(server: TestServer, names: readonly string[]): Promise<void> {
   await until(`${server.name} has ${names.join(" and ")}`, async () => {
@@ -108,10 +113,14 @@ for (const installation of postgresMajors()) {
     expect(new Set([...brief, last].map((name) => name.slice(8))).size).toBe(1);
     await untilCopied(m2, brief);
 
+    // A checkpoint removes a file before its status, so the same supervisor does not make the file again.
+    for (const name of brief) rmSync(walPathOf(m2, name));
+    expect((await m2.look()).isCopyingWal).toBeUndefined();
+
     // Without the copies PostgreSQL refuses m3. A directory in the place of the incomplete file keeps them away.
     const obstacle = walPathOf(m2, "xlogtemp.0");
     mkdirSync(obstacle);
-    for (const name of brief) rmSync(walPathOf(m2, name));
+    await restartSupervisor(m2);
     await start(m3, 4, m2);
     const problem = await until("m3 is refused", async () => {
       const { receiverProblem } = await m3.answer({ kind: "try-upstream", source: m2.upstream });
@@ -136,6 +145,7 @@ for (const installation of postgresMajors()) {
 
     // A standby that has skipped the timelines gets their files too, for the standbys that stream from it.
     for (const name of brief) rmSync(walPathOf(m3, name));
+    await restartSupervisor(m3);
     await until("m3 reports its copy", async () => (await m3.look()).isCopyingWal ?? null);
     await untilCopied(m3, brief);
     await stop(m3);
@@ -175,6 +185,8 @@ for (const installation of postgresMajors()) {
     m1.sql("CREATE TABLE ledger AS SELECT 1 AS n");
     const brief = await promote(m1, 2);
     await m2.follow(m1, epoch(2));
+    // The new settings have taken away the key with which the old ones would reconnect.
+    await m2.ask({ kind: "reload" });
     m1.sql("CHECKPOINT");
     m1.sql("INSERT INTO ledger VALUES (3)");
     await untilRows(m2, "1 2 3");
