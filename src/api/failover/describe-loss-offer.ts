@@ -31,7 +31,7 @@ export function describeLossOffer(
     ? "a reachable member may have some of them"
     : "no reachable member knows how many commits that is";
   return {
-    token: formatLossOffer({ ...loss, warnedOf: warningDigestOf(offer) }, state.authority.privateKeyPem),
+    token: formatLossOffer({ ...loss, warningDigest: warningDigestOf(offer) }, state.authority.privateKeyPem),
     epoch: reign.epoch,
     member: name,
     position: formatPosition(offer.position),

@@ -1,6 +1,7 @@
 import { type Static, t } from "elysia";
 import type { MemberId } from "../../base/ids.ts";
 import { comparePositions, formatPosition } from "../../base/lsn.ts";
+import type { ChangeOf } from "../../cluster/applied.ts";
 import type { Change } from "../../cluster/command.ts";
 import { failoverBasisOf } from "../../cluster/failover/timeouts.ts";
 import { writeDowntimeMsOf } from "../../cluster/failover/write-downtime.ts";
@@ -10,6 +11,7 @@ import { type ClusterSnapshot, leaderViewOf } from "../../decision/cluster-snaps
 import { explain } from "../../decision/failover/explain.ts";
 import { impactOf } from "../../decision/failover/impact.ts";
 import { manualFailover } from "../../decision/failover/manual-failover.ts";
+import { choicesOf, warningsOf } from "../../decision/failover/offer-loss.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { command, read } from "../http/endpoint.ts";
@@ -145,9 +147,9 @@ function manualFailoverCommand(
  */
 function lossToAccept(
   snapshot: ClusterSnapshot,
-  { warnedOf, ...shown }: OfferedLoss,
+  { warningDigest, ...shown }: OfferedLoss,
   named: Member | null,
-): OfferedLoss {
+): Omit<ChangeOf<"accept-loss">, "kind"> {
   const { state } = snapshot;
   // The state refuses such a token with its own reason.
   if (shown.epoch !== state.reign?.epoch || shown.expiresAtMs < snapshot.nowWallMs) return shown;
@@ -156,29 +158,29 @@ function lossToAccept(
     const { sentence, wayOut } = describeExplanation(snapshot, []);
     throw conflict("stale-loss", `There is no loss to accept now. ${sentence} Nothing was changed.`, wayOut);
   }
-  if ((warningDigestOf(offer) ?? warnedOf) !== warnedOf)
+  if ((warningDigestOf(offer) ?? warningDigest) !== warningDigest)
     throw conflict(
       "stale-loss",
-      "Since this loss was shown, a member has appeared that has or may have more commits. Nothing was changed.",
+      "The members that have or may have more commits have changed since this loss was shown. Nothing was changed.",
       "Check 'guacamole explain', and decide again.",
     );
-  const choices = [offer, ...offer.alternatives.filter(({ canTakeOver }) => canTakeOver)];
   const wantedId = named?.id ?? shown.memberId;
-  const position = choices.find(({ memberId }) => memberId === wantedId)?.position;
+  const position = choicesOf(offer).find(({ memberId }) => memberId === wantedId)?.position;
   if (position == null)
     throw conflict(
       wantedId === shown.memberId ? "stale-loss" : "member-unsuitable",
       `${memberName(state, wantedId)} cannot be promoted, or would lose more than ${memberName(state, offer.memberId)}. Nothing was changed.`,
       "Check 'guacamole explain', and accept the loss that it shows.",
     );
-  if (wantedId === shown.memberId) return shown;
+  const consent = { ...shown, ...(state.featureLevel >= 11 && { warnedOf: warningsOf(offer) }) };
+  if (wantedId === shown.memberId) return consent;
   if (comparePositions(position, shown.position) < 0)
     throw conflict(
       "stale-loss",
       `${memberName(state, wantedId)} has less WAL than the token names. Nothing was changed.`,
       "Check 'guacamole explain', and accept the loss that it shows.",
     );
-  return { ...shown, memberId: wantedId, position: { timeline: position.timeline, lsn: position.lsn } };
+  return { ...consent, memberId: wantedId, position: { timeline: position.timeline, lsn: position.lsn } };
 }
 
 /** Adds to a refusal the data loss that an operator could accept to get the failover anyway. */

@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import type { Epoch, MemberId, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { LossyPromotionOption } from "../../decision/failover/offer-loss.ts";
+import { type LossyPromotionOption, warningsOf } from "../../decision/failover/offer-loss.ts";
 import { hasValidSignature, textSignatureOf } from "../http/text-signature.ts";
 
 export interface OfferedLoss {
@@ -16,17 +16,15 @@ export interface OfferedLoss {
   readonly position: Position;
   readonly expiresAtMs: number;
   /** Stands for the members that were shown as having more, or perhaps more. Absent if there were none. */
-  readonly warnedOf?: string | undefined;
+  readonly warningDigest?: string | undefined;
 }
 
-/** Returns the value of `warnedOf` for an offer. */
-export function warningDigestOf({ alternatives }: LossyPromotionOption): string | undefined {
-  const warnings = alternatives
-    .filter(({ wal }) => wal !== "equal")
-    .map(({ memberId, wal }) => `${memberId} ${wal}`);
+/** Returns the value of `warningDigest` for an offer. */
+export function warningDigestOf(offer: LossyPromotionOption): string | undefined {
+  const warnings = warningsOf(offer);
   return warnings.length === 0
     ? undefined
-    : createHash("sha256").update(warnings.sort().join()).digest("hex").slice(0, 8);
+    : createHash("sha256").update(warnings.join()).digest("hex").slice(0, 8);
 }
 
 const TOKEN_PATTERN =
@@ -37,7 +35,7 @@ const TOKEN_PATTERN =
  * @param key the private key of the cluster's CA, as for `textSignatureOf`.
  */
 export function formatLossOffer(
-  { epoch, memberId, position, expiresAtMs, warnedOf }: OfferedLoss,
+  { epoch, memberId, position, expiresAtMs, warningDigest }: OfferedLoss,
   key: string,
 ): string {
   const fields = [
@@ -46,7 +44,7 @@ export function formatLossOffer(
     position.timeline,
     position.lsn,
     expiresAtMs,
-    ...(warnedOf === undefined ? [] : [warnedOf]),
+    ...(warningDigest === undefined ? [] : [warningDigest]),
   ].join(":");
   return `${fields}:${textSignatureOf("loss-offer", fields, key)}`;
 }
@@ -57,7 +55,8 @@ export function formatLossOffer(
 export function parseLossOffer(token: string, key: string): Result<OfferedLoss, string> {
   const match = TOKEN_PATTERN.exec(token);
   if (match === null) return err("is not a token from 'guacamole explain'");
-  const [, fields = "", epoch, memberId = "", timeline, lsn, expiresAtMs, warnedOf, signature = ""] = match;
+  const [, fields = "", epoch, memberId = "", timeline, lsn, expiresAtMs, warningDigest, signature = ""] =
+    match;
   if (!hasValidSignature(signature, "loss-offer", fields, key))
     return err("was not created by this cluster, or was changed");
   return ok({
@@ -65,6 +64,6 @@ export function parseLossOffer(token: string, key: string): Result<OfferedLoss, 
     memberId: memberId as MemberId,
     position: { timeline: Number(timeline) as TimelineId, lsn: Number(lsn) as Lsn },
     expiresAtMs: Number(expiresAtMs),
-    ...(warnedOf !== undefined && { warnedOf }),
+    ...(warningDigest !== undefined && { warningDigest }),
   });
 }

@@ -128,6 +128,11 @@ export interface Fence {
    */
   readonly preferredId: MemberId | null;
   readonly fencedAtWallMs: number;
+  /**
+   * How far the primary was last seen to have written, so that the limit of a loss outlives the members' memory. Absent
+   * if that is unknown, if no commit was acknowledged under a lease, and below feature level 11.
+   */
+  readonly primaryLsn?: Lsn;
 }
 
 /** The timeline of an epoch, and the positions at which the earlier timelines ended. */
@@ -176,6 +181,11 @@ export interface AcceptedLoss {
   readonly by: string;
   /** True if the member's data was restored to an earlier time. This is never set below feature level 6. */
   readonly isRestored?: true;
+  /**
+   * The members that the operator was shown as having more, or perhaps more (`warningsOf`). Absent for restored data,
+   * and below feature level 11.
+   */
+  readonly warnedOf?: readonly string[];
 }
 
 /**

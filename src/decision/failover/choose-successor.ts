@@ -54,7 +54,13 @@ import {
   type GracePeriod,
   PLEDGE_WAIT_MS_MAX,
 } from "./grace-periods.ts";
-import { allPledgedCandidates, type LossyPromotionOption, offerLoss } from "./offer-loss.ts";
+import {
+  allPledgedCandidates,
+  isConsentOutdated,
+  type LossyPromotionOption,
+  offerLoss,
+} from "./offer-loss.ts";
+import { knownPrimaryLsn } from "./primary-position.ts";
 import { waitForPrimaryUntilMs } from "./recovering.ts";
 
 /** The chosen successor, or the reason why none can be chosen yet. */
@@ -150,16 +156,12 @@ export function chooseSuccessor(view: ClusterView, reign: EpochState): Successio
 function failoverFactsOf(view: ClusterView, reign: EpochState): FailoverFacts {
   const { state, nowWallMs } = view;
   const { durability } = state.spec;
-  // The positions in the Raft log are older than the last status, but they survive a restart of all members.
-  const recordedLsns = state.members.flatMap(({ noted }) =>
-    noted?.position.epoch === reign.epoch ? noted.position.lsn : [],
-  );
   return {
     reign,
     shutdownRecord: cleanShutdownPosition(view, reign),
     isLeaseOver: hasPrimaryStopped(view, reign) || view.nowMs >= view.leaseUntilMs,
     needsLease: needsLease({ spec: state.spec, reign }),
-    primaryLsn: Math.max(view.primaryLsn ?? 0, ...recordedLsns),
+    primaryLsn: knownPrimaryLsn(view, reign),
     // After a change to `quorum` the lease stays in force for a while, and nobody has agreed to a loss any more.
     lagBytesMax: durability.mode === "async" ? durability.maxLagBytes : 0,
     recoveredFromId: state.members.find(({ id }) => isRecoveredFromMember(state, id))?.id ?? null,
@@ -191,7 +193,10 @@ function chooseByPledges(
   // An operator can also promote a member whose pledge is not counted, by accepting the loss of what it lacks.
   const offerable = allPledgedCandidates(view, reign);
   const leaseWait = { kind: "lease", untilMs: view.leaseUntilMs } as const;
-  const [consent] = offerable.flatMap((candidate) => permitByConsent(tally, candidate) ?? []);
+  const offer = offerLoss(view, facts, offerable);
+  const [consent] = isConsentOutdated(facts.acceptedLoss, offer)
+    ? []
+    : offerable.flatMap((candidate) => permitByConsent(tally, candidate) ?? []);
   if (consent?.kind === "lease") return leaseWait;
   if (consent !== undefined)
     return {
@@ -203,7 +208,6 @@ function chooseByPledges(
   const pledgedIds = new Set(counted.map(({ memberId }) => memberId));
   const missing = participantIds.filter((id) => !pledgedIds.has(id));
   const [mostAdvanced] = ranked;
-  const offer = offerLoss(view, facts, offerable);
   if (!tally.areAllCommitsFound || mostAdvanced === undefined)
     return explainMissingCommits(tally, offerable, offer, missing);
 

@@ -15,6 +15,7 @@ import {
 } from "../cluster-snapshot.ts";
 import { hasRecentContact, postgresAddress } from "../cluster-view.ts";
 import { chooseTarget } from "./choose-target.ts";
+import { primaryPositionField } from "./primary-position.ts";
 
 type Objection =
   /** The named member could not be promoted, so the primary is not replaced. */
@@ -31,7 +32,8 @@ export function manualFailover(
   preferred: Member | null,
 ): Result<Change, Objection> {
   const among = preferred === null ? [] : [preferred];
-  const { target, why } = chooseTarget(leaderViewOf(snapshot), reign, { occasion: "failover", among });
+  const view = leaderViewOf(snapshot);
+  const { target, why } = chooseTarget(view, reign, { occasion: "failover", among });
   if (target !== preferred) return err({ kind: "unsuitable", why });
   const streamingStandbys = standbysOfUnresponsivePrimary(snapshot, reign);
   if (streamingStandbys.length > 0) return err({ kind: "primary-still-runs", streaming: streamingStandbys });
@@ -41,6 +43,7 @@ export function manualFailover(
     reason: "operator",
     preferredId: preferred?.id ?? null,
     evidence: [],
+    ...primaryPositionField(view, reign),
     // A working primary accepts writes until the fence, so there is no downtime before it.
     detectionMs: writability(snapshot).isWritable
       ? 0

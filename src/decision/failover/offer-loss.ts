@@ -7,7 +7,8 @@
 import type { MemberId } from "../../base/ids.ts";
 import { comparePositions } from "../../base/lsn.ts";
 import { whyMemberDataUnknown } from "../../cluster/failover/known-data.ts";
-import type { EpochState } from "../../cluster/safety/epoch-state.ts";
+import { positionOf } from "../../cluster/observation.ts";
+import type { AcceptedLoss, EpochState } from "../../cluster/safety/epoch-state.ts";
 import {
   compareWal,
   type EpochPosition,
@@ -87,6 +88,31 @@ export function offerLoss(
   };
 }
 
+/** Returns the members that an operator may have appointed under this offer, with their positions. */
+export function choicesOf(
+  offer: LossyPromotionOption,
+): readonly Pick<Alternative, "memberId" | "position">[] {
+  return [offer, ...offer.alternatives.filter((each) => each.canTakeOver)];
+}
+
+/** Lists the members that the offer names as having more, or perhaps more. Each entry is an id and that word. */
+export function warningsOf({ alternatives }: LossyPromotionOption): readonly string[] {
+  return alternatives.flatMap(({ memberId, wal }) => (wal === "equal" ? [] : `${memberId} ${wal}`)).sort();
+}
+
+/**
+ * Checks whether a consent was given without knowledge of a member that has returned since. The appointment can follow
+ * much later, as when it waits for a lease, and the return of the old primary is what ends that wait.
+ */
+export function isConsentOutdated(consent: AcceptedLoss | null, offer: LossyPromotionOption | null): boolean {
+  if (consent?.warnedOf === undefined || offer === null) return false;
+  const { memberId, warnedOf } = consent;
+  return (
+    !choicesOf(offer).some((each) => each.memberId === memberId) ||
+    warningsOf(offer).some((each) => !warnedOf.includes(each))
+  );
+}
+
 function canTakeOver({ isEligible, isLeaving }: Candidate): boolean {
   return isEligible && !isLeaving;
 }
@@ -117,7 +143,7 @@ function mayHaveMoreUnrecorded(
   );
 }
 
-/** Checks whether a member without a pledge responds, and has known data whose files may reach beyond the offer. */
+/** Checks whether a member without a pledge responds, and has known data whose WAL may reach beyond the offer. */
 function mayHaveMoreUnread(
   view: ClusterView,
   reign: EpochState,
@@ -125,11 +151,14 @@ function mayHaveMoreUnread(
   offered: EpochPosition,
 ): boolean {
   const status = recentStatusOf(view, memberId);
-  if (status === undefined || whyMemberDataUnknown(view, memberId) !== null) return false;
+  // The last status of a host that has just failed is still recent.
+  if (status === undefined || view.observations.get(memberId)?.isConnected === false) return false;
+  if (whyMemberDataUnknown(view, memberId) !== null) return false;
   const { postgres, promises, reach, awaitsClone } = status;
   if (postgres.kind === "absent" || postgres.kind === "foreign" || awaitsClone === true) return false;
-  if (reach === undefined) return true;
-  const position = { ...reach, epoch: epochOfTimeline(promises, reach.timeline) };
+  const end = positionOf(postgres) ?? reach;
+  if (end === undefined) return true;
+  const position = { ...end, epoch: epochOfTimeline(promises, end.timeline) };
   return (
     compareWal(position, offered) > 0 ||
     mayHaveMoreUnrecorded(view, reign, { memberId, position, promises }, offered)

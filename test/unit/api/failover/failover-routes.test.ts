@@ -217,7 +217,7 @@ describe("POST /v1/failover", () => {
           ? fake.state?.acceptedLoss?.memberId
           : (await read<ProblemDocument>(answer)).code;
       };
-      return { accept, offer };
+      return { accept, offer, fake };
     }
 
     test.each([
@@ -250,8 +250,9 @@ describe("POST /v1/failover", () => {
     });
 
     test("and still replays its WAL, only a token that was shown with that warning is taken", async () => {
-      const { accept, offer } = await held(-8, {}, { isReplayingOwnWal: true });
+      const { accept, offer, fake } = await held(-8, {}, { isReplayingOwnWal: true });
       expect([await accept(), await accept("m2", (await offer()).token)]).toEqual(["stale-loss", M2]);
+      expect(fake.state?.acceptedLoss?.warnedOf).toEqual([`${M3} unread`]);
     });
   });
 });

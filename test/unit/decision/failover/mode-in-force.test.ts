@@ -2,10 +2,13 @@
 
 import { expect, test } from "bun:test";
 import type { Lsn } from "../../../../src/base/lsn.ts";
+import { apply } from "../../../../src/cluster/apply.ts";
+import { isUnderstoodByAll } from "../../../../src/cluster/feature-level.ts";
 import type { EpochState } from "../../../../src/cluster/safety/epoch-state.ts";
 import { LEASED_SYNC_STANDBYS } from "../../../../src/cluster/safety/epoch-state.ts";
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
 import {
   clusterState,
@@ -89,4 +92,24 @@ test("after a restart of all members, the limit is compared with the position in
     );
   };
   expect([notedAt(110), notedAt(111), notedAt(111, 0)]).toEqual(["chosen", "too-far-behind", "chosen"]);
+});
+
+test("the fence records the primary's position, so that a leader which has not seen it holds too", () => {
+  const state = clusterState({ spec: ASYNC, reign: reign(LEASED) });
+  const seen = {
+    m1: { postgres: { kind: "starting", detail: "" } },
+    m2: { postgres: pledgedStandby() },
+    m3: { postgres: pledgedStandby() },
+  } as const;
+  const decision = decideCluster(clusterView(state, seen, { primaryLsn: lsn(111) }));
+  if (decision.kind !== "propose") expect.unreachable();
+  const fenced = apply(state, { id: "c", atMs: 0, by: "leader", change: decision.change }).state?.reign ?? {};
+  expect(outcome(ASYNC, fenced, 100, null)).toBe("too-far-behind");
+  expect(isUnderstoodByAll({ featureLevel: 10 }, decision.change)).toBe(false);
+  const beforeUpgrade = decideCluster(
+    clusterView({ ...state, featureLevel: 10 }, seen, { primaryLsn: lsn(111) }),
+  );
+  expect(
+    beforeUpgrade.kind === "propose" && isUnderstoodByAll({ featureLevel: 10 }, beforeUpgrade.change),
+  ).toBe(true);
 });

@@ -142,3 +142,28 @@ test("under a lease, a member of the epoch's history comes before one whose time
   const ofEpoch = { cohort: LEASED_SYNC_STANDBYS, inheritedRules: [] };
   expect(offered({ m3: at(2, 90), m4: at(3, 108) }, { spec, ofEpoch })).toEqual(["m3", "m4 undecided"]);
 });
+
+test("a consent waits again if a member has returned that the operator was not warned of", () => {
+  const position = { timeline: timeline(2), lsn: lsn(90) };
+  const outcome = (m1: Seen, ...warnedOf: string[]) => {
+    const acceptedLoss = {
+      epoch: epoch(3),
+      memberId: id("m3"),
+      position,
+      expiresAtMs: NOW_MS,
+      by: "ann",
+      warnedOf,
+    };
+    return succession({ m1, m3: at(2, 90) }, { acceptedLoss }).choice.kind;
+  };
+  const replaying = at(2, 60, 1, { isReplayingOwnWal: true });
+  expect([outcome(at(2, 100)), outcome(replaying)]).toEqual(["waiting", "waiting"]);
+  expect([outcome(at(2, 90)), outcome(replaying, `${id("m1")} unread`)]).toEqual(["chosen", "chosen"]);
+});
+
+test("a member is not named by the last status of a host that has failed, or if it reports no more without a pledge", () => {
+  const unpledged = (end: number) => ({ postgres: pledgedStandby(end) });
+  expect(offered({ m1: unpledged(91), m3: at(2, 90) })).toEqual(["m3", "m1 unread, barred"]);
+  for (const m1 of [unpledged(90), { ...unpledged(91), isConnected: false }])
+    expect(offered({ m1, m3: at(2, 90) })).toEqual(["m3"]);
+});
