@@ -14,6 +14,7 @@ import { releasedBinary } from "../../support/releases/released-binary.ts";
 import {
   chosenReleases,
   RELEASE_0_5_0,
+  RELEASE_0_8_0,
   RELEASES,
   type Release,
   whyNoHistory,
@@ -42,7 +43,7 @@ const OPEN = [
   ...["expiring", "expiring_a", "unmarked_a", "forgotten", "forgotten_a"],
 ];
 
-/** Earlier releases let these logins in although an operator has locked their role. */
+/** Releases before 0.8.0 let these logins in although an operator has locked their role. */
 const LOCKED = ["locked_a"];
 
 /** The logins that work once a file has lifted that lock during the overlap. */
@@ -116,7 +117,10 @@ for (const release of chosenReleases(RELEASES)) {
         await commandOf(release, life, "role", "overlap", "forgotten", "--forget");
         await commandOf(release, life, "role", "set", "locked", "--no-login");
         files.exported = writeFile(life, "exported.yaml", await commandOf(release, life, "spec", "export"));
-        await expectOpen(life, [...OPEN, ...LOCKED]);
+        await expectOpen(
+          life,
+          release.featureLevel < RELEASE_0_8_0.featureLevel ? [...OPEN, ...LOCKED] : OPEN,
+        );
       });
 
       part("log in as before after the upgrade, unless an operator has locked them", async (life) => {
