@@ -306,8 +306,10 @@ function whyMemberIsNeeded(cluster: ClusterDocument, name: string): string | und
   if (isPrimary && switchoverCandidatesOf(cluster).length === 0) return "No standby can take over now.";
   if (reign === null || durability.mode === "async" || durability.onQuorumLoss === "degrade")
     return undefined;
+  // A standby that may not become the primary is in reserve, and becomes synchronous when it is needed.
   const streamingSyncStandbys = members.filter(
-    ({ isInCohort, state }) => isInCohort && state === "streaming",
+    ({ isInCohort, state, tags }) =>
+      (isInCohort || (tags.isNoFailover && !tags.isNoSync)) && state === "streaming",
   );
   const reducesSyncStandbys = isPrimary || streamingSyncStandbys.some((each) => each.name === name);
   return reducesSyncStandbys && streamingSyncStandbys.length <= reign.cohort.k

@@ -110,6 +110,24 @@ test("nothing is offered on an old answer, or without a leader", () => {
   );
 });
 
+test("a standby in reserve lets the synchronous one go into maintenance, unless it is never synchronous", () => {
+  const objectionWith = (isNoSync: boolean) => {
+    const members = CLUSTER.members.map((each) =>
+      each.name === "m3"
+        ? {
+            ...each,
+            state: "streaming",
+            isInCohort: false,
+            tags: { ...each.tags, isNoFailover: true, isNoSync },
+          }
+        : each,
+    );
+    return actionPlanOf({ kind: "maintenance", member: "m2", reason: "" }, { ...CLUSTER, members }).objection;
+  };
+  expect(objectionWith(false)).toBeUndefined();
+  expect(objectionWith(true)).toContain(wording("commits-would-wait"));
+});
+
 test.each([
   [{ kind: "maintenance", member: "m2", reason: "" }, wording("commits-would-wait")],
   [{ kind: "restart", onlyIfPending: false }, wording("commits-would-wait")],
