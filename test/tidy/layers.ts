@@ -36,8 +36,18 @@ export const LAYERS: readonly Layer[] = [
     mayImport: ["raft/ports.ts", "raft/engine/message.ts", "cluster", "base"],
     owns: ["@peculiar/x509", "reflect-metadata", "node:tls", "node:net"],
   },
+  // Everything that knows the releases before the previous one.
+  {
+    folder: "migration",
+    mayImport: ["peer", "store", "raft/engine/message.ts", "disk", "cluster", "base"],
+    owns: [],
+  },
   // The running member of a Raft group: its worker thread, and the client of that on the main thread.
-  { folder: "consensus", mayImport: ["peer", "store", "raft", "disk", "cluster", "base"], owns: [] },
+  {
+    folder: "consensus",
+    mayImport: ["migration", "peer", "store", "raft", "disk", "cluster", "base"],
+    owns: [],
+  },
   {
     folder: "postgres",
     mayImport: ["system", "disk", "cluster", "base"],
@@ -146,6 +156,7 @@ export const LAYERS: readonly Layer[] = [
       "supervisor",
       "postgres",
       "consensus",
+      "migration",
       "peer",
       "store",
       "raft",
@@ -192,6 +203,7 @@ export const LAYERS: readonly Layer[] = [
       "supervisor",
       "postgres",
       "consensus",
+      "migration",
       "peer",
       "store",
       "raft",

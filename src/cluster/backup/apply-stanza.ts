@@ -26,20 +26,10 @@ export function recordStanza(
   );
 }
 
-const archiveCommandOf = ({ spec }: ClusterState) => spec.postgres?.parameters?.cluster?.["archive_command"];
+export const archiveCommandOf = ({ spec }: ClusterState) =>
+  spec.postgres?.parameters?.cluster?.["archive_command"];
 
-/**
- * Records a hash of the current `archive_command` when the cluster reaches feature level 7. Earlier releases
- * record no stanzas, and the stanza's disk may be unmounted at that moment, so a stanza that seems to be
- * missing may well exist.
- */
-export function withLegacyArchiveCommandRecorded(state: ClusterState): ClusterState {
-  const command = archiveCommandOf(state);
-  if (!command) return state;
-  return withJobRecord(state, "backup", { ...state.jobs?.backup, inheritedArchive: hashJson(command) });
-}
-
-/** Checks whether `archive_command` is still the one that the cluster had when it reached feature level 7. */
+/** Checks whether `archive_command` is still the one that the cluster had before it recorded stanzas. */
 export function hasLegacyArchiveCommand(state: ClusterState): boolean {
   return state.jobs?.backup?.inheritedArchive === hashJson(archiveCommandOf(state) ?? "");
 }

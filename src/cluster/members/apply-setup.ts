@@ -7,14 +7,10 @@ import { assert } from "../../base/assert.ts";
 import type { Generation } from "../../base/ids.ts";
 import type { ApplyResult, ChangeOf } from "../applied.ts";
 import { accept, event, refuse } from "../applied.ts";
-import { withLegacyArchiveCommandRecorded } from "../backup/apply-stanza.ts";
 import type { Command } from "../command.ts";
 import { FEATURE_LEVEL } from "../feature-level.ts";
 import { admitOperation } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { OPERATION_CLAIMS_LEVEL } from "../history/operations.ts";
-import { resetDefaultAfterUpgrade } from "../pooler/reset-default.ts";
-import { withoutOrphans } from "../release-0-4-0/orphans.ts";
 import { droppedSlotsAtInitialization } from "../replication/apply-slots.ts";
 import type { ClusterState } from "../state.ts";
 import { memberById, memberName } from "../state.ts";
@@ -115,15 +111,8 @@ export function raiseFeatureLevel(
     `the log is of feature level ${change.level}; this binary understands up to ${FEATURE_LEVEL} (upgrade it)`,
   );
   if (change.level <= state.featureLevel) return refuse(state, "feature-level-reached");
-  const migrated =
-    state.featureLevel < 7 && change.level >= 7 ? withLegacyArchiveCommandRecorded(state) : state;
-  const raised = {
-    ...migrated,
-    ...resetDefaultAfterUpgrade(state, change.level),
-    featureLevel: change.level,
-  };
   return accept(
-    change.level < OPERATION_CLAIMS_LEVEL ? raised : withoutOrphans(raised, command),
+    { ...state, featureLevel: change.level },
     event(command, "cluster.feature-level", { level: change.level }),
   );
 }

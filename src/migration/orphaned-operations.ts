@@ -1,16 +1,16 @@
 /**
- * Repairs orphaned operations when the feature level rises above 6. Up to level 6, newer operations can push
- * a running operation off the list of operations, while other fields of the state still refer to it.
+ * Repairs orphaned operations. Up to feature level 6, newer operations could push a running operation off the
+ * list of operations, while other fields of the state still referred to it.
  */
 
-import type { MemberId } from "../../base/ids.ts";
-import type { Command } from "../command.ts";
-import type { OperationKind } from "../history/operation-kind.ts";
-import { line } from "../history/operation-lines.ts";
-import type { OperationPhase } from "../history/operation-phase.ts";
-import { beginOperation, isRunning } from "../history/operations.ts";
-import { caRotationPhaseOf } from "../identity/authority-change.ts";
-import type { ClusterState } from "../state.ts";
+import type { MemberId } from "../base/ids.ts";
+import type { Command } from "../cluster/command.ts";
+import type { OperationKind } from "../cluster/history/operation-kind.ts";
+import { line } from "../cluster/history/operation-lines.ts";
+import type { OperationPhase } from "../cluster/history/operation-phase.ts";
+import { beginOperation, isRunning } from "../cluster/history/operations.ts";
+import { caRotationPhaseOf } from "../cluster/identity/authority-change.ts";
+import type { ClusterState } from "../cluster/state.ts";
 
 /**
  * Drops an orphaned rolling restart. An orphaned upgrade, switchover or CA replacement cannot be dropped
