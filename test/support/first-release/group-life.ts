@@ -27,10 +27,7 @@ function token(
 }
 
 export function tokensLife(): Life {
-  const life = new Life()
-    .leader({ kind: "pause", reason: "too early" })
-    .ann(formed(4))
-    .leader(formed(4), { kind: "raise-feature-level", level: 4 });
+  const life = new Life().ann(formed(4)).leader(formed(4), { kind: "raise-feature-level", level: 4 });
   return life
     .ann(
       token("t-ann", "admin", { name: "ann" }),

@@ -1,12 +1,13 @@
 /** `test/fixtures/release-VERSION`. Only that release's own code writes it, under `make record-release`. `make record` never does. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { type RecordedLog, readRecordedLog } from "../first-release/recorded-log.ts";
 import { ROOT } from "../source-tree.ts";
 import { RELEASE_0_4_0, type Release, releasesFrom } from "./releases.ts";
 
 export const IS_RECORDING = process.env["RECORD_RELEASE"] === "1";
 
-/** The releases that have these fixtures. The logs of release 0.2.0 are in `first-release`. */
+/** The releases whose supervisors are recorded. */
 export const RECORDED_RELEASES = releasesFrom(RELEASE_0_4_0);
 
 function pathOf({ version }: Release, name: string): string {
@@ -23,4 +24,14 @@ export function writeFixture(release: Release, name: string, text: string): void
   const path = pathOf(release, name);
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, name.endsWith(".zst") ? Bun.zstdCompressSync(text, { level: 19 }) : text);
+}
+
+/** The names of the logs that a release has recorded. */
+export function logNamesOf(release: Release): readonly string[] {
+  const files = new Bun.Glob("**/*.zst").scanSync(pathOf(release, "logs"));
+  return [...files].map((file) => file.slice(0, -".zst".length)).sort();
+}
+
+export function logOf(release: Release, name: string): RecordedLog {
+  return readRecordedLog(readFixture(release, `logs/${name}.zst`));
 }

@@ -126,7 +126,7 @@ function secondSiteLife(): Life {
     heard({ ...theirs, offer: { term, history: FOUND.history, lsn: position(1, 4_096).lsn } });
   const step = { declares: { roles: { shop: {} } } };
   return follows({ link: { ...LINK, other: WEST, theirs } }).leader(
-    { kind: "mirror-site", linkId: LINK.id, generation: generation(1), step },
+    { kind: "mirror-site", linkId: LINK.id, generation: generation(2), step },
     offered(2),
     { kind: "refuse-offer", term: 2, why: "too few members have the last record" },
     offered(3),

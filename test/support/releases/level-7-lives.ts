@@ -90,23 +90,6 @@ export function ended(operationId: string, status: "succeeded" | "failed"): Chan
   return { kind: "finish-operation", operationId, status, message: "it is over" };
 }
 
-/**
- * A cluster finishes its upgrade with all that the step to level 7 takes note of: an archive, poolers, a drop, and a running operation that
- * newer ones have pushed off the list.
- */
-export function stepToLevel7(): Life {
-  const begun = (name: string, operationId: string) => OPERATIONS[name]?.(operationId, 3, 1) ?? [];
-  const newer = Array.from({ length: 50 }, (_, at) => [
-    begun("restore-forget", `op-${at}`),
-    ended(`op-${at}`, "succeeded"),
-  ]);
-  return new Life()
-    .leader(...SERVING, { kind: "note-pooler", memberId: id(1), hasPooler: true })
-    .ann(specAt(1, PROTECTED), declaredAt(2, { databases: { shop: { isAbsent: true } } }))
-    .leader(...[begun("authority", "op-ca"), newer].flat(3))
-    .ann(RAISE);
-}
-
 /** The primary starts again after a clean stop, hands over to a member outside the cohort, and is replaced before it has promoted. */
 function cleanStopLife(): Life {
   const allowed = (lsn: number): Change => ({
@@ -363,7 +346,7 @@ function renewalLife(): Life {
       spentHashes: ["0a"],
       from: { link: { ...LINK, other: SHARING, theirs } },
     })
-    .leader({ kind: "mirror-site", linkId: LINK.id, generation: generation(1), step })
+    .leader({ kind: "mirror-site", linkId: LINK.id, generation: generation(2), step })
     .leader(renewal, heard({ ...theirs, data }), renewal, {
       kind: "renew-site",
       epoch: epoch(2),

@@ -135,7 +135,7 @@ function mirroredSecretsLife(): Life {
     .leader({
       kind: "mirror-site",
       linkId: LINK.id,
-      generation: generation(1),
+      generation: generation(2),
       step: { declares: { roles: { shop: { settings: { "app.licence": "first" } } } } },
       fromFiles: ["app.licence"],
     });

@@ -1,4 +1,4 @@
-/** The lives that a release can live through. */
+/** The lives that the previous release can live through. */
 import type { Life } from "../first-release/life.ts";
 import { livesOfFirstRelease } from "../first-release/lives.ts";
 import { livesOfLevel5, livesOfLevel6 } from "./later-lives.ts";
@@ -12,15 +12,15 @@ function inFolder(folder: string, lives: Readonly<Record<string, Life>>): Readon
   return Object.fromEntries(Object.entries(lives).map(([name, life]) => [`${folder}/${name}`, life]));
 }
 
-/** Together they have each kind of change that a release with this feature level knows. */
-export function livesUpTo(level: number): Readonly<Record<string, Life>> {
+/** Together they have each kind of change that the previous release knows. */
+export function allLives(): Readonly<Record<string, Life>> {
   return {
     ...livesOfFirstRelease(),
     ...livesOfLevel5(),
-    ...(level >= 6 ? livesOfLevel6() : {}),
-    ...(level >= 7 ? inFolder("level-7", livesOfLevel7()) : {}),
-    ...(level >= 8 ? inFolder("level-8", livesOfLevel8()) : {}),
-    ...(level >= 9 ? inFolder("level-9", livesOfLevel9()) : {}),
-    ...(level >= 10 ? inFolder("level-10", livesOfLevel10()) : {}),
+    ...livesOfLevel6(),
+    ...inFolder("level-7", livesOfLevel7()),
+    ...inFolder("level-8", livesOfLevel8()),
+    ...inFolder("level-9", livesOfLevel9()),
+    ...inFolder("level-10", livesOfLevel10()),
   };
 }

@@ -7,16 +7,14 @@ import { commandOf, FIRST, LATER_PHASES, OPERATIONS, SERVING, stateAfter } from 
 type Apply = typeof apply;
 type Courses = readonly (readonly [name: string, Course])[];
 
-function coursesAt(featureLevel: number): Courses {
+function allCourses(): Courses {
   const { start, rollback, handover, promotion } = COURSES;
   return [
     ...Object.entries(OPERATIONS).map(
       ([name, begin]) => [name, { begin, phases: LATER_PHASES[name] }] as const,
     ),
-    ...(featureLevel >= 7 ? Object.entries({ start, rollback, handover, promotion }) : []),
-    ...(featureLevel >= 8 ? (["restore-find", "restore-open"] as const) : []).map(
-      (name) => [name, COURSES[name]] as const,
-    ),
+    ...Object.entries({ start, rollback, handover, promotion }),
+    ...(["restore-find", "restore-open"] as const).map((name) => [name, COURSES[name]] as const),
   ];
 }
 
@@ -38,7 +36,7 @@ function linesOf(rules: Apply, courses: Courses, changes: readonly Change[]): re
 
 /** What these rules answer to each pair at this feature level, as text. */
 export function operationPairs(rules: Apply, featureLevel: number): string {
-  const courses = coursesAt(featureLevel);
+  const courses = allCourses();
   const serving = SERVING.map((change) => (change.kind === "form" ? { ...change, featureLevel } : change));
   const lines = [
     "m1 is the primary, and the first operation is about m2. Below each of its phases: the member that a second operation is about,",

@@ -29,6 +29,9 @@ export const RELEASES: readonly Release[] = [
 
 export const LAST_RELEASE = defined(RELEASES.at(-1), "there are releases");
 
+/** The releases whose members cannot work beside this build. What they have stored opens through the migration. */
+export const MIGRATED_RELEASES = RELEASES.slice(0, -1);
+
 /**
  * The releases that a slow test tries in this run. `make test-full` sets `GUACAMOLE_TEST_RELEASES=main` and gets only the main one; the part `releases`
  * sets `others`. Without the variable a test tries all.

@@ -91,13 +91,7 @@ function alternate(one: Runs, other: Runs): Runs {
   ]);
 }
 
-const EXHAUSTIVE_UNITS = filesIn(
-  "test/unit",
-  "store/first-release-texts",
-  "store/long-logs-beside-releases",
-  "consensus/rolling-upgrade",
-  "cli/spec/largest-spec",
-);
+const EXHAUSTIVE_UNITS = filesIn("test/unit", "consensus/rolling-upgrade", "cli/spec/largest-spec");
 const SLOW_POSTGRES = filesIn(
   POSTGRES,
   "backup/before-drops",

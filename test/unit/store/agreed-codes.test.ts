@@ -1,6 +1,6 @@
 /**
- * From feature level 5 on members agree on codes and values, and on no sentence: so a sentence can be corrected in one release, and
- * members of the one before work on beside it. Held by the lives of which the logs of release 0.2.0 were made, a level higher.
+ * Members agree on codes and values, and on no sentence: so a sentence can be corrected in one release, and members of the one before
+ * work on beside it.
  */
 
 import { describe, expect, test } from "bun:test";
@@ -8,29 +8,26 @@ import { eventText } from "../../../src/api/history/describe-event.ts";
 import { EVENT_SENTENCES } from "../../../src/api/history/event-sentences.ts";
 import { OPERATION_LOG_SENTENCES, operationLineText } from "../../../src/api/http/line-sentences.ts";
 import { REFUSAL_SENTENCES, refusalText } from "../../../src/api/http/refusal-sentences.ts";
-import { defined } from "../../../src/base/assert.ts";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, ClusterEvent, Command, Outcome } from "../../../src/cluster/command.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
+import { FEATURE_LEVEL, OLDEST_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { OperationLine } from "../../../src/cluster/history/operation-lines.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { formed, type Life } from "../../support/first-release/life.ts";
 import { livesOfFirstRelease } from "../../support/first-release/lives.ts";
 import { Witness } from "../../support/first-release/recorded-log.ts";
-import { livesOfLevel5, livesOfLevel6, requestsAt } from "../../support/releases/later-lives.ts";
-import { livesOfLevel7, stepToLevel7 } from "../../support/releases/level-7-lives.ts";
-import { livesOfLevel8 } from "../../support/releases/level-8-lives.ts";
-import { livesOfLevel9 } from "../../support/releases/level-9-lives.ts";
-import { livesOfLevel10 } from "../../support/releases/level-10-lives.ts";
+import { requestsAt } from "../../support/releases/later-lives.ts";
+import { allLives } from "../../support/releases/lives-by-level.ts";
 import { command, inMemory, joinIn, openStore } from "./sample.ts";
 
-const LEVEL = 5;
-const RAISE: Change = { kind: "raise-feature-level", level: LEVEL };
+const RAISE: Change = { kind: "raise-feature-level", level: FEATURE_LEVEL };
 
-/** What members of a cluster propose that was formed at this level. */
-function commandsOf(life: Life, level = LEVEL): readonly Command[] {
-  return requestsAt(level, life).flatMap((request) => (request.kind === "command" ? [request.command] : []));
+function commandsOf(life: Life): readonly Command[] {
+  return requestsAt(FEATURE_LEVEL, life).flatMap((request) =>
+    request.kind === "command" ? [request.command] : [],
+  );
 }
 
 const lives = Object.entries(livesOfFirstRelease()).map(([name, life]) => [name, commandsOf(life)] as const);
@@ -78,7 +75,8 @@ async function hashOf(commands: readonly Command[]): Promise<string> {
 }
 
 const sentencesOf = ({ outcomes, events, lines }: Agreed): readonly string[] => [
-  ...outcomes.map((outcome) => refusalText(outcome).message),
+  // The sentence that names the operation in the way is not in the tables.
+  ...outcomes.filter((outcome) => !("holder" in outcome)).map((outcome) => refusalText(outcome).message),
   ...events.filter(({ audit }) => audit === undefined).map(eventText),
   ...lines.filter(({ message }) => message === undefined).map(operationLineText),
 ];
@@ -103,7 +101,7 @@ async function withOtherSentences(body: () => Promise<void>): Promise<void> {
   }
 }
 
-describe("from feature level 5 on", () => {
+describe("what members agree on", () => {
   test("the wording of every sentence can change, and members still have the same hashes", async () => {
     const hashes = await Promise.all(lives.map(([, commands]) => hashOf(commands)));
     expect(new Set(hashes).size).toBe(lives.length);
@@ -118,7 +116,9 @@ describe("from feature level 5 on", () => {
   test.each(lives)("the cluster state holds no words of the rules: %s", (_name, commands) => {
     const proposed = JSON.stringify(commands);
     const { outcomes, events, lines } = agreedIn(commands);
-    expect(outcomes.filter((outcome) => Object.keys(outcome).join() !== "ok,code")).toEqual([]);
+    expect(outcomes.filter((outcome) => !/^ok,code(,holder)?$/.test(Object.keys(outcome).join()))).toEqual(
+      [],
+    );
     expect(events.filter(({ message }) => message !== undefined)).toEqual([]);
     const values = [
       ...events.flatMap(({ fields }) => Object.values(fields)),
@@ -131,26 +131,10 @@ describe("from feature level 5 on", () => {
     expect(words.filter((part) => !proposed.includes(part))).toEqual([]);
   });
 
-  test("this begins with the command that raises the level", () => {
-    const state = defined(apply(null, command("a", formed(4))).state, "it was formed");
-    const raised = apply(state, command("b", RAISE));
-    expect(raised.events).toEqual([
-      { name: "cluster.feature-level", atMs: 1_000, fields: { level: LEVEL, by: "local" } },
-    ]);
-    const resume = command("c", { kind: "resume", reason: null });
-    expect(apply(raised.state, resume).outcome).toEqual({ ok: false, code: "not-paused" });
-    expect(apply(state, resume).outcome).toMatchObject({ message: expect.any(String) });
-  });
-
   test("every event and every line of an operation has a sentence, with all the fields that it needs", () => {
     const all = [
-      ...lives.map(([, commands]) => commands),
-      [command("a", formed(4)), command("b", RAISE)],
-      ...Object.values({ ...livesOfLevel5(), ...livesOfLevel6() }).map((life) => commandsOf(life)),
-      ...[...Object.values(livesOfLevel7()), stepToLevel7()].map((life) => commandsOf(life, 6)),
-      ...Object.values(livesOfLevel8()).map((life) => commandsOf(life, 7)),
-      ...Object.values(livesOfLevel9()).map((life) => commandsOf(life, 8)),
-      ...Object.values(livesOfLevel10()).map((life) => commandsOf(life, 9)),
+      ...Object.values(allLives()).map(commandsOf),
+      [command("a", formed(OLDEST_LEVEL)), command("b", RAISE)],
     ].map(agreedIn);
     const events = all.flatMap((agreed) => agreed.events).filter(({ audit }) => audit === undefined);
     const codes = new Set(all.flatMap(({ lines }) => lines.map(({ code }) => code)));
@@ -158,7 +142,10 @@ describe("from feature level 5 on", () => {
       Object.keys(EVENT_SENTENCES).sort(),
     );
     expect([...codes].filter((code) => code !== undefined).sort()).toEqual(
-      Object.keys(OPERATION_LOG_SENTENCES).sort(),
+      // Only the migration writes that line.
+      Object.keys(OPERATION_LOG_SENTENCES)
+        .filter((code) => code !== "operation.listed-again")
+        .sort(),
     );
     expect(all.flatMap(sentencesOf).filter((text) => /undefined|null|NaN|\[object/.test(text))).toEqual([]);
   });

@@ -1,22 +1,18 @@
 /**
- * At a release's feature level this build answers every command as that release does, however its rules are arranged or worded: a member
- * that answers otherwise than the majority ends itself. `make record-release TESTS=test/unit/store/released-logs.test.ts` has each release's own
- * code write the fixtures.
+ * At the previous release's feature level this build answers every command as that release does, however its rules are arranged or
+ * worded: a member that answers otherwise than the majority ends itself. `make record-release TESTS=test/unit/store/released-logs.test.ts`
+ * has that release's own code write the fixtures.
  */
 import { beforeAll, describe, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { apply } from "../../../src/cluster/apply.ts";
+import type { Change } from "../../../src/cluster/command.ts";
 import { decodeEntry, encodeCommand, encodeOpenSession } from "../../../src/cluster/command-codec.ts";
-import type { EntryRequest } from "../../support/first-release/life.ts";
-import { readRecordedLog, writeRecordedLog } from "../../support/first-release/recorded-log.ts";
-import {
-  IS_RECORDING,
-  RECORDED_RELEASES,
-  readFixture,
-  writeFixture,
-} from "../../support/releases/fixtures.ts";
+import { isUnderstoodByAll } from "../../../src/cluster/feature-level.ts";
+import { writeRecordedLog } from "../../support/first-release/recorded-log.ts";
+import { IS_RECORDING, logOf, readFixture, writeFixture } from "../../support/releases/fixtures.ts";
 import { requestsAt } from "../../support/releases/later-lives.ts";
-import { stepToLevel7 } from "../../support/releases/level-7-lives.ts";
 import {
   entriesOf,
   firstDifference,
@@ -24,61 +20,44 @@ import {
   loadStore,
   THIS_STORE,
 } from "../../support/releases/lived-log.ts";
-import { livesUpTo } from "../../support/releases/lives-by-level.ts";
+import { allLives } from "../../support/releases/lives-by-level.ts";
+import { RAISED_STATES } from "../../support/releases/old-states.ts";
 import { operationPairs } from "../../support/releases/operation-pairs.ts";
 import { extractRelease } from "../../support/releases/released-source.ts";
-import { LAST_RELEASE, type Release, whyNoHistory } from "../../support/releases/releases.ts";
+import { LAST_RELEASE, MIGRATED_RELEASES, whyNoHistory } from "../../support/releases/releases.ts";
 import { sentencesOfRules } from "../../support/releases/rule-sentences.ts";
+import { ROOT } from "../../support/source-tree.ts";
 import { inMemory } from "./sample.ts";
 
 const PAIRS = "operation-pairs.txt";
-const fileOf = (name: string): string => `logs/${name}.zst`;
-const logOf = (release: Release, name: string) => readRecordedLog(readFixture(release, fileOf(name)));
+const LIVES = allLives();
+const NAMES = Object.keys(LIVES);
 
-interface Proposed {
-  readonly name: string;
-  readonly requests: readonly EntryRequest[];
-  readonly perTransaction: number;
-}
-
-/** The long life is left to `beside-releases.test.ts`, which also holds that these have each kind of change. */
-function livesOf({ featureLevel }: Release): readonly Proposed[] {
-  const formedThere = Object.entries(livesUpTo(featureLevel))
-    .filter(([name]) => name !== "limits")
-    .map(([name, life]) => ({
-      name,
-      requests: requestsAt(featureLevel, life),
-      perTransaction: life.perTransaction,
-    }));
-  const raised = { name: "level-7/raised", requests: stepToLevel7().requests, perTransaction: 1 };
-  return featureLevel >= 7 ? [...formedThere, raised] : formedThere;
-}
-
-function record(release: Release): Promise<void> {
+function record(): Promise<void> {
   return inMemory(async (directory) => {
-    const released = await loadStore(release, join(directory, "release"));
-    for (const { name, requests, perTransaction } of livesOf(release)) {
-      const log = entriesOf(released, requests, perTransaction);
-      writeFixture(release, fileOf(name), writeRecordedLog(liveThrough(released, directory, log)));
+    const released = await loadStore(LAST_RELEASE, join(directory, "release"));
+    for (const [name, life] of Object.entries(LIVES)) {
+      const log = entriesOf(released, requestsAt(LAST_RELEASE.featureLevel, life), life.perTransaction);
+      writeFixture(LAST_RELEASE, `logs/${name}.zst`, writeRecordedLog(liveThrough(released, directory, log)));
     }
-    writeFixture(release, PAIRS, operationPairs(released.apply, release.featureLevel));
+    writeFixture(LAST_RELEASE, PAIRS, operationPairs(released.apply, LAST_RELEASE.featureLevel));
   });
 }
 
-describe.each([...RECORDED_RELEASES])("as release $version", (release) => {
-  if (IS_RECORDING) beforeAll(() => record(release));
+if (IS_RECORDING) beforeAll(record);
 
-  describe.each(livesOf(release).map(({ name }) => name))("the log '%s'", (name) => {
+describe(`as release ${LAST_RELEASE.version}`, () => {
+  describe.each(NAMES)("the log '%s'", (name) => {
     test("gives the same answers, events, states, hashes and snapshot", () =>
       inMemory((directory) => {
-        const recorded = logOf(release, name);
+        const recorded = logOf(LAST_RELEASE, name);
         const log = recorded.transactions.map(({ entries }) => entries);
         const [ours, theirs] = firstDifference(liveThrough(THIS_STORE, directory, log), recorded);
         expect(ours).toEqual(theirs);
       }));
 
     test("is written with the same bytes", () => {
-      for (const { kind, data } of logOf(release, name).transactions.flatMap(({ entries }) => entries)) {
+      for (const { kind, data } of logOf(LAST_RELEASE, name).transactions.flatMap(({ entries }) => entries)) {
         if (kind !== "command") continue;
         const read = decodeEntry(data);
         expect(
@@ -91,7 +70,7 @@ describe.each([...RECORDED_RELEASES])("as release $version", (release) => {
   });
 
   test("each pair of operations is accepted or refused, with the same state afterwards", () => {
-    expect(operationPairs(apply, release.featureLevel)).toBe(readFixture(release, PAIRS));
+    expect(operationPairs(apply, LAST_RELEASE.featureLevel)).toBe(readFixture(LAST_RELEASE, PAIRS));
   });
 });
 
@@ -115,22 +94,65 @@ const NOT_STORED: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-test.skipIf(whyNoHistory(LAST_RELEASE) !== null)(
-  `each sentence that the rules of release ${LAST_RELEASE.version} store is in its logs, so that none can be reworded unnoticed (needs the git history)`,
-  () =>
-    inMemory(async (directory) => {
-      extractRelease(LAST_RELEASE, join(directory, "release"));
-      // `first-release.test.ts` holds the sentences of feature level 4.
-      const sentences = (await sentencesOfRules(join(directory, "release"))).filter(
-        ({ file }) => !file.startsWith("cluster/release-0-2-0/"),
-      );
-      const stored = livesOf(LAST_RELEASE)
-        .flatMap(({ name }) => logOf(LAST_RELEASE, name).transactions)
-        .map(({ told }) => JSON.stringify(told))
-        .join();
-      const missing = sentences.filter(({ text }) => !stored.includes(text));
-      expect(sentences.length - missing.length).toBeGreaterThan(15);
-      const exempt = Object.values(NOT_STORED).flat();
-      expect(missing.filter(({ file }) => !exempt.includes(file))).toEqual([]);
-    }),
+/** The files that declare the kinds of change, below `src/cluster`. */
+const CHANGES = "{command,*/*-changes}.ts";
+
+const kindsIn = (tree: string): readonly string[] =>
+  [...new Bun.Glob("**").scanSync(join(tree, "src/cluster"))]
+    .filter((path) => new Bun.Glob(CHANGES).match(path))
+    .map((path) => readFileSync(join(tree, "src/cluster", path), "utf8"))
+    .flatMap((code) => [...code.matchAll(/readonly kind: "([a-z-]+)"/g)].map(([, kind = ""]) => kind));
+
+const allTransactions = () => NAMES.flatMap((name) => logOf(LAST_RELEASE, name).transactions);
+
+/** Runs `body` with a directory that has the sources of the previous release. */
+function withSources(body: (tree: string) => void | Promise<void>): Promise<void> {
+  return inMemory((directory) => {
+    extractRelease(LAST_RELEASE, join(directory, "release"));
+    return body(join(directory, "release"));
+  });
+}
+
+describe.skipIf(whyNoHistory(LAST_RELEASE) !== null)(
+  `the rules of release ${LAST_RELEASE.version} (needs the git history)`,
+  () => {
+    test("each sentence that they store is recorded, so that none can be reworded unnoticed", () =>
+      withSources(async (tree) => {
+        // The sentences of the first release are written only at a level that this build migrates.
+        const sentences = (await sentencesOfRules(tree)).filter(
+          ({ file }) => !file.startsWith("cluster/release-0-2-0/"),
+        );
+        const stored = [
+          ...allTransactions().map(({ told }) => JSON.stringify(told)),
+          ...MIGRATED_RELEASES.map((release) => readFixture(release, RAISED_STATES)),
+        ].join();
+        const missing = sentences.filter(({ text }) => !stored.includes(text));
+        expect(sentences.length - missing.length).toBeGreaterThan(15);
+        const exempt = Object.values(NOT_STORED).flat();
+        expect(missing.filter(({ file }) => !exempt.includes(file))).toEqual([]);
+      }));
+
+    test("each kind of change that they know is accepted in one of the logs", () =>
+      withSources((tree) => {
+        const accepted = allTransactions().flatMap(({ entries, told }) =>
+          entries.flatMap((entry, at): readonly string[] => {
+            const data = entry.kind === "command" ? decodeEntry(entry.data) : null;
+            const isAccepted = told.answers[at]?.includes('"ok":true') === true;
+            return data?.kind === "command" && isAccepted ? [data.command.change.kind] : [];
+          }),
+        );
+        const known = kindsIn(tree);
+        expect(known.length).toBeGreaterThan(50);
+        // These clusters have the release's highest level from the beginning.
+        expect(known.filter((kind) => !accepted.includes(kind))).toEqual(["raise-feature-level"]);
+      }));
+
+    test("each kind of change that they do not know waits for a higher level", () =>
+      withSources((tree) => {
+        const understood = kindsIn(ROOT).filter((kind) =>
+          isUnderstoodByAll(LAST_RELEASE, { kind } as Change),
+        );
+        expect(understood.toSorted()).toEqual(kindsIn(tree).toSorted());
+      }));
+  },
 );

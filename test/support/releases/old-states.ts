@@ -1,0 +1,71 @@
+/** The states that migrated releases went through in their recorded logs, and what the previous release makes of each. */
+import type { apply } from "../../../src/cluster/apply.ts";
+import type { Command } from "../../../src/cluster/command.ts";
+import { decodeEntry } from "../../../src/cluster/command-codec.ts";
+import type { ClusterState } from "../../../src/cluster/state.ts";
+import { START_MS } from "../first-release/life.ts";
+import { logNamesOf, logOf } from "./fixtures.ts";
+import { LAST_RELEASE, type Release } from "./releases.ts";
+
+/** The fixture with one line of JSON, a `RaisedState`, for each of a release's `oldStatesOf`. */
+export const RAISED_STATES = `raised-by-${LAST_RELEASE.version}.zst`;
+
+export const RAISE: Command = {
+  id: "raise",
+  atMs: START_MS + 86_400_000,
+  by: "local",
+  change: { kind: "raise-feature-level", level: LAST_RELEASE.featureLevel },
+};
+
+export interface OldState {
+  /** The log's name, and the index of the last entry that was applied. */
+  readonly place: string;
+  readonly state: ClusterState;
+  /** The commands of the next transaction, which a stopped member may have in its log without having applied them. */
+  readonly next: readonly Command[];
+}
+
+/** What some commands do, one after the other. */
+export interface Continuation {
+  readonly answers: readonly Pick<ReturnType<typeof apply>, "outcome" | "events">[];
+  readonly state: ClusterState | null;
+}
+
+export interface RaisedState {
+  readonly raised: ClusterState;
+  readonly continued: Continuation;
+}
+
+export function oldStatesOf(release: Release): readonly OldState[] {
+  return logNamesOf(release).flatMap((name) => {
+    const { transactions } = logOf(release, name);
+    const parts = new Map<string, unknown>();
+    return transactions.flatMap(({ entries, told }, at) => {
+      for (const [part, text] of Object.entries(told.state)) {
+        if (text === null) parts.delete(part);
+        else parts.set(part, JSON.parse(text));
+      }
+      if (parts.size === 0) return [];
+      const next = (transactions[at + 1]?.entries ?? []).flatMap(({ kind, data }) => {
+        const read = kind === "command" ? decodeEntry(data) : null;
+        return read?.kind === "command" ? [read.command] : [];
+      });
+      const state = Object.fromEntries(parts) as unknown as ClusterState;
+      return [{ place: `${name}@${entries.at(-1)?.index}`, state, next }];
+    });
+  });
+}
+
+export function continued(
+  rules: typeof apply,
+  from: ClusterState,
+  commands: readonly Command[],
+): Continuation {
+  let state: ClusterState | null = from;
+  const answers = commands.map((command) => {
+    const applied = rules(state, command);
+    state = applied.state;
+    return { outcome: applied.outcome, events: applied.events };
+  });
+  return { answers, state };
+}

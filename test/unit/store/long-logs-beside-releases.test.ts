@@ -1,4 +1,0 @@
-/** The logs that take too long for `beside-releases.test.ts`. */
-import { describeBesideReleases } from "./beside-releases.ts";
-
-describeBesideReleases("slow");
