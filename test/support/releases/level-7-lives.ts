@@ -23,7 +23,7 @@ import {
   START_MS,
   timeline,
 } from "../first-release/life.ts";
-import { OPERATIONS, SERVING } from "../operation-steps.ts";
+import { SERVING } from "../operation-steps.ts";
 import { FOUND, heard, LINK, WEST } from "./later-lives.ts";
 
 export function livesOfLevel7(): Readonly<Record<string, Life>> {
