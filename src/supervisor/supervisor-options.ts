@@ -18,7 +18,7 @@ export interface SupervisorOptions {
   readonly installation: SelectedInstallation;
   /** The version and commit of this binary. */
   readonly release: string;
-  readonly startedWith?: SupervisorStartSettings;
+  readonly startedWith: SupervisorStartSettings;
   /** The command that starts the process in which a restore test runs. */
   readonly rehearsalCommand: readonly string[];
   readonly superuserSystemUsers: readonly string[];

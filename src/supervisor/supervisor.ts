@@ -584,7 +584,7 @@ export class Supervisor {
     const { code, signal, cause, wasStopped, isBeforeData } = exit;
     if (isBeforeData) void this.#configuration.baseFile.check();
     else this.#starter.forgetProblem();
-    this.#lastExit = wasStopped ? null : cause.then((fatal) => ({ code, signal, logTail: "", ...fatal }));
+    this.#lastExit = wasStopped ? null : cause.then((fatal) => ({ code, signal, ...fatal }));
     const phase = isBeforeData ? ({ isBeforeData: true } as const) : {};
     this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase });
     this.#options.log.info("supervisor.postmaster.exited", { code, signal, wasStopped });
@@ -641,7 +641,7 @@ export class Supervisor {
       ...copyReport,
       ...this.#restarter.report,
       ...(this.#replayStops.isWaiting ? { awaitsMoment: true } : {}),
-      supervisor: { pid: process.pid, release, binDirectory, ...(startedWith && { startedWith }) },
+      supervisor: { pid: process.pid, release, binDirectory, startedWith },
       clonesFromBackups: true,
       knowsSites: true,
       knowsWalDisk: true,

@@ -5,9 +5,7 @@
 
 import { beforeAll, describe, expect, test } from "bun:test";
 import { JOBS, type JobKind, type JobRules } from "../../src/supervisor/job-kinds.ts";
-import { unreportedJobOf } from "../../src/supervisor/process/replace-supervisor.ts";
 import { JOB_CASES, untilIdle } from "../support/postgres/job-cases.ts";
-import { stderrLog } from "../support/postgres/postgres-clock.ts";
 import type { TestServer } from "../support/postgres/postgres-farm.ts";
 import { wording } from "../support/wording/wording.ts";
 import {
@@ -45,8 +43,6 @@ describe.each(Object.keys(JOBS) as JobKind[])("the job '%s'", (kind) => {
     expect(handOver?.ok).not.toBe(true);
     const named = hasOperation ? `${rules.doing} (operation ${scene.operationId})` : rules.doing;
     expect((await host.look()).busy).toBe(rules.isExpendable ? null : named);
-    if (kind === "backup" || kind === "restore")
-      expect(unreportedJobOf({ paths: host.paths, log: stderrLog })).toBe(rules.doing);
     expect(programs.states).toEqual(["hangs"]);
     await cancel(job, scene);
     await answered;

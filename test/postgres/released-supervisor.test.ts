@@ -1,6 +1,7 @@
 /**
  * A supervisor of this build reads the record files of earlier releases with the same meaning, and its answers and records have all that
- * they read in them. It may add fields. `make record-release TESTS=test/postgres/released-supervisor.test.ts` asks their binaries anew.
+ * the previous release reads in them. It may add fields. `make record-release TESTS=test/postgres/released-supervisor.test.ts` asks the
+ * previous release's binary anew.
  */
 import { beforeAll, describe, expect, test } from "bun:test";
 import { basename, join } from "node:path";
@@ -10,15 +11,16 @@ import {
   listenTo,
   type Recording,
   readRecording,
+  readScenes,
   WHY_NO_MAJORS,
   withBuild,
   writeRecording,
 } from "../support/released-supervisor/recording.ts";
 import { meaningOf, type Scene } from "../support/released-supervisor/scenes.ts";
-import { IS_RECORDING, RECORDED_RELEASES } from "../support/releases/fixtures.ts";
+import { IS_RECORDING } from "../support/releases/fixtures.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
 import { loadRelease } from "../support/releases/released-source.ts";
-import { chosenReleases, type Release } from "../support/releases/releases.ts";
+import { chosenReleases, LAST_RELEASE, RELEASE_0_4_0, releasesFrom } from "../support/releases/releases.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
 const refusal =
@@ -33,17 +35,17 @@ function meaningsTo(binary: string, scenes: readonly Scene[]): Promise<readonly 
   });
 }
 
-async function record(release: Release): Promise<void> {
-  const binary = releasedBinary(release);
-  const { exchanges, events, scenes } = await listenTo(binary, release);
+async function record(): Promise<void> {
+  const binary = releasedBinary(LAST_RELEASE);
+  const { exchanges, events, scenes } = await listenTo(binary);
   const meanings = await meaningsTo(binary, scenes);
   await withBuild(binary, async (root) => {
     const { parseEnvelope } = await loadRelease<{ parseEnvelope(line: string): object }>(
-      release,
+      LAST_RELEASE,
       join(root, "release"),
       ["supervisor/socket/parse-request"],
     );
-    writeRecording(release, {
+    writeRecording({
       exchanges: exchanges.map((each) => ({ ...each, read: parseEnvelope(each.asked) })),
       events,
       scenes: scenes.map((scene, number) => ({ ...scene, meaning: meanings[number] ?? {} })),
@@ -61,6 +63,9 @@ function withoutPrograms(meaning: object): object {
 /** Whether these are there depends on the moment of the answer. */
 const FLEETING =
   /\.(?:work|progress|running|pools|pendingMs|lastSyncMs|segmentLsn)\b|^event\.(?:progress|sent-all)/;
+
+/** No member reads this field of the previous release. */
+const UNREAD = "look.lastExit.logTail";
 
 /** Of the answers to each kind of request, of the look that all of them have, of each kind of event, and of each record file. */
 function fieldsIn({ exchanges, events, scenes }: Recording): ReadonlySet<string> {
@@ -81,16 +86,20 @@ function fieldsIn({ exchanges, events, scenes }: Recording): ReadonlySet<string>
     .flatMap(([path, text]) =>
       fieldsOf(JSON.parse(text ?? ""), path.startsWith("backups/") ? "a backup's note" : basename(path)),
     );
-  return new Set([...ofAnswers, ...ofEvents, ...ofRecords].filter((field) => !FLEETING.test(field)));
+  return new Set(
+    [...ofAnswers, ...ofEvents, ...ofRecords].filter(
+      (field) => !FLEETING.test(field) && !field.startsWith(UNREAD),
+    ),
+  );
 }
 
-describe.skipIf(refusal !== null).each(chosenReleases(RECORDED_RELEASES))(
+describe.skipIf(refusal !== null).each(chosenReleases(releasesFrom(RELEASE_0_4_0)))(
   `after release $version${refusal === null ? "" : ` (${refusal})`}`,
   (release) => {
-    if (IS_RECORDING) beforeAll(() => record(release));
+    if (IS_RECORDING && release === LAST_RELEASE) beforeAll(record);
 
     test("its record files have the same meaning", async () => {
-      const { scenes } = readRecording(release);
+      const scenes = readScenes(release);
       const meanings = await meaningsTo(testedBinary(), scenes);
       for (const [number, { name, meaning }] of scenes.entries())
         expect({ name, meaning: meanings[number] }).toMatchObject({
@@ -99,9 +108,10 @@ describe.skipIf(refusal !== null).each(chosenReleases(RECORDED_RELEASES))(
         });
     });
 
-    test("its requests are carried out, and no field of an answer, an event or a record is gone", async () => {
-      const present = fieldsIn(await listenTo(testedBinary(), release));
-      expect([...fieldsIn(readRecording(release))].filter((field) => !present.has(field))).toEqual([]);
-    });
+    if (release === LAST_RELEASE)
+      test("its requests are carried out, and no field of an answer, an event or a record is gone", async () => {
+        const present = fieldsIn(await listenTo(testedBinary()));
+        expect([...fieldsIn(readRecording())].filter((field) => !present.has(field))).toEqual([]);
+      });
   },
 );

@@ -8,7 +8,7 @@ import { StateLock } from "../../src/supervisor/state-directory.ts";
 import { newestPostgres } from "../support/cluster-life.ts";
 import { epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
-import { FIRST_RELEASE, whyNoHistory } from "../support/releases/releases.ts";
+import { LAST_RELEASE, nameOf, whyNoHistory } from "../support/releases/releases.ts";
 import { until, untilTrue } from "../support/until.ts";
 import { wording } from "../support/wording/wording.ts";
 
@@ -17,7 +17,7 @@ const LONG_LEASE_MS = 60_000;
 const SHORT_LEASE_MS = 3_000;
 
 async function extend(server: TestServer, at: number, durationMs: number): Promise<number> {
-  const { stampMs = 0 } = await server.look();
+  const { stampMs } = await server.look();
   await server.ask({ kind: "extend-lease", epoch: epoch(at), stampMs, durationMs });
   return stampMs + durationMs;
 }
@@ -47,10 +47,10 @@ function whoIs(pid: number): () => boolean {
   return () => isSameProcess(pid, startTicks);
 }
 
-const noHistory = whyNoHistory(FIRST_RELEASE);
+const noHistory = whyNoHistory(LAST_RELEASE);
 
 describe.skipIf(noHistory !== null)(
-  `of the first release${noHistory === null ? "" : ` (${noHistory})`}`,
+  `of the previous release${noHistory === null ? "" : ` (${noHistory})`}`,
   () => {
     let farm: PostgresFarm;
     let m1: TestServer;
@@ -59,7 +59,7 @@ describe.skipIf(noHistory !== null)(
       farm = await PostgresFarm.create(newestPostgres());
       m1 = await farm.addPrimary("m1");
       await m1.endSupervisor("SIGTERM");
-      await m1.supervise([releasedBinary(FIRST_RELEASE), "supervise"]);
+      await m1.supervise([releasedBinary(LAST_RELEASE), "supervise"]);
     });
 
     afterAll(() => farm.remove());
@@ -74,7 +74,7 @@ describe.skipIf(noHistory !== null)(
       expect(replaced).toMatchObject({ ok: false });
       expect(replaced.ok ? "" : replaced.error).toContain(wording("is-damaged-it-contains-promises"));
       expect(isThere()).toBe(true);
-      expect((await m1.look()).supervisor).toBeUndefined();
+      expect((await m1.look()).supervisor.release).toBe(nameOf(LAST_RELEASE));
     });
 
     test("the next one takes over lease, pledges and PostgreSQL while clients write", async () => {
@@ -88,8 +88,7 @@ describe.skipIf(noHistory !== null)(
       expect(isThere()).toBe(false);
       const report = await m1.look();
       expect(report.supervisor).toMatchObject({ pid: m1.supervisorPid, release: "next" });
-      // The data gets an id, and raises no alarm.
-      expect(report.promises).toEqual({ ...before.promises, dataId: expect.any(String) });
+      expect(report.promises).toEqual(before.promises);
       expect(report.isRestored).toBeUndefined();
       expect(report.postmaster?.pid).toBe(defined(before.postmaster?.pid, "PostgreSQL runs"));
       expect(report.lease?.epoch).toBe(epoch(1));
@@ -115,7 +114,7 @@ describe.skipIf(noHistory !== null)(
   },
 );
 
-describe("of a release that hands over", () => {
+describe("of this release", () => {
   let farm: PostgresFarm;
   let m1: TestServer;
 
@@ -167,7 +166,7 @@ describe("of a release that hands over", () => {
       await m1.reconnect();
       expect(isThere()).toBe(true);
       expect(lock.take()).toBe(false);
-      expect((await m1.look()).supervisor?.pid).toBe(m1.supervisorPid);
+      expect((await m1.look()).supervisor.pid).toBe(m1.supervisorPid);
     }
   });
 
@@ -178,7 +177,7 @@ describe("of a release that hands over", () => {
     const program = join(import.meta.dir, "../support/postgres/postgres-supervise.ts");
     m1.spawnAsOwner([process.execPath, program, ...places]);
     await m1.reconnect();
-    const pid = defined((await m1.look()).supervisor?.pid, "it says who it is");
+    const pid = (await m1.look()).supervisor.pid;
     const isThere = whoIs(pid);
 
     const replaced = await m1.replaceSupervisor("other");

@@ -22,6 +22,7 @@ import {
   standby,
   timeline,
 } from "./situation.ts";
+import { CONSISTENT_DATA, EMPTY_REPORT, RUNNING_POSTMASTER } from "./supervisor-report.ts";
 
 /** m1 is primary, and m2 leads. */
 const CATALOG: ObservedCatalog = {
@@ -104,26 +105,21 @@ export function consensusOf(name: string, clock: CountingClock): Consensus {
 export function postgresOf(name: string, clock: CountingClock): MemberPostgres {
   const { synchronous, ancestors, ...seen } = PRIMARY_SEEN;
   const look: SupervisorReport = {
-    postgresVersion: "18.0",
+    ...EMPTY_REPORT,
     dataDirectory: {
-      kind: "present",
+      ...CONSISTENT_DATA,
       clusterId: STATE.clusterId,
       systemIdentifier: seen.systemIdentifier,
       timeline: timeline(2),
       checkpointLsn: lsn(60),
       state: name === "m1" ? "in production" : "in archive recovery",
     },
-    postmaster: { pid: 4711, startedAtMs: 0, state: "running" },
+    postmaster: RUNNING_POSTMASTER,
     promises: promises(),
-    work: null,
     settingsHash: "",
-    needsClone: null,
     ancestors,
     ancestorsOf: timeline(2),
-    lastExit: null,
-    hasAside: false,
     hasStandbySignal: name !== "m1",
-    breakGlass: [],
   };
   const standbys = seen.standbys.map((each, pid) => ({
     ...each,

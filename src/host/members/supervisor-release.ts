@@ -30,8 +30,6 @@ export interface SupervisorReplacerOptions {
   readonly log: Log;
 }
 
-/** The release that is shown for a supervisor that does not report one. */
-const UNREPORTED_RELEASE = "0.2.0 or older";
 const WHY_IN_OTHER_CONTAINER =
   "it started with PostgreSQL's container: restart that container with this release's image, which restarts PostgreSQL";
 const WHY_STARTED_SEPARATELY =
@@ -93,10 +91,8 @@ export class SupervisorReplacer {
    */
   handleReport(report: SupervisorReport): void {
     const { release, desiredSettings: wanted, replace, clock } = this.#options;
-    const reportedRelease = report.supervisor?.release ?? UNREPORTED_RELEASE;
-    const { startedWith, binDirectory = "" } = report.supervisor ?? {};
-    const differingSettings =
-      startedWith === undefined ? "" : differingSettingsOf(startedWith, binDirectory, wanted).join(", ");
+    const { release: reportedRelease, startedWith, binDirectory } = report.supervisor;
+    const differingSettings = differingSettingsOf(startedWith, binDirectory, wanted).join(", ");
     if (reportedRelease !== this.#reportedRelease || differingSettings !== this.#differingSettings) {
       [this.#reportedRelease, this.#differingSettings] = [reportedRelease, differingSettings];
       this.#whyNotReplaced = null;
@@ -124,10 +120,10 @@ export class SupervisorReplacer {
     return postmaster !== null && isStarting && !answersHealthChecks();
   }
 
-  #whyIrreplaceable(isSameRelease: boolean, startedWith: SupervisorStartSettings | undefined): string | null {
+  #whyIrreplaceable(isSameRelease: boolean, startedWith: SupervisorStartSettings): string | null {
     const isStartedElsewhere = this.#options.replace === null;
     if (!isSameRelease) return isStartedElsewhere ? WHY_IN_OTHER_CONTAINER : null;
-    if (isStartedElsewhere || startedWith?.environment === null) return WHY_STARTED_SEPARATELY;
+    if (isStartedElsewhere || startedWith.environment === null) return WHY_STARTED_SEPARATELY;
     return this.#hasReplaced ? WHY_ALREADY_REPLACED : null;
   }
 

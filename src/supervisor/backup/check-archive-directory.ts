@@ -57,7 +57,7 @@ export async function whyCannotArchiveInto(directory: string, dataDirectory: str
     environment: { PATH: searchPathOfServer(dataDirectory) },
     deadlineMs: TEST_RUN_MS_MAX,
   });
-  // The output is checked, because a release without this command prints its general help.
+  // The output is checked, because the server's `PATH` may lead to a program that prints other help.
   if (result.ok && result.value.stdout.includes("guacamole wal archive")) return null;
   // A timeout gets its own message, because a restart would not help.
   if (!result.ok && result.error.hasTimedOut)
@@ -67,7 +67,7 @@ export async function whyCannotArchiveInto(directory: string, dataDirectory: str
 
 /**
  * Returns the `PATH` of the running server, or of this process if the server's environment cannot be read.
- * The two may differ if the server was started by an older release or before an adoption.
+ * The two may differ if the server was started by another supervisor or before an adoption.
  */
 export function searchPathOfServer(dataDirectory: string): string | undefined {
   const pid = readPidFile(dataDirectory)?.pid;

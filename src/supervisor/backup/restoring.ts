@@ -505,7 +505,6 @@ export class RestoreManager {
    */
   async #unrecognizedDataByEvidence(doubt: string | undefined): Promise<UnrecognizedData | null> {
     const { fencing, data, installation } = this.#dependencies;
-    // Members of release 0.3.0 send no `doubt`.
     const why =
       doubt ?? (fencing.current.newestEpoch === EPOCH_ZERO ? "its fencing record is missing" : null);
     const contents = data.contents();

@@ -154,8 +154,8 @@ export class UnarchivedWal {
   }
 
   /**
-   * Checks the file that is about to be archived, and gives up the retained file if that is damaged itself. A
-   * rewind of a release before 0.7.0 may have written to it through its hard link.
+   * Checks the file that is about to be archived, and gives up the retained file if that is damaged itself. It
+   * may have been written to through its hard link.
    * @throws {RequestRefused} if the file is not the whole segment.
    */
   async #requireIntact(wal: string, file: string): Promise<void> {

@@ -92,8 +92,8 @@ export class AccessRules {
 
   /**
    * Continues with the rules of the settings that an earlier supervisor process has stored. Call this before
-   * the files are first written. It replaces default rules that were not asked for: `accessFile` may be lost, and
-   * releases before 0.7.0 fell back to them.
+   * the files are first written. It replaces default rules that were not asked for: `accessFile` may be lost, or
+   * may record a fallback to them.
    */
   resume(configured: AccessLines | null): void {
     const { inForce, problem } = this.#stored;

@@ -322,7 +322,7 @@ export class MainThread {
         isShuttingDown: this.#shutdown !== null,
       });
       if (response?.ok !== true) return response;
-      const { hasStandbySignal = true, promises } = response.look;
+      const { hasStandbySignal, promises } = response.look;
       if (!("isUnchanged" in response)) this.#diskFacts = { ...this.#diskFacts, hasStandbySignal, promises };
       return { ...response, look: { ...response.look, disks: this.#diskStatus } };
     } catch (error) {

@@ -82,8 +82,7 @@ export async function relinkStandby(job: UpgradeJob, read: RelinkOptions["read"]
     signal,
   });
   const { systemIdentifier, hasChecksums } = await requireControlData(newInstallationOf(job), newDirectory);
-  // The leader has already compared the checksum settings, unless the leader is of an earlier release.
-  // `pg_checksums` may also have run since.
+  // The leader has already compared the checksum settings, but `pg_checksums` may have run since.
   if (hasChecksums && !oldControl.hasChecksums)
     throw new Error("this standby has no data checksums, but the primary does. Leave it out with --clone");
   const copiedClause = fetched === 0 ? "" : `, and copied ${fetched} that differed from the primary's`;

@@ -21,7 +21,7 @@ export interface ConnectionCount {
 export class ConnectionCounter {
   /**
    * The last count. It is retained if the server does not answer, because the server may be overloaded. Null
-   * if there is no count yet, or if the primary runs an older release without the census function.
+   * if there is no count yet, or if the primary has no census function yet.
    */
   last: ConnectionCount | null = null;
   readonly #session: PoolerSession;

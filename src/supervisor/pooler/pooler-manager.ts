@@ -185,7 +185,7 @@ export class PoolerManager {
     settings,
     settingsId,
     pause,
-    others = "fail",
+    others,
     isFenced,
     isCutOff,
   }: SupervisorRequest<"keep-pooler">): void {

@@ -140,17 +140,14 @@ async function isAnySupervisorAnswering(socketPath: string, clock: Clock): Promi
   return client.ok;
 }
 
-/**
- * Returns the process id of the supervisor that answers on the socket. Returns null if none answers, or if
- * the supervisor does not report its id.
- */
+/** Returns the process id of the supervisor that answers on the socket, or null if none answers. */
 async function answeringPidOf(socketPath: string, clock: Clock): Promise<number | null> {
   const connected = await connectSupervisor({ socketPath, clock });
   if (!connected.ok) return null;
   const client = connected.value;
   try {
     const response = await client.request({ kind: "look" });
-    return response.ok ? (response.look.supervisor?.pid ?? null) : null;
+    return response.ok ? response.look.supervisor.pid : null;
   } catch {
     // The connection was closed, because the old supervisor has just handed over.
     return null;

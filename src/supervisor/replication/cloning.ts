@@ -440,7 +440,7 @@ type CloneRequest = SupervisorRequest<"clone">;
 interface CloneRecord {
   readonly epoch: Epoch;
   readonly timelines: readonly TimelineEpoch[];
-  /** The random ID of the new data. Absent if a supervisor of an older release made the copy. */
+  /** The random ID of the new data. Absent in a record that was stored without it. */
   readonly dataId?: string;
   readonly formerDataId?: string | undefined;
   /** The separate WAL directory. If absent, the WAL is in the data directory. */

@@ -217,15 +217,12 @@ class StorageTest {
     else
       for (const { key, system } of await this.#readStanzaStates(location))
         for (const name of system === null ? [] : this.#testFileNames)
-          contents.push(...(await this.#fetchTestFile({ ...location, repository: key }, name)));
+          contents.push(await this.#fetchTestFile({ ...location, repository: key }, name));
     return { ...this.findings, hasFile: contents.includes(this.#request.nonce), usesPush: true };
   }
 
-  /**
-   * Fetches a test file from one repository.
-   * @returns the contents at both locations where such a file can be.
-   */
-  async #fetchTestFile(tool: PgBackRest, name: string): Promise<readonly (string | null)[]> {
+  /** Fetches a test file from one repository. Returns null if it is not there. */
+  async #fetchTestFile(tool: PgBackRest, name: string): Promise<string | null> {
     await using file = this.#localFile(name);
     await this.#runPgBackRest(
       tool,
@@ -234,15 +231,7 @@ class StorageTest {
       file.name,
       file.path,
     );
-    // Releases before 0.6.0 put the file beside the stanza's info file, and do not encrypt it.
-    const unencryptedOptions = [`--repo${tool.repository}-cipher-type=none`, "--ignore-missing"];
-    const legacyContents = await this.#runPgBackRest(
-      tool,
-      ...unencryptedOptions,
-      "repo-get",
-      `archive/${tool.stanza}/${name}`,
-    );
-    return [await unlessMissing(readFile(file.path, "utf8")), legacyContents];
+    return await unlessMissing(readFile(file.path, "utf8"));
   }
 
   async removeTestFilesFrom(directory: string): Promise<void> {

@@ -6,13 +6,12 @@ import { withDeadlineOr } from "../../base/within.ts";
 import type { SupervisorRequester } from "./ask.ts";
 import { LineFraming } from "./line-framing.ts";
 import { deadlineMsOf, type MessageKind } from "./messages.ts";
-import {
-  type MemberNotice,
-  type RequestOfKind,
-  type SupervisorEvent,
-  type SupervisorReport,
-  type SupervisorResponse,
-  unknownKindMessage,
+import type {
+  MemberNotice,
+  RequestOfKind,
+  SupervisorEvent,
+  SupervisorReport,
+  SupervisorResponse,
 } from "./protocol.ts";
 import { lineOf, SocketWriter } from "./socket-writer.ts";
 
@@ -51,8 +50,6 @@ export class SupervisorClient implements SupervisorRequester {
   readonly #disconnectListeners = new Set<() => void>();
   #socket: Bun.Socket<undefined> | null = null;
   #nextId = 1;
-  /** The kinds of message that this supervisor supports. Null if the supervisor has not listed them. */
-  #supportedKinds: ReadonlySet<string> | null = null;
   #lastNotice: { readonly health: MemberNotice["health"]; readonly line: Uint8Array } | null = null;
   /**
    * The last complete report that `look` has received, and the revision by which the supervisor identifies
@@ -95,8 +92,6 @@ export class SupervisorClient implements SupervisorRequester {
 
   async request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {
     if (this.#socket === null) throw new Error("the supervisor is not connected");
-    if (this.#supportedKinds?.has(request.kind) === false)
-      return { ok: false, code: "unsupported", message: unknownKindMessage(request.kind) };
     const deadlineMs = deadlineMsOf(request);
     const id = this.#nextId++;
     const answer = Promise.withResolvers<SupervisorResponse>();
@@ -106,9 +101,6 @@ export class SupervisorClient implements SupervisorRequester {
       const response = await withDeadlineOr(answer.promise, deadlineMs, this.#clock, () => {
         throw new Error(`the supervisor did not answer '${request.kind}' within ${deadlineMs / 1_000} s`);
       });
-      if (!response.ok && response.message === unknownKindMessage(request.kind))
-        return { ...response, code: "unsupported" };
-      if ("understands" in response) this.#supportedKinds = new Set(response.understands);
       return response as SupervisorResponse<Kind>;
     } finally {
       this.#pendingRequests.delete(id);

@@ -35,7 +35,6 @@ import {
   ancestors,
   clusterId,
   customTls,
-  defaulted,
   duration,
   epoch,
   flag,
@@ -139,19 +138,13 @@ const REPORT_REQUEST_FIELDS = {
    * all WAL, or 0 if nothing is known.
    */
   endFrom: optional(lsn),
-  /**
-   * Requests `walBeyondGap` in the report, for a running standby whose WAL seems to end at this position.
-   * Releases before 0.7.0 ignore this field.
-   */
+  /** Requests `walBeyondGap` in the report, for a running standby whose WAL seems to end at this position. */
   beyond: optional(position),
-  /**
-   * Requests `obstacle` in the report, for a running standby that has reached these positions. Releases
-   * before 0.6.0 ignore this field.
-   */
+  /** Requests `obstacle` in the report, for a running standby that has reached these positions. */
   standsAt: optional(object({ timeline: timelineId, replayedLsn: lsn, receivedLsn: lsn })),
   /**
-   * Requests `understands` in the answer, which lists all kinds of message that the supervisor supports.
-   * Releases before 0.5.0 do not list them.
+   * Requests `understands` in the answer, which lists all kinds of message that the supervisor supports. Only
+   * a member of the previous release asks for that.
    */
   wantsKinds: flag,
   /**
@@ -161,8 +154,7 @@ const REPORT_REQUEST_FIELDS = {
   watches: optional(oneOf(WATCHED_WORK)),
   /**
    * The `revision` of the report that the caller already has, or 0 if it has none. If that report is still
-   * valid, the answer has `isUnchanged`, and contains only a `VolatileReport`. Releases before 0.5.0 ignore
-   * this field.
+   * valid, the answer has `isUnchanged`, and contains only a `VolatileReport`.
    */
   since: optional(duration),
 };
@@ -175,10 +167,7 @@ const STOP_FIELDS = {
    * progress. See `StopLimit`.
    */
   cleanWithinMs: optional(wholeNumber),
-  /**
-   * Whether the stop waits for logical consumers to confirm their changes (see `StopLimit`). Releases before
-   * 0.6.0 ignore this field, and always wait.
-   */
+  /** Whether the stop waits for logical consumers to confirm their changes (see `StopLimit`). */
   awaitsConsumers: flag,
 };
 const SOURCE_HOSTS_FIELDS = { hosts: listOf(upstream), wantsFacts: flag };
@@ -213,8 +202,8 @@ export const MESSAGES = {
   }),
   /**
    * Stops PostgreSQL. The mode `fast` escalates to `immediate` after the request's `deadlineMs`. With
-   * `whileAdvancing`, that time is measured from the last progress, but releases before 0.5.0 ignore this
-   * flag. The response comes once the postmaster has exited, and a hanging disk responds again.
+   * `whileAdvancing`, that time is measured from the last progress. The response comes once the postmaster
+   * has exited, and a hanging disk responds again.
    */
   stop: message({
     request: STOP_FIELDS,
@@ -227,20 +216,14 @@ export const MESSAGES = {
    * lease, and an extension that has already expired has no effect.
    */
   "extend-lease": message({ request: { epoch, stampMs: duration, durationMs: duration }, deadlineMs: 1_000 }),
-  /**
-   * Terminates either the WAL receiver, so that PostgreSQL reconnects, or the running clone or rewind.
-   * Releases before 0.5.0 refuse this message.
-   */
+  /** Terminates either the WAL receiver, so that PostgreSQL reconnects, or the running clone or rewind. */
   "hang-up": message({ request: { what: oneOf(["receiver", "copy"]) }, deadlineMs: 2_000 }),
   /**
    * Closes the connections of the given sessions without terminating their processes. If the host does not
-   * allow that, the session is terminated instead. Releases before 0.6.0 refuse this message.
+   * allow that, the session is terminated instead.
    */
   "disconnect-clients": message({ request: { pids: listOf(wholeNumber) }, deadlineMs: 1_000 }),
-  /**
-   * Terminates the connections that have stalled during their login. Releases before 0.6.0 refuse this
-   * message.
-   */
+  /** Terminates the connections that have stalled during their login. */
   "end-stalled-logins": message({
     answer: parseUnchecked<{ readonly endedLogins: number }>,
     deadlineMs: 2_000,
@@ -264,11 +247,8 @@ export const MESSAGES = {
       caPem: multilineText,
       certificatePem: multilineText,
       privateKeyPem: multilineText,
-      /**
-       * The certificate revocation lists, one for each CA in `caPem`. Null if there are none. An older member
-       * omits the field, which means the same.
-       */
-      revocationsPem: defaulted<string | null>(multilineText, null),
+      /** The certificate revocation lists, one for each CA in `caPem`. Null if there are none. */
+      revocationsPem: nullable(multilineText),
       /** The certificates that the operator supplies. If absent, the installed ones stay unchanged. */
       own: optional(customTls),
     },
@@ -294,9 +274,9 @@ export const MESSAGES = {
    */
   "share-health": message({
     // If `calmMs` is set, the member's `look` requests serve as its heartbeat, and arrive at that interval.
-    // Releases before 0.5.0 ignore the field, and their answer lacks `hearsLooks`.
+    // A member of the previous release relies on that only if the answer has `hearsLooks`.
     request: { place: nullable(healthAddresses), calmMs: optional(duration) },
-    answer: parseUnchecked<{ readonly sharedPorts: readonly number[]; readonly hearsLooks?: true }>,
+    answer: parseUnchecked<{ readonly sharedPorts: readonly number[]; readonly hearsLooks: true }>,
     deadlineMs: 5_000,
     lane: "front",
     isOpenToOldMember: true,
@@ -315,8 +295,7 @@ export const MESSAGES = {
 
   /**
    * Returns the status of the host's orderly shutdown (`host-shutdown.ts`). With `begin`, it also starts that
-   * shutdown, unless one is in progress. Releases before 0.5.0 refuse this message, `cancel-end` and
-   * `follow-end`.
+   * shutdown, unless one is in progress.
    */
   "end-host": message({
     request: {
@@ -371,7 +350,7 @@ export const MESSAGES = {
   /**
    * Tests a connection to a server as a WAL receiver would make it, without receiving any WAL. The attempt
    * takes at most half of the deadline. If it succeeds, and this host's standby still does not stream from
-   * that server, the answer has `receiverProblem`, except in releases before 0.7.0.
+   * that server, the answer has `receiverProblem`.
    */
   "try-upstream": message({
     request: { source: upstream },
@@ -462,8 +441,7 @@ export const MESSAGES = {
   }),
   /**
    * Checks whether this host could run a copy of its data with the given major version. If not, the request
-   * is refused with `program-failed` and a description of what is missing. This message exists from release
-   * 0.5.0 on.
+   * is refused with `program-failed` and a description of what is missing.
    */
   "check-major": message({ request: { major: wholeNumber, parameters }, deadlineMs: 45_000 }),
   /**
@@ -472,10 +450,7 @@ export const MESSAGES = {
    */
   "close-former-ways": message({ deadlineMs: 20_000, lane: "queue" }),
 
-  /**
-   * Describes the space on the file system of `pg_wal`. Releases before 0.5.0 refuse this message and
-   * `keep-wal`.
-   */
+  /** Describes the space on the file system of `pg_wal`. */
   "describe-wal-room": message({
     answer: parseUnchecked<{ readonly walRoom: WalDiskSpace }>,
     deadlineMs: 5_000,
@@ -489,7 +464,6 @@ export const MESSAGES = {
    * Removes up to `mostBytes` of the oldest WAL before `beforeLsn`, except for WAL that PostgreSQL needs. If
    * `beforeLsn` is null, the limit is the start of the WAL that the `wal_keep_size` in the configuration
    * files retains. Otherwise it must not lie after a position in a running server's `pg_replication_slots`.
-   * Releases before 0.6.0 refuse this message.
    */
   "trim-wal": message({ request: { beforeLsn: nullable(lsn), mostBytes: wholeNumber }, deadlineMs: 60_000 }),
 
@@ -504,11 +478,8 @@ export const MESSAGES = {
       readonly inheritedWal: {
         readonly files: readonly InheritedWalFile[];
         readonly fromWal: string | null;
-        /**
-         * The `lastWal` of the latest `note-archive` message, or null if none was recorded. A supervisor of
-         * 0.4.0 or earlier omits the field.
-         */
-        readonly lastWal?: string | null;
+        /** The `lastWal` of the latest `note-archive` message, or null if none was recorded. */
+        readonly lastWal: string | null;
       };
     }>,
     deadlineMs: 2_000,
@@ -636,19 +607,13 @@ export const MESSAGES = {
     answer: parseUnchecked<{ readonly toolProblem: string | null }>,
     deadlineMs: 2_500,
   }),
-  /**
-   * Describes what each pgBackRest repository contains under the stanza's name. Releases before 0.5.0 refuse
-   * this message and `find-former-data`.
-   */
+  /** Describes what each pgBackRest repository contains under the stanza's name. */
   "describe-stanza": message({
     request: { tool: pgBackRest },
     answer: parseUnchecked<{ readonly repositories: readonly RepositoryStanza[] }>,
     deadlineMs: ARCHIVE_DEADLINE_MS,
   }),
-  /**
-   * Finds what an earlier cluster has left in the given directories and stanzas. Releases before 0.5.0 refuse
-   * this message.
-   */
+  /** Finds what an earlier cluster has left in the given directories and stanzas. */
   "find-former-data": message({
     request: { directories: texts, stanzas: listOf(pgBackRest) },
     answer: parseUnchecked<{ readonly findings: readonly StorageFinding[] }>,
@@ -801,8 +766,8 @@ export const MESSAGES = {
       settingsId: text,
       settings: optional(poolerSettings),
       pause: nullable(poolerPause),
-      /** The state of the other hosts' poolers. A member of an older release omits the field. */
-      others: optional(oneOf(OTHER_POOLERS_STATES)),
+      /** The state of the other hosts' poolers. */
+      others: oneOf(OTHER_POOLERS_STATES),
       /** Set if this host's primary accepts no writes because it is cut off from the cluster. */
       isFenced: flag,
       /** Set if this host has reached neither a Raft leader nor another host's primary for the heartbeat timeout. */

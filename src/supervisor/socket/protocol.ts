@@ -77,20 +77,16 @@ export interface MemberNotice {
 
 /**
  * What the supervisor observes on its host. Every successful response contains this report in the field
- * `look`. A supervisor outlives the member that started it, and may be of another release, so not every
- * supervisor sends the optional fields.
+ * `look`. A supervisor outlives the member that started it, and may be of the previous release.
  */
 export interface SupervisorReport {
-  readonly supervisor?: {
+  readonly supervisor: {
     readonly pid: number;
     /** The version and the commit of the supervisor's executable. */
     readonly release: string;
-    /**
-     * The directory of the PostgreSQL programs in use. Releases before 0.5.0 omit this field and
-     * `startedWith`.
-     */
-    readonly binDirectory?: string;
-    readonly startedWith?: SupervisorStartSettings;
+    /** The directory of the PostgreSQL programs in use. */
+    readonly binDirectory: string;
+    readonly startedWith: SupervisorStartSettings;
   };
   /**
    * Set if the supervisor supports the field `backup` of a clone request. Older releases omit this flag, and
@@ -119,7 +115,7 @@ export interface SupervisorReport {
   readonly postgresVersion: string;
   /**
    * The minor version that a restart would start. Absent if the programs are incomplete or of another major
-   * version, and in releases before 0.7.0.
+   * version.
    */
   readonly installedVersion?: string;
   readonly dataDirectory: DataDirectory;
@@ -130,17 +126,14 @@ export interface SupervisorReport {
      * When the postmaster started, in clock ticks since boot. Together with the pid, this identifies the
      * process even if the pid is reused.
      */
-    readonly startTicks?: number | null;
-    readonly state?: PostmasterState;
+    readonly startTicks: number | null;
+    readonly state: PostmasterState;
     /**
      * Whether the postmaster was signalled to promote. If it is still in recovery, that recovery is about to
      * end.
      */
-    readonly isPromoted?: boolean;
-    /**
-     * Where the postmaster listens. Absent if it has not created its Unix socket yet, and in releases before
-     * 0.5.0.
-     */
+    readonly isPromoted: boolean;
+    /** Where the postmaster listens. Absent if it has not created its Unix socket yet. */
     readonly place?: ListenSettings;
     /**
      * Describes the loss of the postmaster's Unix socket. Absent if the socket exists, or has not been
@@ -149,7 +142,7 @@ export interface SupervisorReport {
     readonly lostSocket?: Refusal;
     /**
      * The WAL receiver according to the process table, or null if there is none. Absent unless the request
-     * has `isStarting`, and in older releases.
+     * has `isStarting`.
      */
     readonly walReceiver?: WalReceiver | null;
   } | null;
@@ -177,7 +170,7 @@ export interface SupervisorReport {
   readonly wholeLsn?: Lsn;
   /**
    * What a running standby's startup process is doing. It is reported for a request with `isStarting` and
-   * without `endFrom`. Absent if it is not known, and in releases before 0.5.0.
+   * without `endFrom`. Absent if it is not known.
    */
   readonly replay?: StartupProcessState;
   /**
@@ -187,28 +180,25 @@ export interface SupervisorReport {
   readonly awaitsMoment?: true;
   /**
    * Where a running standby's recovery would end, according to its WAL files. Absent if it was not requested
-   * with `endFrom`, if it is not known yet, and in releases before 0.5.0.
+   * with `endFrom`, or is not known yet.
    */
   readonly walEnd?: Position;
   /**
    * The WAL that a standby's files have beyond the request's `beyond`, or beyond `walEnd` of a pledged standby
-   * that admits no session. Absent if there is none, and in releases before 0.7.0.
+   * that admits no session. Absent if there is none.
    */
   readonly walBeyondGap?: WalBeyondGap;
   /**
    * Why a running standby will not replay all its WAL by itself. Absent if it was not requested with
-   * `standsAt`, if the WAL files show no obstacle, and in releases before 0.6.0.
+   * `standsAt`, or if the WAL files show no obstacle.
    */
   readonly obstacle?: ReplayObstacle;
   /**
    * How far this standby had confirmed WAL when some of that WAL was last found to be damaged. Absent if no
-   * damage was found, and in releases before 0.6.0.
+   * damage was found.
    */
   readonly confirmedWal?: Position;
-  /**
-   * What has disappeared from the `pg_wal` of a running primary. Absent if nothing has, and in releases
-   * before 0.6.0.
-   */
+  /** What has disappeared from the `pg_wal` of a running primary. Absent if nothing has. */
   readonly vanishedWal?: VanishedWal;
   /** As in `MemberStatus`. */
   readonly isCopyingWal?: true;
@@ -218,29 +208,26 @@ export interface SupervisorReport {
    */
   readonly lacksWalRoom?: true;
   /** Whether the data directory contains `standby.signal`, so that PostgreSQL starts or runs as a standby. */
-  readonly hasStandbySignal?: boolean;
+  readonly hasStandbySignal: boolean;
   /**
    * The time of this report on the host's clock, in milliseconds since some moment of the host's boot. That
    * clock is the same for every process on the host.
    */
-  readonly stampMs?: number;
+  readonly stampMs: number;
   /**
    * The lease under which PostgreSQL may run as primary, and its remaining time. Null if PostgreSQL needs no
    * lease, or has none.
    */
-  readonly lease?: { readonly epoch: Epoch; readonly remainingMs: number } | null;
-  readonly disks?: readonly DiskStatus[];
+  readonly lease: { readonly epoch: Epoch; readonly remainingMs: number } | null;
+  readonly disks: readonly DiskStatus[];
   /**
    * The supervisor's fencing state on disk. It includes the pledges, which record that this host accepts no
    * more WAL of an epoch (one primary's term of office).
    */
   readonly promises: FencingState;
   readonly work: WorkProgress | null;
-  /**
-   * A clause that describes the job that would be lost if a new supervisor replaced this one. Releases before
-   * 0.5.0 omit the field.
-   */
-  readonly busy?: string | null;
+  /** A clause that describes the job that would be lost if a new supervisor replaced this one, or null. */
+  readonly busy: string | null;
   /**
    * The hash of the managed settings in the configuration files on disk. Null if there are no such settings,
    * if the files lack part of what was last configured, or if ALTER SYSTEM or a manual edit contradicts them.
@@ -248,9 +235,8 @@ export interface SupervisorReport {
   readonly settingsHash: string | null;
   /**
    * The host and the IP addresses of the upstream in the managed settings, or null if there is no upstream.
-   * Releases before 0.6.0 omit this field, and ignore `addresses`.
    */
-  readonly dialled?: Pick<Upstream, "host" | "addresses"> | null;
+  readonly dialled: Pick<Upstream, "host" | "addresses"> | null;
   /**
    * The managed settings that ALTER SYSTEM had changed, and that the supervisor has reverted since it
    * started.
@@ -265,31 +251,25 @@ export interface SupervisorReport {
    * attempted.
    */
   readonly startProblem?: string;
-  /**
-   * Why PostgreSQL rejects the data directory's `postgresql.conf`. Absent if it does not, and in older
-   * releases.
-   */
+  /** Why PostgreSQL rejects the data directory's `postgresql.conf`. Absent if it does not. */
   readonly configProblem?: string;
-  /** The parameters that ALTER SYSTEM has set. Absent in older releases. */
-  readonly altered?: AlterSystemValues;
-  /**
-   * How Debian's packaging could delete the data, with the remedy. Absent if it could not, and in older
-   * releases.
-   */
+  /** The parameters that ALTER SYSTEM has set. */
+  readonly altered: AlterSystemValues;
+  /** How Debian's packaging could delete the data, with the remedy. Absent if it could not. */
   readonly debiansReach?: HostHazard;
   /** Why only a clone can repair this data directory, or null if no clone is needed. */
   readonly needsClone: string | null;
-  /** Whether PostgreSQL's configuration names a certificate revocation list. Absent in older releases. */
-  readonly refusesRevoked?: boolean;
-  /** The operator's own certificates that PostgreSQL's files contain. Absent in older releases. */
-  readonly ownTls?: CustomTlsInUse;
+  /** Whether PostgreSQL's configuration names a certificate revocation list. */
+  readonly refusesRevoked: boolean;
+  /** The operator's own certificates that PostgreSQL's files contain. */
+  readonly ownTls: CustomTlsInUse;
   /**
    * Which `pg_hba.conf` rules are in effect, and why the desired rules are not. A null `revision` means
    * guacamole's default rules, and a null `problem` means that there is none.
    */
-  readonly access?: AccessStatus;
-  /** The break-glass grants, both open and ended. Absent in older releases. */
-  readonly breakGlass?: readonly SupervisedGrantStatus[];
+  readonly access: AccessStatus;
+  /** The break-glass grants, both open and ended. */
+  readonly breakGlass: readonly SupervisedGrantStatus[];
   /** The history of the timeline `ancestorsOf`, oldest first, as read from `pg_wal/*.history`. */
   readonly ancestors: readonly Ancestor[];
   /**
@@ -311,11 +291,6 @@ export interface SupervisorReport {
   readonly lastExit: {
     readonly code: number | null;
     readonly signal: string | null;
-    /**
-     * In older releases, the last lines of the log of PostgreSQL. The field is empty from release 0.6.0 on,
-     * because no member reads it.
-     */
-    readonly logTail: string;
     /** The line of PostgreSQL's log that gives the reason for the exit. Absent if no line does. */
     readonly fatal?: string;
   } | null;
@@ -367,9 +342,9 @@ export type DataDirectory =
       /** The "Database cluster state" that `pg_controldata` shows. */
       readonly state: string;
       /** The position that recovery must reach before the data is consistent. See `ControlData`. */
-      readonly consistentAt?: Position | null;
-      /** The minimum parameter values for a standby with this data. Absent in older releases. */
-      readonly limits?: StandbyLimits;
+      readonly consistentAt: Position | null;
+      /** The minimum parameter values for a standby with this data. */
+      readonly limits: StandbyLimits;
     };
 
 export type SupervisorErrorCode =
@@ -403,7 +378,7 @@ export interface Refused {
   readonly message: string;
   /**
    * The status of the disks, if a `look` request is refused because it waits for one of them. Absent
-   * otherwise, and in releases before 0.5.0.
+   * otherwise.
    */
   readonly disks?: readonly DiskStatus[];
 }

@@ -43,14 +43,14 @@ export async function reportChangesSince(
   // The time is read first, so that everything in the report is at least as new as its stamp.
   const [nowMs, stampMs] = [parts.clock.nowMs(), hostTime.nowMs()];
   const cachedReport = cache.validReport(changeIndicatorsOf(parts, front.disks()), nowMs);
-  if (cachedReport?.stampMs === undefined) {
+  if (cachedReport === null) {
     const look = await source.createReport(cache.isCalm(nowMs));
     cache.storeIfSettled(look, nowMs);
-    return { ok: true, look, revision: look.stampMs ?? 0 };
+    return { ok: true, look, revision: look.stampMs };
   }
   parts.watch.recordIfDue();
   const { current: presence } = parts.watch.presence;
-  const volatileFields: VolatileReport = {
+  const volatileFields: Omit<VolatileReport, "disks"> = {
     stampMs,
     lease: parts.leases.validLease,
     ...(presence && { presence }),

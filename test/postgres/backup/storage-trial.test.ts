@@ -76,12 +76,6 @@ describe.skipIf(PGBACKREST.refusal !== null)("a trial of a stanza (needs pgbackr
     expect([await verify.stdout.text(), await verify.exited]).toEqual(["", 0]);
   });
 
-  test("the file of a site with release 0.5.0 is found, too", async () => {
-    writeFileSync(place("west", "archive", "s", `.guacamole-trial-${ID}`), "old");
-    expect((await run("seek", "sharing", "old")).hasFile).toBe(true);
-    expect((await run("seek", "apart", "old")).hasFile).toBe(false);
-  });
-
   test("a repository that can only be read does not pass", async () => {
     const archive = place("west", "archive", "s", `${DEBIANS?.major}-1`);
     chmodSync(archive, 0o500);

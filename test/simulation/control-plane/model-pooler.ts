@@ -82,7 +82,7 @@ export class ModelPooler {
     return true;
   }
 
-  #keep({ settings: sent, settingsId, pause, others = "fail" }: SupervisorRequest<"keep-pooler">): void {
+  #keep({ settings: sent, settingsId, pause, others }: SupervisorRequest<"keep-pooler">): void {
     const world = this.#world;
     const settings = sent ?? (settingsId === this.#told?.id ? this.#told.settings : null);
     if (settings === null) return;

@@ -47,6 +47,7 @@ import type {
   SupervisorReport,
   SupervisorRequest,
 } from "../../../src/supervisor/socket/protocol.ts";
+import { EMPTY_REPORT } from "../../support/supervisor-report.ts";
 import type { DataFiles, ModelPostgres, WalRecord } from "./model-postgres.ts";
 
 /** How long a server takes from its end to its start. */
@@ -346,13 +347,15 @@ export class ModelSupervisor {
     const isOfNewest = timeline === newestHistory && timelineMark !== null;
     const isPromoted = this.#promoted === server && !this.faults.promotesWithoutSaying;
     return {
-      supervisor: { pid: 1, release: "model" },
+      ...EMPTY_REPORT,
+      supervisor: { ...EMPTY_REPORT.supervisor, release: "model" },
       postgresVersion: "18.6",
       dataDirectory: this.#lookAtData(isStarting === true),
       postmaster: isRunning
         ? {
             pid: server,
             startedAtMs: 0,
+            startTicks: null,
             state: isFrozen ? "stopped" : "running",
             isPromoted,
             ...(isStarting === true
@@ -378,7 +381,7 @@ export class ModelSupervisor {
       ancestorsOf: newestHistory as TimelineId,
       ...(isOfNewest ? { timelineMark } : {}),
       ...(this.#restarted?.epoch === this.promises.walEpoch ? { restartedAtLsn: this.#restarted.lsn } : {}),
-      lastExit: fatal === null ? null : { code: 1, signal: null, logTail: fatal, fatal },
+      lastExit: fatal === null ? null : { code: 1, signal: null, fatal },
       hasAside: this.aside !== null,
       ...(this.isRestored ? { isRestored: true, foundRestore: FOUND } : {}),
     };
@@ -428,10 +431,11 @@ export class ModelSupervisor {
     if (this.isOccupied) return { kind: "foreign", detail: "there is a PG_VERSION that nobody here wrote" };
     if (kind === "absent") return { kind };
     return {
-      ...(isStarting ? { consistentAt: minRecoveryPoint && positionOf(minRecoveryPoint) } : {}),
-      ...(isStarting && this.#postgres.pausesAtLimit
-        ? { limits: { ...neededLimits(), max_connections: this.#postgres.maxConnections.inWal } }
-        : {}),
+      consistentAt: isStarting ? minRecoveryPoint && positionOf(minRecoveryPoint) : null,
+      limits: {
+        ...neededLimits(),
+        ...(this.#postgres.pausesAtLimit && { max_connections: this.#postgres.maxConnections.inWal }),
+      },
       kind: "present",
       clusterId: this.#world.clusterId(),
       systemIdentifier: system,

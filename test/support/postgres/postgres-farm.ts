@@ -147,6 +147,7 @@ export class PostgresFarm {
       caPem: this.#authority.certificatePem,
       certificatePem: signed.value,
       privateKeyPem,
+      revocationsPem: null,
     });
   }
 

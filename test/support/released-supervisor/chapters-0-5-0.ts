@@ -122,7 +122,7 @@ async function aboutPooler(talk: Conversation, host: SpokenHost): Promise<void> 
   const spec = { ...plain.spec, roles, reserve: 2, reset: true, readFallback: "none" };
   const peers = { ownId: 1, others: [] };
   const settings = { ...plain, spec, peers, resets: true, patienceMs: 6_500, generation: 1, clusterId };
-  await host.ask({ kind: "keep-pooler", settingsId: "1", settings, pause: null });
+  await host.ask({ kind: "keep-pooler", others: "fail", settingsId: "1", settings, pause: null });
   await host.askUntil({ kind: "describe-pooler" }, (response) => at(response, "pooler.state") !== "starting");
   await host.ask({ kind: "reconnect-pooler", database: null });
   await host.ask({ kind: "end-pooled-clients", roles: ["app"] });

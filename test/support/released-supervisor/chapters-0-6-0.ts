@@ -63,7 +63,7 @@ async function aboutPooler(talk: Conversation, host: SpokenHost): Promise<void> 
   const server = { ...plain.primary, addresses };
   const servers = { primary: server, standby: server, servers: [server] };
   const settings = { ...plain, ...servers, marksFence: true, avoidsNames: true };
-  await host.ask({ kind: "keep-pooler", settingsId: "1", settings, pause: null });
+  await host.ask({ kind: "keep-pooler", others: "fail", settingsId: "1", settings, pause: null });
   await host.askUntil({ kind: "describe-pooler" }, (response) => at(response, "pooler.state") !== "starting");
   await host.ask({ kind: "end-pooler" });
 }

@@ -48,9 +48,9 @@ function assertWalOnDisk(host: SpokenHost): void {
 async function aboutPooler(talk: Conversation, host: SpokenHost): Promise<void> {
   const plain = await poolerSettingsOf(talk, host);
   const settings = { ...plain, spec: { ...plain.spec, reset: true, keepPrepared: true } };
-  await host.ask({ kind: "keep-pooler", settingsId: "1", settings, pause: null });
+  await host.ask({ kind: "keep-pooler", others: "fail", settingsId: "1", settings, pause: null });
   await host.askUntil({ kind: "describe-pooler" }, (response) => at(response, "pooler.state") !== "starting");
-  await host.ask({ kind: "keep-pooler", settingsId: "1", pause: null, isCutOff: true });
+  await host.ask({ kind: "keep-pooler", others: "fail", settingsId: "1", pause: null, isCutOff: true });
   await host.ask({ kind: "end-pooler" });
 }
 

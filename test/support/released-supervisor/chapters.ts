@@ -129,9 +129,14 @@ export async function poolerSettingsOf(talk: Conversation, m1: SpokenHost) {
 
 async function aboutPooler(talk: Conversation, m1: SpokenHost): Promise<void> {
   const settings = await poolerSettingsOf(talk, m1);
-  await m1.ask({ kind: "keep-pooler", settingsId: "1", settings, pause: null });
+  await m1.ask({ kind: "keep-pooler", others: "fail", settingsId: "1", settings, pause: null });
   await m1.askUntil({ kind: "describe-pooler" }, (response) => at(response, "pooler.state") !== "starting");
-  await m1.ask({ kind: "keep-pooler", settingsId: "1", pause: { id: "p1", ms: 5_000, isPlanned: true } });
+  await m1.ask({
+    kind: "keep-pooler",
+    others: "fail",
+    settingsId: "1",
+    pause: { id: "p1", ms: 5_000, isPlanned: true },
+  });
   await m1.ask({ kind: "drain-pooler", server: settings.primary, withinMs: 1_000, pauseId: "p1" });
   await m1.ask({ kind: "end-pooler" });
 }

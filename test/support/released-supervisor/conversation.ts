@@ -1,4 +1,4 @@
-/** Hosts with real PostgreSQL, whose supervisors get each kind of request of an earlier release in a moment in which it has an answer. */
+/** Hosts with real PostgreSQL, whose supervisors get each kind of request of the previous release in a moment in which it has an answer. */
 import { join } from "node:path";
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import { commonNameOf } from "../../../src/cluster/identity/common-name.ts";

@@ -4,13 +4,7 @@ import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
 import { readFixture, writeFixture } from "../releases/fixtures.ts";
 import { InstalledBinary } from "../releases/installed-binary.ts";
-import {
-  RELEASE_0_5_0,
-  RELEASE_0_6_0,
-  RELEASE_0_7_0,
-  RELEASE_0_8_0,
-  type Release,
-} from "../releases/releases.ts";
+import { LAST_RELEASE, type Release } from "../releases/releases.ts";
 import { converse } from "./chapters.ts";
 import { converseAsOf050 } from "./chapters-0-5-0.ts";
 import { converseAsOf060 } from "./chapters-0-6-0.ts";
@@ -35,14 +29,20 @@ export interface ReleasedRecording extends Recording {
 
 const FIXTURE = "supervisor.json.zst";
 
-export function readRecording(release: Release): ReleasedRecording {
-  return JSON.parse(readFixture(release, FIXTURE));
+/** The recording of the previous release. */
+export function readRecording(): ReleasedRecording {
+  return JSON.parse(readFixture(LAST_RELEASE, FIXTURE));
 }
 
-export function writeRecording(release: Release, recording: ReleasedRecording): void {
+/** The files that a release has stored. They are all that is kept of a recording before the previous release's. */
+export function readScenes(release: Release): ReleasedRecording["scenes"] {
+  return JSON.parse(readFixture(release, FIXTURE)).scenes;
+}
+
+export function writeRecording(recording: ReleasedRecording): void {
   // The paths of programs would tell where the recording clone was.
   const text = JSON.stringify(recording, null, 1).replaceAll(/(?:\/[\w.-]+)+\/\.tools\//g, "/tools/");
-  writeFixture(release, FIXTURE, `${text}\n`);
+  writeFixture(LAST_RELEASE, FIXTURE, `${text}\n`);
 }
 
 /** The scenes have control files of these two. */
@@ -74,16 +74,16 @@ function shortened(line: string): string {
     .replace(/(?<="(?:piece|data)":"[\w+/]{16})[\w+/=]+/g, "");
 }
 
-/** The binary is asked all that a member of this release asks. */
-export function listenTo(binary: string, { featureLevel }: Release): Promise<Recording> {
+/** The binary is asked all that a member of the previous release asks. */
+export function listenTo(binary: string): Promise<Recording> {
   return withBuild(binary, async (root, programs) => {
     const talk = new Conversation(root, programs);
     try {
       await converse(talk);
-      if (featureLevel >= RELEASE_0_5_0.featureLevel) await converseAsOf050(talk);
-      if (featureLevel >= RELEASE_0_6_0.featureLevel) await converseAsOf060(talk);
-      if (featureLevel >= RELEASE_0_7_0.featureLevel) await converseAsOf070(talk);
-      if (featureLevel >= RELEASE_0_8_0.featureLevel) await converseAsOf080(talk);
+      await converseAsOf050(talk);
+      await converseAsOf060(talk);
+      await converseAsOf070(talk);
+      await converseAsOf080(talk);
     } finally {
       await talk.end();
     }

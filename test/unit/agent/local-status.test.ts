@@ -5,31 +5,25 @@ import type { ProbedStatus } from "../../../src/cluster/probed-server.ts";
 import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
 import { answering } from "../../support/answering.ts";
 import { clusterState, epoch, lsn, primary, promises, standby, timeline } from "../../support/situation.ts";
+import { CONSISTENT_DATA, EMPTY_REPORT, RUNNING_POSTMASTER } from "../../support/supervisor-report.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const LOOK: SupervisorReport = {
-  postgresVersion: "18.0",
+  ...EMPTY_REPORT,
   dataDirectory: {
-    kind: "present",
+    ...CONSISTENT_DATA,
     clusterId: clusterState().clusterId,
     systemIdentifier: "7",
     timeline: timeline(2),
     checkpointLsn: lsn(60),
     state: "shut down in recovery",
   },
-  postmaster: { pid: 4711, startedAtMs: 0, state: "running" },
+  postmaster: RUNNING_POSTMASTER,
   promises: promises(),
-  work: null,
-  settingsHash: null,
-  needsClone: null,
   ancestors: [],
   ancestorsOf: timeline(2),
-  lastExit: null,
-  hasAside: false,
   hasStandbySignal: true,
   stampMs: 1,
-  lease: null,
-  disks: [],
 };
 
 function local(report: SupervisorReport | Error, probe: ProbedStatus = standby()): LocalPostgres {

@@ -1,4 +1,5 @@
 /** What a plan does after something long: what is agreed by then decides, not what was agreed when it began. */
+
 import { expect, test } from "bun:test";
 import { MemberLoop } from "../../../src/agent/member-loop.ts";
 import type { LocalPostgres } from "../../../src/agent/ports.ts";
@@ -19,6 +20,7 @@ import {
   standby,
   timeline,
 } from "../../support/situation.ts";
+import { CONSISTENT_DATA, EMPTY_REPORT, RUNNING_POSTMASTER } from "../../support/supervisor-report.ts";
 
 /** A clock whose sleeps end only when they are aborted. */
 const frozen: Clock = {
@@ -79,24 +81,20 @@ class Member {
   #local(isPrimary: boolean, hasRule: boolean): LocalPostgres {
     const { synchronous, ancestors, ...seen } = primary(1, ["m2", "m3"]);
     const report: SupervisorReport = {
-      postgresVersion: "18.0",
+      ...EMPTY_REPORT,
       dataDirectory: {
-        kind: "present",
+        ...CONSISTENT_DATA,
         clusterId: this.state.clusterId,
         systemIdentifier: seen.systemIdentifier,
         timeline: timeline(2),
         checkpointLsn: lsn(60),
         state: isPrimary ? "in production" : "in archive recovery",
       },
-      postmaster: { pid: 4711, startedAtMs: 0, state: "running" },
+      postmaster: RUNNING_POSTMASTER,
       promises: promises(),
-      work: null,
       settingsHash: "",
-      needsClone: null,
       ancestors,
       ancestorsOf: timeline(2),
-      lastExit: null,
-      hasAside: false,
       hasStandbySignal: !isPrimary,
       ...(hasRule && { hasRule }),
     };

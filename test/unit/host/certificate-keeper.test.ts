@@ -368,7 +368,7 @@ describe("revoked certificates of roles", () => {
     installed = readMemberTls(directory);
     revoke(known("41", present, true));
     await kept.check();
-    // A supervisor of an earlier release takes the certificates, and refuses nobody.
+    // The supervisor still has the certificates from before the revocation.
     expect([kept.status?.trusted?.length, kept.status?.revocations]).toEqual([1, undefined]);
     installed = readMemberTls(directory);
     await kept.check();

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { parseMemberConfig } from "../../../src/config/config.ts";
 import { ListenLocations, whyNewListenLocationFails } from "../../../src/host/members/listen-locations.ts";
 import { addressesToRecord } from "../../../src/host/members/membership.ts";
+import { RUNNING_POSTMASTER } from "../../support/supervisor-report.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const KNOWN = { apiAddress: "10.0.0.1:8008", peerAddress: "10.0.0.1:8009", postgresAddress: "10.0.0.1:5432" };
@@ -26,17 +27,17 @@ test.each([
     const places = new ListenLocations(config.postgres, true, null);
     const address = () => addressesToRecord(config, KNOWN, places).postgresAddress;
     expect(address()).toBe(KNOWN.postgresAddress);
-    places.update({ postmaster: { pid: 7, startedAtMs: 0, place: { ...RUNNING, listenAddresses } } });
+    places.update({ postmaster: { ...RUNNING_POSTMASTER, place: { ...RUNNING, listenAddresses } } });
     expect(address()).toBe(now);
     places.update({ postmaster: null });
     expect(address()).toBe(next);
   },
 );
 
-test("the server that was found at the start counts while an older supervisor does not say where it listens", () => {
+test("the server that was found at the start counts while the supervisor does not say where it listens", () => {
   const found = { pid: 7, place: { ...RUNNING, socketDirectory: "/old" } };
   const places = new ListenLocations(configOf('socket-dir = "/nowhere/run"').postgres, false, found);
-  places.update({ postmaster: { pid: 7, startedAtMs: 0 } });
+  places.update({ postmaster: { ...RUNNING_POSTMASTER, pid: 7 } });
   expect(places.withSocket({}).socketDirectory).toBe("/old");
   expect(places.afterNextStart.socketDirectory).toBe("/old");
 });

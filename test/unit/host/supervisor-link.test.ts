@@ -3,10 +3,13 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
+import { OLDER_RELEASE_REMEDY } from "../../../src/cluster/feature-level.ts";
 import { SupervisorLink } from "../../../src/host/supervisor-link.ts";
+import { whyRunningSupervisorIsUnsupported } from "../../../src/host/unsupported-supervisor.ts";
 import { LineFraming } from "../../../src/supervisor/socket/line-framing.ts";
 import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import { patientClock } from "../../support/postgres/postgres-clock.ts";
+import { EMPTY_REPORT } from "../../support/supervisor-report.ts";
 import { untilTrue } from "../../support/until.ts";
 
 const DISKS = [
@@ -72,25 +75,27 @@ test("a member whose offer of the ports gets no answer in time offers them again
   const socketPath = join(directory, "socket");
   const framing = new LineFraming();
   const [deadline, told] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  let offers = 0;
+  let [offers, isConnected] = [0, false];
   const listener = Bun.listen({
     unix: socketPath,
     socket: {
       data: (socket, chunk) => {
         for (const line of framing.push(chunk)) {
-          const { id } = JSON.parse(line) as { id?: number };
+          const { id, request } = JSON.parse(line) as { id?: number; request?: SupervisorRequest };
+          const response = { ok: true, look: EMPTY_REPORT, sharedPorts: [] };
           if (id === undefined) told.resolve();
-          else if (++offers === 1) deadline.resolve();
-          else socket.write(`${JSON.stringify({ id, response: { ok: true, look: {}, sharedPorts: [] } })}\n`);
+          else if (request?.kind === "share-health" && ++offers === 1) deadline.resolve();
+          else socket.write(`${JSON.stringify({ id, response })}\n`);
         }
       },
     },
   });
   const sleep: Clock["sleep"] = (ms, signal) =>
-    offers === 0 ? deadline.promise : patientClock.sleep(ms, signal);
+    isConnected && offers === 0 ? deadline.promise : patientClock.sleep(ms, signal);
   const link = linkTo(socketPath, { ...patientClock, sleep });
   try {
     await link.connectWithoutCluster();
+    isConnected = true;
     await untilTrue("the ports are offered again", () => {
       link.shareHealth({ secure: null, plain: null, program: "guacamole" }, { view: null, body: {} });
       return offers > 1;
@@ -104,21 +109,22 @@ test("a member whose offer of the ports gets no answer in time offers them again
   }
 });
 
-test.each([
-  ["gets the WAL disk with a request for new data", { knowsWalDisk: true }, ["/wal"]],
-  ["of an older release is not asked for new data, because it would ignore the WAL disk", {}, []],
-])("a supervisor %s", async (_, look, expected) => {
+/** Runs `body` beside a supervisor that answers each request with `look`. @returns the requests. */
+async function requestsTo(
+  look: object,
+  body: (link: SupervisorLink, socketPath: string) => Promise<void>,
+): Promise<readonly SupervisorRequest[]> {
   const directory = mkdtempSync(join(tmpdir(), "link-"));
   const socketPath = join(directory, "socket");
   const framing = new LineFraming();
-  const disks: string[] = [];
+  const requests: SupervisorRequest[] = [];
   const listener = Bun.listen({
     unix: socketPath,
     socket: {
       data: (socket, chunk) => {
         for (const line of framing.push(chunk)) {
           const { id, request } = JSON.parse(line);
-          if (request.kind === "initdb") disks.push(request.walDisk);
+          requests.push(request);
           socket.write(`${JSON.stringify({ id, response: { ok: true, look } })}\n`);
         }
       },
@@ -126,12 +132,49 @@ test.each([
   });
   const link = linkTo(socketPath, patientClock, "/wal");
   try {
-    await link.connectWithoutCluster();
-    const answer = await link.request({ kind: "initdb" } as SupervisorRequest<"initdb">);
-    expect([answer.ok, disks]).toEqual([expected.length > 0, expected]);
+    await body(link, socketPath);
+    return requests;
   } finally {
     link.close();
     listener.stop(true);
     rmSync(directory, { recursive: true });
   }
-});
+}
+
+function ofRelease(release: string | null): object {
+  return {
+    ...EMPTY_REPORT,
+    supervisor: release === null ? undefined : { ...EMPTY_REPORT.supervisor, release },
+  };
+}
+
+test.each([
+  "0.8.0 (adb50b9a951a)",
+  "0.10.0 (0123456789ab)",
+  "1.2.0 (0123456789ab)",
+  "0.0.0-source (unknown)",
+])(
+  "a supervisor of release %s is accepted, and gets the WAL disk with a request for new data",
+  async (release) => {
+    const requests = await requestsTo(ofRelease(release), async (link, socketPath) => {
+      expect(await whyRunningSupervisorIsUnsupported(socketPath, patientClock)).toBeNull();
+      await link.connectWithoutCluster();
+      await link.request({ kind: "initdb" } as SupervisorRequest<"initdb">);
+    });
+    expect(requests.at(-1)).toMatchObject({ kind: "initdb", walDisk: "/wal" });
+  },
+);
+
+test.each(["0.7.0 (6ccba9ea77b1)", "0.3.0 (3d2c3ade7022)", null])(
+  "a supervisor of release %s is refused, and is asked for nothing but its report",
+  async (release) => {
+    const requests = await requestsTo(ofRelease(release), async (link, socketPath) => {
+      const why = await whyRunningSupervisorIsUnsupported(socketPath, patientClock);
+      expect(why).toContain(OLDER_RELEASE_REMEDY);
+      await expect(link.connectWithoutCluster()).rejects.toThrow(`${why}`);
+      await expect(link.request({ kind: "reload" })).rejects.toThrow(`${why}`);
+      await expect(link.request({ kind: "stop", mode: "fast", deadlineMs: 1 })).rejects.toThrow(`${why}`);
+    });
+    expect(new Set(requests.map(({ kind }) => kind))).toEqual(new Set(["look"]));
+  },
+);

@@ -2,24 +2,11 @@ import { expect, test } from "bun:test";
 import { err, ok, type Result } from "../../../src/base/result.ts";
 import { SupervisorReplacer } from "../../../src/host/members/supervisor-release.ts";
 import { environmentId, type SupervisorStartSettings } from "../../../src/supervisor/process/started-with.ts";
-import { INITIAL_FENCING_STATE } from "../../../src/supervisor/safety/fencing-state.ts";
 import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
+import { EMPTY_REPORT } from "../../support/supervisor-report.ts";
 import { wording } from "../../support/wording/wording.ts";
 
-const LOOK: SupervisorReport = {
-  postgresVersion: "18.0",
-  dataDirectory: { kind: "absent" },
-  postmaster: null,
-  promises: INITIAL_FENCING_STATE,
-  work: null,
-  settingsHash: null,
-  needsClone: null,
-  ancestors: [],
-  ancestorsOf: null,
-  lastExit: null,
-  hasAside: false,
-};
 const CLONING = { kind: "clone", phase: "copying", doneBytes: null, totalBytes: null } as const;
 const ignore = () => undefined;
 const log = { error: ignore, warn: ignore, info: ignore, debug: ignore };
@@ -33,13 +20,13 @@ function startedWith(
   binDirectory = other.binDirectory ?? "/15/bin",
 ): SupervisorReport {
   return {
-    ...LOOK,
+    ...EMPTY_REPORT,
     supervisor: { pid: 7, release: "new", binDirectory, startedWith: { ...STARTED, ...other } },
   };
 }
 
 function ofRelease(release: string): SupervisorReport {
-  return { ...LOOK, supervisor: { pid: 7, release } };
+  return { ...EMPTY_REPORT, supervisor: { ...startedWith({}).supervisor, release } };
 }
 
 /** A member of release `new`, and how often it tried to replace its supervisor. */
@@ -67,16 +54,16 @@ function member(outcome: Result<number, string>, answersHealthChecks = () => tru
   };
 }
 
-test("a supervisor of the member's release stays, one of another or an unknown release is replaced", async () => {
+test("a supervisor of the member's release stays, one of another release is replaced", async () => {
   const { release, tries } = member(ok(8));
   expect(release.status).toBeNull();
   release.handleReport(ofRelease("new"));
   expect(tries()).toBe(0);
-  release.handleReport(LOOK);
-  release.handleReport(LOOK);
+  release.handleReport(ofRelease("old"));
+  release.handleReport(ofRelease("old"));
   await release.awaitReplacement();
   expect(tries()).toBe(1);
-  expect(release.status).toEqual({ release: wording("or-older") });
+  expect(release.status).toEqual({ release: "old" });
   release.handleReport(ofRelease("new"));
   expect(release.status).toEqual({ release: "new" });
 });

@@ -29,6 +29,7 @@ import { CountingClock } from "../../support/counting-clock.ts";
 import { WatchedCluster } from "../../support/monitoring/watched-cluster.ts";
 import { consensusOf, postgresOf, STATE } from "../../support/resting-member.ts";
 import { id, NOW_MS } from "../../support/situation.ts";
+import { STARTED_WITH } from "../../support/supervisor-report.ts";
 
 type Budget = Readonly<Record<string, number>>;
 
@@ -163,6 +164,7 @@ test("the timers of a supervisor that hears its member stay within their budget"
   createStateDirectory(paths, "us");
   const supervisor = new Supervisor({
     paths,
+    startedWith: STARTED_WITH,
     rehearsalCommand: [],
     installation: new SelectedInstallation({ binDirectory: join(root, "bin"), version: "18.0", major: 18 }),
     release: "of the tests",

@@ -17,6 +17,7 @@ import {
 import { Supervisor } from "../../../src/supervisor/supervisor.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { CLUSTER_ID } from "../../support/postgres/postgres-farm.ts";
+import { STARTED_WITH } from "../../support/supervisor-report.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 let root: string;
@@ -38,6 +39,7 @@ afterEach(() => rmSync(root, { recursive: true, force: true }));
 function begin(): Supervisor {
   return new Supervisor({
     paths,
+    startedWith: STARTED_WITH,
     rehearsalCommand: [],
     installation: new SelectedInstallation({ binDirectory: join(root, "bin"), version: "15.1", major: 15 }),
     release: "of the tests",

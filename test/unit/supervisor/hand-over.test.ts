@@ -4,35 +4,22 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Epoch } from "../../../src/base/ids.ts";
 import { SupervisorHandover } from "../../../src/supervisor/process/hand-over.ts";
-import { INITIAL_FENCING_STATE } from "../../../src/supervisor/safety/fencing-state.ts";
 import type { SupervisorReport, SupervisorResponse } from "../../../src/supervisor/socket/protocol.ts";
 import { StateLock, statePaths } from "../../../src/supervisor/state-directory.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
+import { EMPTY_REPORT, RUNNING_POSTMASTER } from "../../support/supervisor-report.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-hand-over-"));
 const paths = statePaths(join(root, "data"));
 mkdirSync(paths.stateDirectory);
 afterAll(() => rmSync(root, { recursive: true }));
 
-const LOOK: SupervisorReport = {
-  postgresVersion: "18.0",
-  dataDirectory: { kind: "absent" },
-  postmaster: null,
-  promises: INITIAL_FENCING_STATE,
-  work: null,
-  settingsHash: null,
-  needsClone: null,
-  ancestors: [],
-  ancestorsOf: null,
-  lastExit: null,
-  hasAside: false,
-};
 const ASKED = { kind: "hand-over" } as const;
 const WORK = { kind: "clone", phase: "copying", doneBytes: null, totalBytes: null } as const;
-const PROMOTED = { pid: 7, startedAtMs: 0, isPromoted: true } as const;
+const PROMOTED = { ...RUNNING_POSTMASTER, isPromoted: true };
 
 function seen(changes: Partial<SupervisorReport> = {}): SupervisorResponse {
-  return { ok: true, look: { ...LOOK, ...changes } };
+  return { ok: true, look: { ...EMPTY_REPORT, ...changes } };
 }
 
 let lock: StateLock;

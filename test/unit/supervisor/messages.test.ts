@@ -18,33 +18,20 @@ import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.
 import { RequestRefused } from "../../../src/supervisor/socket/refused.ts";
 import { patientClock } from "../../support/postgres/postgres-clock.ts";
 import { readRecording } from "../../support/released-supervisor/recording.ts";
-import { RECORDED_RELEASES } from "../../support/releases/fixtures.ts";
 import { loadRelease } from "../../support/releases/released-source.ts";
-import {
-  LAST_RELEASE,
-  RELEASE_0_4_0,
-  RELEASES,
-  type Release,
-  whyNoHistory,
-} from "../../support/releases/releases.ts";
+import { LAST_RELEASE, whyNoHistory } from "../../support/releases/releases.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 type Parse = (line: string) => Result<Envelope, MalformedRequest>;
 
 const KINDS = Object.keys(MESSAGES);
-const HANG_UP = { kind: "hang-up", what: "receiver" } as const;
-const FIRST_LOOK = { kind: "look", isPatient: true, wantsKinds: true } as const;
-
-function requestsOf(release: Release): readonly SupervisorRequest[] {
-  return readRecording(release).exchanges.flatMap(({ asked }) => {
-    const envelope = parseEnvelope(asked);
-    return envelope.ok ? [envelope.value.request] : [];
-  });
-}
 
 /** A new kind of message needs a request here. */
 const SAMPLES: readonly SupervisorRequest[] = [
-  ...requestsOf(LAST_RELEASE),
+  ...readRecording().exchanges.flatMap(({ asked }) => {
+    const envelope = parseEnvelope(asked);
+    return envelope.ok ? [envelope.value.request] : [];
+  }),
   { kind: "end-host", begin: { withinMs: 180_000, drainMs: 60_000, isFinal: true } },
   { kind: "follow-end", word: { step: "handing-over", awaited: "the switchover" } },
   { kind: "hand-over", dropsWatchdog: true },
@@ -109,7 +96,6 @@ describe("a member's client", () => {
   /** Connects to a supervisor that reads with `parse`, and adds `answer` to each response. Null: it does not respond. */
   async function connect(parse: Parse, answer: object | null, clock: Clock = patientClock) {
     const [socketPath, framing] = [join(scratch(), "socket"), new LineFraming()];
-    const heard: string[] = [];
     const responseTo = (read: ReturnType<Parse>) =>
       read.ok
         ? { id: read.value.id, response: { ok: true, look: {}, ...answer } }
@@ -119,7 +105,6 @@ describe("a member's client", () => {
       socket: {
         data: (socket, chunk) => {
           for (const line of framing.push(chunk)) {
-            heard.push(JSON.parse(line).request.kind);
             if (answer !== null) socket.write(`${JSON.stringify(responseTo(parse(line)))}\n`);
           }
         },
@@ -129,40 +114,23 @@ describe("a member's client", () => {
     const client = await connectSupervisor({ socketPath, clock });
     if (!client.ok) throw new Error(client.error);
     cleanUps.push(() => client.value.close());
-    return { client: client.value, heard };
+    return { client: client.value };
   }
 
-  for (const release of RELEASES)
-    test.skipIf(whyNoHistory(release) !== null)(
-      `is understood by release ${release.version}, or hears "unsupported" (needs the git history)`,
-      async () => {
-        const isRecorded = RECORDED_RELEASES.includes(release);
-        const module = isRecorded ? "supervisor/socket/parse-request" : "supervisor/parse-request";
-        const released = await loadRelease<{ parseEnvelope: Parse }>(release, join(scratch(), "release"), [
-          module,
-        ]);
-        const { client } = await connect(released.parseEnvelope, {});
-        for (const request of [FIRST_LOOK, ...(isRecorded ? requestsOf(release) : [])])
-          expect({ request, ...(await client.request(request)) }).toMatchObject({ request, ok: true });
-        // A release without a recording knows no kind that the first recorded one lacks.
-        const known = new Set(requestsOf(isRecorded ? release : RELEASE_0_4_0).map(({ kind }) => kind));
-        for (const request of SAMPLES.filter(({ kind }) => !known.has(kind)))
-          expect({ request, ...(await client.request(request)) }).toMatchObject({
-            request,
-            code: "unsupported",
-          });
-      },
-    );
+  // A kind that the previous release lacks must not be sent to its supervisor, which can outlive its member.
+  test.skipIf(whyNoHistory(LAST_RELEASE) !== null)(
+    "is understood by the previous release (needs the git history)",
+    async () => {
+      const released = await loadRelease<{ parseEnvelope: Parse }>(LAST_RELEASE, join(scratch(), "release"), [
+        "supervisor/socket/parse-request",
+      ]);
+      const { client } = await connect(released.parseEnvelope, {});
+      for (const request of SAMPLES)
+        expect({ request, ...(await client.request(request)) }).toMatchObject({ request, ok: true });
+    },
+  );
 
-  test("does not send a kind that the supervisor has left out of its list", async () => {
-    const { client, heard } = await connect(parseEnvelope, { understands: ["look", "reload"] });
-    await ask(client, FIRST_LOOK);
-    expect(await client.request(HANG_UP)).toMatchObject({ ok: false, code: "unsupported" });
-    await ask(client, { kind: "reload" });
-    expect(heard).toEqual(["look", "reload"]);
-  });
-
-  test("does not take a wrong field for an older release", async () => {
+  test("hears a refusal of a wrong field", async () => {
     const { client } = await connect(parseEnvelope, {});
     const refusal = await ask(client, { kind: "forget-wal", wal: "x" }).catch((error: unknown) => error);
     expect(refusal).toBeInstanceOf(RequestRefused);

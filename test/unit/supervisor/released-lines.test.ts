@@ -1,5 +1,5 @@
 /**
- * The lines of earlier releases on the supervisor's socket are read with the same meaning, at both ends. Fields may be added to what is read.
+ * The lines of the previous release on the supervisor's socket are read with the same meaning, at both ends. Fields may be added to what is read.
  * `test/postgres/released-supervisor.test.ts` records them.
  */
 import { describe, expect, test } from "bun:test";
@@ -12,9 +12,8 @@ import { parseEnvelope } from "../../../src/supervisor/socket/parse-request.ts";
 import { patientClock } from "../../support/postgres/postgres-clock.ts";
 import { at } from "../../support/released-supervisor/plain-json.ts";
 import { readRecording } from "../../support/released-supervisor/recording.ts";
-import { RECORDED_RELEASES } from "../../support/releases/fixtures.ts";
 import { releasedText } from "../../support/releases/released-source.ts";
-import { RELEASE_0_4_0, type Release, whyNoHistory } from "../../support/releases/releases.ts";
+import { LAST_RELEASE, type Release, whyNoHistory } from "../../support/releases/releases.ts";
 
 /** These need what the conversation's hosts lack: a pgBackRest that knows their major, an archive with half a file, a disk that hangs. */
 const UNRECORDED = ["change-stanza", "isCutShort", "disks"];
@@ -26,13 +25,6 @@ function namesOf(release: Release): readonly string[] {
   const events = /export type SupervisorEvent =.*?;$(?!\n )/ms;
   const [union = ""] = events.exec(releasedText(release, "src/supervisor/socket/protocol.ts")) ?? [];
   const ofEvents = [...union.matchAll(/readonly kind: "([a-z-]+)"/g)].map(([, name = ""]) => name);
-  if (release === RELEASE_0_4_0)
-    return [
-      ...namesIn("supervisor/socket/parse-request", /^ {4}case "([a-z-]+)":/gm),
-      ...namesIn("supervisor/socket/questions", /^ {2}"([a-z-]+)": \{/gm),
-      ...namesIn("supervisor/socket/questions", /^ {2}readonly (\w+)\?:/gm),
-      ...ofEvents,
-    ];
   const declared = ["supervisor/socket/messages", "cluster/machine-request"].flatMap((file) => [
     ...namesIn(file, /^ {2}"?([a-z-]+)"?: message\(/gm),
     ...namesIn(file, /(?:(?:trusted|parseUnchecked)<\{\s+|; )readonly (\w+)\??:/g),
@@ -40,8 +32,8 @@ function namesOf(release: Release): readonly string[] {
   return [...declared, ...ofEvents];
 }
 
-describe.each([...RECORDED_RELEASES])("with release $version", (release) => {
-  const { exchanges, events } = readRecording(release);
+describe("with the previous release", () => {
+  const { exchanges, events } = readRecording();
 
   test("a supervisor reads each request as that release's does", () => {
     for (const { asked, read } of exchanges)
@@ -83,7 +75,7 @@ describe.each([...RECORDED_RELEASES])("with release $version", (release) => {
     }
   });
 
-  test.skipIf(whyNoHistory(release) !== null)(
+  test.skipIf(whyNoHistory(LAST_RELEASE) !== null)(
     "each kind of request, answer and event of that release is recorded (needs the git history)",
     () => {
       const done = exchanges
@@ -93,7 +85,7 @@ describe.each([...RECORDED_RELEASES])("with release $version", (release) => {
         ...done.flatMap(({ request, response }) => [request.kind, ...Object.keys(response)]),
         ...events.map((line) => at(JSON.parse(line), "event.kind")),
       ]);
-      const known = namesOf(release);
+      const known = namesOf(LAST_RELEASE);
       expect(known.length).toBeGreaterThan(90);
       expect(known.filter((name) => !recorded.has(name) && !UNRECORDED.includes(name))).toEqual([]);
     },

@@ -59,7 +59,13 @@ describe("requests to the supervisor", () => {
       clusterId: settings.clusterId,
       options: { encoding: "UTF8", locale: "C", walSegmentMb: 4 },
     },
-    { kind: "install-certificates", caPem: "a\n", certificatePem: "b\n", privateKeyPem: "c\n" },
+    {
+      kind: "install-certificates",
+      caPem: "a\n",
+      certificatePem: "b\n",
+      privateKeyPem: "c\n",
+      revocationsPem: null,
+    },
     {
       kind: "rewind",
       epoch: 3,
