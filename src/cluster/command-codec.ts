@@ -2,7 +2,7 @@
  * Encodes Raft log entries of the kind `command` as versioned JSON in UTF-8.
  *
  * Version 1 contains only the command. Version 2 adds the client's session, and the entry that opens a
- * session.
+ * session. Version 3 is a part of a whole state.
  */
 import { AssertionError } from "../base/assert.ts";
 import type { Command } from "./command.ts";
@@ -30,6 +30,16 @@ export type EntryData =
   | { readonly kind: "command"; readonly command: Command; readonly session: ClientSession | null }
   | { readonly kind: "open-session"; readonly client: string };
 
+/** A part of the leader's whole state, which replaces every member's after a migration. */
+export interface StatePart {
+  /** The part's position, starting at 0. */
+  readonly number: number;
+  readonly count: number;
+  readonly text: string;
+}
+
+export type DecodedEntry = EntryData | { readonly kind: "state-part"; readonly part: StatePart };
+
 /**
  * Encodes a command as the data of a log entry.
  *
@@ -45,12 +55,16 @@ export function encodeOpenSession(client: string): Uint8Array {
   return encode({ v: 2, openSession: { client } });
 }
 
+export function encodeStatePart(part: StatePart): Uint8Array {
+  return encode({ v: 3, part });
+}
+
 /**
  * Decodes the data of a log entry.
  * @throws {AssertionError} for an unknown version. A member must not apply an entry that it does not
  * understand, because its state would then differ from the other members' states.
  */
-export function decodeEntry(data: Uint8Array): EntryData {
+export function decodeEntry(data: Uint8Array): DecodedEntry {
   const value = JSON.parse(new TextDecoder().decode(data)) as EncodedEntry;
   switch (value.v) {
     case 1:
@@ -59,9 +73,11 @@ export function decodeEntry(data: Uint8Array): EntryData {
       return "openSession" in value
         ? { kind: "open-session", client: value.openSession.client }
         : { kind: "command", command: value.command, session: value.session };
+    case 3:
+      return { kind: "state-part", part: value.part };
     default:
       throw new AssertionError(
-        "log entries have encoding version 1 or 2, this one has a newer one: upgrade this member first",
+        "log entries have encoding version 1 to 3, this one has a newer one: upgrade this member first",
       );
   }
 }
@@ -69,7 +85,8 @@ export function decodeEntry(data: Uint8Array): EntryData {
 type EncodedEntry =
   | { readonly v: 1; readonly command: Command }
   | { readonly v: 2; readonly command: Command; readonly session: ClientSession | null }
-  | { readonly v: 2; readonly openSession: { readonly client: string } };
+  | { readonly v: 2; readonly openSession: { readonly client: string } }
+  | { readonly v: 3; readonly part: StatePart };
 
 function encode(value: EncodedEntry): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(value));

@@ -617,10 +617,7 @@ function buildSyslog(reader: ConfigReader): SyslogConfig | null {
   return target === null || facility === undefined ? null : { target, facility, caFile };
 }
 
-/**
- * Builds the member's tags. An optional tag that is not set stays absent, because a member of an older
- * release admits only tags that it knows.
- */
+/** Builds the member's tags. An optional tag that is not set stays absent. */
 function buildTags(reader: ConfigReader): MemberTags {
   const zone = reader.text("tags.zone");
   if (zone !== null && !ZONE_NAME_PATTERN.test(zone))

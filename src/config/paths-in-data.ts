@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { MemberConfig } from "./config.ts";
 
 /**
- * Returns the keys whose paths lie inside PostgreSQL's data directory. Earlier releases accept that for the
+ * Returns the keys whose paths lie inside PostgreSQL's data directory. Existing files may have that for the
  * keys listed here, so they only cause a warning. For other keys the configuration is refused.
  */
 export function keysWithPathsInPgdata({ apiCertificate, postgres }: MemberConfig): string[] {

@@ -39,8 +39,7 @@ interface RemovalRecord {
 }
 
 /**
- * Records that a recovery has replaced this member's cluster. Earlier releases read the file as a removal, so
- * they do not take part either.
+ * Records that a recovery has replaced this member's cluster.
  * @throws if the file cannot be written.
  */
 export function writeReplacementRecord(databasePath: string, replaced: ClusterReplacement): void {

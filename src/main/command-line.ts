@@ -48,6 +48,10 @@ const ports: CliPorts = {
     setAddresses: async (request) =>
       (await import("../recovery/set-address-command.ts")).setAddresses(request),
   },
+  migration: {
+    check: async (paths) => (await import("./migrate-command.ts")).checkMigration(paths),
+    run: async (paths) => (await import("./migrate-command.ts")).migrate(paths),
+  },
   examineHost: async (configPath) =>
     (await import("../doctor/examine-host.ts")).examineHost(configPath, process.env),
   readHostFiles: async (configPath) =>

@@ -21,6 +21,7 @@ import {
 import { openLog } from "../logging/open-log.ts";
 import { readableLog } from "../logging/readable-log.ts";
 import { rememberingLog } from "../logging/recent-log.ts";
+import { requireSupportedStore } from "../migration/supported-store.ts";
 import { readRecordedName } from "../store/member-name.ts";
 import { StoreError } from "../store/store-error.ts";
 import { systemClock } from "../system/system-clock.ts";
@@ -32,6 +33,13 @@ import { ServiceManager } from "./process/service-manager.ts";
 export async function run({ configPath }: RunOptions): Promise<number> {
   const load = (overrides = {}) => loadMemberConfig(configPath, { ...process.env, ...overrides });
   const configInFile = load();
+  try {
+    // Everything below may write, or end the member that the supervisor has started.
+    if (configInFile.ok) requireSupportedStore(configInFile.value.dataDir);
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return fail(error.message, EXIT_FAILED);
+  }
   const config = configInFile.ok ? configForRunningServer(configInFile.value, load) : configInFile;
   if (!config.ok) return fail(`the configuration is not valid:\n  ${config.error.join("\n  ")}`, EXIT_USAGE);
   const conflicts = conflictsWithNeighbours(config.value, configPath);

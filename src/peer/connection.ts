@@ -65,6 +65,8 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true });
 
 export interface ConnectionEvents {
+  /** Returns a further reason to refuse a member of this cluster, or null. */
+  whyRefused?(hello: Hello): string | null;
   /**
    * Called once, before any frame, when the peer's hello has been accepted. From then on the connection can
    * be used.
@@ -257,7 +259,8 @@ export class Connection {
     if (frame.kind !== "hello") throw new MalformedError(`${frame.kind} before hello`);
     const hello = parseHello(parsePayload(frame.payload));
     if (hello === null) throw new MalformedError("a hello that does not say who speaks");
-    const refusal = whyHelloRefused(hello, this.#ownHello, this.peerId);
+    const refusal =
+      whyHelloRefused(hello, this.#ownHello, this.peerId) ?? this.#events.whyRefused?.(hello) ?? null;
     if (refusal !== null) {
       this.#tearDown(`refused: ${refusal}`);
       return;

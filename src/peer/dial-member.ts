@@ -27,7 +27,7 @@ export interface DialOptions {
   readonly limits: ConnectionLimits;
   /** Receives the socket if a member of another cluster answers. The attempt fails nevertheless. */
   readonly onStranger: (socket: SecureSocket, foreignMember: ForeignMember) => void;
-  readonly events: Pick<ConnectionEvents, "onFrame" | "onCall" | "onContact"> & {
+  readonly events: Pick<ConnectionEvents, "onFrame" | "onCall" | "onContact" | "whyRefused"> & {
     /** Called once, when the connection is open. `onClosed` is called when it closes. */
     onOpen(connection: Connection): void;
     /**
@@ -96,6 +96,7 @@ export function dialMember(options: DialOptions): () => void {
       onFrame: events.onFrame,
       onCall: events.onCall,
       onContact: events.onContact,
+      whyRefused: (peerHello) => events.whyRefused?.(peerHello) ?? null,
       onOpen: (opened) => {
         clearTimeout(timer);
         isSettled = true;

@@ -46,8 +46,8 @@ export function writeJsonLine(
 }
 
 /**
- * Reads one line of JSON, or returns null if no valid line arrives in time. Releases before 0.5.0 close the
- * connection, and a member without a notice to send stays silent.
+ * Reads one line of JSON, or returns null if no valid line arrives in time. A member without a notice to
+ * send stays silent.
  */
 export function readJsonLine(socket: SecureSocket): Promise<unknown> {
   const { promise, resolve } = Promise.withResolvers<unknown>();

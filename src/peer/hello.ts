@@ -3,6 +3,7 @@
  * cluster, and the purpose of the connection.
  */
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
+import { FEATURE_LEVEL, OLDER_RELEASE_REMEDY, OLDEST_LEVEL } from "../cluster/feature-level.ts";
 
 /** Must be raised if members with the older protocol could misunderstand the newer one. */
 export const PROTOCOL_VERSION = 1;
@@ -23,26 +24,40 @@ export interface Hello {
    */
   readonly recoveryEpoch: number;
   readonly purpose: ConnectionPurpose;
-  /** A random id of the sender's process, which is new at each start. Older releases do not send it. */
+  /** The highest feature level that the sender's release supports. The previous release does not send it. */
+  readonly featureLevel: number;
+  /** A random id of the sender's process, which is new at each start. Absent if no member is running there. */
   readonly life?: string;
-  /** The last index of the Raft log on the sender's disk. Older releases do not send it. */
+  /** The last index of the Raft log on the sender's disk. Absent if no member is running there. */
   readonly logIndex?: LogIndex;
   /**
    * The sender was removed from the cluster and has erased the cluster's secrets. The connection serves only
    * to report this.
    */
   readonly isErased?: true;
-  /**
-   * The sender understands frames of the kind `ages`, which replace an unchanged member status with the time
-   * since that status was current. Releases before 0.5.0 do not send this field.
-   */
+  /** Without this flag, the previous release sends its whole status again instead of that status's age. */
   readonly takesAges?: true;
+}
+
+export function helloOf(
+  { clusterId, memberId, recoveryEpoch }: Pick<Hello, "clusterId" | "memberId" | "recoveryEpoch">,
+  purpose: ConnectionPurpose,
+): Hello {
+  return {
+    protocol: PROTOCOL_VERSION,
+    clusterId,
+    memberId,
+    recoveryEpoch,
+    purpose,
+    featureLevel: FEATURE_LEVEL,
+    takesAges: true,
+  };
 }
 
 export function parseHello(value: unknown): Hello | null {
   if (typeof value !== "object" || value === null) return null;
   const fields = value as Record<string, unknown>;
-  const { protocol, clusterId, memberId, recoveryEpoch, purpose, life, logIndex, isErased, takesAges } =
+  const { protocol, clusterId, memberId, recoveryEpoch, purpose, life, logIndex, isErased, featureLevel } =
     fields;
   if (typeof protocol !== "number" || typeof clusterId !== "string" || typeof memberId !== "string")
     return null;
@@ -53,10 +68,10 @@ export function parseHello(value: unknown): Hello | null {
     memberId: memberId as MemberId,
     recoveryEpoch,
     purpose,
+    featureLevel: typeof featureLevel === "number" ? featureLevel : OLDEST_LEVEL,
     ...(typeof life === "string" ? { life } : {}),
     ...(typeof logIndex === "number" ? { logIndex: logIndex as LogIndex } : {}),
     ...(isErased === true ? { isErased } : {}),
-    ...(takesAges === true ? { takesAges } : {}),
   };
 }
 
@@ -76,3 +91,5 @@ export function whyHelloRefused(hello: Hello, ownHello: Hello, peerId: MemberId)
   }
   return null;
 }
+
+export const OLDER_MEMBER_REFUSAL = `it runs a release that is too old for this cluster: install this release there. A stored state from before the previous release needs one more step. ${OLDER_RELEASE_REMEDY}`;

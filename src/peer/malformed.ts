@@ -3,5 +3,10 @@
  * affects nothing else.
  */
 export class MalformedError extends Error {
-  override readonly name = "MalformedError";
+  override readonly name: string = "MalformedError";
+}
+
+/** The data comes from a release before the previous one. */
+export class OlderReleaseError extends MalformedError {
+  override readonly name = "OlderReleaseError";
 }

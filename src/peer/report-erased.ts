@@ -5,7 +5,7 @@
 import type { MemberId } from "../base/ids.ts";
 import { DEFAULT_CONNECTION_LIMITS } from "./connection.ts";
 import { dialMember } from "./dial-member.ts";
-import { type Hello, PROTOCOL_VERSION } from "./hello.ts";
+import { type Hello, helloOf } from "./hello.ts";
 import type { Credentials } from "./secure-socket.ts";
 
 /** The call by which the receiving member's Raft thread passes the report on to its main thread. */
@@ -23,7 +23,7 @@ export interface ErasureReport extends Pick<Hello, "clusterId" | "memberId" | "r
  * out, or is unreachable.
  */
 export async function reportErased({ members, credentials, ...sender }: ErasureReport): Promise<void> {
-  const hello: Hello = { ...sender, protocol: PROTOCOL_VERSION, purpose: "bulk", isErased: true };
+  const hello: Hello = { ...helloOf(sender, "bulk"), isErased: true };
   const reportTo = ({ id, peerAddress }: ErasureReport["members"][number]) =>
     new Promise<void>((resolve) => {
       const [finish, ignore] = [() => resolve(), () => undefined];

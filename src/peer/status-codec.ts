@@ -4,8 +4,10 @@
  */
 import { type LogIndex, type MemberId, parseMemberId } from "../base/ids.ts";
 import type { StateHash } from "../cluster/consensus.ts";
+import { OLDEST_LEVEL } from "../cluster/feature-level.ts";
 import type { FencingState, MemberStatus, PostgresStatus } from "../cluster/observation.ts";
-import { MalformedError } from "./malformed.ts";
+import { OLDER_MEMBER_REFUSAL } from "./hello.ts";
+import { MalformedError, OlderReleaseError } from "./malformed.ts";
 
 /**
  * Measurements of a member's host, and the hash of its applied state. The member sends them with each status.
@@ -83,6 +85,7 @@ const POSTGRES_KINDS: ReadonlySet<string> = new Set<PostgresStatus["kind"]>([
 /** @throws {MalformedError} if `value` is not a status of the member `from`. */
 export function parseAgedStatus(value: unknown, from: MemberId): AgedStatus {
   const { status, ageMs, host } = requireObject(value, "a status");
+  if (isOfOlderRelease(status)) throw new OlderReleaseError(OLDER_MEMBER_REFUSAL);
   const parsed = parseStatus(status);
   if (parsed.memberId !== from) throw new MalformedError(`a status of ${parsed.memberId}, sent by ${from}`);
   return {
@@ -90,6 +93,11 @@ export function parseAgedStatus(value: unknown, from: MemberId): AgedStatus {
     ageMs: requireDuration(ageMs),
     host: (host ?? null) === null ? null : parseHostReport(host),
   };
+}
+
+function isOfOlderRelease(status: unknown): boolean {
+  const { featureLevel } = requireObject(status, "a status");
+  return typeof featureLevel === "number" && featureLevel < OLDEST_LEVEL;
 }
 
 /** @throws {MalformedError} if `value` is not a valid `StatusAges`. */
@@ -130,7 +138,9 @@ function parseStateHash(value: Record<string, unknown>): StateHash {
 /** @throws {MalformedError} if `value` is not a digest. */
 export function parseDigest(value: unknown): readonly DigestEntry[] {
   if (!Array.isArray(value)) throw new MalformedError("a digest that is not a list");
-  return value.map((item: unknown) => {
+  // A leader of the previous release passes on the statuses of older members.
+  const items = value.filter((item) => !isOfOlderRelease(requireObject(item, "a digest's entry")["status"]));
+  return items.map((item: unknown) => {
     const { status, statusAgeMs, heardAgeMs, isConnected } = requireObject(item, "a digest's entry");
     if (typeof isConnected !== "boolean") throw new MalformedError("a digest's entry without isConnected");
     return {

@@ -88,6 +88,8 @@ export interface TransportOptions {
    * absent, the group is never considered idle.
    */
   readonly isAtRest?: () => boolean;
+  /** Returns the cluster's feature level, which each member's release must support. If absent, it is the oldest. */
+  readonly clusterLevel?: () => number;
   /** Called at each check of the connections, about once a second. */
   readonly onConnectionCheck?: () => void;
 }

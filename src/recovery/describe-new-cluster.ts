@@ -124,7 +124,7 @@ function notesOfRealRecovery(
       : []),
     "Subscriptions are paused, and replication slots have lost their positions. 'guacamole status' names them.",
     state.formerClusters?.at(-1)?.claim === "confirmed"
-      ? "Lost hosts that come back are told to stop, if they run 0.5.0 or later."
+      ? "Lost hosts that come back are told to stop."
       : `Lost hosts that come back would be a second cluster. If this cluster replaces the old one, run 'guacamole recover confirm ${state.name}': then they are told to stop.`,
     "When the others have joined, run 'guacamole backup create'.",
   ];

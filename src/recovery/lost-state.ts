@@ -22,7 +22,7 @@ import {
 import { createKeyAndRequest, signMemberRequest } from "../peer/certificates.ts";
 import { restoreGroup } from "../store/recover.ts";
 import { newId } from "../system/system-random.ts";
-import { readBackup } from "./recover-command.ts";
+import { RECOVERY_RULES, readBackup } from "./recover-command.ts";
 
 /**
  * Reads the cluster state from a snapshot.
@@ -98,7 +98,7 @@ export async function prepareRecoveredMembership(
   const store = () =>
     createStoreWithTlsFiles(config, memberId, tls, (databasePath) => {
       withSnapshotFile(config.dataDir, snapshot, (snapshotPath) =>
-        restoreGroup({ snapshotPath, databasePath, clusterId, memberId, followUp, rules: { apply } }),
+        restoreGroup({ snapshotPath, databasePath, clusterId, memberId, followUp, rules: RECOVERY_RULES }),
       );
       log.info("member.formed", { clusterId, memberId, clusterName: state.name });
     });

@@ -26,16 +26,21 @@ import { delayOf } from "../cluster/replication/delays.ts";
 import { type ClusterState, memberById, memberByName, memberName } from "../cluster/state.ts";
 import { deleteReplacementRecord } from "../consensus/removal-record.ts";
 import { catchStorageErrors, withDataLock } from "../host/data-lock.ts";
+import { migratedForRecovery } from "../migration/phases.ts";
+import { requireSupportedLevel } from "../migration/supported-store.ts";
 import { createKeyAndRequest, signMemberRequest } from "../peer/certificates.ts";
 import { storePaths } from "../store/marker.ts";
 import { writeMemberTls } from "../store/member-files.ts";
-import { inspectStore, recoverGroup, restoreGroup } from "../store/recover.ts";
+import { inspectStore, type RecoveryRules, recoverGroup, restoreGroup } from "../store/recover.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { newId } from "../system/system-random.ts";
 import { newGroupPlanOf } from "./recovery-plan.ts";
 import { inspectSurvivingData, type SurvivingData, walOfSurvivor } from "./surviving-data.ts";
 
-const STATE_MACHINE_RULES = { apply };
+export const RECOVERY_RULES: RecoveryRules = {
+  apply,
+  migrate: (state) => migratedForRecovery(state, { id: newId(), atMs: systemClock.wallMs() }),
+};
 
 /** Reads and checks the member's Raft store and PostgreSQL data, without changing anything. */
 export async function inspect(location: MemberPaths): Promise<Result<Inspection, string>> {
@@ -144,7 +149,7 @@ export async function forceNewGroup(
       databasePath,
       clusterId,
       followUp: () => entries,
-      rules: STATE_MACHINE_RULES,
+      rules: RECOVERY_RULES,
       isDryRun: false,
     });
     deleteReplacementRecord(databasePath);
@@ -182,7 +187,7 @@ export async function restore(
       clusterId,
       memberId: member.id,
       followUp: () => entries,
-      rules: STATE_MACHINE_RULES,
+      rules: RECOVERY_RULES,
     });
     const planned = newGroupPlanOf({
       before: backupState,
@@ -218,15 +223,16 @@ function applyWholeLogOnCopy(databasePath: string, clusterId: ClusterId) {
     databasePath,
     clusterId,
     followUp: () => [],
-    rules: STATE_MACHINE_RULES,
+    rules: RECOVERY_RULES,
     isDryRun: true,
   });
 }
 
 function dryRunRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<RecoveryDryRun, string> {
   const { database } = storePaths(request.dataDir);
-  const { identity, flaws } = inspectStore(database);
+  const { identity, state, flaws } = inspectStore(database);
   if (identity === null || flaws.length > 0) return err(whyUnreadable(database, flaws));
+  requireSupportedLevel(state?.featureLevel ?? null, request.dataDir);
   const { memberId } = identity;
   const { state: before, lastBefore: last, adoptedCount } = applyWholeLogOnCopy(database, clusterId);
   if (before === null) return err(`${database} has no cluster state to continue with`);
@@ -297,7 +303,7 @@ export function readBackup(file: string): ClusterState | null {
       clusterId: newId() as ClusterId,
       memberId: newId() as MemberId,
       followUp: () => [],
-      rules: STATE_MACHINE_RULES,
+      rules: RECOVERY_RULES,
     });
     return state;
   } finally {

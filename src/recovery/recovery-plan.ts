@@ -74,7 +74,7 @@ export function newGroupPlanOf({
     ],
     elsewhere: lostNames.flatMap((each) => {
       const isPrimary = before.reign !== null && memberName(before, before.reign.primaryId) === each;
-      const stopAdvice = `${each}: if it boots with its old data, it stops as soon as this cluster reaches it, unless it runs a release before 0.5.0. Move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let it join again`;
+      const stopAdvice = `${each}: if it boots with its old data, it stops as soon as this cluster reaches it. Move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let it join again`;
       return isPrimary
         ? [`${each} was primary: make sure that its PostgreSQL is stopped, and stays stopped`, stopAdvice]
         : [stopAdvice];

@@ -9,10 +9,7 @@ import { join } from "node:path";
 import { messageOf } from "../base/message-of.ts";
 import { writeDurably } from "../disk/durable-file.ts";
 
-/**
- * The name of the file that stores the incarnation number. The name must stay as the first release spelled
- * it.
- */
+/** The name of the file that stores the incarnation number. */
 const INCARNATION_FILE = "life";
 
 export interface Incarnation {

@@ -15,7 +15,7 @@ import { damagedDatabaseError, StoreError } from "./store-error.ts";
  * migration must never change.
  */
 const MIGRATIONS: readonly string[] = [foundation, sessionsAndChecksums, encryption, longParts];
-/** The number of migrations that every database of release 0.2.0, the first release, has had. */
+/** The number of migrations that every released database has had. */
 const FIRST_RELEASE_MIGRATION_COUNT = 4;
 
 /**

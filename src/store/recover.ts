@@ -65,12 +65,17 @@ export interface StoreInspection {
  */
 export type FollowUpCommands = (state: ClusterState | null) => readonly Uint8Array[];
 
+export interface RecoveryRules extends StateMachineRules {
+  /** Migrates a state that an earlier release has stored. Returns the same object if there is nothing to do. */
+  migrate(state: ClusterState): ClusterState;
+}
+
 export interface RecoverInput {
   readonly databasePath: string;
   /** The id of the new group. The id must never have been used before. */
   readonly clusterId: ClusterId;
   readonly followUp: FollowUpCommands;
-  readonly rules: StateMachineRules;
+  readonly rules: RecoveryRules;
   /** If true, the recovery runs on a copy of the database, and only reports what the result would be. */
   readonly isDryRun: boolean;
 }
@@ -96,7 +101,7 @@ export interface RestoreInput {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   readonly followUp: FollowUpCommands;
-  readonly rules: StateMachineRules;
+  readonly rules: RecoveryRules;
 }
 
 /**
@@ -148,6 +153,7 @@ export function restoreGroup(input: RestoreInput): RecoveryResult {
     const store = new SqliteLogStore(database, input.rules, "beginning");
     const hard = { term: nextTerm(meta.term), vote: null, commit: meta.index };
     commitBatch(store, { snapshot: { meta, content: path }, hard });
+    migrateRecoveredState(store, input.rules);
     appendNewGroupEntries(store, input.memberId, input.followUp);
     writeIdentity(database, identity);
     const lastBefore = { index: meta.index, term: meta.term };
@@ -257,6 +263,7 @@ function recover(
     writeMarker(markerPath, { ...markerOf(oldIdentity), recoveringTo: clusterId });
     runInTransaction(database, () => {
       commitWholeLog(store);
+      migrateRecoveredState(store, rules);
       appendNewGroupEntries(store, identity.memberId, followUp);
       writeIdentity(database, identity);
     });
@@ -277,6 +284,14 @@ function commitWholeLog(store: SqliteLogStore): void {
     const committed = store.read((store.appliedIndex + 1) as LogIndex, batchSize, Number.MAX_SAFE_INTEGER);
     commitBatch(store, { committed });
   }
+}
+
+/** No later member could get to a migrated state by replaying the log, so the log is compacted. */
+function migrateRecoveredState(store: SqliteLogStore, rules: RecoveryRules): void {
+  const migrated = store.state === null ? null : rules.migrate(store.state);
+  if (migrated === null || migrated === store.state) return;
+  store.replaceState(migrated);
+  store.compact(store.appliedIndex);
 }
 
 /**
@@ -311,7 +326,7 @@ function nextTerm(term: Term): Term {
  * Runs `body` on a copy of the database and its marker file, in a private directory that is removed
  * afterwards. The key is not copied, and no key is ever created beside the original database.
  */
-function withDatabaseCopy<Result>(
+export function withDatabaseCopy<Result>(
   databasePath: string,
   body: (copy: string, keyPath: string) => Result,
 ): Result {

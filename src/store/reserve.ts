@@ -5,8 +5,8 @@
  * program that is filling the disk, or to ext4's blocks reserved for root.
  */
 import { constants, type Database } from "bun:sqlite";
-import { rmSync, statfsSync, statSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { statfsSync, statSync } from "node:fs";
+import { dirname } from "node:path";
 import { isDiskFull } from "./store-error.ts";
 
 /**
@@ -62,8 +62,6 @@ interface DiskUsage {
  */
 function readDiskUsage(path: string): DiskUsage | null {
   try {
-    // Releases up to 0.3.0 hold their reserve in this file, and create the file again after a downgrade.
-    rmSync(join(dirname(path), "guacamole.ballast"), { force: true });
     const { bavail, blocks, bsize } = statfsSync(dirname(path));
     // Some file systems report no size, and are assumed to have enough free space.
     const diskFreeBytes = blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize;

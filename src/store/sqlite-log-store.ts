@@ -30,7 +30,7 @@ import {
 import { refillDiskReserve } from "./reserve.ts";
 import { verifyRows } from "./row-checksum.ts";
 import { readSnapshot, type SnapshotFile, writeSnapshotFile } from "./snapshot-file.ts";
-import { readRows, replaceRows } from "./snapshot-rows.ts";
+import { readRows, replaceRows, type SnapshotRecord } from "./snapshot-rows.ts";
 import { StateMachine, type StateMachineRules } from "./state-machine.ts";
 import { DiskFullError, isDiskFull, REJOIN_REMEDY, StoreError } from "./store-error.ts";
 import { configOf } from "./stored-config.ts";
@@ -219,6 +219,22 @@ export class SqliteLogStore implements LogStore {
       this.#log.configs = configs.filter(({ index }) => index > upTo);
       return floor;
     });
+  }
+
+  /**
+   * Replaces the cluster state of a stopped member, and forgets its hash.
+   * @throws {DiskFullError} and other disk errors, as `commit` does.
+   */
+  replaceState(state: ClusterState): void {
+    this.#transact(true, () => {
+      this.#stateMachine.replaceState(state, this.#log.applied);
+      writeAppliedIndex(this.#statements, this.#log.applied, null);
+    });
+  }
+
+  /** Returns all rows of the state machine at the applied index. */
+  readRecords(): readonly SnapshotRecord[] {
+    return [...readRows(this.#database)];
   }
 
   /**

@@ -74,11 +74,23 @@ export class StateRows {
  * @throws {StoreError} if a row is damaged.
  */
 export function readState(database: StoreDatabase): ClusterState | null {
-  const row = database.drizzle.select({ state: smState.state }).from(smState).get();
-  if (row === undefined) return null;
-  const shortParts = JSON.parse(decrypt(database, STATE_LOCATION, row.state)) as ClusterState;
+  const shortParts = readMainRow(database);
+  if (shortParts === null) return null;
   const longParts = [...readLongFields(database)].map(([name, json]) => [name, JSON.parse(json)] as const);
   return { ...shortParts, ...Object.fromEntries(longParts) };
+}
+
+type ReadableDatabase = Pick<StoreDatabase, "path" | "drizzle" | "cipher">;
+
+/**
+ * Reads the stored cluster state without its long fields, or returns null before the first command.
+ * @throws {StoreError} if the row is damaged.
+ */
+export function readMainRow(database: ReadableDatabase): ClusterState | null {
+  const row = database.drizzle.select({ state: smState.state }).from(smState).get();
+  return row === undefined
+    ? null
+    : (JSON.parse(decrypt(database, STATE_LOCATION, row.state)) as ClusterState);
 }
 
 /**
@@ -100,7 +112,7 @@ function readLongFields(database: StoreDatabase): ReadonlyMap<string, string> {
   return new Map(rows.map(({ name, part }) => [name, decrypt(database, stateFieldLocation(name), part)]));
 }
 
-function decrypt({ cipher, path }: StoreDatabase, location: string, value: Uint8Array): string {
+function decrypt({ cipher, path }: ReadableDatabase, location: string, value: Uint8Array): string {
   const text = cipher.decrypt(location, value);
   if (text !== null) return new TextDecoder().decode(text);
   const [table] = location.split(" ");

@@ -1,25 +1,19 @@
-import { Command, Option } from "@commander-js/extra-typings";
+import { Command } from "@commander-js/extra-typings";
 import type { ConfirmationDocument } from "../../api/members/former-cluster-routes.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
-import type { Result } from "../../base/result.ts";
 import { OUTDATED_HAPROXY_NOTICE } from "../../cluster/status/haproxy-notice.ts";
 import { fromBackupCommand } from "../backup/from-backup-command.ts";
-import {
-  clientCommand,
-  type OutputFormat,
-  openClient,
-  outputOption,
-  printResult,
-} from "../client/client-command.ts";
+import { clientCommand, type OutputFormat, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readText } from "../client/read-text.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
 import { type Comparison, compareInspections } from "./compare-survivors.ts";
-import type { Inspection, MemberPaths, MovedMember, NewGroup, NewGroupPlan } from "./recover-ports.ts";
+import { dataDirCommand, memberPathsOf, offlineCommand, unwrap } from "./offline-command.ts";
+import type { Inspection, MovedMember, NewGroup, NewGroupPlan } from "./recover-ports.ts";
 import { namesOrNone } from "./render-members.ts";
 
 const RECOVERY_STEPS_HELP = `
@@ -52,37 +46,6 @@ export function recoverCommand(ports: CliPorts) {
     .addCommand(fromBackupCommand(ports))
     .addCommand(confirmCommand(ports))
     .addCommand(setAddressCommand(ports));
-}
-
-/** Creates a command that works on this host's files, and so has no options for an endpoint or a token. */
-function offlineCommand(name: string) {
-  return new Command(name).addOption(outputOption());
-}
-
-/** Creates an offline command that works on a member's data directory. */
-function dataDirCommand(name: string) {
-  return offlineCommand(name)
-    .option("--data-dir <dir>", "the member's data-dir (default: that of 'guacamole run' on this host)")
-    .addOption(
-      new Option(
-        "--config <file>",
-        "the member's configuration file, to find its data-dir and PostgreSQL's",
-      ).conflicts("dataDir"),
-    );
-}
-
-/**
- * Returns the member's data directory, from the option or else from its configuration file.
- * @throws {CliError} if the configuration file cannot be used.
- */
-async function memberPathsOf(
-  ports: CliPorts,
-  { dataDir, config }: { readonly dataDir?: string; readonly config?: string },
-): Promise<MemberPaths> {
-  if (dataDir !== undefined) return { dataDir };
-  const configuredDir = await ports.recover.dataDirOf(config ?? null);
-  if (!configuredDir.ok) throw new CliError(EXIT.usage, configuredDir.error);
-  return { dataDir: configuredDir.value, ...(config === undefined ? {} : { configPath: config }) };
 }
 
 function inspectCommand(ports: CliPorts) {
@@ -265,11 +228,6 @@ async function readInspection(path: string): Promise<Inspection> {
  * @throws {CliError} `refused` for an error, which means that the obstacle is on this host and nothing was
  * changed.
  */
-function unwrap<T>(result: Result<T, string>): T {
-  if (result.ok) return result.value;
-  throw new CliError(EXIT.refused, result.error);
-}
-
 /** `guacamole recover confirm` */
 function confirmCommand(ports: CliPorts) {
   return clientCommand("confirm")

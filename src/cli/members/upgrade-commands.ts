@@ -4,6 +4,7 @@ import { clientCommand, openClient, printResult, requestAndPrint } from "../clie
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import { warnWithCountdown, YES_OPTION } from "../client/warn-first.ts";
+import { migrateCommand } from "./migrate-command.ts";
 
 /** `guacamole upgrade` */
 export function upgradeCommand(ports: CliPorts) {
@@ -34,10 +35,11 @@ export function upgradeCommand(ports: CliPorts) {
   return new Command("upgrade")
     .summary("rolling upgrade of guacamole: show each member's release, and finish the upgrade")
     .description(
-      "To upgrade guacamole, replace the binary and restart it on one host at a time. PostgreSQL is not restarted. For one day, you can downgrade by the same steps with the old binary.",
+      "To upgrade guacamole from the previous release, replace the binary and restart it on one host at a time. PostgreSQL is not restarted. For one day, you can downgrade by the same steps with the old binary. An older cluster needs 'guacamole upgrade migrate'.",
     )
     .addCommand(show, { isDefault: true })
-    .addCommand(finish);
+    .addCommand(finish)
+    .addCommand(migrateCommand(ports));
 }
 
 function renderUpgrade({ members, finishesAt }: UpgradeDocument): string {

@@ -102,6 +102,7 @@ export async function startFakeMember(): Promise<FakeMember> {
         psql: async () => null,
         certificateRequest,
         recover: NOTHING_TO_RECOVER,
+        migration: { check: nothing, run: nothing },
         clusterFiles: async () => ["/etc/guacamole/guacamole.toml"],
         release: async () => ({ ok: false, error: "there is nothing to release" }),
         stopPooler: nothing,

@@ -24,6 +24,6 @@ test("every encoded command is decoded unchanged", () => {
 });
 
 test("an unknown encoding stops the member instead of being guessed", () => {
-  expect(() => decodeEntry(bytes({ v: 3, command: COMMAND }))).toThrow(wording("upgrade-this-member-first"));
+  expect(() => decodeEntry(bytes({ v: 4, command: COMMAND }))).toThrow(wording("upgrade-this-member-first"));
   expect(() => decodeEntry(bytes({ command: COMMAND }))).toThrow(wording("upgrade-this-member-first"));
 });

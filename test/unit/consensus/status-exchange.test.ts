@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
-import { STATUS_REPEAT_INTERVAL_MS, StatusExchange } from "../../../src/consensus/status/status-exchange.ts";
+import { StatusExchange } from "../../../src/consensus/status/status-exchange.ts";
 import { type AgedStatus, type HostReport, parseStatusAges } from "../../../src/peer/status-codec.ts";
 import type { Message } from "../../../src/raft/engine/message.ts";
 import { M1, M2 } from "../store/sample.ts";
@@ -32,7 +32,6 @@ function world() {
     leaderId: () => at.leaderId,
     otherIds: () => [M2, M3],
     host: () => HOST,
-    takesAges: () => false,
     sendStatus: (to, said) => {
       sent.push(`status to ${to}`);
       statuses.push(said);
@@ -68,7 +67,7 @@ test("a leader whose port cannot be reached gets news over its own connection, a
   expect(sent).toHaveLength(2);
 });
 
-test("a changed status is sent at once, an unchanged one to an older release now and then with a heartbeat", () => {
+test("a changed status is sent at once, an unchanged one never", () => {
   const { at, sent, exchange } = world();
   at.leaderId = M2;
   exchange.publish(status(M1, 1), 1000);
@@ -76,13 +75,9 @@ test("a changed status is sent at once, an unchanged one to an older release now
   expect(sent).toHaveLength(1);
   exchange.publish(status(M1, 3, "news"), 1000);
   expect(sent).toHaveLength(2);
-  exchange.statusAgesToSendWith(answer(M1, M2));
-  at.nowMs += STATUS_REPEAT_INTERVAL_MS - 1;
-  exchange.statusAgesToSendWith(answer(M1, M2));
+  at.nowMs += 60_000;
+  expect(exchange.statusAgesToSendWith(answer(M1, M2))?.repeats).toHaveLength(1);
   expect(sent).toHaveLength(2);
-  at.nowMs += 1;
-  exchange.statusAgesToSendWith(answer(M1, M2));
-  expect(sent).toHaveLength(3);
 });
 
 test("a leader forwards what it knows: changes with the next heartbeat, everything to a new connection", () => {
@@ -100,7 +95,7 @@ test("a leader forwards what it knows: changes with the next heartbeat, everythi
   expect(sent).toHaveLength(4);
 });
 
-test("reports about hosts and states are kept as long as the member exists; old releases send none", () => {
+test("reports about hosts and states are kept as long as the member exists", () => {
   const { at, exchange } = world();
   exchange.receiveStatus(M2, { status: status(M2, 1), ageMs: 0, host: HOST });
   exchange.receiveStatus(M3, { status: status(M3, 1), ageMs: 0, host: null });
@@ -121,7 +116,7 @@ test("a digest from a member that is not the leader is ignored", () => {
   expect(exchange.board.observations(at.nowMs)).toHaveLength(1);
 });
 
-/** Three members that take ages, led by the first. `wholes` counts the statuses and digests that travel. */
+/** Three members, led by the first. `wholes` counts the statuses and digests that travel. */
 function trio() {
   const at = { nowMs: 1000, wholes: 0, isLosing: false };
   const ids = [M1, M2, M3];
@@ -137,7 +132,6 @@ function trio() {
         leaderId: () => M1,
         otherIds: () => ids.filter((id) => id !== selfId),
         host: () => HOST,
-        takesAges: () => true,
         sendStatus: (to, said) => travel(() => of(to).receiveStatus(selfId, said)),
         sendDigest: (to, digest) => travel(() => of(to).receiveDigest(selfId, digest)),
       }),

@@ -45,7 +45,7 @@ const input = (databasePath: string, isDryRun = false) => ({
   databasePath,
   clusterId: NEXT,
   followUp,
-  rules: RULES,
+  rules: { ...RULES, migrate: (state: ClusterState) => state },
   isDryRun,
 });
 
@@ -371,7 +371,7 @@ describe("restoring a group from a backup", () => {
         clusterId: NEXT,
         memberId: M9,
         followUp,
-        rules: { apply },
+        rules: { apply, migrate: (state) => state },
       };
       const restored = restoreGroup(request);
       expect(restored).toMatchObject({
@@ -409,7 +409,7 @@ describe("restoring a group from a backup", () => {
         clusterId: NEXT,
         memberId: M9,
         followUp,
-        rules: RULES,
+        rules: { ...RULES, migrate: (state) => state },
       };
       expect(() => restoreGroup(request)).toThrow(wording("snapshot-is-damaged-fetch"));
       expect(readdirSync(target)).toEqual([]);

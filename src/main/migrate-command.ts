@@ -1,0 +1,93 @@
+/** Implements `guacamole upgrade migrate`, which works on the files of a stopped member. */
+import "reflect-metadata";
+import { resolve } from "node:path";
+import type { LogIndex } from "../base/ids.ts";
+import { err, ok, type Result } from "../base/result.ts";
+import type { MigrationResult } from "../cli/members/migrate-command.ts";
+import type { MemberPaths } from "../cli/members/recover-ports.ts";
+import { OLDEST_LEVEL } from "../cluster/feature-level.ts";
+import { type ClusterState, memberName } from "../cluster/state.ts";
+import { loadMemberConfig } from "../config/config-file.ts";
+import { peersOf } from "../consensus/peer-list.ts";
+import { catchStorageErrors, withDataLock } from "../host/data-lock.ts";
+import { runsThisRelease } from "../migration/ask-members.ts";
+import { migrateStore, readUnappliedCommands } from "../migration/migrate-store.ts";
+import { whyNotMigrated } from "../migration/obstacles.ts";
+import { releaseOf, requireSupportedLevel } from "../migration/supported-store.ts";
+import { whyUnreadable } from "../recovery/recover-command.ts";
+import type { StoreIdentity } from "../store/identity.ts";
+import { storePaths } from "../store/marker.ts";
+import { readMemberTls } from "../store/member-files.ts";
+import { inspectStore } from "../store/recover.ts";
+import { readStoredLevel } from "../store/stored-level.ts";
+import { findServer } from "../supervisor/postmaster.ts";
+import { findLockHolder } from "../supervisor/process/lock-holder.ts";
+import { statePaths } from "../supervisor/state-directory.ts";
+import { systemClock } from "../system/system-clock.ts";
+import { newId } from "../system/system-random.ts";
+
+const NOT_NEEDED: MigrationResult = { migrated: null };
+
+/** Fails with the two ways if this host needs the migration. Changes nothing, also while a member runs. */
+export function checkMigration({ dataDir }: MemberPaths): Promise<Result<MigrationResult, string>> {
+  return catchStorageErrors(() => {
+    requireSupportedLevel(readStoredLevel(storePaths(dataDir).database), dataDir);
+    return ok(NOT_NEEDED);
+  });
+}
+
+export async function migrate(paths: MemberPaths): Promise<Result<MigrationResult, string>> {
+  const { dataDir } = paths;
+  const { database } = storePaths(dataDir);
+  const level = await catchStorageErrors(() => ok(readStoredLevel(database)));
+  if (level.ok && (level.value === null || level.value >= OLDEST_LEVEL)) return ok(NOT_NEEDED);
+  return withDataLock(dataDir, async () => {
+    const { identity, state, applied, flaws } = inspectStore(database);
+    if (identity === null || flaws.length > 0) return err(whyUnreadable(database, flaws));
+    if (state === null || applied === null || state.featureLevel >= OLDEST_LEVEL) return ok(NOT_NEEDED);
+    const members = await askMembers(dataDir, identity, state, applied);
+    const answers = members.flatMap(({ name, runsThisRelease }) =>
+      runsThisRelease === null ? [] : [{ name, runsThisRelease }],
+    );
+    const stamp = { id: newId(), atMs: systemClock.wallMs() };
+    const unapplied = readUnappliedCommands(database);
+    const obstacle = whyNotMigrated({ state, unapplied, answers }, stamp) ?? whatStillRuns(paths);
+    if (obstacle !== null) return err(`${obstacle}. Nothing was changed`);
+    const migrated = {
+      member: memberName(state, identity.memberId),
+      from: releaseOf(state.featureLevel),
+      copy: migrateStore(database, state, stamp),
+      silentMembers: members
+        .filter(({ runsThisRelease }) => runsThisRelease === null)
+        .map(({ name }) => name),
+    };
+    return ok({ migrated });
+  });
+}
+
+function askMembers(dataDir: string, identity: StoreIdentity, state: ClusterState, applied: LogIndex) {
+  const { certificatePem: cert, privateKeyPem: key, caPem: ca } = readMemberTls(dataDir);
+  return Promise.all(
+    peersOf(identity, state, applied).map(async (peer) => ({
+      name: memberName(state, peer.id),
+      runsThisRelease: await runsThisRelease(peer, identity, { cert, key, ca }),
+    })),
+  );
+}
+
+/**
+ * An old supervisor would start its own release's member again, and no member of this release talks to it.
+ * Only the processes that this user can see are found, so not those of another container.
+ */
+function whatStillRuns({ dataDir, configPath }: MemberPaths): string | null {
+  const config = loadMemberConfig(configPath ?? null, process.env);
+  if (!config.ok || resolve(config.value.dataDir) !== resolve(dataDir)) return null;
+  const { postgres } = config.value;
+  if (postgres === null) return null;
+  const supervisor = findLockHolder(statePaths(postgres.dataDir));
+  if (supervisor !== null)
+    return `PostgreSQL's supervisor still runs on this host. Stop it, and PostgreSQL with it: 'kill ${supervisor.pid}'`;
+  return findServer(postgres.dataDir) === null
+    ? null
+    : `PostgreSQL still runs on this host. Stop it: 'pg_ctl stop -D ${postgres.dataDir}'`;
+}

@@ -1,0 +1,50 @@
+/** Decides whether a member's state can be migrated, before anything is changed. */
+import { defined } from "../base/assert.ts";
+import { apply } from "../cluster/apply.ts";
+import type { Command } from "../cluster/command.ts";
+import { OLDEST_LEVEL } from "../cluster/feature-level.ts";
+import type { OperationKind } from "../cluster/history/operation-kind.ts";
+import type { ClusterState } from "../cluster/state.ts";
+import { beginMigration, type MigrationStamp } from "./phases.ts";
+
+/** These operations replace the cluster's data or move the primary role between sites, step by step. */
+const UNINTERRUPTIBLE_OPERATIONS: Readonly<Partial<Record<OperationKind, string>>> = {
+  upgrade: "a major upgrade of PostgreSQL",
+  rollback: "the rollback of a major upgrade",
+  handover: "a switchover between sites",
+  promotion: "the promotion of this site",
+  "restore-adopt": "the adoption of restored data",
+};
+
+export interface MigrationCandidate {
+  readonly state: ClusterState;
+  /** The commands of the log that the member has not applied yet. */
+  readonly unapplied: readonly Command[];
+  /** The other members that answer, and whether each of them runs this release. */
+  readonly answers: readonly { readonly name: string; readonly runsThisRelease: boolean }[];
+}
+
+/** Returns why the member must not be migrated now, with the way out. Null if it may be. */
+export function whyNotMigrated(
+  { state, unapplied, answers }: MigrationCandidate,
+  stamp: MigrationStamp,
+): string | null {
+  const older = answers.filter(({ runsThisRelease }) => !runsThisRelease).map(({ name }) => name);
+  if (older.length > 0)
+    return `an earlier release of guacamole still runs on ${older.join(" and ")}. Stop guacamole and PostgreSQL on all hosts first. To upgrade without downtime, put the former release back here, upgrade every member to 0.8.0, and run 'guacamole upgrade finish'`;
+  // The other members may have applied that entry. They need no migration, and no leader would finish this one.
+  if (unapplied.some(({ change }) => change.kind === "raise-feature-level" && change.level >= OLDEST_LEVEL))
+    return "this member was stopped just as the cluster finished its upgrade to 0.8.0. Run 0.8.0 here until 'guacamole status' shows the member, and no migration is needed";
+  // A member that was migrated has passed the next check, and this one may only have missed the operation's end.
+  if (answers.length > 0) return null;
+  const latest = unapplied.reduce(
+    (before, command) => defined(apply(before, command).state, "no command removes the state"),
+    beginMigration(state, stamp),
+  );
+  for (const { id, kind, status } of latest.operations) {
+    const what = UNINTERRUPTIBLE_OPERATIONS[kind];
+    if (status === "running" && what !== undefined)
+      return `${what} is under way (operation ${id}). Start the former release on all hosts, and let the operation end or cancel it. If other hosts are migrated already, start those, and run this command again`;
+  }
+  return null;
+}
